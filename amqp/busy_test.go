@@ -7,7 +7,8 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 )
 
-// A busy client's socket does not wake its reader for every write (lowWater): what comes last is to be read all the same.
+// A busy client's socket does not wake its reader for every write (lowWater): what comes last is to
+// be read all the same.
 func TestWhatABusyClientSendsLastIsServedToo(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c, err := client.Dial("amqp://guest:guest@" + address + "/")

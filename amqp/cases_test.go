@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// step is what a client sends and the frames that must come of it, in order. A line of want is a prefix of the frame's.
+// step is what a client sends and the frames that must come of it, in order. A line of want is a
+// prefix of the frame's.
 type step struct {
 	send []byte
 	want []string
@@ -81,14 +82,16 @@ func TestCasesOverTheWire(t *testing.T) {
 		"D2 publishes after a refused one are neither confirmed nor enqueued": {
 			do(q1, declareQ), do("1 ConfirmSelectOk", on(1, &wire.ConfirmSelect{})),
 			do("1 BasicAck DeliveryTag=1\n1 ChannelClose ReplyCode=404 ReplyText=\"NOT_FOUND - no exchange 'none' in vhost '/'\" ClassID=60 MethodID=40",
-				published(1, "", "q", "good"), published(1, "none", "q", "bad"), published(1, "", "q", "late"), published(1, "", "q", "late")),
+				published(1, "", "q", "good"), published(1, "none", "q", "bad"),
+				published(1, "", "q", "late"), published(1, "", "q", "late")),
 			do(reopened, reopen),
 			do(`1 QueueDeclareOk Queue="q" MessageCount=1`, declareQ),
 		},
 		"B12 acks in flight to a refused channel are discarded": {
 			do(q1, declareQ, published(1, "", "q", "x")),
 			do("1 BasicGetOk DeliveryTag=1\n1 header 1\n1 body \"x\"", on(1, &wire.BasicGet{Queue: "q"})),
-			do("1 ChannelClose ReplyCode=404", on(1, &wire.QueueDeclare{Queue: "none", Passive: true}, &wire.BasicAck{DeliveryTag: 1}, &wire.BasicAck{DeliveryTag: 99})),
+			do("1 ChannelClose ReplyCode=404",
+				on(1, &wire.QueueDeclare{Queue: "none", Passive: true}, &wire.BasicAck{DeliveryTag: 1}, &wire.BasicAck{DeliveryTag: 99})),
 			do(reopened, reopen),
 			do("1 BasicGetOk DeliveryTag=1 Redelivered=true\n1 header 1\n1 body \"x\"", getQ),
 		},
@@ -112,10 +115,12 @@ func TestCasesOverTheWire(t *testing.T) {
 		"24 tag acknowledged twice": {
 			do(q1, declareQ, published(1, "", "q", "x")),
 			do("1 BasicGetOk\n1 header\n1 body", on(1, &wire.BasicGet{Queue: "q"})),
-			do("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 1\"", on(1, &wire.BasicAck{DeliveryTag: 1}, &wire.BasicAck{DeliveryTag: 1})),
+			do("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 1\"",
+				on(1, &wire.BasicAck{DeliveryTag: 1}, &wire.BasicAck{DeliveryTag: 1})),
 		},
 		"24 tag of 2^64-1, multiple": {
-			do("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 18446744073709551615\"", on(1, &wire.BasicAck{DeliveryTag: math.MaxUint64, Multiple: true})),
+			do("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 18446744073709551615\"",
+				on(1, &wire.BasicAck{DeliveryTag: math.MaxUint64, Multiple: true})),
 		},
 		"24 C1 tag 0": {
 			do("1 QueueDeclareOk", on(1, &wire.BasicAck{Multiple: true}), declareQ),
@@ -124,7 +129,8 @@ func TestCasesOverTheWire(t *testing.T) {
 		"25 prefetch of 65535": {do("1 BasicQosOk", on(1, &wire.BasicQos{PrefetchCount: 65535}))},
 		"22 names of 255 octets": {
 			do(`1 QueueDeclareOk Queue="`+strings.Repeat("q", 255), on(1, &wire.QueueDeclare{Queue: strings.Repeat("q", 255)})),
-			do(`1 BasicConsumeOk ConsumerTag="`+strings.Repeat("t", 255), on(1, &wire.BasicConsume{Queue: strings.Repeat("q", 255), ConsumerTag: strings.Repeat("t", 255)})),
+			do(`1 BasicConsumeOk ConsumerTag="`+strings.Repeat("t", 255),
+				on(1, &wire.BasicConsume{Queue: strings.Repeat("q", 255), ConsumerTag: strings.Repeat("t", 255)})),
 			do(`1 BasicDeliver ConsumerTag="`+strings.Repeat("t", 255), published(1, "", strings.Repeat("q", 255), "")),
 		},
 		"23 headers of every type come back octet for octet": {
@@ -136,11 +142,13 @@ func TestCasesOverTheWire(t *testing.T) {
 		},
 		"C14 consumer tag used twice": {
 			do(q1, declareQ), do(`1 BasicConsumeOk ConsumerTag="t"`, on(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"})),
-			do("0 ConnectionClose ReplyCode=530 ReplyText=\"NOT_ALLOWED - attempt to reuse consumer tag 't'\" ClassID=60 MethodID=20", on(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"})),
+			do("0 ConnectionClose ReplyCode=530 ReplyText=\"NOT_ALLOWED - attempt to reuse consumer tag 't'\" ClassID=60 MethodID=20",
+				on(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"})),
 		},
 		"C14 empty consumer tags": {
 			do(q1, declareQ), do(`1 BasicConsumeOk ConsumerTag="amq.ctag-`, on(1, &wire.BasicConsume{Queue: "q"})),
-			do(`1 BasicCancelOk ConsumerTag="unknown"`, on(1, &wire.BasicConsume{Queue: "q", NoWait: true}, &wire.BasicCancel{ConsumerTag: "unknown"})),
+			do(`1 BasicCancelOk ConsumerTag="unknown"`,
+				on(1, &wire.BasicConsume{Queue: "q", NoWait: true}, &wire.BasicCancel{ConsumerTag: "unknown"})),
 		},
 		"C8 client that did not ask is not told of a cancelled consumer": {
 			do(q1, declareQ), do(`1 BasicConsumeOk ConsumerTag="t"`, on(1, &wire.BasicConsume{Queue: "q", ConsumerTag: "t"})),
@@ -155,9 +163,11 @@ func TestCasesOverTheWire(t *testing.T) {
 		"B3 body of three frames for three queues": {
 			do("1 QueueDeclareOk\n1 QueueDeclareOk\n1 QueueDeclareOk\n1 QueueBindOk\n1 QueueBindOk\n1 QueueBindOk",
 				on(1, &wire.QueueDeclare{Queue: "a"}, &wire.QueueDeclare{Queue: "b"}, &wire.QueueDeclare{Queue: "c"}),
-				on(1, &wire.QueueBind{Queue: "a", Exchange: "amq.fanout"}, &wire.QueueBind{Queue: "b", Exchange: "amq.fanout"}, &wire.QueueBind{Queue: "c", Exchange: "amq.fanout"}),
+				on(1, &wire.QueueBind{Queue: "a", Exchange: "amq.fanout"}, &wire.QueueBind{Queue: "b", Exchange: "amq.fanout"},
+					&wire.QueueBind{Queue: "c", Exchange: "amq.fanout"}),
 				threeFrames()),
-			do(strings.Repeat("1 BasicGetOk\n1 header 300000\n1 body\n1 body\n1 body\n", 3)[:3*len("1 BasicGetOk\n1 header 300000\n1 body\n1 body\n1 body\n")-1],
+			do(strings.Repeat("1 BasicGetOk\n1 header 300000\n1 body\n1 body\n1 body\n",
+				3)[:3*len("1 BasicGetOk\n1 header 300000\n1 body\n1 body\n1 body\n")-1],
 				on(1, &wire.BasicGet{Queue: "a"}, &wire.BasicGet{Queue: "b"}, &wire.BasicGet{Queue: "c"})),
 		},
 	} {
@@ -208,14 +218,19 @@ func threeFrames() []byte {
 	return b
 }
 
-// everyType is a property list with a headers table that has each type of the wire, extreme values among them.
+// everyType is a property list with a headers table that has each type of the wire, extreme values
+// among them.
 func everyType() []byte {
-	nested := message.AppendTable(nil, message.Table{{Key: "empty", Value: message.Table{}}, {Key: "array", Value: []any{"s", []any{}, message.Table{}}}})
+	nested := message.AppendTable(nil, message.Table{
+		{Key: "empty", Value: message.Table{}},
+		{Key: "array", Value: []any{"s", []any{}, message.Table{}}},
+	})
 	table := []byte{
 		1, 't', 't', 1, 1, 'b', 'b', 0x80, 1, 'B', 'B', 0xff, 1, 's', 's', 0x80, 0, 1, 'u', 'u', 0xff, 0xff, 1, 'U', 'U', 0x80, 1,
 		1, 'I', 'I', 0x80, 0, 0, 0, 1, 'i', 'i', 0xff, 0xff, 0xff, 0xff, 1, 'l', 'l', 0x80, 0, 0, 0, 0, 0, 0, 0,
 		1, 'L', 'L', 0x80, 0, 0, 0, 0, 0, 0, 1, 1, 'f', 'f', 0x7f, 0xc0, 0, 1, 1, 'd', 'd', 0x7f, 0xf8, 0, 0, 0, 0, 0, 9,
-		1, 'D', 'D', 255, 0xff, 0xff, 0xff, 0xff, 1, 'S', 'S', 0, 0, 0, 2, 0xff, 0, 1, 'T', 'T', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+		1, 'D', 'D', 255, 0xff, 0xff, 0xff, 0xff, 1, 'S', 'S', 0, 0, 0, 2, 0xff, 0, 1,
+		'T', 'T', 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
 		1, 'V', 'V', 1, 'x', 'x', 0, 0, 0, 1, 0, 1, 'F', 'F', 0, 0, 0, byte(len(nested)),
 	}
 	table = append(table, nested...)

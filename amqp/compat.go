@@ -40,7 +40,8 @@ func (o *Options) dialect() ([]protocol, connMaker) {
 	old.EnsureDefaults()
 	o.Endpoint.HandshakeTimeout = old.HandshakeTimeout
 	return []protocol{{header: v091.Header}, {header: v091.HeaderOld}},
-		func(nc net.Conn, since time.Time, _ *endpoint.Options, _ func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol) *endpoint.Conn {
+		func(nc net.Conn, since time.Time, _ *endpoint.Options,
+			_ func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol) *endpoint.Conn {
 			return v091.NewConn(nc, since, &old)
 		}
 }

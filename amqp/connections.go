@@ -168,9 +168,9 @@ func (s *Server) CloseSome(n int, reason string) {
 // cutTimeout is how long clients may take to go after their sockets were closed.
 const cutTimeout = time.Second
 
-// Close stops listening, closes every client with 320 and says why, and waits until they are gone. When ctx is done
-// first, the sockets are closed under those that are left; the error says how many. Connections that have not come as far
-// as an endpoint are closed at once.
+// Close stops listening, closes every client with 320 and says why, and waits until they are gone.
+// When ctx is done first, the sockets are closed under those that are left; the error says how
+// many. Connections that have not come as far as an endpoint are closed at once.
 func (s *Server) Close(ctx context.Context, reason string) error {
 	s.shut(fmt.Sprintf("broker forced connection closure with reason '%s'", reason))
 	gone := make(chan struct{})

@@ -94,7 +94,8 @@ func TestMessagesArePublishedConfirmedConsumedAndAcknowledged(t *testing.T) {
 	}
 	for i := range n {
 		d := take(t, deliveries)
-		if string(d.Body) != fmt.Sprint("m", i) || d.Headers["i"] != int32(i) || d.ContentType != "text/plain" || d.Redelivered || d.DeliveryTag != uint64(i+1) {
+		if string(d.Body) != fmt.Sprint("m", i) || d.Headers["i"] != int32(i) ||
+			d.ContentType != "text/plain" || d.Redelivered || d.DeliveryTag != uint64(i+1) {
 			t.Fatalf("delivery %d is %+v", i, d)
 		}
 		if err := d.Ack(false); err != nil {
@@ -229,7 +230,9 @@ func TestChannelErrorsHaveTheTextsThatApplicationsMatch(t *testing.T) {
 			_, err := ch.QueueDeclarePassive("none", false, false, false, false, nil)
 			return err
 		}, 404, "NOT_FOUND - no queue 'none' in vhost '/'"},
-		{func(ch *client.Channel) error { return ch.QueueBind("none", "k", "amq.direct", false, nil) }, 404, "NOT_FOUND - no queue 'none' in vhost '/'"},
+		{func(ch *client.Channel) error {
+			return ch.QueueBind("none", "k", "amq.direct", false, nil)
+		}, 404, "NOT_FOUND - no queue 'none' in vhost '/'"},
 		{func(ch *client.Channel) error {
 			closed := ch.NotifyClose(make(chan *client.Error, 1))
 			_ = ch.Ack(9, false)
@@ -246,7 +249,11 @@ func TestChannelErrorsHaveTheTextsThatApplicationsMatch(t *testing.T) {
 
 func TestRefusedLoginIsTold(t *testing.T) {
 	_, _, address := serve(t, nil)
-	for name, login := range map[string]string{"wrong password": "guest:wrong", "55 blank password": "guest:", "unknown user": "nobody:guest"} {
+	for name, login := range map[string]string{
+		"wrong password":    "guest:wrong",
+		"55 blank password": "guest:",
+		"unknown user":      "nobody:guest",
+	} {
 		_, err := client.Dial("amqp://" + login + "@" + address + "/")
 		if !errors.Is(err, client.ErrCredentials) && !strings.Contains(fmt.Sprint(err), "403") {
 			t.Errorf("%s: %v", name, err)
@@ -267,7 +274,8 @@ func TestConnectionsAreListedAndClosed(t *testing.T) {
 		t.Fatalf("%+v with %d channels", list, s.Channels())
 	}
 	x := list[0]
-	if x.User != "guest" || x.Vhost != "/" || x.State != "running" || x.Channels != 1 || x.Peer != c.LocalAddr().String() || x.Received == 0 || x.Sent == 0 {
+	if x.User != "guest" || x.Vhost != "/" || x.State != "running" || x.Channels != 1 ||
+		x.Peer != c.LocalAddr().String() || x.Received == 0 || x.Sent == 0 {
 		t.Errorf("%+v", x)
 	}
 	closed := c.NotifyClose(make(chan *client.Error, 1))
@@ -289,7 +297,8 @@ func TestCloseTellsEveryClient(t *testing.T) {
 	if err := s.Close(ctx, "shutdown"); err != nil {
 		t.Error(err)
 	}
-	if e := <-closed; e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
+	if e := <-closed; e == nil || e.Code != 320 ||
+		e.Reason != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
 		t.Error(e)
 	}
 	m.mu.Lock()

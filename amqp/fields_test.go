@@ -61,13 +61,16 @@ func terminusRules() map[string]fieldRule {
 		"Timeout": {cases: []fieldCase{{value: uint32(5)}, {value: uint32(5), with: dynamic, refused: unimplemented10}}},
 		"Dynamic": {cases: []fieldCase{{value: true, with: dynamic}, {value: true, refused: invalid10}}},
 		"DynamicNodeProperties": {cases: []fieldCase{
-			{value: lifetime10(0x2b), with: dynamic}, {value: lifetime10(0x2d), with: dynamic, refused: unimplemented10}, {value: lifetime10(0x2b), refused: invalid10},
+			{value: lifetime10(0x2b), with: dynamic},
+			{value: lifetime10(0x2d), with: dynamic, refused: unimplemented10},
+			{value: lifetime10(0x2b), refused: invalid10},
 			{value: nodeProperty10("supported-dist-modes", amqp10.Symbol("move")), with: dynamic},
 			{value: nodeProperty10("supported-dist-modes", amqp10.Symbol("copy")), with: dynamic, refused: unimplemented10},
 			{value: nodeProperty10("x-max-length", int32(1)), with: dynamic, refused: unimplemented10},
 		}},
 		"Capabilities": {TestATemporaryTopicServesEverySubscriberAndEndsWithItsConnection, []fieldCase{
-			{value: symbols10{"queue", "unknown"}, answer: symbols10{"queue"}}, {value: symbols10{"topic", "shared"}, refused: unimplemented10},
+			{value: symbols10{"queue", "unknown"}, answer: symbols10{"queue"}},
+			{value: symbols10{"topic", "shared"}, refused: unimplemented10},
 			{value: symbols10{"temporary-topic"}, refused: "amqp:not-found"},
 		}},
 	}
@@ -94,9 +97,14 @@ func sourceRules() map[string]fieldRule {
 		{value: filter10(amqp10.Symbol("apache.org:legacy-amqp-topic-binding:string"), "a.#"), with: topic, refused: unimplemented10},
 		{value: pairs10(amqp10.Symbol("f"), "not described"), refused: unimplemented10},
 	}}
-	rules["DefaultOutcome"] = fieldRule{cases: []fieldCase{{value: terminus(&wire.Rejected{})}, {value: terminus(&wire.Received{}), refused: invalid10}}}
+	rules["DefaultOutcome"] = fieldRule{
+		cases: []fieldCase{{value: terminus(&wire.Rejected{})}, {value: terminus(&wire.Received{}), refused: invalid10}},
+	}
 	rules["Outcomes"] = fieldRule{cases: []fieldCase{
-		{value: symbols10{"amqp:accepted:list"}, answer: symbols10{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"}},
+		{
+			value:  symbols10{"amqp:accepted:list"},
+			answer: symbols10{"amqp:accepted:list", "amqp:rejected:list", "amqp:released:list", "amqp:modified:list"},
+		},
 		{value: symbols10{"other"}, refused: unimplemented10},
 	}}
 	return rules
@@ -104,17 +112,27 @@ func sourceRules() map[string]fieldRule {
 
 func attachRules() map[string]fieldRule {
 	hint := fieldRule{cases: []fieldCase{{value: symbols10{"unknown"}, answer: symbols10(nil)}}}
-	kept := map[string]any{"Source": terminus(&wire.Source{Address: address10("q"), Timeout: 5}), "Unsettled": amqp10.Append(nil, amqp10.Map{})}
+	kept := map[string]any{
+		"Source":    terminus(&wire.Source{Address: address10("q"), Timeout: 5}),
+		"Unsettled": amqp10.Append(nil, amqp10.Map{}),
+	}
 	distributed := terminus(&wire.Coordinator{Capabilities: symbols10{"amqp:distributed-transactions"}})
 	return map[string]fieldRule{
-		"Name":                 {cases: []fieldCase{{value: "other"}}},
-		"Handle":               {cases: []fieldCase{{value: uint32(7)}}},
-		"Receiver":             {cases: []fieldCase{{value: false, answer: true}}},
-		"SenderSettleMode":     {cases: []fieldCase{{value: uint8(1)}, {value: uint8(3), refused: invalid10}}},
-		"ReceiverSettleMode":   {TestASenderThatAsksToSettleFirstDoes, []fieldCase{{value: uint8(1)}, {value: uint8(2), refused: invalid10}}},
-		"Source":               {cases: []fieldCase{{value: []byte(nil), refused: "amqp:not-found"}}},
-		"Target":               {cases: []fieldCase{{value: distributed, with: map[string]any{"Receiver": false}, refused: unimplemented10}}},
-		"Unsettled":            {cases: []fieldCase{{value: kept["Unsettled"], with: kept}, {value: kept["Unsettled"], answer: []byte(nil)}}},
+		"Name":             {cases: []fieldCase{{value: "other"}}},
+		"Handle":           {cases: []fieldCase{{value: uint32(7)}}},
+		"Receiver":         {cases: []fieldCase{{value: false, answer: true}}},
+		"SenderSettleMode": {cases: []fieldCase{{value: uint8(1)}, {value: uint8(3), refused: invalid10}}},
+		"ReceiverSettleMode": {TestASenderThatAsksToSettleFirstDoes, []fieldCase{
+			{value: uint8(1)},
+			{value: uint8(2), refused: invalid10},
+		}},
+		"Source": {cases: []fieldCase{{value: []byte(nil), refused: "amqp:not-found"}}},
+		"Target": {
+			cases: []fieldCase{{value: distributed, with: map[string]any{"Receiver": false}, refused: unimplemented10}},
+		},
+		"Unsettled": {
+			cases: []fieldCase{{value: kept["Unsettled"], with: kept}, {value: kept["Unsettled"], answer: []byte(nil)}},
+		},
 		"IncompleteUnsettled":  {cases: []fieldCase{{value: true, with: kept, refused: "amqp:resource-limit-exceeded"}}},
 		"InitialDeliveryCount": {effect: TestCreditOfAPublisherCountsFromItsInitialCount},
 		"MaxMessageSize":       {effect: TestAMessageAboveTheReceiversMaxSizeStaysInItsQueue},
@@ -132,7 +150,9 @@ func attachRules() map[string]fieldRule {
 func TestEveryFieldOfALinkIsHonouredOrRefused(t *testing.T) {
 	_, _, address := serve(t, nil)
 	for typ, rules := range map[reflect.Type]map[string]fieldRule{
-		reflect.TypeFor[wire.Attach](): attachRules(), reflect.TypeFor[wire.Source](): sourceRules(), reflect.TypeFor[wire.Target](): terminusRules(),
+		reflect.TypeFor[wire.Attach](): attachRules(),
+		reflect.TypeFor[wire.Source](): sourceRules(),
+		reflect.TypeFor[wire.Target](): terminusRules(),
 	} {
 		for _, field := range reflect.VisibleFields(typ) {
 			rule := rules[field.Name]
@@ -140,7 +160,9 @@ func TestEveryFieldOfALinkIsHonouredOrRefused(t *testing.T) {
 				t.Errorf("%s.%s has no rule: honour it or refuse it, and add it here and to docs/clients.md", typ.Name(), field.Name)
 			}
 			for i, x := range rule.cases {
-				t.Run(fmt.Sprint(typ.Name(), ".", field.Name, i), func(t *testing.T) { x.check(connectAs(t, address, t.Name()), typ, field.Name) })
+				t.Run(fmt.Sprint(typ.Name(), ".", field.Name, i), func(t *testing.T) {
+					x.check(connectAs(t, address, t.Name()), typ, field.Name)
+				})
 			}
 		}
 	}
@@ -148,7 +170,8 @@ func TestEveryFieldOfALinkIsHonouredOrRefused(t *testing.T) {
 
 // check attaches a link with the case's values in the struct of that type.
 func (x fieldCase) check(c *raw10, typ reflect.Type, field string) {
-	source, target := &wire.Source{Address: address10("q")}, &wire.Target{Address: address10("q")}
+	source := &wire.Source{Address: address10("q")}
+	target := &wire.Target{Address: address10("q")}
 	attach := &wire.Attach{Name: "l", Receiver: typ.Name() != "Target", Source: terminus(source), Target: terminus(target)}
 	changed := reflect.ValueOf(map[string]any{"Attach": attach, "Source": source, "Target": target}[typ.Name()]).Elem()
 	for name, value := range x.with {
@@ -181,8 +204,13 @@ func TestTheLinkPropertyPriorityDecidesWhoIsServed(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectAs(t, address, "c")
 	for handle, priority := range []int32{1, 5} {
-		c.send(0, &wire.Attach{Name: fmt.Sprint(priority), Handle: uint32(handle), Receiver: true, Source: terminus(&wire.Source{Address: address10("q")}),
-			Properties: pairs10(amqp10.Symbol("rabbitmq:priority"), priority)})
+		c.send(0, &wire.Attach{
+			Name:       fmt.Sprint(priority),
+			Handle:     uint32(handle),
+			Receiver:   true,
+			Source:     terminus(&wire.Source{Address: address10("q")}),
+			Properties: pairs10(amqp10.Symbol("rabbitmq:priority"), priority),
+		})
 		expect[wire.Attach](c)
 		c.credit(uint32(handle), 0, 10, func(f *wire.Flow) { f.Echo = true })
 		expect[wire.Flow](c)
@@ -251,7 +279,11 @@ var consumeRules = map[string]func(*testing.T, *amqp091.Channel){
 	},
 	"Arguments": func(t *testing.T, ch *amqp091.Channel) {
 		_, err := ch.Consume("q", "", false, false, false, false, amqp091.Table{
-			"x-priority": int32(1), "x-consumer-timeout": int32(60_000), "x-cancel-on-ha-failover": true, "x-filter-jms-selector": "", "label": "any",
+			"x-priority":              int32(1),
+			"x-consumer-timeout":      int32(60_000),
+			"x-cancel-on-ha-failover": true,
+			"x-filter-jms-selector":   "",
+			"label":                   "any",
 		})
 		wantReplyCode(t, err, 0)
 	},

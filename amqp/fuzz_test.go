@@ -32,7 +32,12 @@ func conversation10(value any) (links, messages []byte) {
 			Source: terminus(&wire.Source{Address: address10(address)}), Target: terminus(&wire.Target{Address: address10(address)}),
 		}, nil)
 		if i%2 == 1 {
-			messages = frame(messages, &wire.Flow{IncomingWindow: 1000, Handle: wire.Some(handle), DeliveryCount: wire.Some(0), LinkCredit: wire.Some(10)}, nil)
+			messages = frame(messages, &wire.Flow{
+				IncomingWindow: 1000,
+				Handle:         wire.Some(handle),
+				DeliveryCount:  wire.Some(0),
+				LinkCredit:     wire.Some(10),
+			}, nil)
 		}
 	}
 	annotated := amqp10.AppendSection(nil, amqp10.SectionMessageAnnotations, amqp10.Map{{Key: amqp10.Symbol("x-opt-list"), Value: value}})
@@ -55,7 +60,10 @@ func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (ans
 		client, server := net.Pipe()
 		s.Take(wrap(server))
 		read := make(chan []byte)
-		go func() { b, _ := io.ReadAll(client); read <- b }()
+		go func() {
+			b, _ := io.ReadAll(client)
+			read <- b
+		}()
 		opening := wire.AppendFrame([]byte(v10.Header), wire.TypeAMQP, 0, opened())
 		opening = wire.AppendFrame(opening, wire.TypeAMQP, 0, &wire.Begin{IncomingWindow: 1000, OutgoingWindow: 1000, HandleMax: 100})
 		_ = client.SetWriteDeadline(time.Now().Add(time.Minute))
@@ -67,7 +75,8 @@ func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (ans
 		answers = <-read
 		time.Sleep(time.Minute) // of the bubble's clock: every timer runs out
 		synctest.Wait()
-		attached := slices.ContainsFunc(m.machine.Sessions("/", &core.Place{}, 10_000), func(x core.SessionInfo) bool { return x.Node != 0 })
+		attached := slices.ContainsFunc(m.machine.Sessions("/", &core.Place{}, 10_000),
+			func(x core.SessionInfo) bool { return x.Node != 0 })
 		if s.Sockets() > 0 || attached {
 			t.Errorf("%d sockets are left; a session is attached: %v", s.Sockets(), attached)
 		}
@@ -78,14 +87,17 @@ func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (ans
 func unchanged(nc net.Conn) net.Conn { return nc }
 
 var awkwardValues = []any{
-	amqp10.Array{amqp10.Described{Descriptor: amqp10.Symbol("my:type"), Value: int32(1)}}, amqp10.Array{nil, nil}, amqp10.Array{amqp10.Array{}},
+	amqp10.Array{amqp10.Described{Descriptor: amqp10.Symbol("my:type"), Value: int32(1)}},
+	amqp10.Array{nil, nil},
+	amqp10.Array{amqp10.Array{}},
 }
 
 // FuzzConnection10 sends any bytes to an open session of AMQP 1.0, with a real machine behind it.
 func FuzzConnection10(f *testing.F) {
 	for _, value := range awkwardValues {
 		links, messages := conversation10(value)
-		f.Add(links, messages, wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Disposition{Receiver: true, Settled: true, State: terminus(&wire.Modified{})}))
+		f.Add(links, messages,
+			wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Disposition{Receiver: true, Settled: true, State: terminus(&wire.Modified{})}))
 	}
 	f.Fuzz(func(t *testing.T, first, second, third []byte) {
 		if _, recovered := converse(t, unchanged, first, second, third); len(recovered) > 0 {

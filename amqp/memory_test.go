@@ -119,7 +119,9 @@ func (m *memory) look() endpoint.Look {
 	return endpoint.Look{
 		Queue: func(vhost, name string) (q endpoint.Queue, there bool) {
 			locked(func() { q.QueueInfo, there = m.machine.Queue(vhost, name) })
-			q.Type, q.Leader, q.Replicas = core.QueueType(q.Arguments), "one", []string{"one"}
+			q.Type = core.QueueType(q.Arguments)
+			q.Leader = "one"
+			q.Replicas = []string{"one"}
 			return q, there
 		},
 		Exchange: func(vhost, name string) (there bool) {

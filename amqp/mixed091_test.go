@@ -192,7 +192,10 @@ func (c *mixed091) get(x *mixed) {
 	var m wire091.BasicGetOk
 	_ = m.Decode(args)
 	l["redelivered"], l["exchange"], l["routing-key"] = fmt.Sprint(m.Redelivered), string(m.Exchange), string(m.RoutingKey)
-	c.gets.came, c.gets.queue, c.gets.noAck, c.gets.credit = []arrival{{l, m.DeliveryTag}}, q, noAck, 1
+	c.gets.came = []arrival{{l, m.DeliveryTag}}
+	c.gets.queue = q
+	c.gets.noAck = noAck
+	c.gets.credit = 1
 	if !x.matchOne() {
 		x.t.Errorf("what came is not the next:\n  %s", x.nearest(c.gets, c.gets.came[0]))
 	}
@@ -202,7 +205,9 @@ func (c *mixed091) get(x *mixed) {
 }
 
 func (c *mixed091) consume(x *mixed, channel uint16) {
-	q, limit, noAck := x.anyQueue(), x.rng.IntN(5), chance(x.rng, 4)
+	q := x.anyQueue()
+	limit := x.rng.IntN(5)
+	noAck := chance(x.rng, 4)
 	y := &taker{name: fmt.Sprintf("%s/%d", c.name, channel), queue: q, credit: limit, noAck: noAck}
 	if limit == 0 || noAck {
 		y.credit = -1
@@ -220,7 +225,9 @@ func (c *mixed091) consume(x *mixed, channel uint16) {
 
 // settle acknowledges or gives back one delivery, or all up to it.
 func (c *mixed091) settle(x *mixed, channel uint16, y *taker) {
-	tag, multiple, requeue := y.held[x.rng.IntN(len(y.held))].id, chance(x.rng, 3), chance(x.rng, 2)
+	tag := y.held[x.rng.IntN(len(y.held))].id
+	multiple := chance(x.rng, 3)
+	requeue := chance(x.rng, 2)
 	how := pick(x.rng, "ack", "nack", "reject")
 	multiple = multiple && how != "reject"
 	x.did("%s says %s of %d, multiple %v, requeue %v", y.name, how, tag, multiple, requeue)

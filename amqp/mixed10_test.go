@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// mixed10 is a client of AMQP 1.0. Link 0 has its idle queue, link 1 no target, and each from 2 on a consumer.
+// mixed10 is a client of AMQP 1.0. Link 0 has its idle queue, link 1 no target, and each from 2 on
+// a consumer.
 type mixed10 struct {
 	*raw10
 	name      string
@@ -21,9 +22,21 @@ type mixed10 struct {
 const linkToAny, linkToOne = 1, 99
 
 func newMixed10(x *mixed, idle string) *mixed10 {
-	c := &mixed10{raw10: connectRaw10(x.t, x.address, opened()).begin(), name: idle, takers: map[uint32]*taker{}, counts: map[uint32]uint32{}, outcomes: map[uint32]wire.Code{}}
+	c := &mixed10{
+		raw10:    connectRaw10(x.t, x.address, opened()).begin(),
+		name:     idle,
+		takers:   map[uint32]*taker{},
+		counts:   map[uint32]uint32{},
+		outcomes: map[uint32]wire.Code{},
+	}
 	c.consumes(0, idle)
-	c.send(0, &wire.Attach{Name: "any", Handle: linkToAny, SenderSettleMode: 2, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:             "any",
+		Handle:           linkToAny,
+		SenderSettleMode: 2,
+		Source:           terminus(&wire.Source{}),
+		Target:           terminus(&wire.Target{}),
+	})
 	expect[wire.Attach](c.raw10)
 	expect[wire.Flow](c.raw10)
 	return c
@@ -49,8 +62,15 @@ func (c *mixed10) leave(abruptly bool) {
 }
 
 func (c *mixed10) flow(handle, credit uint32, drain, echo bool) {
-	c.send(0, &wire.Flow{NextIncomingID: wire.Some(c.transfers), IncomingWindow: 1000, Handle: wire.Some(handle), DeliveryCount: wire.Some(c.counts[handle]),
-		LinkCredit: wire.Some(credit), Drain: drain, Echo: echo})
+	c.send(0, &wire.Flow{
+		NextIncomingID: wire.Some(c.transfers),
+		IncomingWindow: 1000,
+		Handle:         wire.Some(handle),
+		DeliveryCount:  wire.Some(c.counts[handle]),
+		LinkCredit:     wire.Some(credit),
+		Drain:          drain,
+		Echo:           echo,
+	})
 }
 
 func (c *mixed10) barrier() {
@@ -185,7 +205,13 @@ func (c *mixed10) publish(x *mixed) {
 	handle, to := uint32(linkToAny), address
 	if key != "nowhere" && chance(x.rng, 2) {
 		handle, to = linkToOne, ""
-		c.send(0, &wire.Attach{Name: "one", Handle: handle, SenderSettleMode: 2, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{Address: address10(address)})})
+		c.send(0, &wire.Attach{
+			Name:             "one",
+			Handle:           handle,
+			SenderSettleMode: 2,
+			Source:           terminus(&wire.Source{}),
+			Target:           terminus(&wire.Target{Address: address10(address)}),
+		})
 		c.until(&wire.Attach{}, nil)
 		var f wire.Flow
 		c.until(&f, func() bool { return f.Handle == wire.Some(handle) })
@@ -233,7 +259,10 @@ func (c *mixed10) settle(x *mixed, y *taker) {
 	default:
 		modified.DeliveryFailed, modified.UndeliverableHere = chance(x.rng, 2), chance(x.rng, 3)
 		if chance(x.rng, 2) {
-			said := amqp10.Map{{Key: amqp10.Symbol("x-seen"), Value: fmt.Sprintf("in step %d", x.step)}, {Key: amqp10.Symbol("x-n"), Value: int32(x.step)}}
+			said := amqp10.Map{
+				{Key: amqp10.Symbol("x-seen"), Value: fmt.Sprintf("in step %d", x.step)},
+				{Key: amqp10.Symbol("x-n"), Value: int32(x.step)},
+			}
 			modified.MessageAnnotations = amqp10.Append(nil, said)
 			remarks["x-seen"], remarks["x-n"] = shown(said[0].Value), shown(said[1].Value)
 		}

@@ -21,8 +21,8 @@ var (
 
 const mixedSteps = 150
 
-// Clients of both protocols do anything to the same queues, one step at a time. Behind each, all that each has got is compared with what
-// the model says, and so is what the queues have.
+// Clients of both protocols do anything to the same queues, one step at a time. Behind each, all
+// that each has got is compared with what the model says, and so is what the queues have.
 func TestMixedProtocolsAgreeWithTheModel(t *testing.T) {
 	first := *mixedSeed
 	if first == 0 {
@@ -33,7 +33,8 @@ func TestMixedProtocolsAgreeWithTheModel(t *testing.T) {
 			x := newMixed(t, seed)
 			defer func() {
 				if t.Failed() {
-					t.Logf("replay: go test ./amqp -run Mixed -args -walks=1 -seed=%d\nthe last steps:\n%s", seed, strings.Join(x.steps[max(0, len(x.steps)-12):], "\n"))
+					t.Logf("replay: go test ./amqp -run Mixed -args -walks=1 -seed=%d\nthe last steps:\n%s",
+						seed, strings.Join(x.steps[max(0, len(x.steps)-12):], "\n"))
 				}
 			}()
 			for x.step = 1; x.step <= mixedSteps && !t.Failed(); x.step++ {
@@ -54,7 +55,8 @@ type mixed struct {
 	steps   []string
 }
 
-// mixedClient is a connection. Its idle queue has it as a consumer for as long as its session lives.
+// mixedClient is a connection. Its idle queue has it as a consumer for as long as its session
+// lives.
 type mixedClient interface {
 	act(x *mixed)
 	barrier()
@@ -65,7 +67,13 @@ type mixedClient interface {
 
 func newMixed(t *testing.T, seed uint64) *mixed {
 	_, m, address := serve(t, nil)
-	x := &mixed{mixedModel: &mixedModel{now: 4_000_000_000_000, queues: mixedQueues()}, t: t, rng: rand.New(rand.NewPCG(seed, 1)), memory: m, address: address}
+	x := &mixed{
+		mixedModel: &mixedModel{now: 4_000_000_000_000, queues: mixedQueues()},
+		t:          t,
+		rng:        rand.New(rand.NewPCG(seed, 1)),
+		memory:     m,
+		address:    address,
+	}
 	m.mu.Lock()
 	m.clock = x.now
 	m.mu.Unlock()
@@ -84,7 +92,12 @@ func newMixed(t *testing.T, seed uint64) *mixed {
 		c.await(wire091.IDQueueDeclareOk)
 	}
 	for _, b := range bindings {
-		c.send(1, &wire091.QueueBind{Queue: b.queue, Exchange: b.exchange, RoutingKey: b.key, Arguments: message.AppendTable(nil, b.headers)})
+		c.send(1, &wire091.QueueBind{
+			Queue:      b.queue,
+			Exchange:   b.exchange,
+			RoutingKey: b.key,
+			Arguments:  message.AppendTable(nil, b.headers),
+		})
 		c.await(wire091.IDQueueBindOk)
 	}
 	for i := range 4 {
@@ -143,7 +156,10 @@ func (x *mixed) reconnect() {
 	c := x.clients[at]
 	x.did("client %d leaves, abruptly %v", at, abruptly)
 	c.leave(abruptly)
-	waitFor(x.t, func() bool { q, _ := x.memory.look().Queue("/", c.idle()); return q.Consumers == 0 })
+	waitFor(x.t, func() bool {
+		q, _ := x.memory.look().Queue("/", c.idle())
+		return q.Consumers == 0
+	})
 	for _, y := range c.its() {
 		x.release(y, true)
 		x.drop(y)
@@ -167,7 +183,8 @@ func (x *mixed) compare() {
 		}
 		is, _ := x.memory.look().Queue("/", q.name)
 		if is.Ready != len(q.ready) || is.Unacknowledged != held || is.Consumers != consumers {
-			x.t.Errorf("%s has %d ready, %d unacknowledged and %d consumers, want %d, %d and %d", q.name, is.Ready, is.Unacknowledged, is.Consumers, len(q.ready), held, consumers)
+			x.t.Errorf("%s has %d ready, %d unacknowledged and %d consumers, want %d, %d and %d",
+				q.name, is.Ready, is.Unacknowledged, is.Consumers, len(q.ready), held, consumers)
 		}
 	}
 }
@@ -182,7 +199,8 @@ func (x *mixed) destination() (exchange, key string) {
 		}
 		return "", x.anyQueue().name
 	}
-	return pick(x.rng, "amq.direct", "amq.fanout", "amq.topic", "amq.headers", "later", "later", "hashed", "spread", "any"), pick(x.rng, keys...)
+	return pick(x.rng, "amq.direct", "amq.fanout", "amq.topic", "amq.headers", "later",
+		"later", "hashed", "spread", "any"), pick(x.rng, keys...)
 }
 
 // settles takes some of what a taker holds.

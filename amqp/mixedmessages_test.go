@@ -109,8 +109,10 @@ func value091(rng *rand.Rand, depth int) any {
 	case n == 18 && depth < 2:
 		return message.Table{{Key: "one", Value: value091(rng, depth+1)}, {Key: "x-two", Value: value091(rng, depth+1)}}
 	}
-	return pick[any](rng, nil, true, false, int8(-3), uint8(200), int16(-300), uint16(60000), int32(-70000), uint32(1<<31), int64(-1<<40), float32(1.5), -2.25,
-		"text", "", "ü", "\xff", "with\x00nul", strings.Repeat("x", 4097), message.Timestamp(1_700_000_000), []byte{0, 255}, message.Decimal{Scale: 2, Value: 314})
+	return pick[any](rng, nil, true, false, int8(-3), uint8(200), int16(-300), uint16(60000),
+		int32(-70000), uint32(1<<31), int64(-1<<40), float32(1.5), -2.25,
+		"text", "", "ü", "\xff", "with\x00nul", strings.Repeat("x", 4097), message.Timestamp(1_700_000_000),
+		[]byte{0, 255}, message.Decimal{Scale: 2, Value: 314})
 }
 
 func make091(rng *rand.Rand, number int) *content091 {
@@ -142,7 +144,10 @@ func make091(rng *rand.Rand, number int) *content091 {
 				x.headers = append(x.headers, message.Field{Key: key, Value: value091(rng, 0)})
 			}
 		}
-		x.headers = append(x.headers, message.Field{Key: "colour", Value: pick(rng, "red", "blue")}, message.Field{Key: "size", Value: int32(rng.IntN(2))})
+		x.headers = append(x.headers, message.Field{
+			Key:   "colour",
+			Value: pick(rng, "red", "blue"),
+		}, message.Field{Key: "size", Value: int32(rng.IntN(2))})
 		if chance(rng, 4) {
 			x.headers = append(x.headers, message.Field{Key: "x-delay", Value: pick[int32](rng, 1000, 2500)})
 		}
@@ -174,9 +179,18 @@ func (x *content091) over091() look {
 // addProperties adds all but the headers.
 func addProperties(l look, p *message.Properties) {
 	for which, value := range map[message.Property]any{
-		message.PropContentType: p.ContentType, message.PropContentEncoding: p.ContentEncoding, message.PropDeliveryMode: p.DeliveryMode,
-		message.PropPriority: p.Priority, message.PropCorrelationID: p.CorrelationID, message.PropReplyTo: p.ReplyTo, message.PropExpiration: p.Expiration,
-		message.PropMessageID: p.MessageID, message.PropTimestamp: p.Timestamp, message.PropType: p.Type, message.PropUserID: p.UserID, message.PropAppID: p.AppID,
+		message.PropContentType:     p.ContentType,
+		message.PropContentEncoding: p.ContentEncoding,
+		message.PropDeliveryMode:    p.DeliveryMode,
+		message.PropPriority:        p.Priority,
+		message.PropCorrelationID:   p.CorrelationID,
+		message.PropReplyTo:         p.ReplyTo,
+		message.PropExpiration:      p.Expiration,
+		message.PropMessageID:       p.MessageID,
+		message.PropTimestamp:       p.Timestamp,
+		message.PropType:            p.Type,
+		message.PropUserID:          p.UserID,
+		message.PropAppID:           p.AppID,
 	} {
 		if p.Has(which) {
 			l[names091[which]] = fmt.Sprint(value)
@@ -185,14 +199,24 @@ func addProperties(l look, p *message.Properties) {
 }
 
 var names091 = map[message.Property]string{
-	message.PropContentType: "content-type", message.PropContentEncoding: "content-encoding", message.PropDeliveryMode: "delivery-mode",
-	message.PropPriority: "priority", message.PropCorrelationID: "correlation-id", message.PropReplyTo: "reply-to", message.PropExpiration: "expiration",
-	message.PropMessageID: "message-id", message.PropTimestamp: "timestamp", message.PropType: "type", message.PropUserID: "user-id", message.PropAppID: "app-id",
+	message.PropContentType:     "content-type",
+	message.PropContentEncoding: "content-encoding",
+	message.PropDeliveryMode:    "delivery-mode",
+	message.PropPriority:        "priority",
+	message.PropCorrelationID:   "correlation-id",
+	message.PropReplyTo:         "reply-to",
+	message.PropExpiration:      "expiration",
+	message.PropMessageID:       "message-id",
+	message.PropTimestamp:       "timestamp",
+	message.PropType:            "type",
+	message.PropUserID:          "user-id",
+	message.PropAppID:           "app-id",
 }
 
 // names10 are the fields of the section properties.
 var names10 = []string{
-	"message-id", "user-id", "to", "subject", "reply-to", "correlation-id", "content-type", "content-encoding", "absolute-expiry-time", "creation-time",
+	"message-id", "user-id", "to", "subject", "reply-to", "correlation-id", "content-type",
+	"content-encoding", "absolute-expiry-time", "creation-time",
 	"group-id", "group-sequence", "reply-to-group-id",
 }
 
@@ -314,15 +338,19 @@ func value10(rng *rand.Rand, simple bool) any {
 		return pick[any](rng, amqp10.List{value10(rng, true), value10(rng, true)}, amqp10.Array{int32(1), int32(2)},
 			amqp10.Map{{Key: "one", Value: value10(rng, true)}, {Key: amqp10.Symbol("two"), Value: value10(rng, true)}})
 	}
-	return pick[any](rng, nil, true, uint8(1), uint16(2), uint32(3), uint64(4), int8(-1), int16(-2), int32(-3), int64(-4), float32(0.5), 0.25,
-		"text", "", "ü", strings.Repeat("y", 5000), amqp10.Symbol("symbol"), amqp10.Binary{1, 255}, amqp10.Timestamp(1_700_000_000_000), amqp10.Char('c'), uuidValue)
+	return pick[any](rng, nil, true, uint8(1), uint16(2), uint32(3), uint64(4),
+		int8(-1), int16(-2), int32(-3), int64(-4), float32(0.5), 0.25,
+		"text", "", "ü", strings.Repeat("y", 5000), amqp10.Symbol("symbol"), amqp10.Binary{1, 255},
+		amqp10.Timestamp(1_700_000_000_000), amqp10.Char('c'), uuidValue)
 }
 
 func make10(rng *rand.Rand, number int, to string) *content10 {
 	x := &content10{}
 	if !chance(rng, 3) {
 		x.header = amqp10.List{nil, nil, nil}
-		for i, value := range []any{chance(rng, 2), uint8(rng.IntN(10)), pick[any](rng, nil, nil, nil, uint32(1000), uint32(2500), uint32(hour))} {
+		for i, value := range []any{
+			chance(rng, 2), uint8(rng.IntN(10)), pick[any](rng, nil, nil, nil, uint32(1000), uint32(2500), uint32(hour)),
+		} {
 			if !chance(rng, 3) {
 				x.header[i] = value
 			}
@@ -350,9 +378,12 @@ func make10(rng *rand.Rand, number int, to string) *content10 {
 	if to != "" || chance(rng, 2) {
 		x.properties = make(amqp10.List, len(names10))
 		for i, value := range []any{
-			pick[any](rng, "id", uint64(7), uuidValue, amqp10.Binary{1, 255}, strings.Repeat("i", 256)), amqp10.Binary("guest"), "somewhere", "subject",
-			pick(rng, "/queues/a%2Fb%20c", "elsewhere"), pick[any](rng, "correlation", uint64(1<<63), uuidValue, amqp10.Binary("b")), amqp10.Symbol("text/plain"),
-			amqp10.Symbol("gzip"), amqp10.Timestamp(1_800_000_000_000), amqp10.Timestamp(1_700_000_001_234), "group", uint32(5), "other group",
+			pick[any](rng, "id", uint64(7), uuidValue, amqp10.Binary{1, 255}, strings.Repeat("i", 256)),
+			amqp10.Binary("guest"), "somewhere", "subject",
+			pick(rng, "/queues/a%2Fb%20c", "elsewhere"), pick[any](rng, "correlation", uint64(1<<63), uuidValue, amqp10.Binary("b")),
+			amqp10.Symbol("text/plain"),
+			amqp10.Symbol("gzip"), amqp10.Timestamp(1_800_000_000_000),
+			amqp10.Timestamp(1_700_000_001_234), "group", uint32(5), "other group",
 		} {
 			if chance(rng, 2) {
 				x.properties[i] = value
@@ -368,7 +399,8 @@ func make10(rng *rand.Rand, number int, to string) *content10 {
 				x.application = append(x.application, amqp10.Pair{Key: key, Value: value10(rng, true)})
 			}
 		}
-		x.application = append(x.application, amqp10.Pair{Key: "colour", Value: pick(rng, "red", "blue")}, amqp10.Pair{Key: "size", Value: int32(rng.IntN(2))})
+		x.application = append(x.application, amqp10.Pair{Key: "colour", Value: pick(rng, "red", "blue")},
+			amqp10.Pair{Key: "size", Value: int32(rng.IntN(2))})
 	}
 	text := fmt.Sprintf("message %d", number)
 	switch rng.IntN(6) {
@@ -608,7 +640,8 @@ func seen10(h *amqp10.Head, whole []byte) (l look, err error) {
 	return l, err
 }
 
-// unlike says what of a look is not as it should be, "" for nothing. Where the octets are to be compared, what they say is not.
+// unlike says what of a look is not as it should be, "" for nothing. Where the octets are to be
+// compared, what they say is not.
 func (l look) unlike(want look) string {
 	l = maps.Clone(l)
 	if _, octets := want["bare"]; !octets {

@@ -9,8 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// mixedModel is the slow and obvious broker: lists of messages, sorted and counted anew each time. Who of several consumers gets a message
-// it does not know, only who may, and that nobody waits while there is something.
+// mixedModel is the slow and obvious broker: lists of messages, sorted and counted anew each time.
+// Who of several consumers gets a message it does not know, only who may, and that nobody waits
+// while there is something.
 type mixedModel struct {
 	now    int64 // Unix ms
 	step   int
@@ -69,7 +70,8 @@ type death struct {
 	either        bool // it may have expired, or been too much
 }
 
-// taker is who may get messages: a consumer of AMQP 0-9-1, a link of AMQP 1.0, or a channel's gets, which have no queue.
+// taker is who may get messages: a consumer of AMQP 0-9-1, a link of AMQP 1.0, or a channel's gets,
+// which have no queue.
 type taker struct {
 	name   string
 	v10    bool
@@ -137,7 +139,9 @@ func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed
 	r := x.route()
 	var to []*mixedQueue
 	for _, q := range m.queues {
-		if slices.ContainsFunc(slices.Concat([]string{key}, r.copies, r.blind), func(key string) bool { return leads(exchange, key, q.name, r.headers) }) {
+		if slices.ContainsFunc(slices.Concat([]string{key}, r.copies, r.blind), func(key string) bool {
+			return leads(exchange, key, q.name, r.headers)
+		}) {
 			to = append(to, q)
 		}
 	}
@@ -145,7 +149,15 @@ func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed
 		return true, false
 	}
 	for _, q := range to {
-		s := &stored{content: x, exchange: exchange, key: key, rank: 2 * m.step, priority: q.rank(r.priority), remarks: look{}, waited: waited}
+		s := &stored{
+			content:  x,
+			exchange: exchange,
+			key:      key,
+			rank:     2 * m.step,
+			priority: q.rank(r.priority),
+			remarks:  look{},
+			waited:   waited,
+		}
 		ttl := r.ttl
 		if q.ttl > 0 && (ttl == 0 || q.ttl < ttl) {
 			ttl = q.ttl
@@ -176,7 +188,15 @@ func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 	if q.quorum {
 		letter.failedEarlier = x.failed
 	}
-	letter.death = &death{queue: q.name, reason: reason, at: m.now, exchange: x.exchange, keys: []any{x.key}, expiration: r.ttl, keyed: q.deadKey != ""}
+	letter.death = &death{
+		queue:      q.name,
+		reason:     reason,
+		at:         m.now,
+		exchange:   x.exchange,
+		keys:       []any{x.key},
+		expiration: r.ttl,
+		keyed:      q.deadKey != "",
+	}
 	letter.death.either = reason != "rejected" && q.limit > 0 && x.expires > 0 && x.expires <= m.now
 	for _, key := range r.copies {
 		letter.death.keys = append(letter.death.keys, key)
@@ -292,7 +312,8 @@ func (m *mixedModel) matchOne() bool {
 	return false
 }
 
-// diedOtherwise turns around why a message has died that was both too old and too much: which of both comes first is no promise.
+// diedOtherwise turns around why a message has died that was both too old and too much: which of
+// both comes first is no promise.
 func (x *stored) diedOtherwise() bool {
 	if x.death == nil || !x.death.either {
 		return false
@@ -366,8 +387,14 @@ func (d *death) show(l look, v10 bool) {
 		}
 	}
 	if !v10 {
-		t := message.Table{{Key: "count", Value: int64(1)}, {Key: "reason", Value: d.reason}, {Key: "queue", Value: d.queue}, {Key: "exchange", Value: d.exchange},
-			{Key: "time", Value: message.Timestamp(d.at / 1000)}, {Key: "routing-keys", Value: d.keys}}
+		t := message.Table{
+			{Key: "count", Value: int64(1)},
+			{Key: "reason", Value: d.reason},
+			{Key: "queue", Value: d.queue},
+			{Key: "exchange", Value: d.exchange},
+			{Key: "time", Value: message.Timestamp(d.at / 1000)},
+			{Key: "routing-keys", Value: d.keys},
+		}
 		if d.expiration > 0 {
 			t = append(t, message.Field{Key: "original-expiration", Value: fmt.Sprint(d.expiration)})
 		}
@@ -379,7 +406,15 @@ func (d *death) show(l look, v10 bool) {
 	}
 	at := amqp10.Timestamp(d.at / 1000 * 1000)
 	symbols := amqp10.Map{}
-	for key, value := range map[string]any{"queue": d.queue, "reason": d.reason, "count": uint64(1), "first-time": at, "last-time": at, "exchange": d.exchange, "routing-keys": d.keys} {
+	for key, value := range map[string]any{
+		"queue":        d.queue,
+		"reason":       d.reason,
+		"count":        uint64(1),
+		"first-time":   at,
+		"last-time":    at,
+		"exchange":     d.exchange,
+		"routing-keys": d.keys,
+	} {
 		symbols = append(symbols, amqp10.Pair{Key: amqp10.Symbol(key), Value: value})
 	}
 	if d.expiration > 0 {
@@ -409,8 +444,16 @@ var bindings = []struct {
 	{exchange: "amq.topic", key: "a.*", queue: "ranked"},
 	{exchange: "amq.topic", key: "#.c", queue: "aged"},
 	{exchange: "amq.topic", key: "#", queue: "quorum"},
-	{exchange: "amq.headers", queue: "plain", headers: message.Table{{Key: "x-match", Value: "all"}, {Key: "colour", Value: "red"}, {Key: "size", Value: int32(1)}}},
-	{exchange: "amq.headers", queue: "ranked", headers: message.Table{{Key: "x-match", Value: "any"}, {Key: "colour", Value: "blue"}, {Key: "size", Value: int32(0)}}},
+	{
+		exchange: "amq.headers",
+		queue:    "plain",
+		headers:  message.Table{{Key: "x-match", Value: "all"}, {Key: "colour", Value: "red"}, {Key: "size", Value: int32(1)}},
+	},
+	{
+		exchange: "amq.headers",
+		queue:    "ranked",
+		headers:  message.Table{{Key: "x-match", Value: "any"}, {Key: "colour", Value: "blue"}, {Key: "size", Value: int32(0)}},
+	},
 	{exchange: "letters", queue: "dead"},
 	{exchange: "later", key: "a.b", queue: "plain"},
 	{exchange: "later", key: "b", queue: "ranked"},
@@ -421,7 +464,11 @@ var bindings = []struct {
 
 // exchanges that are made, with their types. Those that choose among queues have one.
 var exchanges = []struct{ name, kind string }{
-	{"letters", "fanout"}, {"later", "x-delayed-message"}, {"hashed", "x-consistent-hash"}, {"spread", "x-modulus-hash"}, {"any", "x-random"},
+	{"letters", "fanout"},
+	{"later", "x-delayed-message"},
+	{"hashed", "x-consistent-hash"},
+	{"spread", "x-modulus-hash"},
+	{"any", "x-random"},
 }
 
 // leads says whether a key takes a message from an exchange to a queue.
@@ -443,7 +490,8 @@ func leads(exchange, key, queue string, headers map[string]any) bool {
 				return true
 			}
 		case "amq.headers":
-			colour, size := headers["colour"] == b.headers[1].Value, headers["size"] == b.headers[2].Value
+			colour := headers["colour"] == b.headers[1].Value
+			size := headers["size"] == b.headers[2].Value
 			if colour && size || (colour || size) && b.headers[0].Value == "any" {
 				return true
 			}
@@ -457,7 +505,9 @@ func leads(exchange, key, queue string, headers map[string]any) bool {
 // mixedQueues are made for each walk.
 func mixedQueues() []*mixedQueue {
 	letters := func(q *mixedQueue, exchange, key string) *mixedQueue {
-		q.deadLetters, q.dead, q.deadKey = true, exchange, key
+		q.deadLetters = true
+		q.dead = exchange
+		q.deadKey = key
 		if q.arguments = append(q.arguments, message.Field{Key: "x-dead-letter-exchange", Value: exchange}); key != "" {
 			q.arguments = append(q.arguments, message.Field{Key: "x-dead-letter-routing-key", Value: key})
 		}
@@ -468,9 +518,20 @@ func mixedQueues() []*mixedQueue {
 		{name: "plain"},
 		letters(&mixedQueue{name: "ranked", arguments: long("x-max-priority", 5), priorities: 5}, "letters", ""),
 		letters(&mixedQueue{name: "short", arguments: long("x-max-length", 3), limit: 3}, "", "dead"),
-		{name: "full", arguments: append(long("x-max-length", 4), message.Field{Key: "x-overflow", Value: "reject-publish"}), limit: 4, refuses: true},
+		{
+			name:      "full",
+			arguments: append(long("x-max-length", 4), message.Field{Key: "x-overflow", Value: "reject-publish"}),
+			limit:     4,
+			refuses:   true,
+		},
 		letters(&mixedQueue{name: "aged", arguments: long("x-message-ttl", 2000), ttl: 2000}, "letters", "old"),
-		letters(&mixedQueue{name: "quorum", arguments: append(long("x-delivery-limit", 2), message.Field{Key: "x-queue-type", Value: "quorum"}), failures: 2, quorum: true, priorities: 31}, "letters", ""),
+		letters(&mixedQueue{
+			name:       "quorum",
+			arguments:  append(long("x-delivery-limit", 2), message.Field{Key: "x-queue-type", Value: "quorum"}),
+			failures:   2,
+			quorum:     true,
+			priorities: 31,
+		}, "letters", ""),
 		{name: "dead"},
 	}
 }

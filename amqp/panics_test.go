@@ -33,8 +33,14 @@ func (c panickyConn) count() {
 	}
 }
 
-func (c panickyConn) Read(b []byte) (int, error)  { c.count(); return c.Conn.Read(b) }
-func (c panickyConn) Write(b []byte) (int, error) { c.count(); return c.Conn.Write(b) }
+func (c panickyConn) Read(b []byte) (int, error) {
+	c.count()
+	return c.Conn.Read(b)
+}
+func (c panickyConn) Write(b []byte) (int, error) {
+	c.count()
+	return c.Conn.Write(b)
+}
 
 // The bubble of converse fails the test if a goroutine is left behind.
 func TestAPanicAtAnyPointEndsTheConnectionAndReleasesIt(t *testing.T) {

@@ -74,8 +74,8 @@ func New(o Options) *Server {
 	}
 }
 
-// Serve accepts clients at a port until ctx is done or the server closes; then it answers nil. With a TLS configuration
-// clients speak TLS. The port is closed.
+// Serve accepts clients at a port until ctx is done or the server closes; then it answers nil. With
+// a TLS configuration clients speak TLS. The port is closed.
 func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) error {
 	l := listener.New(port, listener.Options{Open: s.Sockets, Max: s.opts.ConnectionsMax, Logger: s.opts.Logger})
 	if !s.listen(l) {
@@ -136,8 +136,8 @@ func (s *Server) serve(nc net.Conn, t *tls.Config) {
 	}
 }
 
-// greet finds out what a client speaks, and makes its endpoint; nil if it is none. (A function of its own, so that its frame is not on the
-// stack of an idle connection: that fits into 4 KiB.)
+// greet finds out what a client speaks, and makes its endpoint; nil if it is none. (A function of
+// its own, so that its frame is not on the stack of an idle connection: that fits into 4 KiB.)
 func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
 	log := s.opts.Logger.With("peer", nc.RemoteAddr().String())
 	secured, err := s.secure(nc, t)

@@ -269,7 +269,12 @@ func TestClientsThatDoNotAnswerAreCutOffWhenCloseMustEnd(t *testing.T) {
 		c := l.dial()
 		go func() { _, _ = io.Copy(io.Discard, c) }()
 		hello := []byte(v091.Header)
-		for _, m := range []wire.Method{&wire.ConnectionStartOk{Mechanism: "PLAIN", Response: []byte("\x00u\x00p")}, &wire.ConnectionTuneOk{}, &wire.ConnectionOpen{VirtualHost: "/"}} {
+		for _, m := range []wire.Method{
+			&wire.ConnectionStartOk{
+				Mechanism: "PLAIN",
+				Response:  []byte("\x00u\x00p"),
+			}, &wire.ConnectionTuneOk{}, &wire.ConnectionOpen{VirtualHost: "/"},
+		} {
 			hello = wire.AppendMethod(hello, 0, m)
 		}
 		if _, err := c.Write(hello); err != nil {
@@ -333,7 +338,10 @@ func TestClientsAreServedOverTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	go s.Serve(context.Background(), l, &tls.Config{Certificates: []tls.Certificate{certificate}, MinVersion: tls.VersionTLS12}) //nolint:errcheck // serve waits for it
+	go s.Serve(context.Background(), l, &tls.Config{
+		Certificates: []tls.Certificate{certificate},
+		MinVersion:   tls.VersionTLS12,
+	}) //nolint:errcheck // serve waits for it
 	roots := x509.NewCertPool()
 	roots.AddCert(certificate.Leaf)
 	c, err := client.DialTLS("amqps://guest:guest@"+l.Addr().String()+"/", &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12})

@@ -19,7 +19,8 @@ const lingerTimeout = time.Second
 // speaker makes what a connection speaks.
 type speaker func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol
 
-// protocol is one that is spoken here, by the header that its clients begin with. All headers are equally long.
+// protocol is one that is spoken here, by the header that its clients begin with. All headers are
+// equally long.
 type protocol struct {
 	header string
 	speak  speaker
@@ -29,8 +30,9 @@ var protocols = []protocol{
 	{v091.Header, v091.New}, {v091.HeaderOld, v091.New}, {v10.HeaderSASL, v10.NewSASL}, {v10.Header, v10.New},
 }
 
-// sniff reads a connection's protocol header, and answers what it is for. Anything that no header begins with is answered, as soon as
-// that is clear, with the one of AMQP 0-9-1; the error says what came.
+// sniff reads a connection's protocol header, and answers what it is for. Anything that no header
+// begins with is answered, as soon as that is clear, with the one of AMQP 0-9-1; the error says
+// what came.
 func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 	_ = c.SetDeadline(until)
 	var b [len(v091.Header)]byte
@@ -51,7 +53,8 @@ func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 	}
 }
 
-// refuse answers with our header and lets the peer read it: to close with its octets unread would reset the connection.
+// refuse answers with our header and lets the peer read it: to close with its octets unread would
+// reset the connection.
 func refuse(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(lingerTimeout))
 	if _, err := io.WriteString(c, v091.Header); err != nil {

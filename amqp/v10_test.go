@@ -57,7 +57,8 @@ func TestAClientOfAMQP10SendsAndReceives(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if string(m.GetData()) != body || m.ApplicationProperties["n"] != int64(7) || *m.Properties.Subject != "about" || !m.Header.Durable {
+		if string(m.GetData()) != body || m.ApplicationProperties["n"] != int64(7) ||
+			*m.Properties.Subject != "about" || !m.Header.Durable {
 			t.Errorf("%d octets came as %d, %+v, %+v", len(body), len(m.GetData()), m.Header, m.Properties)
 		}
 		if err := receiver.AcceptMessage(ctx, m); err != nil {
@@ -77,7 +78,8 @@ func TestAPublisherHearsThatItsQueueIsGone(t *testing.T) {
 		t.Fatal(status)
 	}
 	var gone *amqp10.LinkError
-	if err := sender.Send(ctx, amqp10.NewMessage([]byte("x")), nil); !errors.As(err, &gone) || gone.RemoteErr.Condition != "amqp:resource-deleted" {
+	if err := sender.Send(ctx, amqp10.NewMessage([]byte("x")), nil); !errors.As(err, &gone) ||
+		gone.RemoteErr.Condition != "amqp:resource-deleted" {
 		t.Errorf("a message to a deleted queue comes to %v", err)
 	}
 }
@@ -99,7 +101,11 @@ func TestMessagesGoFromOneVersionToTheOther(t *testing.T) {
 	if err != nil || !ok || string(got.Body) != "from 1.0" || got.DeliveryMode != 2 || got.Headers["n"] != int64(7) {
 		t.Fatalf("over 0-9-1 came %+v, %v, %v", got, ok, err)
 	}
-	if err := over091.PublishWithContext(ctx, "", "q", false, false, amqp091.Publishing{Body: []byte("from 0-9-1"), MessageId: "m", Headers: amqp091.Table{"k": "v"}}); err != nil {
+	if err := over091.PublishWithContext(ctx, "", "q", false, false, amqp091.Publishing{
+		Body:      []byte("from 0-9-1"),
+		MessageId: "m",
+		Headers:   amqp091.Table{"k": "v"},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	receiver := receiver10(t, ctx, session, "q", nil)
@@ -202,7 +208,8 @@ func TestALinkToNothingIsRefusedAlone(t *testing.T) {
 	sender := sender10(t, ctx, session, "q")
 	for _, target := range []string{"/queues/missing", "/exchanges/missing/k", "/exchanges/", "/other/x"} {
 		var refused *amqp10.Error
-		if _, err := session.NewSender(ctx, target, nil); !errors.As(err, &refused) || refused.Condition != "amqp:not-found" && refused.Condition != "amqp:invalid-field" {
+		if _, err := session.NewSender(ctx, target, nil); !errors.As(err, &refused) ||
+			refused.Condition != "amqp:not-found" && refused.Condition != "amqp:invalid-field" {
 			t.Errorf("a sender to %s: %v", target, err)
 		}
 	}

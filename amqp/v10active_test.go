@@ -12,7 +12,10 @@ import (
 // As RabbitMQ 4.3 has it, by the property rabbitmq:active of a flow.
 func TestReceiversHearWhetherTheirQueueServesThem(t *testing.T) {
 	_, _, address := serve(t, nil)
-	if _, err := channel(t, dial(t, address)).QueueDeclare("single", true, false, false, false, amqp091.Table{"x-queue-type": "quorum", "x-single-active-consumer": true}); err != nil {
+	if _, err := channel(t, dial(t, address)).QueueDeclare("single", true, false, false, false, amqp091.Table{
+		"x-queue-type":             "quorum",
+		"x-single-active-consumer": true,
+	}); err != nil {
 		t.Fatal(err)
 	}
 	hears := func(c *raw10, who string, active bool) {
@@ -23,7 +26,8 @@ func TestReceiversHearWhetherTheirQueueServesThem(t *testing.T) {
 			t.Errorf("%s hears %v (%v), want %v", who, value, err, active)
 		}
 	}
-	first, second := connectRaw10(t, address, opened()).begin(), connectRaw10(t, address, opened()).begin()
+	first := connectRaw10(t, address, opened()).begin()
+	second := connectRaw10(t, address, opened()).begin()
 	first.consumes(0, "single")
 	hears(first, "the first", true)
 	second.consumes(0, "single")

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// What was made of one message is taken for the next one that begins alike: each has to come as it was sent all the same.
+// What was made of one message is taken for the next one that begins alike: each has to come as it
+// was sent all the same.
 func TestMessagesThatBeginAlikeComeAsTheyWereSent(t *testing.T) {
 	head := func(durable bool, id any) []byte {
 		b := amqp10.AppendSection(nil, amqp10.SectionHeader, amqp10.List{durable})
@@ -21,8 +22,10 @@ func TestMessagesThatBeginAlikeComeAsTheyWereSent(t *testing.T) {
 	value := amqp10.AppendSection(nil, amqp10.SectionValue, "value")
 	messages := [][]byte{
 		data("bare"), data("a"), data("longer"),
-		slices.Concat(head(true, nil), data("one")), slices.Concat(head(true, nil), data("two")), slices.Concat(head(true, nil), data("two"), data("more")),
-		slices.Concat(head(true, nil), value), slices.Concat(head(true, nil), data("three")), slices.Concat(head(false, nil), data("three")),
+		slices.Concat(head(true, nil), data("one")), slices.Concat(head(true, nil), data("two")),
+		slices.Concat(head(true, nil), data("two"), data("more")),
+		slices.Concat(head(true, nil), value), slices.Concat(head(true, nil), data("three")),
+		slices.Concat(head(false, nil), data("three")),
 		slices.Concat(head(true, "id"), data("x")), slices.Concat(head(true, "id"), data("y")), slices.Concat(head(true, "no"), data("z")),
 		data("bare"),
 	}

@@ -11,7 +11,8 @@ import (
 func TestAnAlarmClosesTheWindowOfSessionsThatPublish(t *testing.T) {
 	flow := new(session.Flow)
 	_, _, address := serve(t, func(o *amqp.Options) { o.Endpoint.Flow = flow })
-	publisher, consumer := connectRaw10(t, address, opened()).begin(), connectRaw10(t, address, opened()).begin()
+	publisher := connectRaw10(t, address, opened()).begin()
+	consumer := connectRaw10(t, address, opened()).begin()
 	publisher.publishes(0, "q", 0)
 	consumer.consumes(0, "other")
 	publisher.message(0, 0, "before")
@@ -19,7 +20,8 @@ func TestAnAlarmClosesTheWindowOfSessionsThatPublish(t *testing.T) {
 	window := func(c *raw10, when string, next uint32, open bool) {
 		t.Helper()
 		if f := expect[wire.Flow](c); f.NextIncomingID.Value != next || (f.IncomingWindow > 0) != open {
-			t.Fatalf("%s: a window of %d from transfer %d, want open %v from %d", when, f.IncomingWindow, f.NextIncomingID.Value, open, next)
+			t.Fatalf("%s: a window of %d from transfer %d, want open %v from %d",
+				when, f.IncomingWindow, f.NextIncomingID.Value, open, next)
 		}
 	}
 

@@ -52,7 +52,8 @@ func TestABrowserLeavesTheQueueAsItIs(t *testing.T) {
 		m.wantReady(t, "q", len(bodies))
 	}
 	ctx, s := dial10(t, address)
-	if got, err := receiver10(t, ctx, s, "q", nil).Receive(ctx, nil); err != nil || !got.Header.FirstAcquirer || got.Header.DeliveryCount != 0 {
+	if got, err := receiver10(t, ctx, s, "q", nil).Receive(ctx, nil); err != nil ||
+		!got.Header.FirstAcquirer || got.Header.DeliveryCount != 0 {
 		t.Errorf("a consumer gets %+v, %v", got, err)
 	}
 }
@@ -111,7 +112,10 @@ func TestABrowserSkipsAnUnreadableMessageOnlyIfItIsGone(t *testing.T) {
 			attach := o.Endpoint.Attach
 			o.Endpoint.Attach = func(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
 				s, err := attach(ctx, a, e)
-				return unreadable{s, func() { failed <- struct{}{}; <-proceed }}, err
+				return unreadable{s, func() {
+					failed <- struct{}{}
+					<-proceed
+				}}, err
 			}
 		})
 		sendsTo(t, address, "q", "1", "2")
@@ -159,7 +163,10 @@ func TestAMessageAboveTheReceiversMaxSizeStaysInItsQueue(t *testing.T) {
 		if e := errorIn(t, expect[wire.Detach](c).Error); e.Condition != "amqp:link:message-size-exceeded" {
 			t.Errorf("the link ends with %+v", e)
 		}
-		waitFor(t, func() bool { q, _ := m.look().Queue("/", "q"); return q.Consumers == 0 })
+		waitFor(t, func() bool {
+			q, _ := m.look().Queue("/", "q")
+			return q.Consumers == 0
+		})
 		m.wantReady(t, "q", x.left)
 	}
 }

@@ -15,9 +15,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Cases that other brokers and clients have failed, over frames. Their reports are named where they are public.
+// Cases that other brokers and clients have failed, over frames. Their reports are named where they
+// are public.
 
-// pipeRaw10 connects over a pipe without a buffer: while the client does not read, the broker cannot write.
+// pipeRaw10 connects over a pipe without a buffer: while the client does not read, the broker
+// cannot write.
 func pipeRaw10(t *testing.T) *raw10 {
 	t.Helper()
 	s, _, _ := serve(t, func(o *amqp.Options) {
@@ -106,14 +108,23 @@ func TestOutcomesSayWhatBecomesOfADelivery(t *testing.T) {
 			_, m, address := serve(t, nil)
 			ch := channel(t, dial(t, address))
 			declare(t, ch, "dead")
-			if _, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-queue-type": "quorum", "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}); err != nil {
+			if _, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{
+				"x-queue-type":              "quorum",
+				"x-dead-letter-exchange":    "",
+				"x-dead-letter-routing-key": "dead",
+			}); err != nil {
 				t.Fatal(err)
 			}
 			if err := ch.Publish("", "q", false, false, amqp091.Publishing{Body: []byte("x")}); err != nil {
 				t.Fatal(err)
 			}
 			c := connectRaw10(t, address, opened()).begin()
-			c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("q"), DefaultOutcome: x.otherwise}), Target: terminus(&wire.Target{})})
+			c.send(0, &wire.Attach{
+				Name:     "l",
+				Receiver: true,
+				Source:   terminus(&wire.Source{Address: address10("q"), DefaultOutcome: x.otherwise}),
+				Target:   terminus(&wire.Target{}),
+			})
 			expect[wire.Attach](c)
 			c.credit(0, 0, 1, nil)
 			if _, h, _ := c.received(); header10(t, h) != "first true, failed 0" {
@@ -171,7 +182,10 @@ func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 			_, _, address := serve(t, nil)
 			ch := channel(t, dial(t, address))
 			declare(t, ch, "q")
-			if _, err := ch.QueueDeclare("full", false, false, false, false, amqp091.Table{"x-max-length": 0, "x-overflow": "reject-publish"}); err != nil {
+			if _, err := ch.QueueDeclare("full", false, false, false, false, amqp091.Table{
+				"x-max-length": 0,
+				"x-overflow":   "reject-publish",
+			}); err != nil {
 				t.Fatal(err)
 			}
 			c := connectRaw10(t, address, opened()).begin()
@@ -180,7 +194,11 @@ func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 			expect[wire.Flow](c)
 			send := func(id uint32, to any, settled bool) {
 				p := amqp10.Append(nil, amqp10.Described{Descriptor: uint64(amqp10.SectionProperties), Value: amqp10.List{nil, nil, to}})
-				c.transfer(&wire.Transfer{DeliveryID: wire.Some(id), DeliveryTag: []byte{9, byte(id)}, Settled: settled}, append(p, data10("x")...))
+				c.transfer(&wire.Transfer{
+					DeliveryID:  wire.Some(id),
+					DeliveryTag: []byte{9, byte(id)},
+					Settled:     settled,
+				}, append(p, data10("x")...))
 			}
 			for id := uint32(0); id < 2200; id += 2 { // they take no credit for ever
 				send(id, x.to, false)
@@ -208,7 +226,8 @@ func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 				return
 			}
 			e := errorIn(t, await[wire.Detach](c).Error)
-			if tag, _ := e.Info.Get("delivery-tag"); e.Condition != x.condition || !bytes.Equal(tag.(amqp10.Binary), []byte{9, 2200 & 0xff}) {
+			if tag, _ := e.Info.Get("delivery-tag"); e.Condition != x.condition ||
+				!bytes.Equal(tag.(amqp10.Binary), []byte{9, 2200 & 0xff}) {
 				t.Errorf("a settled one ends the link with %+v", e)
 			}
 		})
@@ -224,7 +243,12 @@ func TestAPublisherSettlesAsItsLinkSays(t *testing.T) {
 	}{{0, false, true}, {0, true, false}, {1, true, true}, {1, false, false}, {2, true, true}, {2, false, true}} {
 		c := dialRaw10(t, opened())
 		c.publishes(1, "other", 0)
-		c.send(0, &wire.Attach{Name: "l", SenderSettleMode: x.mode, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{Address: address10("q")})})
+		c.send(0, &wire.Attach{
+			Name:             "l",
+			SenderSettleMode: x.mode,
+			Source:           terminus(&wire.Source{}),
+			Target:           terminus(&wire.Target{Address: address10("q")}),
+		})
 		if a := expect[wire.Attach](c); a.SenderSettleMode != x.mode {
 			t.Errorf("mode %d is answered by %d", x.mode, a.SenderSettleMode)
 		}
@@ -283,7 +307,12 @@ func TestFieldsAreWrittenToTheLast(t *testing.T) {
 	count(wire.CodeOpen, 10)
 	c.send(0, &wire.Begin{IncomingWindow: 10})
 	count(wire.CodeBegin, 8)
-	c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("q")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:     "l",
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10("q")}),
+		Target:   terminus(&wire.Target{}),
+	})
 	count(wire.CodeAttach, 14)
 	c.publishes(1, "q", 0)
 	c.message(1, 0, "x")
@@ -308,9 +337,12 @@ func TestTerminiAreTakenAsClientsWriteThem(t *testing.T) {
 		receiver       bool
 		source, target []byte
 	}{
-		"outcomes as a list":        {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, amqp10.List(outcomes)), list(wire.CodeTarget)},
-		"outcomes as an array":      {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, amqp10.Array(outcomes)), list(wire.CodeTarget)},
-		"one outcome":               {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, outcomes[0]), list(wire.CodeTarget)},
+		"outcomes as a list": {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, amqp10.List(outcomes)),
+			list(wire.CodeTarget)},
+		"outcomes as an array": {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, amqp10.Array(outcomes)),
+			list(wire.CodeTarget)},
+		"one outcome": {true, list(wire.CodeSource, "q", nil, nil, nil, nil, nil, nil, nil, nil, outcomes[0]),
+			list(wire.CodeTarget)},
 		"a target that is not kept": {false, list(wire.CodeSource), list(wire.CodeTarget, "q", uint32(0))},
 		"no target of the client's": {true, list(wire.CodeSource, "q"), nil},
 	} {

@@ -63,9 +63,14 @@ func TestAClientHearsWhoClosesItsConnection(t *testing.T) {
 // rabbitmq/rabbitmq-server#17092
 func TestFramesThatAreNoneCloseTheConnection(t *testing.T) {
 	for name, b := range map[string][]byte{
-		"of 7 octets": {0, 0, 0, 7, 2, 0, 0, 0}, "of 4 GiB": {255, 255, 255, 255, 2, 0, 0, 0}, "whose data begins in its header": {0, 0, 0, 8, 1, 0, 0, 0},
-		"whose data begins behind it": {0, 0, 0, 8, 3, 0, 0, 0}, "of type 9": {0, 0, 0, 9, 2, 9, 0, 0, 0x40}, "of a login": wire.AppendFrame(nil, wire.TypeSASL, 0, &wire.Init{}),
-		"on a channel that is too high": wire.AppendFrame(nil, wire.TypeAMQP, 2000, &wire.Begin{}), "with a handle that is too high": wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Attach{Handle: 5000}),
+		"of 7 octets":                     {0, 0, 0, 7, 2, 0, 0, 0},
+		"of 4 GiB":                        {255, 255, 255, 255, 2, 0, 0, 0},
+		"whose data begins in its header": {0, 0, 0, 8, 1, 0, 0, 0},
+		"whose data begins behind it":     {0, 0, 0, 8, 3, 0, 0, 0},
+		"of type 9":                       {0, 0, 0, 9, 2, 9, 0, 0, 0x40},
+		"of a login":                      wire.AppendFrame(nil, wire.TypeSASL, 0, &wire.Init{}),
+		"on a channel that is too high":   wire.AppendFrame(nil, wire.TypeAMQP, 2000, &wire.Begin{}),
+		"with a handle that is too high":  wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Attach{Handle: 5000}),
 	} {
 		c := dialRaw10(t, opened())
 		c.write(b)
@@ -74,7 +79,8 @@ func TestFramesThatAreNoneCloseTheConnection(t *testing.T) {
 		}
 	}
 	for name, b := range map[string][]byte{
-		"that ends within": {0, 0, 0, 13, 2, 0, 0, 0, 0, 0x53, 0x13, 0xc0, 9}, "without a field that it needs": {0, 0, 0, 12, 2, 0, 0, 0, 0, 0x53, 0x14, 0x45},
+		"that ends within":              {0, 0, 0, 13, 2, 0, 0, 0, 0, 0x53, 0x13, 0xc0, 9},
+		"without a field that it needs": {0, 0, 0, 12, 2, 0, 0, 0, 0, 0x53, 0x14, 0x45},
 		"with a name that is not UTF-8": wire.AppendFrame(nil, wire.TypeAMQP, 0, &wire.Attach{Name: "\xff"}),
 	} {
 		c := dialRaw10(t, opened())
@@ -91,10 +97,13 @@ func TestLoginsAreAnsweredByAnOutcome(t *testing.T) {
 		init   *wire.Init
 		result uint8
 	}{
-		"good": {&wire.Init{Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest")}, 0}, "nobody": {&wire.Init{Mechanism: "ANONYMOUS"}, 0},
-		"wrong password": {&wire.Init{Mechanism: "PLAIN", Response: []byte("\x00guest\x00x")}, 1}, "not offered": {&wire.Init{Mechanism: "SCRAM-SHA-1"}, 1},
-		"no password": {&wire.Init{Mechanism: "PLAIN"}, 1}, "no certificate": {&wire.Init{Mechanism: "EXTERNAL"}, 1},
-		"a long token": {&wire.Init{Mechanism: "PLAIN", Response: append([]byte("\x00\x00"), make([]byte, 20000)...)}, 1},
+		"good":           {&wire.Init{Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest")}, 0},
+		"nobody":         {&wire.Init{Mechanism: "ANONYMOUS"}, 0},
+		"wrong password": {&wire.Init{Mechanism: "PLAIN", Response: []byte("\x00guest\x00x")}, 1},
+		"not offered":    {&wire.Init{Mechanism: "SCRAM-SHA-1"}, 1},
+		"no password":    {&wire.Init{Mechanism: "PLAIN"}, 1},
+		"no certificate": {&wire.Init{Mechanism: "EXTERNAL"}, 1},
+		"a long token":   {&wire.Init{Mechanism: "PLAIN", Response: append([]byte("\x00\x00"), make([]byte, 20000)...)}, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			nc, err := net.Dial("tcp", mustServe(t))

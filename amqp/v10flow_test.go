@@ -49,7 +49,8 @@ func (c *raw10) taken(id uint32) {
 func TestTheWindowOfAPublisherOpensAgainForEver(t *testing.T) {
 	c := dialRaw10(t, opened())
 	f := c.publishes(0, "q", 0)
-	window, credit := f.NextIncomingID.Value+f.IncomingWindow, f.DeliveryCount.Value+f.LinkCredit.Value
+	window := f.NextIncomingID.Value + f.IncomingWindow
+	credit := f.DeliveryCount.Value + f.LinkCredit.Value
 	const n = 70000
 	for sent := uint32(0); sent < n; {
 		var burst []byte
@@ -79,7 +80,13 @@ func TestAConsumersWindowIsNeverExceeded(t *testing.T) {
 	const n, window = 70000, 400
 	fill(t, address, "q", n)
 	c := connectRaw10(t, address, opened()).begin()
-	c.send(0, &wire.Attach{Name: "l", Receiver: true, SenderSettleMode: 1, Source: terminus(&wire.Source{Address: address10("q")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:             "l",
+		Receiver:         true,
+		SenderSettleMode: 1,
+		Source:           terminus(&wire.Source{Address: address10("q")}),
+		Target:           terminus(&wire.Target{}),
+	})
 	expect[wire.Attach](c)
 	for got := uint32(0); got < n; {
 		c.credit(0, got, 1000000, func(f *wire.Flow) { f.NextIncomingID, f.IncomingWindow = wire.Some(got), window })
@@ -105,7 +112,11 @@ func TestADrainIsAnsweredBehindABigMessage(t *testing.T) {
 	c.message(0, 0, big)
 	c.accepted(0, 0)
 	c.consumes(1, "q")
-	c.credit(1, 0, 5, func(f *wire.Flow) { f.NextIncomingID, f.IncomingWindow, f.Drain = wire.Some(0), 3, true })
+	c.credit(1, 0, 5, func(f *wire.Flow) {
+		f.NextIncomingID = wire.Some(0)
+		f.IncomingWindow = 3
+		f.Drain = true
+	})
 	for range 3 {
 		if _, code, _, _ := c.next(); code != wire.CodeTransfer {
 			t.Fatalf("%v came in the midst of a message", code)
@@ -191,7 +202,11 @@ func TestALinkThatIsAttachedAgainGetsNothingOfTheOneBefore(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 5)
 	c := connectRaw10(t, address, opened()).begin()
-	closed := func(f *wire.Flow) { f.NextIncomingID, f.IncomingWindow, f.Echo = wire.Some(0), 0, false }
+	closed := func(f *wire.Flow) {
+		f.NextIncomingID = wire.Some(0)
+		f.IncomingWindow = 0
+		f.Echo = false
+	}
 	for range 3 {
 		c.consumes(0, "q")
 		c.credit(0, 0, 5, closed) // five wait for the window
@@ -219,7 +234,13 @@ func TestQuestionsBehindAClosedWindowAreBounded(t *testing.T) {
 	c.consumes(0, "q")
 	var burst []byte
 	for range 11000 {
-		burst = wire.AppendFrame(burst, wire.TypeAMQP, 0, &wire.Flow{NextIncomingID: wire.Some(0), Handle: wire.Some(0), DeliveryCount: wire.Some(0), LinkCredit: wire.Some(1), Echo: true})
+		burst = wire.AppendFrame(burst, wire.TypeAMQP, 0, &wire.Flow{
+			NextIncomingID: wire.Some(0),
+			Handle:         wire.Some(0),
+			DeliveryCount:  wire.Some(0),
+			LinkCredit:     wire.Some(1),
+			Echo:           true,
+		})
 	}
 	c.write(burst)
 	if e := errorIn(t, expect[wire.Detach](c).Error); e.Condition != "amqp:resource-limit-exceeded" {

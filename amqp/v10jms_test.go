@@ -95,12 +95,21 @@ func TestATemporaryTopicServesEverySubscriberAndEndsWithItsConnection(t *testing
 	if first, second := c.drains(1), c.drains(2); first != "a b" || second != "a b" {
 		t.Errorf("the subscribers get %q and %q", first, second)
 	}
-	if e := other.refuses(&wire.Attach{Name: "l", Handle: 1, Receiver: true, Source: terminus(source)}); e.Condition != "amqp:resource-locked" {
+	if e := other.refuses(&wire.Attach{
+		Name:     "l",
+		Handle:   1,
+		Receiver: true,
+		Source:   terminus(source),
+	}); e.Condition != "amqp:resource-locked" {
 		t.Errorf("another connection's subscriber is refused with %+v", e)
 	}
 	_ = c.nc.Close()
 	waitFor(t, func() bool { return len(m.queueNames()) == 0 })
-	if e := other.refuses(&wire.Attach{Name: "l", Handle: 1, Target: terminus(&wire.Target{Address: address10(topic)})}); e.Condition != "amqp:not-found" {
+	if e := other.refuses(&wire.Attach{
+		Name:   "l",
+		Handle: 1,
+		Target: terminus(&wire.Target{Address: address10(topic)}),
+	}); e.Condition != "amqp:not-found" {
 		t.Errorf("a sender to the ended topic is refused with %+v", e)
 	}
 	if !wire.Is(send(2, "after"), wire.CodeRejected) {
@@ -152,7 +161,11 @@ func TestAnotherConnectionCannotDeleteASubscriptionThatIsInUse(t *testing.T) {
 	first, second := connectAs(t, address, "same"), connectAs(t, address, "same")
 	first.receivesFrom(0, "s", durableTopic("news"))
 	sendsTo(t, address, "/topic/news", "kept")
-	if e := second.refuses(&wire.Attach{Name: "s", Receiver: true, Source: terminus(durableTopic("sport"))}); !strings.Contains(e.Description, "in use") {
+	if e := second.refuses(&wire.Attach{
+		Name:     "s",
+		Receiver: true,
+		Source:   terminus(durableTopic("sport")),
+	}); !strings.Contains(e.Description, "in use") {
 		t.Errorf("another topic is refused with %+v", e)
 	}
 	second.send(0, &wire.Attach{Name: "s", Receiver: true})
@@ -188,7 +201,8 @@ func TestBrowsingAndNoLocalAreRefusedBelowFeatureLevel3(t *testing.T) {
 	})
 	c := connectAs(t, address, "c")
 	for _, source := range []*wire.Source{browser10("q"), {Address: address10("/topic/news"), Filter: noLocal10}} {
-		if e := c.refuses(&wire.Attach{Name: "l", Receiver: true, Source: terminus(source)}); !strings.Contains(e.Description, "feature level 3") {
+		if e := c.refuses(&wire.Attach{Name: "l", Receiver: true, Source: terminus(source)}); !strings.Contains(e.Description,
+			"feature level 3") {
 			t.Errorf("refused with %+v", e)
 		}
 	}

@@ -21,7 +21,11 @@ type manager struct {
 func manage(t *testing.T, ctx context.Context, s *amqp10.Session) *manager {
 	t.Helper()
 	settled, first := amqp10.SenderSettleModeSettled, amqp10.ReceiverSettleModeFirst
-	sender, err := s.NewSender(ctx, "/management", &amqp10.SenderOptions{Name: "pair", SettlementMode: &settled, Properties: map[string]any{"paired": true}})
+	sender, err := s.NewSender(ctx, "/management", &amqp10.SenderOptions{
+		Name:           "pair",
+		SettlementMode: &settled,
+		Properties:     map[string]any{"paired": true},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -43,7 +47,10 @@ func (m *manager) ask(method, path string, body any) (status string, answer any)
 	if body == nil {
 		body = amqp10.Null{}
 	}
-	request := &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: id, To: &path, Subject: &method, ReplyTo: &reply}}
+	request := &amqp10.Message{
+		Value:      body,
+		Properties: &amqp10.MessageProperties{MessageID: id, To: &path, Subject: &method, ReplyTo: &reply},
+	}
 	if err := m.sender.Send(m.ctx, request, &amqp10.SendOptions{Settled: true}); err != nil {
 		m.t.Fatal(err)
 	}
@@ -80,7 +87,12 @@ func TestClientsManageWhatTheyUse(t *testing.T) {
 		{"PUT", "/exchanges/x", object{"type": "fanout"}, "409", "inequivalent arg 'type'"},
 		{"PUT", "/exchanges/y", object{"type": "none"}, "400", "unknown exchange type"},
 		{"POST", "/bindings", object{"source": "x", "destination_queue": "a b", "binding_key": "k.#"}, "204", "<nil>"},
-		{"POST", "/bindings", object{"source": "x", "destination_queue": "a b", "binding_key": "k.#", "arguments": object{"n": int64(1)}}, "204", "<nil>"},
+		{"POST", "/bindings", object{
+			"source":            "x",
+			"destination_queue": "a b",
+			"binding_key":       "k.#",
+			"arguments":         object{"n": int64(1)},
+		}, "204", "<nil>"},
 		{"POST", "/bindings", object{"source": "none", "destination_queue": "a b"}, "400", "no exchange 'none'"},
 		{"POST", "/bindings", object{"source": "x"}, "400", "destination_queue"},
 		{"GET", "/bindings?src=x&dstq=a%20b&key=k.%23", nil, "200", "/bindings/src=x;dstq=a%20b;key=k.%23;args="},

@@ -30,30 +30,47 @@ func pairs10(pairs ...any) (m amqp10.Map) {
 	return m
 }
 
-// rabbitmq/rabbitmq-server#9277, #12571; rabbitmq/rabbitmq-amqp1.0#21; smallrye/smallrye-reactive-messaging#806; minghuaw/fe2o3-amqp#382
+// rabbitmq/rabbitmq-server#9277, #12571; rabbitmq/rabbitmq-amqp1.0#21;
+// smallrye/smallrye-reactive-messaging#806; minghuaw/fe2o3-amqp#382
 func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
 	sizes := pairs10()
 	for _, n := range []int{0, 1, 250, 251, 252, 253, 254, 255, 256, 257} {
 		text := strings.Repeat("x", n)
-		sizes = append(sizes, pairs10("s"+fmt.Sprint(n), text, "l"+fmt.Sprint(n), amqp10.List{text}, "m"+fmt.Sprint(n), pairs10("k", text), "a"+fmt.Sprint(n), amqp10.Array{text})...)
+		sizes = append(sizes,
+			pairs10("s"+fmt.Sprint(n), text, "l"+fmt.Sprint(n), amqp10.List{text}, "m"+fmt.Sprint(n),
+				pairs10("k", text), "a"+fmt.Sprint(n), amqp10.Array{text})...)
 	}
 	header, own := amqp10.SectionHeader, amqp10.SectionMessageAnnotations
-	data, sequence, value := amqp10.SectionData, amqp10.SectionSequence, amqp10.SectionValue
+	data := amqp10.SectionData
+	sequence := amqp10.SectionSequence
+	value := amqp10.SectionValue
 	for name, x := range map[string]struct {
 		message []byte
 		over091 string // its body, "" for an encoded one
 	}{
-		"data":            {sections10(data, amqp10.Binary("abc")), "abc"},
-		"three of data":   {sections10(data, amqp10.Binary("a"), data, amqp10.Binary(""), data, amqp10.Binary("bc")), "abc"},
-		"null":            {sections10(value, nil), ""},
-		"a text":          {sections10(value, "text"), ""},
-		"a map":           {sections10(value, sizes), ""},
-		"a list":          {sections10(value, amqp10.List{uint8(1), amqp10.Symbol("x")}), ""},
-		"two sequences":   {sections10(sequence, amqp10.List{"a"}, sequence, amqp10.List{}), ""},
-		"empty sections":  {sections10(header, amqp10.List{}, amqp10.SectionDeliveryAnnotations, pairs10(), own, pairs10(), amqp10.SectionProperties, amqp10.List{}, amqp10.SectionApplicationProperties, pairs10(), data, amqp10.Binary("x"), amqp10.SectionFooter, pairs10()), "x"},
-		"values of sizes": {sections10(amqp10.SectionApplicationProperties, pairs10("long", strings.Repeat("y", 5000)), data, amqp10.Binary("x")), "x"},
-		"annotations":     {sections10(own, pairs10(amqp10.Symbol("x-list"), amqp10.Array{int32(1), int32(2)}, amqp10.Symbol("mine"), sizes), data, amqp10.Binary("x")), "x"},
-		"ids":             {sections10(amqp10.SectionProperties, amqp10.List{amqp10.UUID{1}, amqp10.Binary("guest"), "to", "subject", "r", uint64(1 << 40)}, data, amqp10.Binary("x")), "x"},
+		"data":          {sections10(data, amqp10.Binary("abc")), "abc"},
+		"three of data": {sections10(data, amqp10.Binary("a"), data, amqp10.Binary(""), data, amqp10.Binary("bc")), "abc"},
+		"null":          {sections10(value, nil), ""},
+		"a text":        {sections10(value, "text"), ""},
+		"a map":         {sections10(value, sizes), ""},
+		"a list":        {sections10(value, amqp10.List{uint8(1), amqp10.Symbol("x")}), ""},
+		"two sequences": {sections10(sequence, amqp10.List{"a"}, sequence, amqp10.List{}), ""},
+		"empty sections": {sections10(header, amqp10.List{}, amqp10.SectionDeliveryAnnotations, pairs10(),
+			own, pairs10(), amqp10.SectionProperties, amqp10.List{}, amqp10.SectionApplicationProperties,
+			pairs10(), data, amqp10.Binary("x"), amqp10.SectionFooter, pairs10()), "x"},
+		"values of sizes": {sections10(amqp10.SectionApplicationProperties,
+			pairs10("long", strings.Repeat("y", 5000)), data, amqp10.Binary("x")), "x"},
+		"annotations": {sections10(own,
+			pairs10(amqp10.Symbol("x-list"), amqp10.Array{int32(1), int32(2)}, amqp10.Symbol("mine"), sizes),
+			data, amqp10.Binary("x")), "x"},
+		"ids": {sections10(amqp10.SectionProperties, amqp10.List{
+			amqp10.UUID{1},
+			amqp10.Binary("guest"),
+			"to",
+			"subject",
+			"r",
+			uint64(1 << 40),
+		}, data, amqp10.Binary("x")), "x"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, address := serve(t, nil)
@@ -97,21 +114,26 @@ func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
 
 // rabbitmq/rabbitmq-server#14389: what is wrong with a message ends its link and no other.
 func TestMessagesThatAreNoneEndTheirLink(t *testing.T) {
-	properties, body := sections10(amqp10.SectionProperties, amqp10.List{"id"}), data10("x")
+	properties := sections10(amqp10.SectionProperties, amqp10.List{"id"})
+	body := data10("x")
 	for name, x := range map[string]struct {
 		message   []byte
 		condition amqp10.Symbol
 	}{
-		"sections out of order":    {append(append([]byte{}, properties...), append(sections10(amqp10.SectionHeader, amqp10.List{}), body...)...), "amqp:decode-error"},
+		"sections out of order": {append(append([]byte{}, properties...),
+			append(sections10(amqp10.SectionHeader, amqp10.List{}), body...)...), "amqp:decode-error"},
 		"a section twice":          {append(append([]byte{}, properties...), append(properties, body...)...), "amqp:decode-error"},
 		"properties behind a body": {append(append([]byte{}, body...), properties...), "amqp:decode-error"},
 		"a map of three":           {append([]byte{0, 0x53, 0x74, 0xc1, 4, 3, 0x40, 0x40, 0x40}, body...), "amqp:decode-error"},
 		"a size beyond the end":    {[]byte{0, 0x53, 0x75, 0xa0, 9, 1}, "amqp:decode-error"},
-		"a text that is not UTF-8": {append(sections10(amqp10.SectionApplicationProperties, pairs10("k", "\xff")), body...), "amqp:decode-error"},
-		"values 500 deep":          {append(append([]byte{0, 0x53, 0x74}, bytes.Repeat([]byte{0, 0x40}, 500)...), body...), "amqp:decode-error"},
-		"half a name":              {append([]byte("\x00\xa3\x09amqp:data\xa0\x01x"), body...), "amqp:decode-error"},
-		"copies to a number":       {append(sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-cc"), uint32(1))), body...), "amqp:invalid-field"},
-		"more than is taken":       {data10(strings.Repeat("x", 2000)), "amqp:link:message-size-exceeded"},
+		"a text that is not UTF-8": {append(sections10(amqp10.SectionApplicationProperties, pairs10("k", "\xff")), body...),
+			"amqp:decode-error"},
+		"values 500 deep": {append(append([]byte{0, 0x53, 0x74}, bytes.Repeat([]byte{0, 0x40}, 500)...), body...),
+			"amqp:decode-error"},
+		"half a name": {append([]byte("\x00\xa3\x09amqp:data\xa0\x01x"), body...), "amqp:decode-error"},
+		"copies to a number": {append(sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-cc"), uint32(1))),
+			body...), "amqp:invalid-field"},
+		"more than is taken": {data10(strings.Repeat("x", 2000)), "amqp:link:message-size-exceeded"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, address := serve(t, func(o *amqp.Options) { o.Endpoint.MaxMessageBytes = 1500 })
@@ -142,12 +164,22 @@ func TestMessagesOf091ComeToClientsOf10(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ch := channel(t, dial(t, address))
 	declare(t, ch, "dead")
-	if _, err := ch.QueueDeclare("q", false, false, false, false, amqp091.Table{"x-max-length": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}); err != nil {
+	if _, err := ch.QueueDeclare("q", false, false, false, false, amqp091.Table{
+		"x-max-length":              0,
+		"x-dead-letter-exchange":    "",
+		"x-dead-letter-routing-key": "dead",
+	}); err != nil {
 		t.Fatal(err)
 	}
 	section := string(sections10(amqp10.SectionValue, "v"))
 	for _, p := range []amqp091.Publishing{
-		{Headers: amqp091.Table{"long": strings.Repeat("ü", 200), "octets": "\xff\xfe", "x-own": amqp091.Table{"a": int32(1)}}, MessageId: "\xff", AppId: "\xff", Type: "\xff", Body: []byte("x")},
+		{
+			Headers:   amqp091.Table{"long": strings.Repeat("ü", 200), "octets": "\xff\xfe", "x-own": amqp091.Table{"a": int32(1)}},
+			MessageId: "\xff",
+			AppId:     "\xff",
+			Type:      "\xff",
+			Body:      []byte("x"),
+		},
 		{Type: "amqp-1.0", Body: []byte(section)},
 		{Type: "amqp-1.0", Body: []byte("these are no sections")},
 	} {
@@ -222,7 +254,10 @@ func TestCopiesGoWhereTheirAnnotationSays(t *testing.T) {
 	c.publishes(0, "q", 0)
 	c.consumes(1, "copy")
 	c.credit(1, 0, 1, nil)
-	c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, append(sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-cc"), amqp10.List{"copy"})), data10("x")...))
+	c.transfer(&wire.Transfer{
+		DeliveryID:  wire.Some(0),
+		DeliveryTag: []byte{1},
+	}, append(sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-cc"), amqp10.List{"copy"})), data10("x")...))
 	got := map[wire.Code]int{}
 	for range 2 {
 		_, code, _, _ := c.next()
@@ -241,7 +276,9 @@ func TestAnExclusiveQueueIsFreeAfterItsConnection(t *testing.T) {
 	first.await(wire091.IDQueueDeclareOk)
 	ctx, session := dial10(t, address)
 	m := manage(t, ctx, session)
-	if status, answer := m.ask("PUT", "/queues/mine", map[string]any{"exclusive": true}); status != "400" || !strings.Contains(fmt.Sprint(answer), "cannot obtain exclusive access") { // which its client looks for
+	// which its client looks for
+	if status, answer := m.ask("PUT", "/queues/mine", map[string]any{"exclusive": true}); status != "400" ||
+		!strings.Contains(fmt.Sprint(answer), "cannot obtain exclusive access") {
 		t.Errorf("another connection's queue is declared with %s %v", status, answer)
 	}
 	_ = first.nc.Close()

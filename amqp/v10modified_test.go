@@ -32,10 +32,14 @@ func TestWhatAConsumerSaysOfAMessageStaysWithIt(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ch := channel(t, dial(t, address))
 	declare(t, ch, "dead")
-	if _, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}); err != nil {
+	if _, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{
+		"x-dead-letter-exchange":    "",
+		"x-dead-letter-routing-key": "dead",
+	}); err != nil {
 		t.Fatal(err)
 	}
-	own := sections10(amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-own"), "its sender's", amqp10.Symbol("x-seen"), "by nobody"))
+	own := sections10(amqp10.SectionMessageAnnotations,
+		pairs10(amqp10.Symbol("x-own"), "its sender's", amqp10.Symbol("x-seen"), "by nobody"))
 	for name, publish := range map[string]func(*raw10){
 		"1.0": func(c *raw10) {
 			c.publishes(0, "q", 0)
@@ -43,7 +47,10 @@ func TestWhatAConsumerSaysOfAMessageStaysWithIt(t *testing.T) {
 			c.accepted(0, 0)
 		},
 		"0-9-1": func(*raw10) {
-			if err := ch.Publish("", "q", false, false, amqp091.Publishing{Headers: amqp091.Table{"x-own": "its sender's", "x-seen": "by nobody"}, Body: []byte("x")}); err != nil {
+			if err := ch.Publish("", "q", false, false, amqp091.Publishing{
+				Headers: amqp091.Table{"x-own": "its sender's", "x-seen": "by nobody"},
+				Body:    []byte("x"),
+			}); err != nil {
 				t.Fatal(err)
 			}
 		},
@@ -56,14 +63,16 @@ func TestWhatAConsumerSaysOfAMessageStaysWithIt(t *testing.T) {
 		c.modifies(0, wire.Modified{}, pairs10(amqp10.Symbol("x-seen"), "by one", amqp10.Symbol("x-n"), uint64(1)))
 		c.annotated()
 		c.modifies(1, wire.Modified{DeliveryFailed: true}, pairs10(amqp10.Symbol("x-n"), int32(2)))
-		if _, got := c.annotated(); !equalPairs(got, pairs10("x-own", "its sender's", "x-seen", "by one", "x-n", int32(2), "x-routing-key", "q")) {
+		if _, got := c.annotated(); !equalPairs(got,
+			pairs10("x-own", "its sender's", "x-seen", "by one", "x-n", int32(2), "x-routing-key", "q")) {
 			t.Errorf("a message of %s comes back with %v", name, got)
 		}
 		c.modifies(2, wire.Modified{UndeliverableHere: true}, pairs10(amqp10.Symbol("x-why"), "no use"))
 		c.consumes(2, "dead")
 		c.credit(2, 0, 1, nil)
 		x, got := c.annotated()
-		if deaths, _ := got.Get("x-opt-deaths"); deaths == nil || !equalPairs(got, pairs10("x-own", "its sender's", "x-seen", "by one", "x-why", "no use")) {
+		if deaths, _ := got.Get("x-opt-deaths"); deaths == nil ||
+			!equalPairs(got, pairs10("x-own", "its sender's", "x-seen", "by one", "x-why", "no use")) {
 			t.Errorf("a dead letter of %s has %v", name, got)
 		}
 		c.send(0, &wire.Disposition{Receiver: true, First: x.DeliveryID.Value, Settled: true, State: terminus(&wire.Released{})})

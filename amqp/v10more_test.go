@@ -21,7 +21,8 @@ import (
 
 // More cases that other brokers and clients have failed.
 
-// repeating is a session that asks for credit twice, as a node does that has lost the leader before the answer.
+// repeating is a session that asks for credit twice, as a node does that has lost the leader before
+// the answer.
 type repeating struct{ endpoint.Session }
 
 func (s repeating) Do(cmd entry.Addressed) {
@@ -167,7 +168,12 @@ func TestADynamicQueueIsOthersToSendTo(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, m, address := serve(t, nil)
 			c := connectRaw10(t, address, opened()).begin()
-			c.send(0, &wire.Attach{Name: "replies", Receiver: true, Source: terminus(&wire.Source{Dynamic: true}), Target: terminus(&wire.Target{})})
+			c.send(0, &wire.Attach{
+				Name:     "replies",
+				Receiver: true,
+				Source:   terminus(&wire.Source{Dynamic: true}),
+				Target:   terminus(&wire.Target{}),
+			})
 			var source wire.Source
 			if err := wire.Decode(expect[wire.Attach](c).Source, &source); err != nil {
 				t.Fatal(err)
@@ -182,7 +188,11 @@ func TestADynamicQueueIsOthersToSendTo(t *testing.T) {
 			other.send(0, &wire.Attach{Name: "any", Handle: 1, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{})})
 			expect[wire.Attach](other)
 			expect[wire.Flow](other)
-			other.transfer(&wire.Transfer{Handle: 1, DeliveryID: wire.Some(1), DeliveryTag: []byte{1}}, append(sections10(amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10("by 'to'")...))
+			other.transfer(&wire.Transfer{
+				Handle:      1,
+				DeliveryID:  wire.Some(1),
+				DeliveryTag: []byte{1},
+			}, append(sections10(amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10("by 'to'")...))
 			other.accepted(1, 1)
 			for _, want := range []string{"by its address", "by 'to'"} {
 				if _, body := c.delivery(); body != want {
@@ -224,7 +234,12 @@ func TestAClientThatIsRefusedForEverCostsNothing(t *testing.T) {
 			c.send(0, &wire.Detach{Handle: 2, Closed: true})
 			expect[wire.Detach](c)
 		}
-		c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("/queues/none")}), Target: terminus(&wire.Target{})})
+		c.send(0, &wire.Attach{
+			Name:     "l",
+			Receiver: true,
+			Source:   terminus(&wire.Source{Address: address10("/queues/none")}),
+			Target:   terminus(&wire.Target{}),
+		})
 		if a := expect[wire.Attach](c); a.Source != nil {
 			t.Fatalf("attempt %d is answered by %+v", i, a)
 		}
@@ -243,7 +258,12 @@ func TestWhoIsRefusedOverAndOverHearsItLate(t *testing.T) {
 	refuse := func(n int) time.Duration {
 		began := time.Now()
 		for range n {
-			c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("/queues/none")}), Target: terminus(&wire.Target{})})
+			c.send(0, &wire.Attach{
+				Name:     "l",
+				Receiver: true,
+				Source:   terminus(&wire.Source{Address: address10("/queues/none")}),
+				Target:   terminus(&wire.Target{}),
+			})
 			expect[wire.Attach](c)
 			expect[wire.Detach](c)
 			c.send(0, &wire.Detach{Handle: 0, Closed: true})
@@ -254,7 +274,12 @@ func TestWhoIsRefusedOverAndOverHearsItLate(t *testing.T) {
 	if d := refuse(3); d < 300*time.Millisecond {
 		t.Errorf("three more refusals took %v", d)
 	}
-	c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("/queues/none")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:     "l",
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10("/queues/none")}),
+		Target:   terminus(&wire.Target{}),
+	})
 	c.message(1, 0, "x") // others need not wait
 	c.accepted(0, 0)
 	expect[wire.Attach](c)

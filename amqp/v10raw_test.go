@@ -144,8 +144,14 @@ func address10(a string) []byte { return amqp10.Append(nil, a) }
 // publishes attaches a link that sends to a queue, which is made, and answers the credit that came.
 func (c *raw10) publishes(handle uint32, queue string, initial uint32) *wire.Flow {
 	c.t.Helper()
-	c.send(0, &wire.Attach{Name: "to " + queue, Handle: handle, SenderSettleMode: 2, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{Address: address10(queue)}),
-		InitialDeliveryCount: wire.Some(initial)})
+	c.send(0, &wire.Attach{
+		Name:                 "to " + queue,
+		Handle:               handle,
+		SenderSettleMode:     2,
+		Source:               terminus(&wire.Source{}),
+		Target:               terminus(&wire.Target{Address: address10(queue)}),
+		InitialDeliveryCount: wire.Some(initial),
+	})
 	if a := expect[wire.Attach](c); a.Handle != handle || !a.Receiver || a.Target == nil {
 		c.t.Fatalf("attach is answered by %+v", a)
 	}
@@ -155,7 +161,13 @@ func (c *raw10) publishes(handle uint32, queue string, initial uint32) *wire.Flo
 // consumes attaches a link that receives from a queue.
 func (c *raw10) consumes(handle uint32, queue string) {
 	c.t.Helper()
-	c.send(0, &wire.Attach{Name: "from " + queue, Handle: handle, Receiver: true, Source: terminus(&wire.Source{Address: address10(queue)}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:     "from " + queue,
+		Handle:   handle,
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10(queue)}),
+		Target:   terminus(&wire.Target{}),
+	})
 	if a := expect[wire.Attach](c); a.Receiver || a.Source == nil || !a.InitialDeliveryCount.Set {
 		c.t.Fatalf("attach is answered by %+v", a)
 	}
@@ -342,7 +354,13 @@ func TestDeliveryIdsOfASessionHaveNoGap(t *testing.T) {
 func TestALinkAttachedTwiceIsTheLatters(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.consumes(0, "q")
-	c.send(0, &wire.Attach{Name: "from q", Handle: 1, Receiver: true, Source: terminus(&wire.Source{Address: address10("q")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:     "from q",
+		Handle:   1,
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10("q")}),
+		Target:   terminus(&wire.Target{}),
+	})
 	if d := expect[wire.Detach](c); d.Handle != 0 || errorIn(t, d.Error).Condition != "amqp:link:stolen" {
 		t.Errorf("the first link ends by %+v", d)
 	}
@@ -357,7 +375,14 @@ func TestAClientThatSettlesSecondHearsOfIt(t *testing.T) {
 	c.publishes(0, "q", 0)
 	c.message(0, 0, "x")
 	c.accepted(0, 0)
-	c.send(0, &wire.Attach{Name: "second", Handle: 1, Receiver: true, ReceiverSettleMode: 1, Source: terminus(&wire.Source{Address: address10("q")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:               "second",
+		Handle:             1,
+		Receiver:           true,
+		ReceiverSettleMode: 1,
+		Source:             terminus(&wire.Source{Address: address10("q")}),
+		Target:             terminus(&wire.Target{}),
+	})
 	if a := expect[wire.Attach](c); a.ReceiverSettleMode != 1 {
 		t.Errorf("attach is answered by %+v", a)
 	}
@@ -372,7 +397,8 @@ func TestAClientThatSettlesSecondHearsOfIt(t *testing.T) {
 	}
 }
 
-// As JMS has it: a durable subscriber detaches for a while, and unsubscribes by a link without a source.
+// As JMS has it: a durable subscriber detaches for a while, and unsubscribes by a link without a
+// source.
 func TestADurableSubscriptionOutlivesItsLink(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
@@ -391,7 +417,12 @@ func TestADurableSubscriptionOutlivesItsLink(t *testing.T) {
 	source := terminus(&wire.Source{Address: address10("sport"), Durable: 2, ExpiryPolicy: "never", Capabilities: []amqp10.Symbol{"topic"}})
 	subscribe(source)
 	detach(false)
-	c.send(0, &wire.Attach{Name: "to", Handle: 1, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{Address: address10("sport"), Capabilities: []amqp10.Symbol{"topic"}})})
+	c.send(0, &wire.Attach{
+		Name:   "to",
+		Handle: 1,
+		Source: terminus(&wire.Source{}),
+		Target: terminus(&wire.Target{Address: address10("sport"), Capabilities: []amqp10.Symbol{"topic"}}),
+	})
 	expect[wire.Attach](c)
 	expect[wire.Flow](c)
 	c.message(1, 0, "goal")
@@ -498,7 +529,9 @@ func TestWhatIsWrongEndsTheSmallestThing(t *testing.T) {
 		ends      wire.Code
 		condition amqp10.Symbol
 	}{
-		"a message without a body": {func(c *raw10) { c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, []byte{}) }, wire.CodeDetach, "amqp:decode-error"},
+		"a message without a body": {func(c *raw10) {
+			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, []byte{})
+		}, wire.CodeDetach, "amqp:decode-error"},
 		"2^31 nulls": {func(c *raw10) {
 			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, append(nulls, data10("x")...))
 		}, wire.CodeDetach, "amqp:decode-error"},
@@ -506,14 +539,23 @@ func TestWhatIsWrongEndsTheSmallestThing(t *testing.T) {
 			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: make([]byte, 33)}, data10("x"))
 		}, wire.CodeDetach, "amqp:invalid-field"},
 		"another's user-id": {func(c *raw10) {
-			p := amqp10.Append(nil, amqp10.Described{Descriptor: uint64(amqp10.SectionProperties), Value: amqp10.List{nil, amqp10.Binary("root")}})
+			p := amqp10.Append(nil, amqp10.Described{
+				Descriptor: uint64(amqp10.SectionProperties),
+				Value:      amqp10.List{nil, amqp10.Binary("root")},
+			})
 			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}}, append(p, data10("x")...))
 		}, wire.CodeDetach, "amqp:unauthorized-access"},
-		"a link that is not there":       {func(c *raw10) { c.message(9, 0, "x") }, wire.CodeEnd, "amqp:session:unattached-handle"},
-		"a handle in use":                {func(c *raw10) { c.send(0, &wire.Attach{Name: "again"}) }, wire.CodeEnd, "amqp:session:handle-in-use"},
-		"a session that is not there":    {func(c *raw10) { c.send(5, &wire.Flow{}) }, wire.CodeClose, "amqp:not-allowed"},
-		"a frame that is too long":       {func(c *raw10) { c.write([]byte{0, 255, 255, 255, 2, 0, 0, 0}) }, wire.CodeClose, "amqp:connection:framing-error"},
-		"a performative of another type": {func(c *raw10) { c.write([]byte{0, 0, 0, 9, 2, 0, 0, 0, 0x40}) }, wire.CodeClose, "amqp:decode-error"},
+		"a link that is not there": {func(c *raw10) { c.message(9, 0, "x") }, wire.CodeEnd, "amqp:session:unattached-handle"},
+		"a handle in use": {func(c *raw10) {
+			c.send(0, &wire.Attach{Name: "again"})
+		}, wire.CodeEnd, "amqp:session:handle-in-use"},
+		"a session that is not there": {func(c *raw10) { c.send(5, &wire.Flow{}) }, wire.CodeClose, "amqp:not-allowed"},
+		"a frame that is too long": {func(c *raw10) {
+			c.write([]byte{0, 255, 255, 255, 2, 0, 0, 0})
+		}, wire.CodeClose, "amqp:connection:framing-error"},
+		"a performative of another type": {func(c *raw10) {
+			c.write([]byte{0, 0, 0, 9, 2, 0, 0, 0, 0x40})
+		}, wire.CodeClose, "amqp:decode-error"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := dialRaw10(t, opened())
@@ -575,7 +617,8 @@ func TestAnIdleClientIsSentSignsOfLife(t *testing.T) {
 	}
 }
 
-// TestARequestMayBeginWithItsEmptyBody: RabbitMQ's client for Python writes requests without a body so.
+// TestARequestMayBeginWithItsEmptyBody: RabbitMQ's client for Python writes requests without a body
+// so.
 func TestARequestMayBeginWithItsEmptyBody(t *testing.T) {
 	c := dialRaw10(t, opened())
 	management := terminus(&wire.Source{Address: address10("/management")})
@@ -589,7 +632,10 @@ func TestARequestMayBeginWithItsEmptyBody(t *testing.T) {
 	}
 	c.credit(1, 0, 1, nil)
 	request := amqp10.Append(nil, amqp10.Described{Descriptor: uint64(amqp10.SectionValue)})
-	request = amqp10.Append(request, amqp10.Described{Descriptor: uint64(amqp10.SectionProperties), Value: amqp10.List{"id", nil, "/queues/none", "GET", "$me"}})
+	request = amqp10.Append(request, amqp10.Described{
+		Descriptor: uint64(amqp10.SectionProperties),
+		Value:      amqp10.List{"id", nil, "/queues/none", "GET", "$me"},
+	})
 	c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}, Settled: true}, request)
 	_, h, _ := c.received()
 	f := amqp10.FieldsOf(h.Properties)

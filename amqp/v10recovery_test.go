@@ -108,9 +108,12 @@ func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 			if _, body := other.delivery(); body != "5" {
 				t.Errorf("another consumer gets %q meanwhile", body)
 			}
-			// the first was settled, the answer lost; two are with the client; of the others nothing has come
-			a := c.receives(0, "q", unsettled10(tags[0], &wire.Accepted{}, tags[1], nil, tags[3], &wire.Received{}, []byte("no tag of ours"), nil))
-			if got, want := tagsIn(t, a.Unsettled), []string{string(tags[1]), string(tags[2]), string(tags[3]), string(tags[4])}; !slices.Equal(got, want) {
+			// the first was settled, the answer lost; two are with the client; of the others nothing has
+			// come
+			a := c.receives(0, "q",
+				unsettled10(tags[0], &wire.Accepted{}, tags[1], nil, tags[3], &wire.Received{}, []byte("no tag of ours"), nil))
+			if got, want := tagsIn(t, a.Unsettled),
+				[]string{string(tags[1]), string(tags[2]), string(tags[3]), string(tags[4])}; !slices.Equal(got, want) {
 				t.Errorf("unsettled are %x, want %x", got, want)
 			}
 			c.credit(0, 0, 3, nil)
@@ -128,7 +131,13 @@ func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 					c.credit(0, 3, 5, nil)
 				}
 			}
-			c.send(0, &wire.Disposition{Receiver: true, First: last.DeliveryID.Value - 4, Last: last.DeliveryID, Settled: true, State: terminus(&wire.Accepted{})})
+			c.send(0, &wire.Disposition{
+				Receiver: true,
+				First:    last.DeliveryID.Value - 4,
+				Last:     last.DeliveryID,
+				Settled:  true,
+				State:    terminus(&wire.Accepted{}),
+			})
 			waitFor(t, func() bool {
 				q, _ := m.look().Queue("/", "q")
 				return q.Ready+q.Unacknowledged == 1 // the other consumer's
@@ -290,7 +299,14 @@ func TestAClientThatSettlesSeveralLinksSecondHearsOfEach(t *testing.T) {
 	c := connectRaw10(t, address, opened()).begin()
 	var all []uint32
 	for handle, queue := range []string{"p", "q", "p"} {
-		c.send(0, &wire.Attach{Name: fmt.Sprint(handle), Handle: uint32(handle), Receiver: true, ReceiverSettleMode: 1, Source: terminus(&wire.Source{Address: address10(queue)}), Target: terminus(&wire.Target{})})
+		c.send(0, &wire.Attach{
+			Name:               fmt.Sprint(handle),
+			Handle:             uint32(handle),
+			Receiver:           true,
+			ReceiverSettleMode: 1,
+			Source:             terminus(&wire.Source{Address: address10(queue)}),
+			Target:             terminus(&wire.Target{}),
+		})
 		expect[wire.Attach](c)
 		c.credit(uint32(handle), 0, uint32(2-handle/2), nil)
 		for range 2 - handle/2 {
@@ -337,7 +353,8 @@ func TestATransactionOfTooManySettlementsSaysSo(t *testing.T) {
 		c.write(burst)
 	}
 	var x wire.Rejected
-	if d := c.control(0, 1, &wire.Discharge{TransactionID: id}); wire.Decode(d.State, &x) != nil || errorIn(t, x.Error).Description != "it has more than 65536 settlements" {
+	if d := c.control(0, 1, &wire.Discharge{TransactionID: id}); wire.Decode(d.State, &x) != nil ||
+		errorIn(t, x.Error).Description != "it has more than 65536 settlements" {
 		t.Errorf("the commit is answered by %+v", d)
 	}
 }
@@ -366,10 +383,15 @@ func TestAMessageThatItsSenderMayNotSendIsRefusedAlone(t *testing.T) {
 	expect[wire.Attach](c)
 	expect[wire.Flow](c)
 	for id, to := range []string{"/exchanges/amq.fanout/k", "/queues/q"} {
-		c.transfer(&wire.Transfer{Handle: 1, DeliveryID: wire.Some(uint32(id)), DeliveryTag: []byte{1}}, append(sections10(amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10("x")...))
+		c.transfer(&wire.Transfer{
+			Handle:      1,
+			DeliveryID:  wire.Some(uint32(id)),
+			DeliveryTag: []byte{1},
+		}, append(sections10(amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10("x")...))
 		d := expect[wire.Disposition](c)
 		var r wire.Rejected
-		if id == 0 && (wire.Decode(d.State, &r) != nil || errorIn(t, r.Error).Condition != "amqp:unauthorized-access") || id == 1 && !wire.Is(d.State, wire.CodeAccepted) {
+		if id == 0 && (wire.Decode(d.State, &r) != nil || errorIn(t, r.Error).Condition != "amqp:unauthorized-access") ||
+			id == 1 && !wire.Is(d.State, wire.CodeAccepted) {
 			t.Errorf("a message to %s is answered by %+v", to, d)
 		}
 	}
@@ -380,7 +402,12 @@ func TestALinkIsStolenByAnotherSession(t *testing.T) {
 	c.consumes(0, "q")
 	c.send(1, &wire.Begin{IncomingWindow: 10})
 	expect[wire.Begin](c)
-	c.send(1, &wire.Attach{Name: "from q", Receiver: true, Source: terminus(&wire.Source{Address: address10("q")}), Target: terminus(&wire.Target{})})
+	c.send(1, &wire.Attach{
+		Name:     "from q",
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10("q")}),
+		Target:   terminus(&wire.Target{}),
+	})
 	if d := expect[wire.Detach](c); errorIn(t, d.Error).Condition != "amqp:link:stolen" {
 		t.Errorf("the first link ends by %+v", d)
 	}

@@ -11,7 +11,10 @@ import (
 
 // apache/artemis#5306
 func TestARefusedMessageUndoesItsTransaction(t *testing.T) {
-	properties := amqp10.Append(nil, amqp10.Described{Descriptor: uint64(amqp10.SectionProperties), Value: amqp10.List{nil, nil, "/exchanges/none"}})
+	properties := amqp10.Append(nil, amqp10.Described{
+		Descriptor: uint64(amqp10.SectionProperties),
+		Value:      amqp10.List{nil, nil, "/exchanges/none"},
+	})
 	big := data10(strings.Repeat("x", 600<<10))
 	for name, refused := range map[string]func(*raw10, wire.Transfer){
 		"to nowhere": func(c *raw10, x wire.Transfer) { c.transfer(&x, append(properties, data10("x")...)) },
@@ -42,7 +45,8 @@ func TestARefusedMessageUndoesItsTransaction(t *testing.T) {
 				}
 			}
 			var x wire.Rejected
-			if d := c.control(0, 3, &wire.Discharge{TransactionID: id}); wire.Decode(d.State, &x) != nil || errorIn(t, x.Error).Condition != "amqp:transaction:rollback" {
+			if d := c.control(0, 3, &wire.Discharge{TransactionID: id}); wire.Decode(d.State, &x) != nil ||
+				errorIn(t, x.Error).Condition != "amqp:transaction:rollback" {
 				t.Errorf("the commit is answered by %+v", d)
 			}
 			if q, _ := m.look().Queue("/", "q"); q.Ready != 0 {
@@ -69,7 +73,12 @@ func TestARollbackReturnsDeliveriesInTheirOrder(t *testing.T) {
 		}
 		if round == 0 {
 			for _, i := range []uint32{3, 0, 4, 1, 2} {
-				c.send(0, &wire.Disposition{Receiver: true, First: i, Settled: true, State: terminus(&wire.TransactionalState{TransactionID: id, Outcome: terminus(&wire.Accepted{})})})
+				c.send(0, &wire.Disposition{
+					Receiver: true,
+					First:    i,
+					Settled:  true,
+					State:    terminus(&wire.TransactionalState{TransactionID: id, Outcome: terminus(&wire.Accepted{})}),
+				})
 			}
 			c.control(0, 1, &wire.Discharge{TransactionID: id, Fail: true})
 		}

@@ -17,7 +17,12 @@ func selects10(selector any) amqp10.Map {
 func (c *raw10) subscribes(handle uint32, selector any, durable uint32) amqp10.Map {
 	c.t.Helper()
 	c.send(0, &wire.Attach{Name: "subscription", Handle: handle, Receiver: true, Target: terminus(&wire.Target{}),
-		Source: terminus(&wire.Source{Address: address10("news"), Capabilities: []amqp10.Symbol{"topic"}, Durable: durable, Filter: selects10(selector)})})
+		Source: terminus(&wire.Source{
+			Address:      address10("news"),
+			Capabilities: []amqp10.Symbol{"topic"},
+			Durable:      durable,
+			Filter:       selects10(selector),
+		})})
 	a := expect[wire.Attach](c)
 	var source wire.Source
 	if a.Source == nil {
@@ -54,7 +59,8 @@ func TestASubscriptionGetsWhatItsSelectorAsksFor(t *testing.T) {
 	}
 }
 
-// As JMS has it: a subscription under the same name with another selector is another one, and the same one goes on.
+// As JMS has it: a subscription under the same name with another selector is another one, and the
+// same one goes on.
 func TestAnotherSelectorBeginsASubscriptionAnew(t *testing.T) {
 	_, m, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
@@ -109,7 +115,12 @@ func TestASelectorThatCannotHaveEffectIsRefused(t *testing.T) {
 		}
 		c.send(0, &wire.Detach{Handle: 0, Closed: true})
 	}
-	c.send(0, &wire.Attach{Name: "l", Receiver: true, Source: terminus(&wire.Source{Address: address10("q"), Filter: selects10("n > 5")}), Target: terminus(&wire.Target{})})
+	c.send(0, &wire.Attach{
+		Name:     "l",
+		Receiver: true,
+		Source:   terminus(&wire.Source{Address: address10("q"), Filter: selects10("n > 5")}),
+		Target:   terminus(&wire.Target{}),
+	})
 	if a := expect[wire.Attach](c); a.Source != nil {
 		t.Errorf("a queue's consumer with a selector is answered by %+v", a)
 	}

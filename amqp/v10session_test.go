@@ -79,8 +79,10 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 	receiver = receiver10(t, ctx, session, "q", options)
 	for i := range 4 {
 		got := receive(receiver)
-		if i < 3 && (!bytes.Equal(got.DeliveryTag, before[i].DeliveryTag) || got.Header.FirstAcquirer || string(got.GetData()) != string(before[i].GetData())) {
-			t.Errorf("delivery %d is %q under tag %x, was %q under %x", i, got.GetData(), got.DeliveryTag, before[i].GetData(), before[i].DeliveryTag)
+		if i < 3 && (!bytes.Equal(got.DeliveryTag, before[i].DeliveryTag) || got.Header.FirstAcquirer ||
+			string(got.GetData()) != string(before[i].GetData())) {
+			t.Errorf("delivery %d is %q under tag %x, was %q under %x",
+				i, got.GetData(), got.DeliveryTag, before[i].GetData(), before[i].DeliveryTag)
 		}
 		if lost := i < 3; lost != (got.Header.DeliveryCount == 1) { // JMS calls a message redelivered by this
 			t.Errorf("delivery %d says that %d failed before it", i, got.Header.DeliveryCount)
@@ -97,7 +99,8 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 	}
 }
 
-// TestAClientKeepsTheAddressesThatItWasGiven: Qpid JMS forgets them for those that a broker names, and goes over to no standby then.
+// TestAClientKeepsTheAddressesThatItWasGiven: Qpid JMS forgets them for those that a broker names,
+// and goes over to no standby then.
 func TestAClientKeepsTheAddressesThatItWasGiven(t *testing.T) {
 	_, _, address := serve(t, func(o *amqp.Options) { o.Endpoint.Hosts = func() []string { return []string{"a:1", "b:2"} } })
 	_, conn, _, _ := resume10(t, address, "mine")

@@ -22,7 +22,13 @@ func connectAs(t *testing.T, address, container string) *raw10 {
 
 // durableTopic is the source of a durable subscriber of Qpid JMS.
 func durableTopic(topic string) *wire.Source {
-	return &wire.Source{Address: address10(topic), Capabilities: []amqp10.Symbol{"topic"}, Durable: 2, ExpiryPolicy: "never", DistributionMode: "copy"}
+	return &wire.Source{
+		Address:          address10(topic),
+		Capabilities:     []amqp10.Symbol{"topic"},
+		Durable:          2,
+		ExpiryPolicy:     "never",
+		DistributionMode: "copy",
+	}
 }
 
 // receivesFrom attaches a receiver and returns the source in effect.
@@ -106,7 +112,8 @@ func TestEverySubscriptionGetsAValidQueueOfItsOwn(t *testing.T) {
 		sendsTo(t, address, "/topic/"+string(rune('a'+i)), s[1])
 	}
 	for _, name := range m.queueNames() {
-		if len(name) > 255 || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || !strings.HasPrefix(name, "subscription.") {
+		if len(name) > 255 || !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) ||
+			!strings.HasPrefix(name, "subscription.") {
 			t.Errorf("a queue is named %q (%d bytes)", name, len(name))
 		}
 	}

@@ -56,13 +56,17 @@ func TestATransactionIsSeenWholeOrNotAtAll(t *testing.T) {
 	c.publishes(2, "out", 0)
 	c.consumes(3, "in")
 	id := uint32(0)
-	next := func() uint32 { id++; return id - 1 }
+	next := func() uint32 {
+		id++
+		return id - 1
+	}
 	for range 2 {
 		n := next()
 		c.message(1, n, "x")
 		c.accepted(n, n)
 	}
-	// each does the same in a transaction: it takes what is there from one queue, and sends as much to the other
+	// each does the same in a transaction: it takes what is there from one queue, and sends as much to
+	// the other
 	had := uint32(0)
 	work := func(transaction []byte, deliveries int) {
 		t.Helper()
@@ -79,7 +83,8 @@ func TestATransactionIsSeenWholeOrNotAtAll(t *testing.T) {
 			n := next()
 			c.transfer(&wire.Transfer{Handle: 2, DeliveryID: wire.Some(n), DeliveryTag: []byte{2}, State: state}, data10("y"))
 			var told wire.TransactionalState
-			if d := expect[wire.Disposition](c); d.First != n || wire.Decode(d.State, &told) != nil || !wire.Is(told.Outcome, wire.CodeAccepted) {
+			if d := expect[wire.Disposition](c); d.First != n || wire.Decode(d.State, &told) != nil ||
+				!wire.Is(told.Outcome, wire.CodeAccepted) {
 				t.Fatalf("a message in a transaction is answered by %+v", d)
 			}
 		}
@@ -120,7 +125,12 @@ func TestWhatWasSettledInVainComesAgainInOrder(t *testing.T) {
 			}
 			id := c.declare(0, 4)
 			for _, delivery := range []uint32{2, 0, 1} {
-				c.send(0, &wire.Disposition{Receiver: true, First: delivery, Settled: true, State: terminus(&wire.TransactionalState{TransactionID: id, Outcome: terminus(&wire.Accepted{})})})
+				c.send(0, &wire.Disposition{
+					Receiver: true,
+					First:    delivery,
+					Settled:  true,
+					State:    terminus(&wire.TransactionalState{TransactionID: id, Outcome: terminus(&wire.Accepted{})}),
+				})
 			}
 			if d := c.control(0, 5, &wire.Discharge{TransactionID: id, Fail: true}); !wire.Is(d.State, wire.CodeAccepted) {
 				t.Errorf("a rollback is answered by %+v", d)
@@ -144,7 +154,12 @@ func TestAMessageThatReachesNoQueueUndoesItsTransaction(t *testing.T) {
 	c := connectRaw10(t, address, opened()).begin()
 	c.coordinates(0)
 	c.publishes(1, "q", 0)
-	c.send(0, &wire.Attach{Name: "nowhere", Handle: 2, Source: terminus(&wire.Source{}), Target: terminus(&wire.Target{Address: address10("/exchanges/amq.direct/none")})})
+	c.send(0, &wire.Attach{
+		Name:   "nowhere",
+		Handle: 2,
+		Source: terminus(&wire.Source{}),
+		Target: terminus(&wire.Target{Address: address10("/exchanges/amq.direct/none")}),
+	})
 	expect[wire.Attach](c)
 	expect[wire.Flow](c)
 	id := c.declare(0, 0)

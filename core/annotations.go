@@ -7,12 +7,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message's content never changes. What the broker adds to it (the deaths that it died, another exchange and key)
-// are annotations: state beside the message, under its number, rendered when it is delivered. The machine cannot read
-// content again, so of a message that its queue may dead-letter the keys and the priority are kept in annotations as it comes. What is missing when
+// A message's content never changes. What the broker adds to it (the deaths that it died, another
+// exchange and key) are annotations: state beside the message, under its number, rendered when it
+// is delivered. The machine cannot read content again, so of a message that its queue may
+// dead-letter the keys and the priority are kept in annotations as it comes. What is missing when
 // it dies somebody else has to read (deadletter_pending.go).
 
-// keptHeadersMax bounds the headers that are kept for routing a dead letter by them; longer ones count as none.
+// keptHeadersMax bounds the headers that are kept for routing a dead letter by them; longer ones
+// count as none.
 const keptHeadersMax = 4096
 
 type annotationsRow struct {
@@ -20,8 +22,8 @@ type annotationsRow struct {
 	*annotationData
 }
 
-// annotationData are what annotations say. They never change once a row has them, so that rows that say the same share
-// them: a backlog of dead letters died the same death for the most part.
+// annotationData are what annotations say. They never change once a row has them, so that rows that
+// say the same share them: a backlog of dead letters died the same death for the most part.
 type annotationData struct {
 	Key         string   // routing key
 	CC, BCC     []string // further ones
@@ -52,7 +54,12 @@ type Death struct {
 }
 
 // reasonNames are x-death's.
-var reasonNames = [...]string{reasonRejected: "rejected", reasonExpired: "expired", reasonMaxLength: "maxlen", reasonDeliveryLimit: "delivery_limit"}
+var reasonNames = [...]string{
+	reasonRejected:      "rejected",
+	reasonExpired:       "expired",
+	reasonMaxLength:     "maxlen",
+	reasonDeliveryLimit: "delivery_limit",
+}
 
 type annotations struct {
 	meta
@@ -80,7 +87,8 @@ func (t *annotationData) code(c *rowCoder) {
 	c.strs(&t.BCC)
 	c.bytes(&t.Headers)
 	c.u8(&t.Priority)
-	spread, failed := t.Spread != 0, t.EarlierFailures != 0
+	spread := t.Spread != 0
+	failed := t.EarlierFailures != 0
 	if c.booleans(&t.Moved, &t.Waited, &t.Lowest, &spread, &failed); spread {
 		c.u32(&t.Spread)
 	}
@@ -136,8 +144,10 @@ func (t *annotationData) steps() int { return t.size() / 4 }
 // equal compares what differs most often first.
 func (t *annotationData) equal(o *annotationData) bool {
 	return t.Key == o.Key && slices.EqualFunc(t.Deaths, o.Deaths, Death.equal) && t.Exchange == o.Exchange &&
-		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved && t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest && t.Spread == o.Spread &&
-		t.EarlierFailures == o.EarlierFailures && slices.Equal(t.CC, o.CC) && slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
+		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved &&
+		t.Waited == o.Waited && t.NewKey == o.NewKey && t.Priority == o.Priority && t.Lowest == o.Lowest && t.Spread == o.Spread &&
+		t.EarlierFailures == o.EarlierFailures && slices.Equal(t.CC, o.CC) &&
+		slices.Equal(t.BCC, o.BCC) && slices.Equal(t.Headers, o.Headers)
 }
 
 func (d Death) equal(o Death) bool {
@@ -169,7 +179,8 @@ func (s *sharing) shared(p *annotationData) *annotationData {
 // annotationTable is the side table of annotations.
 type annotationTable struct{}
 
-// lay implements sideTable. A message that is made of another one has its annotations, unless x brings new ones.
+// lay implements sideTable. A message that is made of another one has its annotations, unless x
+// brings new ones.
 func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	p := x.annotations
 	if from := v.annotations.of[x.of]; p == nil && from != nil {
@@ -204,8 +215,9 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// needsAnnotations says whether a queue that the publish at hand goes to may have to route it once more, by what only
-// its record tells. One that came by the default exchange has the queue's name for its key.
+// needsAnnotations says whether a queue that the publish at hand goes to may have to route it once
+// more, by what only its record tells. One that came by the default exchange has the queue's name
+// for its key.
 func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	if v.deadLettering == 0 {
 		return false
@@ -223,10 +235,12 @@ func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	return false
 }
 
-// keepsHeaders says whether annotations have the headers of messages, up to keptHeadersMax: from level 2 on they are read when a message has died.
+// keepsHeaders says whether annotations have the headers of messages, up to keptHeadersMax: from
+// level 2 on they are read when a message has died.
 func (m *Machine) keepsHeaders(v *vhost) bool { return v.byHeaders > 0 && m.header.Level < 2 }
 
-// newAnnotations is what routing the publish at hand again will need. whole is for one that an exchange holds back: its headers and properties, too.
+// newAnnotations is what routing the publish at hand again will need. whole is for one that an
+// exchange holds back: its headers and properties, too.
 func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotationData {
 	p := annotationDataOf(&m.record, x.rank)
 	switch {
@@ -250,7 +264,8 @@ func annotationDataOf(r *message.Record, x rank) *annotationData {
 	return p
 }
 
-// inQueues is what annotations say in the queues that a message comes to at once, while an exchange holds it back as well.
+// inQueues is what annotations say in the queues that a message comes to at once, while an exchange
+// holds it back as well.
 func (t *annotationsRow) inQueues(wait int64) *annotationData {
 	if wait == 0 || t.annotationData == nil {
 		return t.annotationData
@@ -280,15 +295,22 @@ func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	if r.Flags&flagSideData != 0 {
 		t, said = q.vhost.annotations.of[r.Number], q.vhost.remarks.of[r.Number].in(q.ID)
 	}
-	failed, moved, waited := r.Flags>>countShift, t != nil && t.Moved, t != nil && t.Waited
+	failed := r.Flags >> countShift
+	moved := t != nil && t.Moved
+	waited := t != nil && t.Waited
 	acquired := m.acquired(q, r)
 	if !moved && !waited && failed == 0 && acquired == 0 && said == nil {
 		return nil
 	}
 	x := &Extra{Failed: failed, Acquired: acquired, Counted: q.counts, Waited: waited, Remarks: said}
 	if moved {
-		x.Moved, x.Exchange, x.RoutingKey, x.NewKey = true, t.Exchange, t.Key, t.NewKey
-		x.FirstQueue, x.FirstReason, x.Deaths = t.FirstQueue, reasonNames[t.FirstReason], t.Deaths
+		x.Moved = true
+		x.Exchange = t.Exchange
+		x.RoutingKey = t.Key
+		x.NewKey = t.NewKey
+		x.FirstQueue = t.FirstQueue
+		x.FirstReason = reasonNames[t.FirstReason]
+		x.Deaths = t.Deaths
 		x.EarlierFailures = t.EarlierFailures
 	}
 	return x

@@ -5,10 +5,12 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A consumer that settles a delivery may say something of the message: remarks, which lie beside it. They are heard in the
-// queue that the consumer has it from, and wherever the message goes from there.
+// A consumer that settles a delivery may say something of the message: remarks, which lie beside
+// it. They are heard in the queue that the consumer has it from, and wherever the message goes from
+// there.
 
-// remarksMax bounds what is said of one message, in octets of a table. What goes beyond is not heard.
+// remarksMax bounds what is said of one message, in octets of a table. What goes beyond is not
+// heard.
 const remarksMax = 16 << 10
 
 type remarksRow struct {
@@ -80,7 +82,8 @@ func (t *remarksRow) say(queue uint32, b []byte) {
 // remarkTable is the side table of remarks.
 type remarkTable struct{}
 
-// lay implements sideTable. Of a message that another one is made of it takes what was said in the queue that it comes from.
+// lay implements sideTable. Of a message that another one is made of it takes what was said in the
+// queue that it comes from.
 func (remarkTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	row := remarksRow{sideRow: sideRow{v.Vhost, number, refs}}
 	if b := v.remarks.of[x.of].in(x.queue); b != nil {
@@ -159,7 +162,8 @@ func joined(t, more message.Table) message.Table {
 		if i, ok := index[f.Key]; ok {
 			t[i].Value = f.Value
 		} else {
-			index[f.Key], t = len(t), append(t, f)
+			index[f.Key] = len(t)
+			t = append(t, f)
 		}
 	}
 	return t

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Extra is what the broker adds to a message when it is delivered: its content stays as it was published. It is not
-// changed once made, and may be read from any goroutine.
+// Extra is what the broker adds to a message when it is delivered: its content stays as it was
+// published. It is not changed once made, and may be read from any goroutine.
 type Extra struct {
 	Failed      uint32 // failed deliveries so far
 	Counted     bool   // by a queue that shows them in x-delivery-count
@@ -28,15 +28,16 @@ type Extra struct {
 	EarlierFailures uint32 // failed deliveries of a dead letter in the queues that it died in
 }
 
-// Render makes of a record what a client is to see: without its BCC header, and with what extra (nil for nothing) says:
-// the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count and x-acquired-count as
-// RabbitMQ writes them, the exchange and key of a dead letter, which has lost its expiration, and
-// consumers' remarks. The delay of a message that has waited is below 0: who publishes it again
-// with its headers does not have it wait again.
+// Render makes of a record what a client is to see: without its BCC header, and with what extra
+// (nil for nothing) says: the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count
+// and x-acquired-count as RabbitMQ writes them, the exchange and key of a dead letter, which has
+// lost its expiration, and consumers' remarks. The delay of a message that has waited is below 0:
+// who publishes it again with its headers does not have it wait again.
 func Render(r *message.Record, extra *Extra) { RenderWithin(r, extra, 0) }
 
-// RenderWithin is Render for a client that takes properties of at most so many octets, 0 for any: of what the broker adds, the oldest deaths are left out
-// first, and then all that is not in x-death.
+// RenderWithin is Render for a client that takes properties of at most so many octets, 0 for any:
+// of what the broker adds, the oldest deaths are left out first, and then all that is not in
+// x-death.
 func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	hidden := message.HasAny(r.Properties, message.PropHeaders) && bytes.Contains(r.Properties, []byte("\x03BCC"))
 	if extra != nil && !extra.Moved && !extra.Counted && !extra.Waited && extra.Remarks == nil {
@@ -57,7 +58,8 @@ func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	if extra != nil {
 		headers = extra.headers(headers, r, &p)
 		if extra.Moved {
-			r.Exchange, r.RoutingKey = []byte(extra.Exchange), []byte(extra.RoutingKey)
+			r.Exchange = []byte(extra.Exchange)
+			r.RoutingKey = []byte(extra.RoutingKey)
 			p.Set &^= message.PropExpiration
 		}
 	}
@@ -70,7 +72,8 @@ func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	}
 }
 
-// shortened leaves out of a dead letter's headers what makes them longer than they may be by so many octets, as far as the broker has added it.
+// shortened leaves out of a dead letter's headers what makes them longer than they may be by so
+// many octets, as far as the broker has added it.
 func shortened(t message.Table, over int) message.Table {
 	size := func(f message.Field) int { return len(message.AppendTable(nil, message.Table{f})) }
 	value, _ := t.Get("x-death")
@@ -81,7 +84,10 @@ func shortened(t message.Table, over int) message.Table {
 		deaths = deaths[:last]
 	}
 	t = set(t, "x-death", deaths)
-	for _, key := range []string{"x-death", "x-last-death-exchange", "x-last-death-reason", "x-last-death-queue", "x-first-death-exchange", "x-first-death-reason", "x-first-death-queue"} {
+	for _, key := range []string{
+		"x-death", "x-last-death-exchange", "x-last-death-reason", "x-last-death-queue",
+		"x-first-death-exchange", "x-first-death-reason", "x-first-death-queue",
+	} {
 		if value, ok := t.Get(key); ok && (over > 0 || key == "x-death" && len(deaths) == 0) {
 			over -= size(message.Field{Key: key, Value: value})
 			t = withoutField(t, key)
@@ -154,13 +160,14 @@ func past(wait int64) any {
 	return int32(-wait)
 }
 
-// deathsShown is how many deaths a client is told of: a message that walked through many queues must still fit its
-// properties into one frame. The machine knows them all, or a long cycle would never end.
+// deathsShown is how many deaths a client is told of: a message that walked through many queues
+// must still fit its properties into one frame. The machine knows them all, or a long cycle would
+// never end.
 const deathsShown = 64
 
-// deaths merges the deaths into what the publisher sent as x-death: a message that a client publishes again with its
-// headers goes on counting. Whatever is no table with a queue, a reason and a count is left out, and so are the oldest
-// of more than deathsShown.
+// deaths merges the deaths into what the publisher sent as x-death: a message that a client
+// publishes again with its headers goes on counting. Whatever is no table with a queue, a reason
+// and a count is left out, and so are the oldest of more than deathsShown.
 func (x *Extra) deaths(former any, published *Death, p *message.Properties) []any {
 	list, _ := former.([]any)
 	var out []any
@@ -209,7 +216,8 @@ func text(t message.Table, key string) string {
 func (d *Death) table(published *Death, p *message.Properties) message.Table {
 	exchange, keys := d.Exchange, d.Keys
 	if d.Published {
-		exchange, keys = published.Exchange, published.Keys
+		exchange = published.Exchange
+		keys = published.Keys
 	}
 	list := make([]any, 0, len(keys))
 	for _, k := range keys {

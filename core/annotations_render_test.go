@@ -38,7 +38,8 @@ func seen(t *testing.T, e *core.Effect, record []byte) (message.Record, message.
 	return r, p, headers
 }
 
-// dieOnce publishes a record to queue q, which dead-letters to dlq, and answers the delivery after its TTL has passed.
+// dieOnce publishes a record to queue q, which dead-letters to dlq, and answers the delivery after
+// its TTL has passed.
 func dieOnce(t *testing.T, d *coretest.Driver, record []byte) core.Effect {
 	t.Helper()
 	d.Batch(1, &entry.Publish{Ref: ref, Record: record})
@@ -58,7 +59,11 @@ func mortal(t *testing.T, more ...any) *coretest.Driver {
 	d.Batch(1, &entry.Attach{Vhost: "/", User: "guest"})
 	d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.ExchangeDeclare{Ref: ref, Name: "dlx", Type: "fanout"},
 		&entry.QueueDeclare{Ref: ref, Name: "dlq"}, &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "dlx", Destination: "dlq"}},
-		&entry.QueueDeclare{Ref: ref, Name: "q", Arguments: table(append([]any{"x-message-ttl", int32(1000), "x-dead-letter-exchange", "dlx"}, more...)...)},
+		&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      "q",
+			Arguments: table(append([]any{"x-message-ttl", int32(1000), "x-dead-letter-exchange", "dlx"}, more...)...),
+		},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.topic", Destination: "q", Key: "#"}})
 	return d
 }
@@ -111,7 +116,9 @@ func TestE1_RepublishedDeadLetterGoesOnCounting(t *testing.T) {
 
 func TestB18_MalformedDeathsOfAPublisherAreReplaced(t *testing.T) {
 	uncounted := []any{message.Table{{Key: "queue", Value: "other"}, {Key: "reason", Value: "expired"}}}
-	for _, bad := range []any{uncounted, "text", int32(1), []any{"text", int32(7)}, []any{message.Table{{Key: "count", Value: int32(3)}}}, message.Table{}} {
+	for _, bad := range []any{
+		uncounted, "text", int32(1), []any{"text", int32(7)}, []any{message.Table{{Key: "count", Value: int32(3)}}}, message.Table{},
+	} {
 		d := mortal(t)
 		record := coretest.Record("amq.topic", "k", table("x-death", bad), "body")
 		e := dieOnce(t, d, record)
@@ -233,13 +240,20 @@ func TestAMillionMessagesThatExpireTogetherGoInPieces(t *testing.T) {
 
 func TestADelayThatIsOverIsShownBelowZero(t *testing.T) {
 	for _, x := range []struct{ published, shown any }{
-		{int32(2000), int32(-2000)}, {"2000", int32(-2000)}, {2000.5, int32(-2000)}, {int64(3e9), int64(-3e9)}, {int32(-2000), int32(-2000)}, {"soon", "soon"},
+		{int32(2000), int32(-2000)},
+		{"2000", int32(-2000)},
+		{2000.5, int32(-2000)},
+		{int64(3e9), int64(-3e9)},
+		{int32(-2000), int32(-2000)},
+		{"soon", "soon"},
 	} {
 		record := coretest.Record("late", "k", table("a", "b", "x-delay", x.published), "body")
 		_, _, headers := seen(t, &core.Effect{Content: core.Content{Extra: &core.Extra{Waited: true}}}, record)
-		expectText(t, fmt.Sprintf("headers of %T", x.published), headers, fmt.Sprint(message.Table{{Key: "a", Value: "b"}, {Key: "x-delay", Value: x.shown}}))
+		expectText(t, fmt.Sprintf("headers of %T", x.published), headers,
+			fmt.Sprint(message.Table{{Key: "a", Value: "b"}, {Key: "x-delay", Value: x.shown}}))
 		_, _, headers = seen(t, &core.Effect{}, record)
-		expectText(t, "headers of one that no exchange has held back", headers, fmt.Sprint(message.Table{{Key: "a", Value: "b"}, {Key: "x-delay", Value: x.published}}))
+		expectText(t, "headers of one that no exchange has held back", headers,
+			fmt.Sprint(message.Table{{Key: "a", Value: "b"}, {Key: "x-delay", Value: x.published}}))
 	}
 }
 
@@ -248,7 +262,13 @@ func TestDeathsAreShortenedToWhatAClientTakes(t *testing.T) {
 	record := coretest.Record("amq.fanout", "k", own, "body")
 	extra := &core.Extra{Moved: true, FirstQueue: "q9", FirstReason: "rejected"}
 	for i := range 10 {
-		extra.Deaths = append(extra.Deaths, core.Death{Queue: fmt.Sprint("q", i), Reason: "rejected", Count: 1, Exchange: "x", Keys: []string{"k"}})
+		extra.Deaths = append(extra.Deaths, core.Death{
+			Queue:    fmt.Sprint("q", i),
+			Reason:   "rejected",
+			Count:    1,
+			Exchange: "x",
+			Keys:     []string{"k"},
+		})
 	}
 	for _, x := range []struct{ limit, deaths, others int }{{0, 10, 6}, {4060, 3, 6}, {3700, 0, 5}, {3600, 0, 2}, {100, 0, 0}} {
 		var r message.Record

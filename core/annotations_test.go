@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// TestDeadLettersOfAKindAreSmall: of a million dead letters that died alike, what is kept beside each takes little
-// more than its place in the queue, also in a node that was started again.
+// TestDeadLettersOfAKindAreSmall: of a million dead letters that died alike, what is kept beside
+// each takes little more than its place in the queue, also in a node that was started again.
 func TestDeadLettersOfAKindAreSmall(t *testing.T) {
 	const letters, bytesMax = 20_000, 250
 	before := heap()
@@ -60,7 +60,8 @@ func withDeadLetters(t *testing.T, letters int) *core.Machine {
 			commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: records[j%2]})
 		}
 		_, _, seq := m.Incarnation(1)
-		if err := m.Apply(1000+i, coretest.Entry(1+int64(i), entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}), &fx); err != nil {
+		if err := m.Apply(1000+i, coretest.Entry(1+int64(i), entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}),
+			&fx); err != nil {
 			t.Fatal(err)
 		}
 		fx = core.Effects{}

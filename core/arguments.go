@@ -58,7 +58,8 @@ const (
 	queueTypeStream = "stream"
 )
 
-// compareArguments says what of the arguments named in keys differs between a declared thing and its new declare.
+// compareArguments says what of the arguments named in keys differs between a declared thing and
+// its new declare.
 func compareArguments(what string, current, received []byte, keys []string) (Code, string) {
 	if len(current) == 0 && len(received) == 0 {
 		return CodeOK, ""
@@ -74,7 +75,8 @@ func compareArguments(what string, current, received []byte, keys []string) (Cod
 		if aThere == bThere && (!aThere || sameValue(a, b)) {
 			continue
 		}
-		got, have := fmt.Sprintf("'%v'", printed(b)), fmt.Sprintf("'%v'", printed(a))
+		got := fmt.Sprintf("'%v'", printed(b))
+		have := fmt.Sprintf("'%v'", printed(a))
 		if !aThere || !bThere || !sameClass(a, b) {
 			got, have = typed(b, bThere), typed(a, aThere)
 		}
@@ -115,7 +117,8 @@ func printed(value any) any {
 	return value
 }
 
-// sameValue compares as RabbitMQ does: integers of any width by value, everything else by its bytes.
+// sameValue compares as RabbitMQ does: integers of any width by value, everything else by its
+// bytes.
 func sameValue(a, b any) bool {
 	x, xIsInt := message.Integer(a)
 	y, yIsInt := message.Integer(b)

@@ -12,8 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Audit counts anew everything that a Machine keeps twice: what is derived from rows, counts and references within them, the
-// deadlines; and says whether somebody waits though there is something to give. It holds between any two entries.
+// Audit counts anew everything that a Machine keeps twice: what is derived from rows, counts and
+// references within them, the deadlines; and says whether somebody waits though there is something
+// to give. It holds between any two entries.
 func Audit(m *Machine) error {
 	a := &audit{m: m}
 	a.lists()
@@ -63,7 +64,8 @@ func (a *audit) lists() {
 	}
 }
 
-// inOrder checks that a series is in the order of its objects' numbers, knows how many are gone, and has one that is there at each end.
+// inOrder checks that a series is in the order of its objects' numbers, knows how many are gone,
+// and has one that is there at each end.
 func inOrder[T object](a *audit, s *series[T], number func(T) uint64, what string) {
 	gone := 0
 	for _, o := range s.list {
@@ -108,7 +110,9 @@ func (a *audit) liveness() {
 }
 
 func (a *audit) dedup() {
-	ids, publishers, windows := 0, 0, 0
+	ids := 0
+	publishers := 0
+	windows := 0
 	a.m.sessions.each(func(s *session) {
 		for _, w := range s.windows {
 			windows++
@@ -119,7 +123,9 @@ func (a *audit) dedup() {
 			})
 		}
 		publishers += len(s.publishers)
-		a.must(slices.IsSortedFunc(s.publishers, func(x, y *publisher) int { return cmp.Compare(x.Name, y.Name) }), "publishers of session %d", s.ID)
+		a.must(slices.IsSortedFunc(s.publishers, func(x, y *publisher) int {
+			return cmp.Compare(x.Name, y.Name)
+		}), "publishers of session %d", s.ID)
 	})
 	same(a, len(a.m.dedup.seen), ids, "ids")
 	same(a, a.m.dedup.publishers, publishers, "publishers")
@@ -209,8 +215,8 @@ func (h *holders) hold(r *ready.Ref, queue uint32) {
 	}
 }
 
-// references checks that all rows of side tables count who refers to their messages, and that nobody looks for a row
-// in vain.
+// references checks that all rows of side tables count who refers to their messages, and that
+// nobody looks for a row in vain.
 func (a *audit) references(v *vhost, h *holders) {
 	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagSideData: {}}
 	for _, s := range a.m.sides {
@@ -234,7 +240,12 @@ func (a *audit) references(v *vhost, h *holders) {
 }
 
 func (a *audit) indexes(v *vhost) {
-	rejecting, deadLettering, byHeaders, delaying, consumers, replies := 0, 0, 0, 0, 0, 0
+	rejecting := 0
+	deadLettering := 0
+	byHeaders := 0
+	delaying := 0
+	consumers := 0
+	replies := 0
 	ready, unacked := uint64(0), uint64(0)
 	for _, q := range v.queues {
 		a.must(v.queue[q.ID] == q && v.queueByName[q.Name] == q, "queue %s is not found", q.Name)
@@ -298,7 +309,9 @@ func count(yes bool) int {
 }
 
 func (a *audit) sessionsOf(v *vhost) {
-	n, detached, named := 0, 0, map[string]uint32{}
+	n := 0
+	detached := 0
+	named := map[string]uint32{}
 	a.m.sessions.each(func(s *session) {
 		if s.vhost != v {
 			return
@@ -339,11 +352,15 @@ func (a *audit) readers(q *queue) {
 
 func (a *audit) queue(q *queue, h *holders) {
 	a.readers(q)
-	n, pulled, bytes, bodies := 0, 0, uint64(0), uint64(0)
+	n := 0
+	pulled := 0
+	bytes := uint64(0)
+	bodies := uint64(0)
 	for i := range len(q.ready.more) + 1 {
 		lane, last := q.ready.lane(i), uint64(0)
 		lane.Each(func(r ready.Ref) {
-			a.must(r.Number > last && priorityOf(&r) == i, "queue %s: #%d of priority %d comes behind #%d in lane %d", q.Name, r.Number, priorityOf(&r), last, i)
+			a.must(r.Number > last && priorityOf(&r) == i, "queue %s: #%d of priority %d comes behind #%d in lane %d",
+				q.Name, r.Number, priorityOf(&r), last, i)
 			last = r.Number
 			n++
 			bytes += q.vhost.sizeOf(&r)
@@ -396,7 +413,10 @@ func (a *audit) stream(q *queue) {
 	if q.stream == nil {
 		return
 	}
-	s, bytes, n, at := q.stream, q.stream.Bytes, q.stream.Next-q.stream.First, uint64(0)
+	s := q.stream
+	bytes := q.stream.Bytes
+	n := q.stream.Next - q.stream.First
+	at := uint64(0)
 	for _, x := range s.closed {
 		bytes += x.Bytes
 		n += x.Next - x.First
@@ -405,7 +425,8 @@ func (a *audit) stream(q *queue) {
 	}
 	same(a, s.bytes, bytes, "bytes of stream %s", q.Name)
 	same(a, s.count, n, "messages of stream %s", q.Name)
-	a.must(s.First >= at && s.Next >= s.First && s.Block <= s.Next, "stream %s ends with %d, its newest segment begins with %d", q.Name, s.Next, s.First)
+	a.must(s.First >= at && s.Next >= s.First && s.Block <= s.Next, "stream %s ends with %d, its newest segment begins with %d",
+		q.Name, s.Next, s.First)
 	same(a, s.Next > s.First, s.Since != 0, "stream %s has messages in its newest segment", q.Name)
 	same(a, q.ready.len(), 0, "ready in stream %s", q.Name)
 }
@@ -417,12 +438,15 @@ func (a *audit) ring(q *queue) {
 		n++
 		a.must(c.Turn != 0 && c.previous == previous && c.queue == q && !c.gone, "queue %s: ring at %s", q.Name, c.Tag)
 		if previous != nil {
-			a.must(cmp.Or(cmp.Compare(c.Priority, previous.Priority), cmp.Compare(previous.Turn, c.Turn)) < 0, "queue %s: %s comes behind %s", q.Name, c.Tag, previous.Tag)
+			a.must(cmp.Or(cmp.Compare(c.Priority, previous.Priority), cmp.Compare(previous.Turn, c.Turn)) < 0,
+				"queue %s: %s comes behind %s", q.Name, c.Tag, previous.Tag)
 		}
 		previous = c
 	}
 	a.must(q.last == previous, "queue %s: last of the ring", q.Name)
-	turns, active, exclusive := 0, q.Active == 0, q.exclusive == nil
+	turns := 0
+	active := q.Active == 0
+	exclusive := q.exclusive == nil
 	for _, c := range q.consumers {
 		turns += count(c.Turn != 0)
 		active = active || c.Number == q.Active
@@ -437,7 +461,9 @@ func (a *audit) ring(q *queue) {
 	if !q.vhost.partial() {
 		same(a, q.Active != 0, q.set.singleActive && len(q.consumers) > 0, "queue %s has an active consumer", q.Name)
 	}
-	a.must(slices.IsSortedFunc(q.consumers, func(x, y *consumer) int { return cmp.Compare(x.Number, y.Number) }), "consumers of %s are not in order", q.Name)
+	a.must(slices.IsSortedFunc(q.consumers, func(x, y *consumer) int {
+		return cmp.Compare(x.Number, y.Number)
+	}), "consumers of %s are not in order", q.Name)
 }
 
 // service checks that nobody waits.
@@ -448,7 +474,8 @@ func (a *audit) service(q *queue) {
 		}
 		if c.Owed > 0 {
 			c.channel.flight.Each(func(tag uint64, r *ledger.Record) {
-				a.must(a.m.fenceHolds() || q.vhost.tearingDown() || !owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
+				a.must(a.m.fenceHolds() || q.vhost.tearingDown() ||
+					!owedTo(c, r), "queue %s: %s is owed %d and has credit", q.Name, c.Tag, tag)
 			})
 			continue
 		}
@@ -473,7 +500,9 @@ func (m *Machine) fenceHolds() bool {
 }
 
 func (a *audit) session(s *session) {
-	a.must(slices.IsSortedFunc(s.channels, func(x, y *channel) int { return cmp.Compare(x.Number, y.Number) }), "channels of session %d", s.ID)
+	a.must(slices.IsSortedFunc(s.channels, func(x, y *channel) int {
+		return cmp.Compare(x.Number, y.Number)
+	}), "channels of session %d", s.ID)
 	counted := holdings{flyingMax: a.m.flyingMaxOf(s)}
 	for _, h := range s.channels {
 		if !s.vhost.partial() {
@@ -498,7 +527,9 @@ type tally struct {
 
 func (a *audit) channel(h *channel) {
 	where := fmt.Sprintf("channel %d.%d", h.Session, h.Number)
-	all, of, gets := tally{}, map[uint32]tally{}, uint32(0)
+	all := tally{}
+	of := map[uint32]tally{}
+	gets := uint32(0)
 	h.flight.Each(func(tag uint64, r *ledger.Record) {
 		x := of[r.Consumer]
 		if r.Flags&flagAgain == 0 && tag > h.Written {
@@ -517,7 +548,9 @@ func (a *audit) channel(h *channel) {
 		}
 		of[r.Consumer] = x
 		if r.Flags&flagGathered != 0 && !h.session.vhost.tearingDown() {
-			a.must(slices.ContainsFunc(h.Settled, func(x settled) bool { return x.First <= tag && tag <= x.Last }), "%s: %d is gathered for nothing", where, tag)
+			a.must(slices.ContainsFunc(h.Settled, func(x settled) bool {
+				return x.First <= tag && tag <= x.Last
+			}), "%s: %d is gathered for nothing", where, tag)
 		}
 	})
 	for _, x := range h.Resent {

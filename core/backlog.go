@@ -14,8 +14,9 @@ import (
 
 const tableBacklog table = 41
 
-// EffectBacklog says that commands of the session wait for its vhost's turn, or with Active unset that
-// they no longer do. It is for the session's node, not for its client: the node submits no more meanwhile.
+// EffectBacklog says that commands of the session wait for its vhost's turn, or with Active unset
+// that they no longer do. It is for the session's node, not for its client: the node submits no
+// more meanwhile.
 const EffectBacklog EffectKind = 128
 
 // Lines that are not a session's. No session has these ids.
@@ -135,7 +136,9 @@ func (x *backlogRow) wellFormed() bool {
 // enterBacklog appends a command or task to a vhost's backlog, and tells the session's node to
 // pause the session.
 func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
-	row.Vhost, row.Node, row.Incarnation = v.Vhost, m.batch.Node, m.batch.Incarnation
+	row.Vhost = v.Vhost
+	row.Node = m.batch.Node
+	row.Incarnation = m.batch.Incarnation
 	if at, ok := v.searchLine(row.Session); ok {
 		l := v.backlog[at]
 		row.Place = l[len(l)-1].Place + 1
@@ -240,8 +243,8 @@ func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line ui
 	return nil, 0
 }
 
-// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns. Which
-// is first changes with the stamp, so that none starves.
+// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns.
+// Which is first changes with the stamp, so that none starves.
 func (m *Machine) workOff() {
 	if len(m.behind) == 0 {
 		return
@@ -266,7 +269,8 @@ func (m *Machine) workOff() {
 // resumeFirst applies the first command of a line, or the next part of it, and returns the steps.
 func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
-	m.resumed, m.unfinished = x, false
+	m.resumed = x
+	m.unfinished = false
 	switch n := m.node(x.Node); {
 	case x.Session == teardownLine:
 		m.unfinished = !m.resumeTask(x)
@@ -306,7 +310,8 @@ func (m *Machine) leaveBacklog(x *backlogged) {
 	if x.Kind.holdsTimers() {
 		m.timerHolds--
 	}
-	x.gone, x.Command = true, nil
+	x.gone = true
+	x.Command = nil
 	m.steps += stepsDecode
 	m.touch(x)
 }
@@ -331,7 +336,8 @@ func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks
 	for rest := *x; ; {
 		part := rest
 		if beyond := h.flight.After(rest.First, highest); beyond != 0 && beyond <= rest.Last {
-			part.Last, rest.First = beyond-1, beyond
+			part.Last = beyond - 1
+			rest.First = beyond
 		}
 		if m.settleRemarked(h, &part, until, remarks, 0); part.Last == rest.Last {
 			return
@@ -351,7 +357,10 @@ func (m *Machine) settleRestLater(h *channel, x *settlement, until int64, remark
 		m.enterBacklog(s.vhost, backlogRow{Session: s.ID, Command: command, Rest: true, Epoch: x.Epoch})
 		return
 	}
-	m.resumed.Command, m.resumed.Rest, m.resumed.Epoch, m.unfinished = command, true, x.Epoch, true
+	m.resumed.Command = command
+	m.resumed.Rest = true
+	m.resumed.Epoch = x.Epoch
+	m.unfinished = true
 	m.touch(m.resumed)
 }
 

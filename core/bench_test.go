@@ -13,22 +13,26 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// BenchmarkPublishDeliverAck is the life of a message in the machine: 500 publishes with confirms to one queue with a
-// consumer, then their 500 acks, an entry each.
+// BenchmarkPublishDeliverAck is the life of a message in the machine: 500 publishes with confirms
+// to one queue with a consumer, then their 500 acks, an entry each.
 func BenchmarkPublishDeliverAck(b *testing.B) {
 	for _, multiple := range []bool{false, true} {
 		for _, exchange := range []string{"", "amq.topic"} {
-			b.Run(fmt.Sprintf("exchange=%q/multiple=%v", exchange, multiple), func(b *testing.B) { benchLife(b, exchange, multiple, nil, 0) })
+			b.Run(fmt.Sprintf("exchange=%q/multiple=%v", exchange, multiple), func(b *testing.B) {
+				benchLife(b, exchange, multiple, nil, 0)
+			})
 		}
 	}
 	b.Run("idle sessions", func(b *testing.B) { benchLife(b, "", false, nil, 100_000) })
 }
 
-// BenchmarkLimitedQueue is the same on a queue with everything that costs: TTL, dead letters, limits, priorities.
+// BenchmarkLimitedQueue is the same on a queue with everything that costs: TTL, dead letters,
+// limits, priorities.
 func BenchmarkLimitedQueue(b *testing.B) {
 	for _, exchange := range []string{"", "amq.topic"} {
 		b.Run(fmt.Sprintf("exchange=%q", exchange), func(b *testing.B) {
-			benchLife(b, exchange, false, table("x-message-ttl", int32(60000), "x-dead-letter-exchange", "amq.fanout", "x-max-length", int32(100000)), 0)
+			benchLife(b, exchange, false,
+				table("x-message-ttl", int32(60000), "x-dead-letter-exchange", "amq.fanout", "x-max-length", int32(100000)), 0)
 		})
 	}
 	b.Run("priorities", func(b *testing.B) {
@@ -56,10 +60,13 @@ func benchLife(b *testing.B, exchange string, multiple bool, arguments []byte, i
 		apply(data)
 	}
 	one := func(cmd entry.Command) { batch(entry.Append(nil, cmd)) }
-	apply(coretest.Entry(1, entry.Batch{Commands: entry.Append(entry.Append(nil, &entry.NodeUp{Node: 1, Nonce: 1}), &entry.VhostCreate{ID: "v", Name: "/"})}))
+	apply(coretest.Entry(1, entry.Batch{
+		Commands: entry.Append(entry.Append(nil, &entry.NodeUp{Node: 1, Nonce: 1}), &entry.VhostCreate{ID: "v", Name: "/"}),
+	}))
 	one(&entry.Attach{Vhost: "/", Connection: "producer"})
 	one(&entry.Attach{Vhost: "/", Connection: "consumer"})
-	producer, consumer := entry.Ref{Session: 1, Epoch: 1, Channel: 1}, entry.Ref{Session: 2, Epoch: 1, Channel: 1}
+	producer := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
+	consumer := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
 	one(&entry.ChannelOpen{Ref: producer})
 	one(&entry.ChannelOpen{Ref: consumer})
 	one(&entry.ConfirmSelect{Ref: producer})
@@ -111,7 +118,8 @@ func BenchmarkLoad(b *testing.B) {
 			commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: record})
 		}
 		_, _, seq := m.Incarnation(1)
-		if err := m.Apply(100+i, coretest.Entry(1, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}), &fx); err != nil {
+		if err := m.Apply(100+i, coretest.Entry(1, entry.Batch{Node: 1, Incarnation: 1, Seq: seq + 1, Commands: commands}),
+			&fx); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -153,7 +161,8 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkDeletedVhost takes apart a vhost in which messages wait for their time, in the pieces that Ticks take.
+// BenchmarkDeletedVhost takes apart a vhost in which messages wait for their time, in the pieces
+// that Ticks take.
 func BenchmarkDeletedVhost(b *testing.B) {
 	const waiting = 300_000
 	for b.Loop() {
@@ -166,7 +175,12 @@ func BenchmarkDeletedVhost(b *testing.B) {
 				b.Fatal(err)
 			}
 		}
-		commands := entry.Append(nil, &entry.ExchangeDeclare{Ref: ref, Name: "later", Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")})
+		commands := entry.Append(nil, &entry.ExchangeDeclare{
+			Ref:       ref,
+			Name:      "later",
+			Type:      "x-delayed-message",
+			Arguments: table("x-delayed-type", "direct"),
+		})
 		for i := range waiting {
 			record := coretest.Record("later", "q", table("x-delay", int32(10_000_000+i)), "x")
 			if commands = entry.AppendPublish(commands, &entry.Publish{Ref: ref, Record: record}); i%1000 == 999 {

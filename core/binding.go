@@ -41,8 +41,8 @@ func (b *bindingRow) code(c *rowCoder) {
 	}
 }
 
-// bindingIdentity is the row key of a binding: what tells it from others. Arguments count as RabbitMQ compares them, in
-// any order.
+// bindingIdentity is the row key of a binding: what tells it from others. Arguments count as
+// RabbitMQ compares them, in any order.
 func bindingIdentity(b *bindingRow, args message.Table) string {
 	key := keyOf(nil, tableBinding, uint64(b.Vhost))
 	c := rowCoder{buf: key, encoding: true}
@@ -61,8 +61,8 @@ func (b *binding) dest() route.Dest {
 	return route.Dest{Exchange: b.Destination}
 }
 
-// prepareBinding looks up what a binding command names. A code other than CodeOK is its refusal; found is false if
-// something does not exist.
+// prepareBinding looks up what a binding command names. A code other than CodeOK is its refusal;
+// found is false if something does not exist.
 func (m *Machine) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
 	v := h.session.vhost
 	x.Source, x.Destination = cleanName(x.Source), cleanName(x.Destination)
@@ -124,7 +124,8 @@ func (m *Machine) bind(v *vhost, b *binding, args message.Table) (Code, string) 
 	if _, err := v.selectorOf(b.source, args); err != nil {
 		return CodePreconditionFailed, err.Error()
 	}
-	if err := v.router.Bind(b.Source, b.dest(), b.Key, args); errors.Is(err, route.ErrMatch) || errors.Is(err, route.ErrWeight) || errors.Is(err, route.ErrKey) {
+	if err := v.router.Bind(b.Source, b.dest(), b.Key, args); errors.Is(err, route.ErrMatch) ||
+		errors.Is(err, route.ErrWeight) || errors.Is(err, route.ErrKey) {
 		return CodePreconditionFailed, err.Error()
 	} else if err != nil {
 		return CodeInternalError, err.Error()
@@ -145,7 +146,8 @@ func (v *vhost) addBinding(b *binding) {
 		v.taps++
 	}
 	b.countListens(1)
-	b.at, b.atFrom = len(v.bindings), len(b.source.from)
+	b.at = len(v.bindings)
+	b.atFrom = len(b.source.from)
 	v.bindings = append(v.bindings, b)
 	v.binding[b.identity] = b
 	b.source.from = append(b.source.from, b)
@@ -181,8 +183,8 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 	m.reply(h, kind, x.NoWait)
 }
 
-// removeBinding removes a binding and puts its source on the doomed list if that was its last and it is
-// auto-delete: so one that never had a binding stays.
+// removeBinding removes a binding and puts its source on the doomed list if that was its last and
+// it is auto-delete: so one that never had a binding stays.
 func (m *Machine) removeBinding(v *vhost, b *binding) {
 	m.steps += stepsObject + len(b.Key) + len(b.Arguments)
 	args, err := message.ParseTable(b.Arguments)
@@ -214,7 +216,8 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	}
 }
 
-// take removes the element at a position of an unordered list, and answers the one that has its place now, if any.
+// take removes the element at a position of an unordered list, and answers the one that has its
+// place now, if any.
 func take[T any](list *[]*T, at int) *T {
 	l := *list
 	last := len(l) - 1

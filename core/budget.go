@@ -55,7 +55,8 @@ var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000,
 // deliveriesMax bounds the deliveries of one command: each is an effect that takes memory.
 const deliveriesMax = 1 << 15
 
-// stepsPerMicro is a vhost's share. Ordinary traffic stays below it at any rate that a node reaches.
+// stepsPerMicro is a vhost's share. Ordinary traffic stays below it at any rate that a node
+// reaches.
 const stepsPerMicro = 100
 
 // Work is what the machine has done since it was made or loaded. It is not replicated state.
@@ -69,8 +70,8 @@ type Work struct {
 	Limits   Limits
 }
 
-// Overrun counts how often a limit was reached. Dead letters and delayed messages that are Held were
-// over budget and wait for another try; Dropped ones were copies that would have multiplied.
+// Overrun counts how often a limit was reached. Dead letters and delayed messages that are Held
+// were over budget and wait for another try; Dropped ones were copies that would have multiplied.
 type Overrun struct {
 	Count uint64
 	Stamp int64  // of the last one, Unix ms
@@ -81,7 +82,9 @@ type Overrun struct {
 func (m *Machine) Work() Work { return m.work }
 
 func (m *Machine) noteOverrun(o *Overrun, text string) {
-	o.Count, o.Stamp, o.Text = o.Count+1, m.header.Stamp, text
+	o.Count++
+	o.Stamp = m.header.Stamp
+	o.Text = text
 }
 
 // guarded reports whether budgets are enforced.
@@ -110,7 +113,9 @@ func (m *Machine) endCommand() {
 	if m.steps > m.budget.free && m.payer != nil {
 		m.charge(m.payer, m.steps-m.budget.free)
 	}
-	m.steps, m.deliveries, m.payer = 0, 0, nil
+	m.steps = 0
+	m.deliveries = 0
+	m.payer = nil
 }
 
 // charge moves on the time until which a vhost has used its share. The debt is capped, so that a

@@ -114,7 +114,8 @@ func (x *tenant) wait(millis int64) {
 func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Command) {
 	var cmds []entry.Command
 	for i := range n {
-		attach, r := &entry.Attach{Vhost: "/", Expiry: 60}, entry.Ref{Session: uint64(2 + i), Epoch: 1, Channel: 1}
+		attach := &entry.Attach{Vhost: "/", Expiry: 60}
+		r := entry.Ref{Session: uint64(2 + i), Epoch: 1, Channel: 1}
 		if named {
 			attach.Key = nth(i)
 		}

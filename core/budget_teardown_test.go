@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A population is a state with n objects of one kind, and the events that concern all of them at once.
+// A population is a state with n objects of one kind, and the events that concern all of them at
+// once.
 type population struct {
 	name   string
 	max    int // n in long runs of TestWorkIsBounded
@@ -37,10 +38,14 @@ func connectionError(of entry.Ref) event {
 }
 
 func after(name string, millis int64, cmds ...entry.Command) event {
-	return event{name, func(x *tenant) { x.do(cmds...); x.wait(millis) }}
+	return event{name, func(x *tenant) {
+		x.do(cmds...)
+		x.wait(millis)
+	}}
 }
 
-// Session 1 is named, and resumed is its next attachment. Session 2 is anonymous in some populations.
+// Session 1 is named, and resumed is its next attachment. Session 2 is anonymous in some
+// populations.
 var (
 	resumed      = entry.Ref{Session: 1, Epoch: 2, Channel: 1}
 	resumedOther = entry.Ref{Session: 1, Epoch: 2, Channel: 2}
@@ -57,8 +62,13 @@ var (
 	failover       = event{"promotion", (*tenant).promote}
 	replaced       = client("replaced", &entry.Attach{Vhost: "/", Key: "k", Expect: entry.ExpectNew})
 	unfenced       = operation("switchover cancelled", &entry.LinkFence{Switch: "s"}, &entry.LinkFenceCancel{Switch: "s"})
-	shorterTimeout = operation("shorter timeout", &entry.PolicySet{Vhost: "/", Name: "p", ApplyTo: "queues", Definition: table("consumer-timeout", int32(60_000))})
-	queueDeleted   = client("queue deleted", &entry.QueueDelete{Ref: ref, Name: nth(0)})
+	shorterTimeout = operation("shorter timeout", &entry.PolicySet{
+		Vhost:      "/",
+		Name:       "p",
+		ApplyTo:    "queues",
+		Definition: table("consumer-timeout", int32(60_000)),
+	})
+	queueDeleted = client("queue deleted", &entry.QueueDelete{Ref: ref, Name: nth(0)})
 )
 
 // retrying are the arguments of a queue in which a requeue is expensive: the message is delayed.
@@ -75,14 +85,19 @@ func publishToFirst(x *tenant, n int) {
 
 func anonymousInFlight(x *tenant, n int, consumerArguments []byte) {
 	x.sessions(1, false, func(r entry.Ref) []entry.Command {
-		return []entry.Command{&entry.Qos{Ref: r, Prefetch: 1 << 30}, &entry.Consume{Ref: r, Queue: nth(0), Tag: "c", Arguments: consumerArguments}}
+		return []entry.Command{
+			&entry.Qos{Ref: r, Prefetch: 1 << 30}, &entry.Consume{Ref: r, Queue: nth(0), Tag: "c", Arguments: consumerArguments},
+		}
 	})
 	publishToFirst(x, n)
 }
 
 // manyConsumers gives a session n consumers of the first queue, on channels from 2 on.
 func manyConsumers(x *tenant, of entry.Ref, n int) {
-	on := func(i int) entry.Ref { of.Channel = uint16(2 + i); return of }
+	on := func(i int) entry.Ref {
+		of.Channel = uint16(2 + i)
+		return of
+	}
 	const each = 5000
 	x.each(n/each+1, func(i int) entry.Command { return &entry.ChannelOpen{Ref: on(i)} })
 	x.each(n, func(i int) entry.Command { return &entry.Consume{Ref: on(i / each), Queue: nth(0), Tag: nth(i)} })
@@ -99,7 +114,8 @@ var populations = []population{
 		client("unreadable", &entry.AttachOwned{AttachClient: entry.AttachClient{Attach: *takeOver}, Unreadable: nth(0) + "\n"}),
 		client("adopted", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}),
 		client("moved", takeOver, &entry.ChannelOpen{Ref: resumedOther}, &entry.Consume{Ref: resumedOther, Queue: nth(0)}),
-		client("adopted without acks", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Consume{Ref: resumed, Queue: nth(0), NoAck: true}),
+		client("adopted without acks", takeOver, &entry.ChannelOpen{Ref: resumed},
+			&entry.Consume{Ref: resumed, Queue: nth(0), NoAck: true}),
 		client("cancelled while owed", takeOver, &entry.ChannelOpen{Ref: resumed}, &entry.Qos{Ref: resumed, Prefetch: 1},
 			&entry.Consume{Ref: resumed, Queue: nth(0), Tag: "c"}, &entry.Cancel{Ref: resumed, Tag: "c"}),
 		client("recovered", &entry.Attach{Vhost: "/", Key: "k", Expiry: 60, KeepInFlight: true}, &entry.ChannelOpen{Ref: resumed},
@@ -124,7 +140,9 @@ var populations = []population{
 	}, []event{{"commit", func(x *tenant) {
 		var list []byte
 		for tag := range uint64(x.effects[core.EffectDelivered]) {
-			list = entry.Append(list, &entry.Modify{Settle: entry.Settle{Ref: anonymous, Outcome: entry.Released, First: tag + 1, Last: tag + 1}})
+			list = entry.Append(list, &entry.Modify{
+				Settle: entry.Settle{Ref: anonymous, Outcome: entry.Released, First: tag + 1, Last: tag + 1},
+			})
 		}
 		x.do(&entry.Discharge{Ref: ref, Settled: list})
 	}}}},
@@ -166,7 +184,10 @@ var populations = []population{
 		x.sessions(n, true, func(r entry.Ref) []entry.Command { return []entry.Command{&entry.Detach{Ref: r}} })
 	}, []event{newLeader, failover, vhostDeleted, vhostMoved}},
 	{"transient queues", 300_000, 0, func(x *tenant, n int) { x.queues(n, nil) }, []event{
-		nodeRestart, {"new leader", func(x *tenant) { nodeRestart.do(x); newLeader.do(x) }},
+		nodeRestart, {"new leader", func(x *tenant) {
+			nodeRestart.do(x)
+			newLeader.do(x)
+		}},
 	}},
 	{"drained queues", 200_000, 0, func(x *tenant, n int) {
 		x.queues(n, nil)
@@ -231,8 +252,9 @@ func teardownLoads() (list []load) {
 	return list
 }
 
-// The short run of TestWorkIsBounded has inputs that would fit into one command. This test has
-// each population at a size that does not: with its first event, or with -work-for with all, at full size.
+// The short run of TestWorkIsBounded has inputs that would fit into one command. This test has each
+// population at a size that does not: with its first event, or with -work-for with all, at full
+// size.
 func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 	for _, c := range populations {
 		n, events := c.quick, c.events[:min(c.quick, 1)]
@@ -253,7 +275,8 @@ func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 // summary describes what clients and operators can see of a tenant.
 func (x *tenant) summary() string {
 	live, _ := x.m.Live(0, 1<<40)
-	text := fmt.Sprintln(live, "messages; refusals", x.refusals, "; effects", x.effects[core.EffectDelivered], x.effects[core.EffectConsumerCancelled],
+	text := fmt.Sprintln(live, "messages; refusals", x.refusals, "; effects", x.effects[core.EffectDelivered],
+		x.effects[core.EffectConsumerCancelled],
 		x.effects[core.EffectDetached], "; exchanges", len(coretest.Exchanges(x.m, "/")), "; consumers", len(coretest.Consumers(x.m, "/")))
 	for _, q := range coretest.Queues(x.m, "/") {
 		text += fmt.Sprintln("queue", q.Name, q.Ready, q.Unacknowledged)

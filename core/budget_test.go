@@ -20,7 +20,8 @@ func TestABindingIsEvaluatedOncePerMessageAtEveryLevel(t *testing.T) {
 		x.queues(1, nil)
 		x.do(bindTo("amq.topic", nth(0), "#", table("x-selector", longSum+" OR b=1")))
 		cmd := publishTo("amq.topic", "k", table("a", make([]byte, 100_000), "b", int32(1), "CC", copyKeys(1000, "k")))
-		if allocs := testing.AllocsPerRun(1, func() { x.do(cmd) }); allocs > 20_000 || x.ready(nth(0)) != 2 || x.m.Work().Peak > core.StepsMax/4 {
+		if allocs := testing.AllocsPerRun(1, func() { x.do(cmd) }); allocs > 20_000 ||
+			x.ready(nth(0)) != 2 || x.m.Work().Peak > core.StepsMax/4 {
 			t.Errorf("level %d: %.0f allocations, %d steps, %d messages", level, allocs, x.m.Work().Peak, x.ready(nth(0)))
 		}
 	}
@@ -60,7 +61,9 @@ func TestMessagesThatCannotBeRoutedWithinBudgetWait(t *testing.T) {
 		t.Fatalf("held %+v, %d arrived", held, x.ready(nth(0)))
 	}
 	x.each(400, func(i int) entry.Command {
-		return &entry.QueueUnbind{Binding: bindTo("amq.topic", nth(0), "#", table("x-selector", longSum, "n", int32(i))).(*entry.QueueBind).Binding}
+		return &entry.QueueUnbind{
+			Binding: bindTo("amq.topic", nth(0), "#", table("x-selector", longSum, "n", int32(i))).(*entry.QueueBind).Binding,
+		}
 	})
 	if x.wait(20_000); x.ready(nth(0)) != 2 {
 		t.Errorf("%d arrived after the bindings were removed, want 2", x.ready(nth(0)))
@@ -77,7 +80,8 @@ func TestRingsOfDeadLettersEndAndAreReported(t *testing.T) {
 				x.wait(2)
 			}
 			work := x.m.Work()
-			if x.m.NextDeadline() != 0 || work.Steps > core.StepsMax || !strings.Contains(work.Dropped.Text, "limit of 4096 copies") || x.ready("audit") <= n {
+			if x.m.NextDeadline() != 0 || work.Steps > core.StepsMax ||
+				!strings.Contains(work.Dropped.Text, "limit of 4096 copies") || x.ready("audit") <= n {
 				t.Errorf("%d with %s: %+v, %d audited", n, dies[0], work, x.ready("audit"))
 			}
 		}
@@ -128,7 +132,13 @@ func TestAnEntryDoesNotPayForTheTransactionBeforeIt(t *testing.T) {
 }
 
 func TestAnOversizedPatternIsRefusedAndAnOldOneKeepsItsMeaning(t *testing.T) {
-	huge := &entry.PolicySet{Vhost: "/", Name: "p", Pattern: strings.Repeat("(?:.?){1000}", 6) + "!", ApplyTo: "queues", Definition: table("max-length", int32(1))}
+	huge := &entry.PolicySet{
+		Vhost:      "/",
+		Name:       "p",
+		Pattern:    strings.Repeat("(?:.?){1000}", 6) + "!",
+		ApplyTo:    "queues",
+		Definition: table("max-length", int32(1)),
+	}
 	if err := core.CheckPolicy(huge); err == nil || !strings.Contains(err.Error(), "limit is 10000") {
 		t.Errorf("CheckPolicy: %v", err)
 	}
@@ -146,7 +156,12 @@ func TestAnOversizedPatternIsRefusedAndAnOldOneKeepsItsMeaning(t *testing.T) {
 func TestTheInitialOffsetOfAStreamLeavesRoom(t *testing.T) {
 	x := newTenant(t, entry.Level)
 	for i, offset := range []int64{1 << 62, math.MaxInt64} {
-		x.do(&entry.QueueDeclare{Ref: ref, Name: nth(i), Durable: true, Arguments: table("x-queue-type", "stream", "x-stream-initial-offset", offset)})
+		x.do(&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      nth(i),
+			Durable:   true,
+			Arguments: table("x-queue-type", "stream", "x-stream-initial-offset", offset),
+		})
 	}
 	x.refusedWith("x-stream-initial-offset", "q1", "limit of 4611686018427387904")
 }
@@ -157,7 +172,10 @@ func TestPipelinedWorkOfOneVhostDoesNotHoldUpAnother(t *testing.T) {
 	other := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
 	x.control(&entry.VhostCreate{ID: "w", Name: "other"})
 	x.do(&entry.Attach{Vhost: "other"}, &entry.ChannelOpen{Ref: other}, &entry.ConfirmSelect{Ref: other})
-	x.send(append(slices.Repeat([]entry.Command{publishTo("amq.fanout", "", nil)}, 500), &entry.Publish{Ref: other, Record: coretest.Record("", "", nil, "")})...)
+	x.send(append(slices.Repeat([]entry.Command{publishTo("amq.fanout", "", nil)}, 500), &entry.Publish{
+		Ref:    other,
+		Record: coretest.Record("", "", nil, ""),
+	})...)
 	if x.effects[core.EffectConfirmed] != 1 || x.ready(nth(0)) == 500 {
 		t.Errorf("%d confirms for the other vhost, %d messages of the busy one", x.effects[core.EffectConfirmed], x.ready(nth(0)))
 	}
@@ -166,9 +184,9 @@ func TestPipelinedWorkOfOneVhostDoesNotHoldUpAnother(t *testing.T) {
 	}
 }
 
-// With tiny slices nearly everything waits in the backlog or continues in Ticks. Restarts in between
-// change nothing, each session's messages arrive once and in order, and every queue and exchange
-// ends with the policy that counts for it.
+// With tiny slices nearly everything waits in the backlog or continues in Ticks. Restarts in
+// between change nothing, each session's messages arrive once and in order, and every queue and
+// exchange ends with the policy that counts for it.
 func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 0))
@@ -196,7 +214,8 @@ func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 				d.Control(&entry.Tick{})
 			default:
 				sent[s]++
-				d.Batch(1, &entry.QueueDeclare{Ref: refs[s], Name: nth(r.IntN(40))}, &entry.QueueDelete{Ref: refs[s], Name: nth(r.IntN(120))},
+				d.Batch(1, &entry.QueueDeclare{Ref: refs[s], Name: nth(r.IntN(40))},
+					&entry.QueueDelete{Ref: refs[s], Name: nth(r.IntN(120))},
 					&entry.ExchangeDeclare{Ref: refs[s], Name: nth(r.IntN(20)), Type: "direct"},
 					&entry.Publish{Ref: refs[s], Record: coretest.Record("", fmt.Sprint("in", s), nil, strings.Repeat("x", sent[s]))})
 			}
@@ -227,7 +246,8 @@ func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 func bestPolicy(policies map[string]*entry.PolicySet, name string) string {
 	best := &entry.PolicySet{Priority: -1}
 	for _, p := range policies {
-		if regexp.MustCompile(p.Pattern).MatchString(name) && (p.Priority > best.Priority || p.Priority == best.Priority && p.Name < best.Name) {
+		if regexp.MustCompile(p.Pattern).MatchString(name) &&
+			(p.Priority > best.Priority || p.Priority == best.Priority && p.Name < best.Name) {
 			best = p
 		}
 	}

@@ -17,8 +17,8 @@ var (
 	workFor  = flag.Duration("work-for", 0, "run TestWorkIsBounded with further seeds and larger inputs for so long")
 )
 
-// A load builds a state of size n, and returns the commands that are measured in it. Everything else
-// that it varies is drawn from r, and is the same for n and 10 n.
+// A load builds a state of size n, and returns the commands that are measured in it. Everything
+// else that it varies is drawn from r, and is the same for n and 10 n.
 type load struct {
 	name  string
 	limit int // n in long runs; short ones go up to a tenth of it
@@ -46,7 +46,8 @@ func inFlight(x *tenant, n int) {
 
 var loads = append([]load{
 	{"selectors", 5000, func(x *tenant, n int, r *rand.Rand) func() {
-		text := oneOf(r, longSum, "s LIKE '%"+strings.Repeat("x", 2000)+"y'", "s IN ("+strings.Repeat("'y',", 1000)+"'z')", strings.Repeat("s=a OR ", 500)+"a=s")
+		text := oneOf(r, longSum, "s LIKE '%"+strings.Repeat("x", 2000)+"y'",
+			"s IN ("+strings.Repeat("'y',", 1000)+"'z')", strings.Repeat("s=a OR ", 500)+"a=s")
 		x.queues(1, nil)
 		x.each(n, func(i int) entry.Command {
 			return bindTo("amq.topic", nth(0), "#", table("x-selector", text, "n", int32(i)))
@@ -58,7 +59,8 @@ var loads = append([]load{
 		x.queues(1, nil)
 		tail := strings.Repeat(oneOf(r, ".#.a", ".*", ".*.#.a"), 30)
 		x.each(n, func(i int) entry.Command {
-			return bindTo("amq.topic", nth(0), "#."+strings.NewReplacer("0", "a.", "1", "*.").Replace(fmt.Sprintf("%014b", i))+"a"+tail, nil)
+			return bindTo("amq.topic", nth(0),
+				"#."+strings.NewReplacer("0", "a.", "1", "*.").Replace(fmt.Sprintf("%014b", i))+"a"+tail, nil)
 		})
 		key := strings.Repeat("a.", 120)
 		return sending(x, publishTo("amq.topic", key+"a", table("CC", copyKeys(r.IntN(400), key))))
@@ -76,9 +78,15 @@ var loads = append([]load{
 		return sending(x, publishTo("x", nth(r.IntN(100)), nil))
 	}},
 	{"chain of exchanges", 10_000, func(x *tenant, n int, r *rand.Rand) func() {
-		kind, cc := oneOf(r, "direct", "topic", "x-delayed-message"), copyKeys(r.IntN(1001), "k")
+		kind := oneOf(r, "direct", "topic", "x-delayed-message")
+		cc := copyKeys(r.IntN(1001), "k")
 		x.each(n, func(i int) entry.Command {
-			return &entry.ExchangeDeclare{Ref: ref, Name: nth(i), Type: kind, Arguments: table("alternate-exchange", nth(i+1), "x-delayed-type", "direct")}
+			return &entry.ExchangeDeclare{
+				Ref:       ref,
+				Name:      nth(i),
+				Type:      kind,
+				Arguments: table("alternate-exchange", nth(i+1), "x-delayed-type", "direct"),
+			}
 		})
 		return sending(x, publishTo(nth(0), "k", table("CC", cc)))
 	}},
@@ -90,10 +98,14 @@ var loads = append([]load{
 			return &entry.ExchangeBind{Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: nth(i)}}
 		})
 		cmd := publishTo("amq.fanout", "", table("x-delay", int32(5), "h", strings.Repeat("x", oneOf(r, 1, 100_000))))
-		return func() { x.do(cmd); x.wait(10) }
+		return func() {
+			x.do(cmd)
+			x.wait(10)
+		}
 	}},
 	{"fan-out", 100_000, func(x *tenant, n int, r *rand.Rand) func() {
-		x.fanOut(n, oneOf(r, nil, table("x-message-ttl", int32(0)), table("x-max-length", int32(0), "x-dead-letter-exchange", "amq.direct")))
+		x.fanOut(n, oneOf(r, nil, table("x-message-ttl", int32(0)),
+			table("x-max-length", int32(0), "x-dead-letter-exchange", "amq.direct")))
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
 	{"large arguments", 2000, func(x *tenant, n int, r *rand.Rand) func() {
@@ -119,7 +131,14 @@ var loads = append([]load{
 		text := oneOf(r, "^q", `^(?!amq\.).*[05]$`, `(?:.?){40}[57]$`)
 		return func() {
 			for i := range 3 {
-				x.control(&entry.PolicySet{Vhost: "/", Name: nth(i), Pattern: text, ApplyTo: "queues", Priority: int64(i), Definition: table("max-length", int32(i))})
+				x.control(&entry.PolicySet{
+					Vhost:      "/",
+					Name:       nth(i),
+					Pattern:    text,
+					ApplyTo:    "queues",
+					Priority:   int64(i),
+					Definition: table("max-length", int32(i)),
+				})
 			}
 			x.control(&entry.PolicyDelete{Vhost: "/", Name: nth(2)})
 		}
@@ -157,7 +176,10 @@ var loads = append([]load{
 		inFlight(x, n)
 		all := entry.Settle{Ref: ref, Multiple: true, Outcome: oneOf(r, entry.Accepted, entry.Rejected, entry.Released)}
 		x.do(&entry.Cancel{Ref: ref, Tag: "c"}, &entry.Qos{Ref: ref, Prefetch: 1, Global: true})
-		return sending(x, oneOf[entry.Command](r, &all, &entry.Modify{Settle: all, Remarks: table("x-a", strings.Repeat("x", 200))}, &entry.Recover{Ref: ref, Requeue: true}))
+		return sending(x, oneOf[entry.Command](r, &all, &entry.Modify{
+			Settle:  all,
+			Remarks: table("x-a", strings.Repeat("x", 200)),
+		}, &entry.Recover{Ref: ref, Requeue: true}))
 	}},
 	{"resume", 100_000, func(x *tenant, n int, _ *rand.Rand) func() {
 		x.queues(1, nil)
@@ -169,11 +191,20 @@ var loads = append([]load{
 	{"closing with deliveries", 200_000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.queues(1, oneOf(r, nil, table("x-message-ttl", int32(100_000))))
 		inFlight(x, n)
-		return oneOf(r, sending(x, &entry.ChannelClose{Ref: ref}), sending(x, &entry.End{Ref: ref}), sending(x, &entry.Get{Ref: ref, Queue: "missing"}),
-			func() { x.control(&entry.SessionClose{Session: 1}) }, func() { x.do(&entry.Detach{Ref: ref}); x.wait(61_000) })
+		return oneOf(r, sending(x, &entry.ChannelClose{Ref: ref}), sending(x, &entry.End{Ref: ref}),
+			sending(x, &entry.Get{Ref: ref, Queue: "missing"}),
+			func() { x.control(&entry.SessionClose{Session: 1}) }, func() {
+				x.do(&entry.Detach{Ref: ref})
+				x.wait(61_000)
+			})
 	}},
 	{"bindings of one queue", 300_000, func(x *tenant, n int, r *rand.Rand) func() {
-		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "direct"}, &entry.QueueDeclare{Ref: ref, Name: "q", Exclusive: true, AutoDelete: true},
+		x.do(&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "direct"}, &entry.QueueDeclare{
+			Ref:        ref,
+			Name:       "q",
+			Exclusive:  true,
+			AutoDelete: true,
+		},
 			&entry.Consume{Ref: ref, Queue: "q", Tag: "c"})
 		x.each(n, func(i int) entry.Command { return bindTo("x", "q", nth(i), nil) })
 		return sending(x, oneOf[entry.Command](r, &entry.ExchangeDelete{Ref: ref, Name: "x"}, &entry.QueueDelete{Ref: ref, Name: "q"},
@@ -216,7 +247,8 @@ func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused 
 	return (work.Steps - before) / uint64(max(x.lettersEach, 1)), len(x.refusals) > 0
 }
 
-// TestWorkIsBounded: no command takes more than 50 ms, and ten times the input costs at most 15 times the steps.
+// TestWorkIsBounded: no command takes more than 50 ms, and ten times the input costs at most 15
+// times the steps.
 func TestWorkIsBounded(t *testing.T) {
 	seed, until := *workSeed, time.Now().Add(*workFor)
 	if seed == 0 {

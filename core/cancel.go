@@ -7,9 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with their
-// channels. Lists are compacted, and a single active consumer is replaced, once at the end: one by
-// one that would be quadratic. Older feature levels did so, and it shows in the queue's turns.
+// removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with
+// their channels. Lists are compacted, and a single active consumer is replaced, once at the end:
+// one by one that would be quadratic. Older feature levels did so, and it shows in the queue's
+// turns.
 func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consumer]) {
 	var queues []*queue
 	var channels []*channel
@@ -21,10 +22,12 @@ func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consum
 			continue
 		}
 		if !seen[c.channel] {
-			seen[c.channel], channels = true, append(channels, c.channel)
+			seen[c.channel] = true
+			channels = append(channels, c.channel)
 		}
 		if !seen[c.queue] {
-			seen[c.queue], queues = true, append(queues, c.queue)
+			seen[c.queue] = true
+			queues = append(queues, c.queue)
 		}
 	}
 	gone := func(c *consumer) bool { return c.gone }

@@ -92,8 +92,8 @@ func (s *session) searchChannel(number uint16) (int, bool) {
 	return slices.BinarySearchFunc(s.channels, number, func(h *channel, n uint16) int { return compare(h.Number, n) })
 }
 
-// channelOf answers the open channel that a command is for; nil if the command is dead: it is of an attachment that is
-// over, or its channel or session has failed.
+// channelOf answers the open channel that a command is for; nil if the command is dead: it is of an
+// attachment that is over, or its channel or session has failed.
 func (m *Machine) channelOf(r *entry.Ref) *channel {
 	s := m.sessionOf(r)
 	if s == nil || s.Failed {
@@ -129,7 +129,8 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
 		m.refuse(h, entry.KindChannelOpen, CodeResourceError, "the channel has no delivery tags left: start a new session")
 		return
 	}
-	h.Dead, h.Parked = false, false
+	h.Dead = false
+	h.Parked = false
 	s.counters().ChannelsOpened++
 	m.reportChannelOpened(h)
 	m.touch(h)
@@ -152,8 +153,8 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 	}
 }
 
-// lastTagMax leaves a channel that is opened more tags than it will ever use below 2^53, from where on some clients cannot
-// tell them apart.
+// lastTagMax leaves a channel that is opened more tags than it will ever use below 2^53, from where
+// on some clients cannot tell them apart.
 const lastTagMax = 1 << 52
 
 // ending is how a channel or a session ends.
@@ -168,8 +169,8 @@ const (
 	relocated               // its vhost moves to another group
 )
 
-// outcome is how deliveries go back. Who closes a channel may do so because a message was too much for it, so that this counts as
-// a failed delivery, but for versions of a feature level below 2.
+// outcome is how deliveries go back. Who closes a channel may do so because a message was too much
+// for it, so that this counts as a failed delivery, but for versions of a feature level below 2.
 func (m *Machine) outcome(how ending) entry.Outcome {
 	if how == detached || how == late || how == relocated || how == closed && m.header.Level < 2 {
 		return entry.Released
@@ -177,8 +178,8 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 	return entry.Modified
 }
 
-// outlasts says whether an auto-delete queue stays though its last consumer has ended so: no client has left it. One that is not
-// durable goes, as nobody may ever ask for it again.
+// outlasts says whether an auto-delete queue stays though its last consumer has ended so: no client
+// has left it. One that is not durable goes, as nobody may ever ask for it again.
 func (m *Machine) outlasts(q *queue, how ending) bool {
 	return how >= crashed && q.Durable && m.header.Level >= 2
 }
@@ -191,13 +192,16 @@ func (h *channel) closing() ending {
 	return closed
 }
 
-// forget closes a channel and frees its number. In a named session tags go on when it is opened again.
+// forget closes a channel and frees its number. In a named session tags go on when it is opened
+// again.
 func (m *Machine) forget(h *channel) {
 	m.release(h, h.closing())
 	s := h.session
 	s.counters().ChannelsClosed++
 	if h.LastTag > s.Tags {
-		h.Dead, h.Parked, h.Resumed = true, true, true
+		h.Dead = true
+		h.Parked = true
+		h.Resumed = true
 		return
 	}
 	at, _ := s.searchChannel(h.Number)
@@ -233,9 +237,18 @@ func (m *Machine) release(h *channel, how ending) {
 	}
 	m.dropParts(h)
 	m.deleteLeft(consumers, how)
-	h.Runs, h.Shortest, h.Checked = nil, 0, 0
-	h.Confirm, h.Prefetch, h.Limit, h.Written, h.Served = false, 0, 0, h.LastTag, 0
-	h.Owed, h.OwedGets, h.Resent, h.resentTimes = 0, 0, nil, nil
+	h.Runs = nil
+	h.Shortest = 0
+	h.Checked = 0
+	h.Confirm = false
+	h.Prefetch = 0
+	h.Limit = 0
+	h.Written = h.LastTag
+	h.Served = 0
+	h.Owed = 0
+	h.OwedGets = 0
+	h.Resent = nil
+	h.resentTimes = nil
 	h.grant = grant{}
 	m.touch(h)
 }
@@ -270,13 +283,15 @@ func (m *Machine) reply(h *channel, kind entry.Kind, noWait bool) *Effect {
 func (m *Machine) replyNamed(h *channel, kind entry.Kind, noWait bool, name string, messages, consumers int) *Effect {
 	e := m.reply(h, kind, noWait)
 	if e != nil {
-		e.Name, e.Messages, e.Consumers = name, uint32(messages), uint32(consumers)
+		e.Name = name
+		e.Messages = uint32(messages)
+		e.Consumers = uint32(consumers)
 	}
 	return e
 }
 
-// refuse refuses a command. The channel is failed from here on, or with a hard code the session: what comes after is
-// dead, and what it held is free at once, as if it were closed.
+// refuse refuses a command. The channel is failed from here on, or with a hard code the session:
+// what comes after is dead, and what it held is free at once, as if it were closed.
 func (m *Machine) refuse(h *channel, kind entry.Kind, code Code, text string) {
 	m.refuseAs(h, kind, code, text, closed)
 }
@@ -288,7 +303,9 @@ func (m *Machine) refuseAs(h *channel, kind entry.Kind, code Code, text string, 
 	}
 	s := h.session
 	if e := m.emit(s, EffectRefused, h.Number); e != nil {
-		e.Command, e.Code, e.Text = kind, code, text
+		e.Command = kind
+		e.Code = code
+		e.Text = text
 	}
 	if code.Hard() {
 		m.fail(s)
@@ -331,15 +348,16 @@ func (m *Machine) applyQos(x *entry.Qos) {
 	if x.Global {
 		h.Limit = x.Prefetch
 	} else { // as RabbitMQ has it, this ends the channel's common limit
-		h.Prefetch, h.Limit = x.Prefetch, 0
+		h.Prefetch = x.Prefetch
+		h.Limit = 0
 	}
 	m.touch(h)
 	m.reply(h, entry.KindQos, false)
 	m.regainAll(h)
 }
 
-// confirm confirms one publish, or with EffectNacked refuses it, for that queue's sake. Those of a channel in a row become one effect, which is
-// answered where it begins.
+// confirm confirms one publish, or with EffectNacked refuses it, for that queue's sake. Those of a
+// channel in a row become one effect, which is answered where it begins.
 func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Effect) {
 	s := h.session
 	if h.Confirm {
@@ -356,7 +374,8 @@ func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Eff
 		}
 	}
 	e := m.emit(s, kind, h.Number)
-	e.Count, e.Name = 1, queue
+	e.Count = 1
+	e.Name = queue
 	return e
 }
 

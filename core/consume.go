@@ -65,8 +65,8 @@ func (s *consumerRow) code(c *rowCoder) {
 	s.progress.code(c)
 }
 
-// Flags of a ready.Ref. The bits from priorityShift on are its lane, those from countShift on the number of failed
-// deliveries.
+// Flags of a ready.Ref. The bits from priorityShift on are its lane, those from countShift on the
+// number of failed deliveries.
 const (
 	flagRedelivered = 1 << iota
 	flagFragmented  // content has parts: vhost.contents
@@ -157,7 +157,8 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	return q, claim, code, text
 }
 
-// alone says whether a new consumer is to be the queue's only one. Quorum queues and streams take no notice of the wish.
+// alone says whether a new consumer is to be the queue's only one. Quorum queues and streams take
+// no notice of the wish.
 func (m *Machine) alone(q *queue, x *entry.Consume) bool {
 	return x.Exclusive && !(q.set.quorum && m.header.Level >= 2) && q.stream == nil
 }
@@ -191,7 +192,8 @@ func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Co
 }
 
 func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
-	c.queue, c.channel = q, h
+	c.queue = q
+	c.channel = h
 	q.vhost.consumer[c.Number] = c
 	q.consumers = append(q.consumers, c)
 	h.consumers = append(h.consumers, c)

@@ -38,7 +38,10 @@ func checkStreamArgument(key string, value any) string {
 		if !isList {
 			values = []any{value}
 		}
-		if slices.ContainsFunc(values, func(v any) bool { _, ok := v.(string); return !ok }) {
+		if slices.ContainsFunc(values, func(v any) bool {
+			_, ok := v.(string)
+			return !ok
+		}) {
 			return "it must be a string or an array of strings"
 		}
 	case "x-stream-match-unfiltered":

@@ -30,8 +30,18 @@ func TestStreamArgumentsWithoutEffectAreRefusedFromLevel3On(t *testing.T) {
 			d := coretest.NewReleased(t)
 			d.Control(&entry.LevelRaise{Level: level}, &entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"})
 			effects := d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.Qos{Ref: ref, Prefetch: 1},
-				&entry.QueueDeclare{Ref: ref, Name: "q", Durable: true, Arguments: message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: x.queueType}})},
-				&entry.Consume{Ref: ref, Queue: "q", Tag: "t", Arguments: message.AppendTable(nil, message.Table{{Key: x.key, Value: x.value}})})
+				&entry.QueueDeclare{
+					Ref:       ref,
+					Name:      "q",
+					Durable:   true,
+					Arguments: message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: x.queueType}}),
+				},
+				&entry.Consume{
+					Ref:       ref,
+					Queue:     "q",
+					Tag:       "t",
+					Arguments: message.AppendTable(nil, message.Table{{Key: x.key, Value: x.value}}),
+				})
 			refused := slices.ContainsFunc(effects, func(e core.Effect) bool { return e.Kind == core.EffectRefused })
 			if refused != (x.refused && level == entry.LevelGuards) {
 				t.Errorf("%+v at level %d: refused is %v", x, level, refused)

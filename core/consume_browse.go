@@ -34,7 +34,8 @@ func (m *Machine) applyBrowse(x *entry.Browse) {
 		if e == nil {
 			return
 		}
-		e.Count, e.Number = uint32(priorityOf(&r)), r.Number
+		e.Count = uint32(priorityOf(&r))
+		e.Number = r.Number
 		if e.Active = !m.isExpired(q, &r, false); e.Active {
 			e.Redelivered = r.Flags&flagRedelivered != 0
 			e.Loc, e.Size, e.Parts, e.Extra = message.Loc(r.Loc), r.Size, q.vhost.partsOf(&r), m.extraOf(q, &r)

@@ -36,7 +36,14 @@ func TestPagesOfABrowserAreWhatGetsWouldTake(t *testing.T) {
 	kinds := []message.Table{nil, {{Key: "x-max-priority", Value: int32(9)}}, {{Key: "x-queue-type", Value: "quorum"}}}
 	rapid.Check(t, func(rt *rapid.T) {
 		d := started(t)
-		cmds := []entry.Command{&entry.QueueDeclare{Ref: ref, Name: "b", Durable: true, Arguments: message.AppendTable(nil, rapid.SampledFrom(kinds).Draw(rt, "kind"))}}
+		cmds := []entry.Command{
+			&entry.QueueDeclare{
+				Ref:       ref,
+				Name:      "b",
+				Durable:   true,
+				Arguments: message.AppendTable(nil, rapid.SampledFrom(kinds).Draw(rt, "kind")),
+			},
+		}
 		var gets []entry.Command
 		for _, priority := range rapid.SliceOfN(rapid.Uint8Range(0, 9), 0, 5).Draw(rt, "priorities") {
 			for i := range rapid.IntRange(1, 300).Draw(rt, "run") {
@@ -44,7 +51,8 @@ func TestPagesOfABrowserAreWhatGetsWouldTake(t *testing.T) {
 				if i%7 == 3 {
 					p.Set, p.Expiration = p.Set|message.PropExpiration, "1"
 				}
-				cmds, gets = append(cmds, withProperties("b", p)), append(gets, &entry.Get{Ref: ref, Queue: "b"})
+				cmds = append(cmds, withProperties("b", p))
+				gets = append(gets, &entry.Get{Ref: ref, Queue: "b"})
 			}
 		}
 		d.Batch(1, cmds...)
@@ -78,7 +86,11 @@ func TestABrowserSeesALaterMessageOfAHigherPriorityOnce(t *testing.T) {
 	send := func(priority uint8) *entry.Publish {
 		return withProperties("b", message.Properties{Set: message.PropPriority, Priority: priority})
 	}
-	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "b", Arguments: message.AppendTable(nil, message.Table{{Key: "x-max-priority", Value: int32(9)}})}, send(5), send(1), send(1))
+	d.Batch(1, &entry.QueueDeclare{
+		Ref:       ref,
+		Name:      "b",
+		Arguments: message.AppendTable(nil, message.Table{{Key: "x-max-priority", Value: int32(9)}}),
+	}, send(5), send(1), send(1))
 	var cursor entry.Cursor
 	first, _ := browsePage(d, "b", &cursor, 2)
 	d.Batch(1, send(9), send(5))

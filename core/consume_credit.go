@@ -2,8 +2,9 @@ package core
 
 import "github.com/understudy-mq/understudy/core/entry"
 
-// grant is how many deliveries a channel's consumers may have been given in all, where its client grants them (AMQP 1.0).
-// It is a bound beside the others: prefetch, and the window of what is on its way to the socket.
+// grant is how many deliveries a channel's consumers may have been given in all, where its client
+// grants them (AMQP 1.0). It is a bound beside the others: prefetch, and the window of what is on
+// its way to the socket.
 type grant struct {
 	Granted uint64 // one more than that; 0 where the client grants nothing, and may have any number
 	Given   uint64 // deliveries to consumers, since the first grant
@@ -19,7 +20,8 @@ func (g *grant) give() {
 	}
 }
 
-// code writes nothing for a channel without grants: state without them is what versions of feature level 1 write.
+// code writes nothing for a channel without grants: state without them is what versions of feature
+// level 1 write.
 func (g *grant) code(c *rowCoder) {
 	if c.encoding && *g == (grant{}) || !c.encoding && len(c.buf) == 0 {
 		return
@@ -51,7 +53,8 @@ func (m *Machine) applyCredit(x *entry.Credit) {
 }
 
 func (h *channel) tellCredit(e *Effect) {
-	e.Tag, e.Count = h.Given, uint32(min(h.Granted-min(h.Given+1, h.Granted), 1<<32-1))
+	e.Tag = h.Given
+	e.Count = uint32(min(h.Granted-min(h.Given+1, h.Granted), 1<<32-1))
 }
 
 // tellActive notifies a consumer whether it is the single active one of its quorum queue. Only AMQP

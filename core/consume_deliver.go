@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// wait has a queue served at the end of the command, if there is anything to hand out and anyone to take it.
+// wait has a queue served at the end of the command, if there is anything to hand out and anyone to
+// take it.
 func (m *Machine) wait(q *queue) {
 	if (q.first != nil || q.trims) && q.ready.len() > 0 {
 		m.await(q)
@@ -20,8 +21,8 @@ func (m *Machine) await(q *queue) {
 	}
 }
 
-// serve does for the waiting queues what the command has left to do: messages go to consumers with credit, and then those
-// that there is no room or time for go.
+// serve does for the waiting queues what the command has left to do: messages go to consumers with
+// credit, and then those that there is no room or time for go.
 func (m *Machine) serve() {
 	if len(m.owing) > 0 {
 		m.resendAll()

@@ -30,8 +30,9 @@ func (c *consumer) credit() bool {
 	return c.NoAck || c.channel.Limit == 0 || c.channel.InFlight-c.channel.Owed < c.channel.Limit
 }
 
-// yields says whether the active consumer of a quorum queue that serves one alone gets nothing more, since one of a higher priority waits.
-// That one follows as soon as all that this one holds is settled, and no message is overtaken.
+// yields says whether the active consumer of a quorum queue that serves one alone gets nothing
+// more, since one of a higher priority waits. That one follows as soon as all that this one holds
+// is settled, and no message is overtaken.
 func (m *Machine) yields(c *consumer) bool {
 	q := c.queue
 	if !q.set.singleActive || !q.set.quorum || m.header.Level < 2 || q.Active != c.Number {
@@ -51,8 +52,8 @@ func (q *queue) outranks(c *consumer) bool {
 	return slices.ContainsFunc(q.consumers, func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
 }
 
-// promote makes another consumer the active one of a queue that serves one alone: of those with the highest priority the
-// oldest, claims behind all others.
+// promote makes another consumer the active one of a queue that serves one alone: of those with the
+// highest priority the oldest, claims behind all others.
 func (m *Machine) promote(q *queue) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
@@ -93,8 +94,8 @@ func (m *Machine) regain(c *consumer) {
 	m.wait(c.queue)
 }
 
-// regainAll is regain for a channel's consumers, when its common limit has room again. It begins behind the one that was
-// served last, or that one would be served for ever.
+// regainAll is regain for a channel's consumers, when its common limit has room again. It begins
+// behind the one that was served last, or that one would be served for ever.
 func (m *Machine) regainAll(h *channel) {
 	n := len(h.consumers)
 	m.steps += n * stepsVisit
@@ -122,8 +123,8 @@ func (q *queue) join(c *consumer) (steps int) {
 	return q.link(c)
 }
 
-// link puts a consumer into the ring behind those of its own priority and of higher ones, and returns
-// the steps. It looks for the place from both ends.
+// link puts a consumer into the ring behind those of its own priority and of higher ones, and
+// returns the steps. It looks for the place from both ends.
 func (q *queue) link(c *consumer) (steps int) {
 	before := q.last
 	for ahead := q.first; before != nil && before.Priority < c.Priority; before, ahead = before.previous, ahead.next {
@@ -163,5 +164,7 @@ func (q *queue) leave(c *consumer) {
 	} else {
 		c.next.previous = c.previous
 	}
-	c.next, c.previous, c.Turn = nil, nil, 0
+	c.next = nil
+	c.previous = nil
+	c.Turn = 0
 }

@@ -5,17 +5,19 @@ import (
 	"sort"
 )
 
-// A consumer that does not settle a delivery in time loses its channel, as with RabbitMQ. When a delivery was made is kept
-// to within a second, in runs of tags, so that a channel with very many deliveries in flight keeps few times.
+// A consumer that does not settle a delivery in time loses its channel, as with RabbitMQ. When a
+// delivery was made is kept to within a second, in runs of tags, so that a channel with very many
+// deliveries in flight keeps few times.
 
-// consumerTimeout is how long a delivery may await its settlement unless its consumer or queue says otherwise, in
-// milliseconds.
+// consumerTimeout is how long a delivery may await its settlement unless its consumer or queue says
+// otherwise, in milliseconds.
 const consumerTimeout = 30 * 60 * 1000
 
 // runMillis is how long a run of deliveries is.
 const runMillis = 1000
 
-// run says that the deliveries from Tag on were made at Stamp or less than runMillis later, up to the next run.
+// run says that the deliveries from Tag on were made at Stamp or less than runMillis later, up to
+// the next run.
 type run struct {
 	Tag   uint64
 	Stamp int64
@@ -106,7 +108,8 @@ func (h *channel) madeBy(tag uint64) int64 {
 
 func (h *channel) timing() *timer { return &h.timer }
 
-// deadline is when the oldest delivery may be late, if all had the shortest time-out; due looks closer.
+// deadline is when the oldest delivery may be late, if all had the shortest time-out; due looks
+// closer.
 func (h *channel) deadline() int64 {
 	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 {
 		return 0

@@ -1,13 +1,15 @@
 package core
 
-// Counters count what has passed through a vhost since this replica of it was loaded. They are no part of the state: they are
-// neither stored nor in the fingerprint, and replicas that were loaded at different times differ.
+// Counters count what has passed through a vhost since this replica of it was loaded. They are no
+// part of the state: they are neither stored nor in the fingerprint, and replicas that were loaded
+// at different times differ.
 type Counters struct {
 	Node             uint64 // whose clients' doing it was
 	Published        uint64 // messages taken in
 	PublishedConfirm uint64 // of them those to be confirmed
 	PublishedBytes   uint64 // of their bodies
-	// Sizes counts them by the size of their bodies: up to the bound of SizeBounds in its place, and in the last above all.
+	// Sizes counts them by the size of their bodies: up to the bound of SizeBounds in its place, and
+	// in the last above all.
 	Sizes          [len(SizeBounds) + 1]uint64
 	Routed         uint64 // of them those that went to a queue at least
 	Returned       uint64 // of them those that went to none, and back
@@ -65,8 +67,13 @@ func (c *Counters) published(size uint64) {
 
 // Since is what was counted behind earlier, as Counters' is.
 func (b Buried) Since(earlier Buried) Buried {
-	return Buried{Rejected: Risen(b.Rejected, earlier.Rejected), Expired: Risen(b.Expired, earlier.Expired), MaxLength: Risen(b.MaxLength, earlier.MaxLength),
-		DeliveryLimit: Risen(b.DeliveryLimit, earlier.DeliveryLimit), Arrived: Risen(b.Arrived, earlier.Arrived)}
+	return Buried{
+		Rejected:      Risen(b.Rejected, earlier.Rejected),
+		Expired:       Risen(b.Expired, earlier.Expired),
+		MaxLength:     Risen(b.MaxLength, earlier.MaxLength),
+		DeliveryLimit: Risen(b.DeliveryLimit, earlier.DeliveryLimit),
+		Arrived:       Risen(b.Arrived, earlier.Arrived),
+	}
 }
 
 // Add adds another's.
@@ -145,7 +152,8 @@ func (a *Counters) Add(b *Counters) {
 	}
 }
 
-// Since is what was counted behind earlier. A count that is lower now began anew: what it shows has come since.
+// Since is what was counted behind earlier. A count that is lower now began anew: what it shows has
+// come since.
 func (a Counters) Since(earlier Counters) Counters {
 	now, then := a.counts(), earlier.counts()
 	for i := range now {
@@ -186,6 +194,11 @@ func (m *Machine) Counters(vhost string) (list []Counters, deadLettered Buried) 
 		list = append(list, *c)
 	}
 	b := &v.deadLettered
-	return list, Buried{Rejected: b[reasonRejected], Expired: b[reasonExpired], MaxLength: b[reasonMaxLength], DeliveryLimit: b[reasonDeliveryLimit],
-		Arrived: v.arrived}
+	return list, Buried{
+		Rejected:      b[reasonRejected],
+		Expired:       b[reasonExpired],
+		MaxLength:     b[reasonMaxLength],
+		DeliveryLimit: b[reasonDeliveryLimit],
+		Arrived:       v.arrived,
+	}
 }

@@ -41,8 +41,25 @@ func TestCountersCountWhatPasses(t *testing.T) {
 		publish("e"), &entry.Consume{Ref: ref, Queue: "q", Tag: "u", NoAck: true})
 	d.Batch(1, &entry.Written{Ref: ref, Tag: 1 << 40}) // what needs no acknowledgement is none by being written
 	want := core.Counters{
-		Node: 1, Published: 9, PublishedConfirm: 9, PublishedBytes: 9, SessionsOpened: 1, Routed: 7, Dropped: 1, Returned: 1, Confirmed: 9, Got: 2, GotNoAck: 1, GotEmpty: 1,
-		Redelivered: 1, Acknowledged: 1, Delivered: 2, DeliveredNoAck: 1, ChannelsOpened: 1, QueuesDeclared: 3, QueuesCreated: 2,
+		Node:             1,
+		Published:        9,
+		PublishedConfirm: 9,
+		PublishedBytes:   9,
+		SessionsOpened:   1,
+		Routed:           7,
+		Dropped:          1,
+		Returned:         1,
+		Confirmed:        9,
+		Got:              2,
+		GotNoAck:         1,
+		GotEmpty:         1,
+		Redelivered:      1,
+		Acknowledged:     1,
+		Delivered:        2,
+		DeliveredNoAck:   1,
+		ChannelsOpened:   1,
+		QueuesDeclared:   3,
+		QueuesCreated:    2,
 	}
 	want.Sizes[0] = 9
 	mine, deadLettered := countersOf(d.Machine, 1)
@@ -53,7 +70,16 @@ func TestCountersCountWhatPasses(t *testing.T) {
 		t.Errorf("nobody's: %+v, buried %+v, want one queue deleted and one message too many", nobody, deadLettered)
 	}
 	q := coretest.Queues(d.Machine, "/")[0].Counters
-	if want := (core.QueueCounters{Published: 8, Delivered: 2, DeliveredNoAck: 1, Redelivered: 1, Got: 2, GotNoAck: 1, GotEmpty: 1, Acknowledged: 1}); q != want {
+	if want := (core.QueueCounters{
+		Published:      8,
+		Delivered:      2,
+		DeliveredNoAck: 1,
+		Redelivered:    1,
+		Got:            2,
+		GotNoAck:       1,
+		GotEmpty:       1,
+		Acknowledged:   1,
+	}); q != want {
 		t.Errorf("q:\n got %+v\nwant %+v", q, want)
 	}
 	for _, x := range coretest.Exchanges(d.Machine, "/") {

@@ -9,12 +9,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message that no consumer has accepted is a dead letter where its queue says so: a new message, with a number of its own
-// and the old content, so that it goes behind all others. Its annotations say how it died. Mostly it is published in the step
-// in which its queue loses it; deadletter_pending.go has those that must wait.
+// A message that no consumer has accepted is a dead letter where its queue says so: a new message,
+// with a number of its own and the old content, so that it goes behind all others. Its annotations
+// say how it died. Mostly it is published in the step in which its queue loses it;
+// deadletter_pending.go has those that must wait.
 
-// letterRow is how a message died that waits to be published once more, and where its queue sends it, which may be gone by then.
-// The exchange is delayedRow's.
+// letterRow is how a message died that waits to be published once more, and where its queue sends
+// it, which may be gone by then. The exchange is delayedRow's.
 type letterRow struct {
 	Died   int64 // stamp; 0 for what is no dead letter
 	Reason uint8
@@ -31,7 +32,8 @@ func (l *letterRow) code(c *rowCoder) {
 	c.str(&l.ToKey)
 }
 
-// deadLetter ends a message that no consumer has accepted: it is dead-lettered where its queue says so.
+// deadLetter ends a message that no consumer has accepted: it is dead-lettered where its queue says
+// so.
 func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	switch why {
 	case reasonExpired:
@@ -44,9 +46,18 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	if q.set.deadLetters && !q.vhost.Deleted {
 		q.vhost.deadLettered[why]++
 		m.steps += stepsLetter
-		x := delayedRow{Vhost: q.Vhost, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags, Body: q.bodyOf(r),
-			Reports: q.Holds, Skips: q.vhost.carried(q.Shuns),
-			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name}}
+		x := delayedRow{
+			Vhost:     q.Vhost,
+			Queue:     q.ID,
+			Number:    r.Number,
+			Loc:       message.Loc(r.Loc),
+			Size:      r.Size,
+			Flags:     r.Flags,
+			Body:      q.bodyOf(r),
+			Reports:   q.Holds,
+			Skips:     q.vhost.carried(q.Shuns),
+			letterRow: letterRow{Died: max(m.header.Stamp, 1), Reason: uint8(why), From: q.Name},
+		}
 		q.address(&x)
 		if missing := m.post(q, &x); missing != nothing {
 			m.keepLetter(q.vhost, &x, missing)
@@ -58,7 +69,9 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 
 // address says where a queue sends a dead letter.
 func (q *queue) address(x *delayedRow) {
-	x.Exchange, x.Keyed, x.ToKey = q.set.deadExchange, q.set.hasDeadKey, q.set.deadKey
+	x.Exchange = q.set.deadExchange
+	x.Keyed = q.set.hasDeadKey
+	x.ToKey = q.set.deadKey
 }
 
 // missingPart is the reason why a dead letter must wait.
@@ -96,8 +109,9 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	return missing
 }
 
-// noWay is what becomes of a dead letter that cannot arrive: it is dropped, unless its queue lets go of none that would be lost. What was
-// too much for a queue cannot stay there, though. q may be nil.
+// noWay is what becomes of a dead letter that cannot arrive: it is dropped, unless its queue lets
+// go of none that would be lost. What was too much for a queue cannot stay there, though. q may be
+// nil.
 func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 	if m.header.Level >= 2 && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
 		return aWay
@@ -105,8 +119,9 @@ func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 	return nothing
 }
 
-// publishLetter publishes a dead letter, or says what it lacks for that; said is what its record says, nil where nobody has read it. It is dropped
-// where the exchange is missing, where it leads nowhere, for each queue that turns it away, and for each queue that it has come from by itself,
+// publishLetter publishes a dead letter, or says what it lacks for that; said is what its record
+// says, nil where nobody has read it. It is dropped where the exchange is missing, where it leads
+// nowhere, for each queue that turns it away, and for each queue that it has come from by itself,
 // without a client's reject; or it waits (noWay).
 func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
 	q := v.queue[x.Queue]
@@ -135,11 +150,14 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		return aReader
 	}
 	if size > m.budget.sideRow && m.header.guarded() {
-		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue", v.named("queue", x.From), m.budget.sideRow))
+		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue",
+			v.named("queue", x.From), m.budget.sideRow))
 		return aBudget
 	}
 	routes = m.confineLetter(v, x, routes)
-	full, noLoss, ring := false, q != nil && q.set.deadNoLoss, false
+	full := false
+	noLoss := q != nil && q.set.deadNoLoss
+	ring := false
 	cycles := cyclesOf(p.Deaths)
 	routes = slices.DeleteFunc(routes, func(id uint32) bool {
 		to := v.queueByID(id)
@@ -186,27 +204,36 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 	}
 }
 
-// turnsAway says whether a queue is too full for a dead letter. One that would dead-letter it in turn takes it: nothing is lost that way,
-// and no chain of such queues has to be walked.
+// turnsAway says whether a queue is too full for a dead letter. One that would dead-letter it in
+// turn takes it: nothing is lost that way, and no chain of such queues has to be walked.
 func (q *queue) turnsAway(body uint64) bool {
 	return q.refuses(body) && !(q.set.overflow == rejectPublishDLX && q.set.deadLetters)
 }
 
-// afterDeath is what a message becomes by dying; old is what was known of it, nil for one that came by the default exchange.
+// afterDeath is what a message becomes by dying; old is what was known of it, nil for one that came
+// by the default exchange.
 func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	d := Death{Queue: x.From, Reason: reasonNames[x.Reason], Count: 1, Time: x.Died / 1000, Published: true}
 	p := &annotationData{
 		Moved: true, Exchange: x.Exchange, Key: x.From, FirstQueue: x.From, FirstReason: x.Reason,
 	}
 	if old != nil {
-		p.Key, p.CC, p.Headers, p.NewKey, p.Waited = old.Key, old.CC, old.Headers, old.NewKey, old.Waited
-		p.Priority, p.Lowest = old.Priority, old.Lowest
+		p.Key = old.Key
+		p.CC = old.CC
+		p.Headers = old.Headers
+		p.NewKey = old.NewKey
+		p.Waited = old.Waited
+		p.Priority = old.Priority
+		p.Lowest = old.Lowest
 		if why := reason(x.Reason); why == reasonExpired || why == reasonMaxLength {
 			p.Spread = old.Spread
 		}
 		if old.Moved {
-			p.FirstQueue, p.FirstReason = old.FirstQueue, old.FirstReason
-			d.Published, d.Exchange, d.Keys = false, old.Exchange, append([]string{old.Key}, old.CC...)
+			p.FirstQueue = old.FirstQueue
+			p.FirstReason = old.FirstReason
+			d.Published = false
+			d.Exchange = old.Exchange
+			d.Keys = append([]string{old.Key}, old.CC...)
 			p.Deaths = old.Deaths
 		}
 	}
@@ -214,7 +241,8 @@ func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	return p
 }
 
-// died adds a death in front: the one of the same queue and reason is counted up instead. deaths stays as it is.
+// died adds a death in front: the one of the same queue and reason is counted up instead. deaths
+// stays as it is.
 func died(deaths []Death, d Death) []Death {
 	at := slices.IndexFunc(deaths, func(x Death) bool { return x.Queue == d.Queue && x.Reason == d.Reason })
 	out := make([]Death, 0, len(deaths)+1)
@@ -226,13 +254,15 @@ func died(deaths []Death, d Death) []Death {
 	return append(append(append(out, again), deaths[:at]...), deaths[at+1:]...)
 }
 
-// routeLetter finds the queues of a dead letter and gives it its key. Machine.unread says afterwards whether its headers were asked for
-// and nobody has read them.
+// routeLetter finds the queues of a dead letter and gives it its key. Machine.unread says
+// afterwards whether its headers were asked for and nobody has read them.
 func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationData) []uint32 {
 	var more [][]string
 	switch {
 	case x.Keyed:
-		p.Key, p.CC, p.NewKey = x.ToKey, nil, true
+		p.Key = x.ToKey
+		p.CC = nil
+		p.NewKey = true
 	case old != nil:
 		more = [][]string{old.CC, old.BCC}
 	}
@@ -282,8 +312,16 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 	if !x.Keyed {
 		waiting.BCC = old.BCC
 	}
-	row := delayedRow{Until: m.header.Stamp + min(route.Wait(said.tableOfHeaders()), expiryMax), Loc: x.Loc, Size: x.Size, Exchange: exchange, TTL: none,
-		Body: x.Body, Skips: x.Skips, Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting}}
+	row := delayedRow{
+		Until:       m.header.Stamp + min(route.Wait(said.tableOfHeaders()), expiryMax),
+		Loc:         x.Loc,
+		Size:        x.Size,
+		Exchange:    exchange,
+		TTL:         none,
+		Body:        x.Body,
+		Skips:       x.Skips,
+		Annotations: annotationsRow{sideRow{Vhost: v.Vhost}, &waiting},
+	}
 	if t := v.contents.of[x.Number]; t != nil {
 		row.Parts = t.Parts
 		m.live.addParts(row.Parts)
@@ -363,7 +401,9 @@ func (m *Machine) limitSpread(v *vhost, exchange string, routes []uint32, spread
 	case int(spread)*n <= m.budget.spread:
 		return routes, spread * uint32(n)
 	}
-	m.noteOverrun(&m.work.Dropped, fmt.Sprintf("copies of a dead letter were dropped at %s, because queues that dead-letter into each other "+
-		"would have multiplied it beyond the limit of %d copies: remove the loop from their bindings", v.named("exchange", exchange), m.budget.spread))
+	m.noteOverrun(&m.work.Dropped,
+		fmt.Sprintf("copies of a dead letter were dropped at %s, because queues that dead-letter into each other "+
+			"would have multiplied it beyond the limit of %d copies: remove the loop from their bindings",
+			v.named("exchange", exchange), m.budget.spread))
 	return slices.DeleteFunc(routes, func(id uint32) bool { return passesOn(v.queueByID(id)) }), spread
 }

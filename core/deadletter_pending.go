@@ -9,12 +9,14 @@ import (
 
 // A dead letter may have to wait, in the queue that it died in.
 //
-// For a reader: where it goes may depend on what its message was published with (keys, headers, priority), and the machine, which cannot read
-// content, has kept that only where a queue dead-lettered when the message came. The group's leader reads the record in its log and has a
-// command say what it says. Until then all that dies in that queue waits behind it, so that the order stays.
+// For a reader: where it goes may depend on what its message was published with (keys, headers,
+// priority), and the machine, which cannot read content, has kept that only where a queue
+// dead-lettered when the message came. The group's leader reads the record in its log and has a
+// command say what it says. Until then all that dies in that queue waits behind it, so that the
+// order stays.
 //
-// For a way: where the queue's strategy is at-least-once, a letter leaves it only together with its arrival elsewhere. It tries again after a
-// while, the longer the older it is.
+// For a way: where the queue's strategy is at-least-once, a letter leaves it only together with its
+// arrival elsewhere. It tries again after a while, the longer the older it is.
 
 // Unread is a dead letter that waits for somebody to read its record.
 type Unread struct {
@@ -25,8 +27,8 @@ type Unread struct {
 	Trace  string // entry.Publish.Trace of its message, "" for one that is not traced
 }
 
-// Unread lists the first of them, in the order in which their records are to be read: an entry.LetterRead each is what they wait for.
-// Effects.Unread tells when there are any.
+// Unread lists the first of them, in the order in which their records are to be read: an
+// entry.LetterRead each is what they wait for. Effects.Unread tells when there are any.
 func (m *Machine) Unread(limit int) (list []Unread) {
 	vhosts := slices.DeleteFunc(slices.Clone(m.vhosts), func(v *vhost) bool { return v.toRead == 0 })
 	for i, v := range vhosts {
@@ -52,14 +54,21 @@ func (x Unread) Read(record []byte) *entry.LetterRead {
 	cmd := &entry.LetterRead{Vhost: x.Vhost, Letter: x.Letter}
 	var r message.Record
 	if message.ParseRecord(record, &r) == nil {
-		cmd.Record = message.AppendRecord(nil, &message.Record{Form: r.Form, Exchange: r.Exchange, RoutingKey: r.RoutingKey, Properties: r.Properties, Sections: r.Sections})
+		cmd.Record = message.AppendRecord(nil, &message.Record{
+			Form:       r.Form,
+			Exchange:   r.Exchange,
+			RoutingKey: r.RoutingKey,
+			Properties: r.Properties,
+			Sections:   r.Sections,
+		})
 	}
 	return cmd
 }
 
 func (x *delayed) isUnread() bool { return x.Died != 0 && x.Until == 0 && !x.gone }
 
-// letterRetryMax is how long a dead letter without a way waits at most for its next try, in milliseconds; where a queue has very many, longer.
+// letterRetryMax is how long a dead letter without a way waits at most for its next try, in
+// milliseconds; where a queue has very many, longer.
 const letterRetryMax = 10_000
 
 // keepLetter has a message that has died stay in its queue.
@@ -135,7 +144,8 @@ func (v *vhost) countUnread(x *delayed, n int) {
 	}
 }
 
-// tidyUnread forgets those at the head of the list that have been read. It says whether any are left.
+// tidyUnread forgets those at the head of the list that have been read. It says whether any are
+// left.
 func (v *vhost) tidyUnread() bool {
 	for len(v.unread) > 0 && !v.unread[0].isUnread() {
 		v.unread[0] = nil
@@ -150,7 +160,8 @@ type reading struct {
 	steps int
 }
 
-// applyLetterRead takes note of what the record of a dead letter says. One that could not be read is tried again after a while.
+// applyLetterRead takes note of what the record of a dead letter says. One that could not be read
+// is tried again after a while.
 func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok {

@@ -10,13 +10,20 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// crowd is a queue with many messages that came by another exchange, before a policy had them dead-lettered; all expire together.
+// crowd is a queue with many messages that came by another exchange, before a policy had them
+// dead-lettered; all expire together.
 func crowd(t *testing.T, n int) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewNarrow)
 	d.Audit = core.Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
-	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q", Arguments: table("x-message-ttl", int32(1000))},
-		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: "q"}}, &entry.QueueDeclare{Ref: ref, Name: "dlq"},
+	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{
+		Ref:       ref,
+		Name:      "q",
+		Arguments: table("x-message-ttl", int32(1000)),
+	},
+		&entry.QueueBind{
+			Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: "q"},
+		}, &entry.QueueDeclare{Ref: ref, Name: "dlq"},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.topic", Destination: "dlq", Key: "#"}})
 	for i := 0; i < n; i += 1000 {
 		var cmds []entry.Command
@@ -25,7 +32,13 @@ func crowd(t *testing.T, n int) *coretest.Driver {
 		}
 		d.Batch(1, cmds...)
 	}
-	d.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "^q$", ApplyTo: "queues", Definition: table("dead-letter-exchange", "amq.topic")})
+	d.Control(&entry.PolicySet{
+		Vhost:      "/",
+		Name:       "p",
+		Pattern:    "^q$",
+		ApplyTo:    "queues",
+		Definition: table("dead-letter-exchange", "amq.topic"),
+	})
 	return d
 }
 
@@ -104,7 +117,8 @@ func TestWhatIsReadOfALetterIsAllButItsContent(t *testing.T) {
 	record := coretest.Record("x", "k", table("a", "b"), "a long body")
 	cmd := core.Unread{Vhost: 1, Letter: 2}.Read(record)
 	var r message.Record
-	if err := message.ParseRecord(cmd.Record, &r); err != nil || string(r.Exchange) != "x" || string(r.RoutingKey) != "k" || len(r.Body) > 0 || r.BodySize != 0 {
+	if err := message.ParseRecord(cmd.Record, &r); err != nil || string(r.Exchange) != "x" ||
+		string(r.RoutingKey) != "k" || len(r.Body) > 0 || r.BodySize != 0 {
 		t.Errorf("%+v (%v)", r, err)
 	}
 }

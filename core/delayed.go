@@ -7,9 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message may have to wait before it is there for anybody: one that has come to an x-delayed-message exchange with an x-delay header, before
-// that routes it; one that was given back to a queue with delayed retry, before it returns to its place; a dead letter (deadletter_pending.go). Each is
-// a row of its own, mostly with a deadline of its own.
+// A message may have to wait before it is there for anybody: one that has come to an
+// x-delayed-message exchange with an x-delay header, before that routes it; one that was given back
+// to a queue with delayed retry, before it returns to its place; a dead letter
+// (deadletter_pending.go). Each is a row of its own, mostly with a deadline of its own.
 
 type delayedRow struct {
 	Vhost  uint32
@@ -63,7 +64,8 @@ func (x *delayedRow) code(c *rowCoder) {
 	c.parts(&x.Parts)
 	x.Annotations.code(c)
 	reports := x.Reports|x.Skips != 0
-	pulled, traced := x.transit != transit{} || reports, x.tracing != tracing{}
+	pulled := x.transit != transit{} || reports
+	traced := x.tracing != tracing{}
 	if c.tail(x.letterRow != letterRow{} || traced || pulled) {
 		x.letterRow.code(c)
 	}
@@ -109,7 +111,8 @@ func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	m.steps += stepsObject + row.Annotations.annotationData.steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
 	m.touch(v)
-	row.Vhost, row.ID = v.Vhost, v.Delayed
+	row.Vhost = v.Vhost
+	row.ID = v.Delayed
 	x := v.addDelayed(row)
 	m.touch(x)
 	return x
@@ -207,18 +210,20 @@ func (x *delayedRow) ref() ready.Ref {
 	return ready.Ref{Number: x.Number, Loc: uint64(x.Loc), Size: x.Size, Flags: x.Flags}
 }
 
-// waited is what annotations say behind an exchange that has held the message back: nothing routes it by its headers here any more, and a client
-// sees that it has waited.
+// waited is what annotations say behind an exchange that has held the message back: nothing routes
+// it by its headers here any more, and a client sees that it has waited.
 func (t *annotationData) waited() *annotationData {
 	p := *t
-	p.Headers, p.Waited = nil, true
+	p.Headers = nil
+	p.Waited = true
 	if p.Moved {
 		p.BCC = nil
 	}
 	return &p
 }
 
-// heldBack are the exchanges that hold the publish at hand back, none for almost all, and for how long, in milliseconds.
+// heldBack are the exchanges that hold the publish at hand back, none for almost all, and for how
+// long, in milliseconds.
 func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 	if v.delaying == 0 {
 		return nil, 0
@@ -240,7 +245,9 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 }
 
 // delay has the publish at hand wait at an exchange.
-func (m *Machine) delay(s *session, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing) {
+func (m *Machine) delay(
+	s *session, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing,
+) {
 	v := s.vhost
 	row := delayedRow{
 		Until: m.header.Stamp + wait, Loc: loc, Size: uint32(len(x.Record)),
@@ -255,7 +262,8 @@ func (m *Machine) delay(s *session, exchange string, x *entry.Publish, loc messa
 	m.addDelay(v, row)
 }
 
-// retryAfter is how long a delivery that was given back waits before it returns to the queue; 0 is at once.
+// retryAfter is how long a delivery that was given back waits before it returns to the queue; 0 is
+// at once.
 func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	s := q.set
 	failed := outcome == entry.Modified
@@ -271,7 +279,14 @@ func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 
 // retryLater has a message wait that was given back to its queue.
 func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
-	m.addDelay(q.vhost, delayedRow{Until: m.header.Stamp + wait, Queue: q.ID, Number: r.Number, Loc: message.Loc(r.Loc), Size: r.Size, Flags: r.Flags})
+	m.addDelay(q.vhost, delayedRow{
+		Until:  m.header.Stamp + wait,
+		Queue:  q.ID,
+		Number: r.Number,
+		Loc:    message.Loc(r.Loc),
+		Size:   r.Size,
+		Flags:  r.Flags,
+	})
 }
 
 // dropDelayed drops the delayed messages of a purged or deleted queue, and returns their number. It

@@ -48,7 +48,9 @@ func (c *feedEncoder) add(e *Effect) {
 	case e.Loc == c.last && c.bodies != nil:
 		record = recordSame
 	case c.withBodies && len(c.bodies)+len(e.Record) <= fedBodyBytesMax:
-		record, c.last, c.bodies = recordNext, e.Loc, append(c.bodies, e.Record...)
+		record = recordNext
+		c.last = e.Loc
+		c.bodies = append(c.bodies, e.Record...)
 	}
 	c.item(record).effect(e, record == recordInline)
 }
@@ -65,7 +67,8 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 			e := appended(&fx.List)
 			if c.effect(e, kind == recordInline); kind == recordNext {
 				if last = nil; int(e.Size) <= len(bodies) {
-					last, bodies = bodies[:e.Size:e.Size], bodies[e.Size:]
+					last = bodies[:e.Size:e.Size]
+					bodies = bodies[e.Size:]
 				}
 			}
 			if kind >= recordNext {
@@ -75,7 +78,9 @@ func DecodeEffects(fx *Effects, effects, bodies []byte) (index uint64, summary *
 				fx.Steps = append(fx.Steps, e.Extra.Step)
 			}
 		case itemSummary:
-			summary, fx.Linked, fx.Rebound = new(Summary), true, true
+			summary = new(Summary)
+			fx.Linked = true
+			fx.Rebound = true
 			c.summary(summary)
 		case itemStep:
 			c.step(allocated(appended(&fx.Steps)))
@@ -189,15 +194,24 @@ func codeEach[T any](c *rowCoder, list *[]T, code func(*T)) {
 }
 
 func (c *rowCoder) sessionStatus(s *SessionStatus) {
-	inFlight, released := int64(s.InFlight), int64(s.Released)
+	inFlight := int64(s.InFlight)
+	released := int64(s.Released)
 	c.u8((*uint8)(&s.State))
 	c.u32(&s.Expiry)
 	c.boolean(&s.KeepInFlight)
 	c.i64(&inFlight)
 	c.i64(&released)
-	s.InFlight, s.Released = int(inFlight), int(released)
-	codeEach(c, &s.Channels, func(h *ChannelStatus) { c.u16(&h.Number); c.u64(&h.Highest); c.u64s(&h.InFlight) })
-	codeEach(c, &s.Publishers, func(p *PublisherStatus) { c.str(&p.Name); c.u64(&p.Last) })
+	s.InFlight = int(inFlight)
+	s.Released = int(released)
+	codeEach(c, &s.Channels, func(h *ChannelStatus) {
+		c.u16(&h.Number)
+		c.u64(&h.Highest)
+		c.u64s(&h.InFlight)
+	})
+	codeEach(c, &s.Publishers, func(p *PublisherStatus) {
+		c.str(&p.Name)
+		c.u64(&p.Last)
+	})
 }
 
 func (c *rowCoder) extra(x *Extra) {

@@ -22,9 +22,17 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 			leaves(t, path+"."+typ.Field(i).Name, typ.Field(i).Type, func() reflect.Value { return reach().Field(i) }, visit)
 		}
 	case reflect.Pointer:
-		leaves(t, path, typ.Elem(), func() reflect.Value { v := reach(); v.Set(reflect.New(typ.Elem())); return v.Elem() }, visit)
+		leaves(t, path, typ.Elem(), func() reflect.Value {
+			v := reach()
+			v.Set(reflect.New(typ.Elem()))
+			return v.Elem()
+		}, visit)
 	case reflect.Slice:
-		leaves(t, path, typ.Elem(), func() reflect.Value { v := reach(); v.Set(reflect.MakeSlice(typ, 2, 2)); return v.Index(1) }, visit)
+		leaves(t, path, typ.Elem(), func() reflect.Value {
+			v := reach()
+			v.Set(reflect.MakeSlice(typ, 2, 2))
+			return v.Index(1)
+		}, visit)
 	case reflect.Bool:
 		visit(path, func() { reach().SetBool(true) })
 	case reflect.String:
@@ -44,7 +52,9 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 // out.
 func roundTrips[T any](t *testing.T, code func(*rowCoder, *T), leftOut func(path string) bool) {
 	var sent T
-	leaves(t, reflect.TypeFor[T]().Name(), reflect.TypeFor[T](), func() reflect.Value { return reflect.ValueOf(&sent).Elem() }, func(path string, set func()) {
+	leaves(t, reflect.TypeFor[T]().Name(), reflect.TypeFor[T](), func() reflect.Value {
+		return reflect.ValueOf(&sent).Elem()
+	}, func(path string, set func()) {
 		var received T
 		sent = received
 		set()
@@ -79,7 +89,11 @@ func fedSample(withBodies bool) (effects, bodies []byte) {
 	f := Feeds{index: 7, briefs: []uint64{2}, grown: []grownFor{{2, StreamEnd{1, 5}}}, others: Effects{
 		List: []Effect{
 			delivery(10, "first"), delivery(10, "first"), delivery(20, "second"),
-			{Kind: EffectReturned, Node: 2, Content: Content{Record: []byte("returned"), Extra: &Extra{Step: &Step{}, Deaths: make([]Death, 1)}}},
+			{
+				Kind:    EffectReturned,
+				Node:    2,
+				Content: Content{Record: []byte("returned"), Extra: &Extra{Step: &Step{}, Deaths: make([]Death, 1)}},
+			},
 			{Kind: EffectStatus, Node: 2, Status: &SessionStatus{Channels: make([]ChannelStatus, 1)}},
 		},
 		Steps:  []*Step{{Kind: StepAccepted, Node: 2}},

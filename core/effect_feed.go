@@ -63,7 +63,10 @@ type grownFor struct {
 
 // Begin notes where the next entry's effects begin.
 func (f *Feeds) Begin(fx *Effects) {
-	f.from.list, f.from.steps, f.from.events, f.from.taps = len(fx.List), len(fx.Steps), len(fx.Events), len(fx.Taps)
+	f.from.list = len(fx.List)
+	f.from.steps = len(fx.Steps)
+	f.from.events = len(fx.Events)
+	f.from.taps = len(fx.Taps)
 	fx.begun = len(fx.List)
 }
 
@@ -100,7 +103,9 @@ func (f *Feeds) forget() {
 	if o := &f.others; len(f.nodes)+len(o.List) > 0 {
 		clear(o.List)
 		*o = Effects{List: o.List[:0]}
-		f.grown, f.nodes, f.briefs = f.grown[:0], f.nodes[:0], f.briefs[:0]
+		f.grown = f.grown[:0]
+		f.nodes = f.nodes[:0]
+		f.briefs = f.briefs[:0]
 	}
 }
 
@@ -210,7 +215,9 @@ func (f *Feeds) noteGrown(m *Machine, fx *Effects) {
 
 // readersOf returns the consumers of a stream (Kept.Stream).
 func (m *Machine) readersOf(stream uint64) []*consumer {
-	at, found := slices.BinarySearchFunc(m.vhosts, uint32(stream>>32), func(v *vhost, number uint32) int { return compare(v.Vhost, number) })
+	at, found := slices.BinarySearchFunc(m.vhosts, uint32(stream>>32), func(v *vhost, number uint32) int {
+		return compare(v.Vhost, number)
+	})
 	if !found || m.vhosts[at].queue[uint32(stream)] == nil {
 		return nil
 	}
@@ -224,13 +231,16 @@ func (f *Feeds) summarize(m *Machine) {
 	s, c := m.Summary(), rowCoder{encoding: true}
 	c.summary(s)
 	f.summary = c.buf
-	f.bounded = s.Link.Confirms != entry.GateOff && slices.ContainsFunc(s.Confirms, func(c Confirm) bool { return c.Mode == ConfirmBounded })
+	f.bounded = s.Link.Confirms != entry.GateOff && slices.ContainsFunc(s.Confirms, func(c Confirm) bool {
+		return c.Mode == ConfirmBounded
+	})
 }
 
 // Encode encodes the last entry's effects for one of Nodes. With withBodies it also returns the
 // records that the entry carries; DecodeEffects works without them.
 func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
-	c, o := feedEncoder{rowCoder: rowCoder{encoding: true}, withBodies: withBodies}, &f.others
+	c := feedEncoder{rowCoder: rowCoder{encoding: true}, withBodies: withBodies}
+	o := &f.others
 	if c.u64(&f.index); slices.Contains(f.briefs, node) {
 		c.item(itemSummary)
 		c.buf = append(c.buf, f.summary...)

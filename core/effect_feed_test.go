@@ -16,7 +16,8 @@ func TestAMutedReplicaAddsNoConfirmToThoseOfTheFeed(t *testing.T) {
 	muted := d.Loaded()
 	fed := d.Batch(1, publish("once"))
 
-	fx, feeds := &core.Effects{Node: math.MaxUint64, Voters: []uint64{2}, List: fed}, core.Feeds{Self: 1}
+	fx := &core.Effects{Node: math.MaxUint64, Voters: []uint64{2}, List: fed}
+	feeds := core.Feeds{Self: 1}
 	feeds.Begin(fx)
 	if err := muted.Apply(d.Index, d.Data, fx); err != nil {
 		t.Fatal(err)

@@ -51,7 +51,8 @@ func (m *Machine) Traits(vhost string) VhostTraits {
 	t.Events, t.Log, t.Firehose = m.HasBindings(vhost, ExchangeEvent), m.HasBindings(vhost, ExchangeLog), v.taps > 0
 	for _, p := range v.policies {
 		_, traces := p.definition.Get(policyTrace)
-		t.SessionPolicies, t.TracePolicies = t.SessionPolicies || p.ApplyTo == "connections", t.TracePolicies || traces
+		t.SessionPolicies = t.SessionPolicies || p.ApplyTo == "connections"
+		t.TracePolicies = t.TracePolicies || traces
 	}
 	return t
 }

@@ -90,8 +90,8 @@ func (v *vhost) searchExchange(name string) (at int, ok bool) {
 
 const typeDelayed = "x-delayed-message"
 
-// typeUpstream is what RabbitMQ declares where it federates an exchange from. It looks itself which messages were there before, so that
-// it can get them all.
+// typeUpstream is what RabbitMQ declares where it federates an exchange from. It looks itself which
+// messages were there before, so that it can get them all.
 const typeUpstream = "x-federation-upstream"
 
 // exchangeType reads the type of a declare: x-delayed-message has another in its arguments.
@@ -129,7 +129,8 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 	for _, key := range [...]string{argumentAlternate, argumentHashHeader} {
 		if value, ok := t.Get(key); ok {
 			if _, isText := value.(string); !isText {
-				return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s", typeName(value), key, v.named("exchange", x.Name))
+				return CodePreconditionFailed, fmt.Sprintf("invalid type '%s' for arg '%s' in %s",
+					typeName(value), key, v.named("exchange", x.Name))
 			}
 		}
 	}
@@ -147,7 +148,8 @@ func (v *vhost) checkHashed(x *entry.ExchangeDeclare, t message.Table) (Code, st
 	case v.header.Level < 2 && x.Type == typeDelayed:
 		return CodeOK, ""
 	case v.header.Level < 2:
-		return CodePreconditionFailed, fmt.Sprintf("arg '%s' for %s is not supported: hash by the routing key or a header", argumentHashProperty, v.named("exchange", x.Name))
+		return CodePreconditionFailed, fmt.Sprintf("arg '%s' for %s is not supported: hash by the routing key or a header",
+			argumentHashProperty, v.named("exchange", x.Name))
 	case byHeader:
 		return CodePreconditionFailed, argumentHashHeader + " and " + argumentHashProperty + " are mutually exclusive"
 	case hashedProperty(t) == "":
@@ -169,7 +171,8 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	var policies chosen
 	switch old := v.exchange[x.Name]; {
 	case x.Name == "":
-		code, text = CodeAccessRefused, textDefaultExchange
+		code = CodeAccessRefused
+		text = textDefaultExchange
 	case !x.Passive:
 		if code, text = v.checkExchangeDeclare(x, old); code == CodeOK && old == nil {
 			code, text = m.checkExchanges(v, x.Name)
@@ -199,7 +202,8 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	m.reply(h, entry.KindExchangeDeclare, x.NoWait)
 }
 
-// checkExchangeDeclare judges an active declare; old is the exchange that has the name already, or nil.
+// checkExchangeDeclare judges an active declare; old is the exchange that has the name already, or
+// nil.
 func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (Code, string) {
 	kind, delayed, ok := v.exchangeType(x)
 	switch {
@@ -259,15 +263,17 @@ func (m *Machine) applyExchangeDelete(x *entry.ExchangeDelete) {
 	m.reply(h, entry.KindExchangeDelete, x.NoWait)
 }
 
-// deleteExchange removes an exchange with its bindings, and then the auto-delete exchanges that have lost their last one.
+// deleteExchange removes an exchange with its bindings, and then the auto-delete exchanges that
+// have lost their last one.
 func (m *Machine) deleteExchange(v *vhost, x *exchange) {
 	m.doomed = append(m.doomed[:0], x)
 	m.removeExchange(v, x)
 	m.deleteDoomed(v)
 }
 
-// deleteDoomed deletes the doomed exchanges, and those that this dooms in turn, as far as the budget
-// goes. Each round is sorted, because the order in which bindings go differs between replicas.
+// deleteDoomed deletes the doomed exchanges, and those that this dooms in turn, as far as the
+// budget goes. Each round is sorted, because the order in which bindings go differs between
+// replicas.
 func (m *Machine) deleteDoomed(v *vhost) {
 	for done := 0; done < len(m.doomed); {
 		round := m.doomed[done:]
@@ -305,7 +311,8 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	m.reportExchange(v, x)
 }
 
-// unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are several.
+// unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are
+// several.
 func (m *Machine) unlistExchanges(v *vhost) {
 	switch len(v.exchanges) - len(v.exchange) {
 	case 0:

@@ -1,6 +1,7 @@
 package core
 
-// NewFrugal makes a Machine whose entries let go of two messages at most, so that small tests see what takes many entries.
+// NewFrugal makes a Machine whose entries let go of two messages at most, so that small tests see
+// what takes many entries.
 func NewFrugal(group uint64) *Machine {
 	m := New(group)
 	m.bounds.clears = 2
@@ -28,10 +29,14 @@ func Untraced(make func(group uint64) *Machine) func(group uint64) *Machine {
 // CascadeMost is how many dead letters of dead letters a command makes.
 var CascadeMost = ourBounds.cascades
 
-// NewThrifty makes a Machine whose slices are tiny, so that small tests see work that takes many entries.
+// NewThrifty makes a Machine whose slices are tiny, so that small tests see work that takes many
+// entries.
 func NewThrifty(group uint64) *Machine {
 	m := New(group)
-	m.budget.slice, m.budget.command, m.budget.free, m.budget.burst = 600, m.budget.message+900, 0, 1000
+	m.budget.slice = 600
+	m.budget.command = m.budget.message + 900
+	m.budget.free = 0
+	m.budget.burst = 1000
 	return m
 }
 
@@ -42,11 +47,14 @@ func NewSlicing(group uint64) *Machine {
 	return m
 }
 
-// NewSliced returns a maker of machines with these steps per slice and deliveries per named session.
+// NewSliced returns a maker of machines with these steps per slice and deliveries per named
+// session.
 func NewSliced(steps, inFlight int) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := New(group)
-		m.budget.slice, m.budget.teardown, m.bounds.inFlight = steps, steps, inFlight
+		m.budget.slice = steps
+		m.budget.teardown = steps
+		m.bounds.inFlight = inFlight
 		return m
 	}
 }

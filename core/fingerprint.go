@@ -9,8 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// The fingerprint is the wrapping sum of one hash per row, per ready message and per delivery in flight. A sum forgets
-// order, so it is kept up by taking out the old hash of what changed and putting in the new one.
+// The fingerprint is the wrapping sum of one hash per row, per ready message and per delivery in
+// flight. A sum forgets order, so it is kept up by taking out the old hash of what changed and
+// putting in the new one.
 
 // Odd constants with no structure (the first bits of the golden ratio and of xxhash's primes).
 const (
@@ -95,7 +96,8 @@ func (m *Machine) settleRows() {
 		t := o.state()
 		hash := m.rowHash(o)
 		m.fingerprint += hash - t.hash
-		t.hash, t.touched = hash, false
+		t.hash = hash
+		t.touched = false
 		m.changed(o)
 		switch x := o.(type) {
 		case *queue:
@@ -129,8 +131,8 @@ func (m *Machine) settleRows() {
 	m.touched = m.touched[:0]
 }
 
-// Fingerprint is a hash of the replicated state: equal wherever the state is equal, whatever way led to it. It is kept up
-// incrementally and costs nothing to read.
+// Fingerprint is a hash of the replicated state: equal wherever the state is equal, whatever way
+// led to it. It is kept up incrementally and costs nothing to read.
 func (m *Machine) Fingerprint() uint64 { return m.fingerprint }
 
 // Recompute is Fingerprint from scratch, in time proportional to the state.

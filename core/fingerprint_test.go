@@ -43,7 +43,12 @@ func populated(t *testing.T) *Machine {
 		&entry.QueueDeclare{Ref: ref, Name: "q", Exclusive: true},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.topic", Destination: "q", Key: "k"}},
 		&entry.TxSelect{Ref: entry.Ref{Session: 1, Epoch: 1, Channel: 2}},
-		&entry.ExchangeDeclare{Ref: ref, Name: "late", Type: "x-delayed-message", Arguments: message.AppendTable(nil, message.Table{{Key: "x-delayed-type", Value: "topic"}})},
+		&entry.ExchangeDeclare{
+			Ref:       ref,
+			Name:      "late",
+			Type:      "x-delayed-message",
+			Arguments: message.AppendTable(nil, message.Table{{Key: "x-delayed-type", Value: "topic"}}),
+		},
 		&entry.Publish{Ref: ref, Record: delayedRecord()},
 		&entry.Qos{Ref: ref, Prefetch: 1},
 		&entry.Consume{Ref: ref, Queue: "q", Tag: "ct"},
@@ -52,12 +57,25 @@ func populated(t *testing.T) *Machine {
 		&entry.Publish{Ref: ref, Fragmented: true, Record: record},
 		&entry.Fragment{Ref: ref, Piece: []byte("two")},
 		&entry.QueueDeclare{Ref: ref, Name: "dead", Arguments: message.AppendTable(nil, message.Table{
-			{Key: "x-max-length", Value: int32(0)}, {Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "q"}})},
-		&entry.Publish{Ref: ref, Record: append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("dead"), BodySize: 1}), 'x')},
+			{Key: "x-max-length", Value: int32(0)},
+			{Key: "x-dead-letter-exchange", Value: ""},
+			{Key: "x-dead-letter-routing-key", Value: "q"},
+		})},
+		&entry.Publish{
+			Ref: ref,
+			Record: append(message.AppendRecord(nil, &message.Record{
+				Form:       message.FormAMQP091,
+				RoutingKey: []byte("dead"),
+				BodySize:   1,
+			}), 'x'),
+		},
 		&entry.QueueDeclare{Ref: ref, Name: "amq.gen-1", Exclusive: true, Generated: true},
 		&entry.Publish{Ref: ref, Record: record, DedupID: []byte("id")},
 		&entry.Publish{Ref: ref, Record: record, Publisher: []byte("p"), Sequence: 1},
-		&entry.Modify{Settle: entry.Settle{Ref: ref, Outcome: entry.Released, First: 1, Last: 1}, Remarks: message.AppendTable(nil, message.Table{{Key: "x-said", Value: "no"}})},
+		&entry.Modify{
+			Settle:  entry.Settle{Ref: ref, Outcome: entry.Released, First: 1, Last: 1},
+			Remarks: message.AppendTable(nil, message.Table{{Key: "x-said", Value: "no"}}),
+		},
 		&entry.Attach{Vhost: "/", User: "u", Key: "other", Expiry: 60},
 		&entry.ChannelOpen{Ref: entry.Ref{Session: 2, Epoch: 1, Channel: 1}},
 		&entry.Qos{Ref: entry.Ref{Session: 2, Epoch: 1, Channel: 1}, Prefetch: 1},
@@ -66,7 +84,13 @@ func populated(t *testing.T) *Machine {
 		seq++
 		apply(1, 1, seq, cmd)
 	}
-	apply(0, 0, 0, &entry.LevelRaise{Level: entry.Level}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "s", Value: "{}", User: "u"})
+	apply(0, 0, 0, &entry.LevelRaise{Level: entry.Level}, &entry.VhostParameter{
+		Vhost:     "/",
+		Component: "shovel",
+		Name:      "s",
+		Value:     "{}",
+		User:      "u",
+	})
 	seq++
 	apply(1, 1, seq, &entry.Publish{Ref: ref, Record: record, Trace: []byte("trace")})
 	apply(0, 0, 0, &entry.LevelRaise{Level: entry.LevelStreams})
@@ -75,24 +99,39 @@ func populated(t *testing.T) *Machine {
 		{Key: argumentQueueType, Value: queueTypeStream}, {Key: argumentSegment, Value: int32(1)}})})
 	for range 2 {
 		seq++
-		apply(1, 1, seq, &entry.Publish{Ref: ref, Record: append(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("s"), BodySize: 1}), 'x')})
+		apply(1, 1, seq, &entry.Publish{
+			Ref: ref,
+			Record: append(message.AppendRecord(nil, &message.Record{
+				Form:       message.FormAMQP091,
+				RoutingKey: []byte("s"),
+				BodySize:   1,
+			}), 'x'),
+		})
 		now += 1000 // a small segment ends no sooner
 	}
 	apply(0, 0, 0, &entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "f", Name: "f"}, Fragments: entry.FragmentsIn(1, 2)})
 	m.budget.free, m.budget.burst = 0, stepsPerMicro // the last command waits
-	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"}, &entry.PolicyDelete{Vhost: "busy", Name: "p"})
+	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"},
+		&entry.PolicyDelete{Vhost: "busy", Name: "p"})
 	m.budget = ourBudget
 	return m
 }
 
 func delayedRecord() []byte {
 	p := message.Properties{Set: message.PropHeaders, Headers: message.AppendTable(nil, message.Table{{Key: "x-delay", Value: int32(9)}})}
-	return message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Exchange: []byte("late"), Properties: message.AppendProperties(nil, &p)})
+	return message.AppendRecord(nil, &message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte("late"),
+		Properties: message.AppendProperties(nil, &p),
+	})
 }
 
 // derived are the fields beside rows that need not be in the fingerprint, each with its reason.
 var derived = map[string]string{
-	"Machine.config": "by field", "Machine.agenda": "by field", "Machine.current": "by field", "Machine.scratch": "by field",
+	"Machine.config":  "by field",
+	"Machine.agenda":  "by field",
+	"Machine.current": "by field",
+	"Machine.scratch": "by field",
 
 	"queue.chosen":             "found among the vhost's policies by the names in the row, or by their patterns",
 	"exchange.chosen":          "likewise",
@@ -138,75 +177,90 @@ var derived = map[string]string{
 	"current.resumed":          "of the command at hand",
 	"current.unfinished":       "of the command at hand",
 	"current.reading":          "of the entry at hand",
-	"vhost.sieve":              "counts of vhost.traced", "vhost.traced": "index of the machine's", "traced.vhost": "by number", "Machine.traced": "the objects themselves are rows",
-	"current.replayed": "of the entry at hand", "current.cause": "of the command at hand", "current.multiple": "of the command at hand",
+	"vhost.sieve":              "counts of vhost.traced",
+	"vhost.traced":             "index of the machine's",
+	"traced.vhost":             "by number",
+	"Machine.traced":           "the objects themselves are rows",
+	"current.replayed":         "of the entry at hand",
+	"current.cause":            "of the command at hand",
+	"current.multiple":         "of the command at hand",
 
-	"vhost.sharing": "memory", "vhost.settings": "memory",
-	"vhost.ready": "sum over the queues", "vhost.unacked": "sum over the queues", "vhost.detached": "count over the sessions",
-	"vhost.counted": "counters", "vhost.deadLettered": "counters", "queue.counters": "counters", "exchange.counters": "counters",
-	"session.counted": "counters",
-	"vhost.arrived":   "counters", "channel.publishes": "counters",
-	"vhost.header":          "the machine's",
-	"vhost.reached":         "counters of the machine, which no result depends on",
-	"vhost.router":          "made from exchanges, queues and bindings",
-	"vhost.exchanges":       "the objects themselves are rows",
-	"vhost.exchange":        "index of exchanges",
-	"vhost.queues":          "the objects themselves are rows",
-	"vhost.queue":           "index of queues",
-	"vhost.queueByName":     "index of queues",
-	"vhost.consumer":        "index of consumers",
-	"vhost.bindings":        "the objects themselves are rows",
-	"vhost.binding":         "index of bindings",
-	"vhost.contents":        "the objects themselves are rows",
-	"vhost.lastQueue":       "cache of an index",
-	"vhost.lastConsumer":    "cache of an index",
-	"vhost.lastExchange":    "cache of an index",
-	"exchange.from":         "from bindings",
-	"exchange.to":           "from bindings",
-	"binding.identity":      "the row's key, from its fields",
-	"binding.source":        "by name",
-	"binding.queue":         "by name",
-	"binding.exchange":      "by name",
-	"binding.at":            "place in a list without order",
-	"binding.atFrom":        "place in a list without order",
-	"binding.atTo":          "place in a list without order",
-	"queue.vhost":           "by number",
-	"queue.set":             "from the arguments",
-	"queue.stream":          "the object itself is a row",
-	"current.kept":          "of the entry at hand",
-	"streamState.streamRow": "a row", "closedSegment.segmentRow": "a row",
-	"streamState.queue":    "by number",
-	"streamState.timer":    "from all else: the stream says when it is due",
-	"streamState.closed":   "the objects themselves are rows",
-	"streamState.bytes":    "sum over the segments",
-	"streamState.count":    "sum over the segments",
-	"queue.heldBack":       "for listings only: no command reads it",
-	"delayed.overBudget":   "for listings only: no command reads it",
-	"streamState.readers":  "counted from the consumers",
-	"streamState.entry":    "tells the entry at hand from others",
-	"queue.ready":          "each reference is hashed by itself: TestEachFieldOfAReferenceCounts",
-	"queue.notes":          "each note is hashed by itself: TestEachFieldOfANoteCounts",
-	"queue.plain":          "from the arguments",
-	"queue.trims":          "from the arguments",
-	"queue.timer":          "from all else: the queue says when it is due",
-	"queue.bodies":         "sum over the lanes",
-	"queueRow.Firsts":      "from the lanes, when the row is encoded",
-	"vhost.rejecting":      "count over the queues",
-	"vhost.delayed":        "the objects themselves are rows",
-	"vhost.unread":         "index of the delayed",
-	"vhost.replies":        "count over the queues",
-	"vhost.toRead":         "count over the delayed",
-	"queue.unread":         "count over the delayed",
-	"scratch.unread":       "scratch",
-	"scratch.noHeaders":    "a method",
-	"vhost.delaying":       "count over the exchanges",
-	"queue.delayed":        "index of the vhost's",
-	"delayed.timer":        "from the row",
-	"delayed.vhost":        "by number",
-	"delayed.atQueue":      "place in a list without order",
-	"delayedRow.Loc":       "a location is local knowledge",
-	"delayedRow.Parts.Loc": "a location is local knowledge", "contentRow.Parts.Loc": "a location is local knowledge",
-	"channelRow.Parts.Loc": "a location is local knowledge", "channelRow.Pending.Loc": "a location is local knowledge",
+	"vhost.sharing":                "memory",
+	"vhost.settings":               "memory",
+	"vhost.ready":                  "sum over the queues",
+	"vhost.unacked":                "sum over the queues",
+	"vhost.detached":               "count over the sessions",
+	"vhost.counted":                "counters",
+	"vhost.deadLettered":           "counters",
+	"queue.counters":               "counters",
+	"exchange.counters":            "counters",
+	"session.counted":              "counters",
+	"vhost.arrived":                "counters",
+	"channel.publishes":            "counters",
+	"vhost.header":                 "the machine's",
+	"vhost.reached":                "counters of the machine, which no result depends on",
+	"vhost.router":                 "made from exchanges, queues and bindings",
+	"vhost.exchanges":              "the objects themselves are rows",
+	"vhost.exchange":               "index of exchanges",
+	"vhost.queues":                 "the objects themselves are rows",
+	"vhost.queue":                  "index of queues",
+	"vhost.queueByName":            "index of queues",
+	"vhost.consumer":               "index of consumers",
+	"vhost.bindings":               "the objects themselves are rows",
+	"vhost.binding":                "index of bindings",
+	"vhost.contents":               "the objects themselves are rows",
+	"vhost.lastQueue":              "cache of an index",
+	"vhost.lastConsumer":           "cache of an index",
+	"vhost.lastExchange":           "cache of an index",
+	"exchange.from":                "from bindings",
+	"exchange.to":                  "from bindings",
+	"binding.identity":             "the row's key, from its fields",
+	"binding.source":               "by name",
+	"binding.queue":                "by name",
+	"binding.exchange":             "by name",
+	"binding.at":                   "place in a list without order",
+	"binding.atFrom":               "place in a list without order",
+	"binding.atTo":                 "place in a list without order",
+	"queue.vhost":                  "by number",
+	"queue.set":                    "from the arguments",
+	"queue.stream":                 "the object itself is a row",
+	"current.kept":                 "of the entry at hand",
+	"streamState.streamRow":        "a row",
+	"closedSegment.segmentRow":     "a row",
+	"streamState.queue":            "by number",
+	"streamState.timer":            "from all else: the stream says when it is due",
+	"streamState.closed":           "the objects themselves are rows",
+	"streamState.bytes":            "sum over the segments",
+	"streamState.count":            "sum over the segments",
+	"queue.heldBack":               "for listings only: no command reads it",
+	"delayed.overBudget":           "for listings only: no command reads it",
+	"streamState.readers":          "counted from the consumers",
+	"streamState.entry":            "tells the entry at hand from others",
+	"queue.ready":                  "each reference is hashed by itself: TestEachFieldOfAReferenceCounts",
+	"queue.notes":                  "each note is hashed by itself: TestEachFieldOfANoteCounts",
+	"queue.plain":                  "from the arguments",
+	"queue.trims":                  "from the arguments",
+	"queue.timer":                  "from all else: the queue says when it is due",
+	"queue.bodies":                 "sum over the lanes",
+	"queueRow.Firsts":              "from the lanes, when the row is encoded",
+	"vhost.rejecting":              "count over the queues",
+	"vhost.delayed":                "the objects themselves are rows",
+	"vhost.unread":                 "index of the delayed",
+	"vhost.replies":                "count over the queues",
+	"vhost.toRead":                 "count over the delayed",
+	"queue.unread":                 "count over the delayed",
+	"scratch.unread":               "scratch",
+	"scratch.noHeaders":            "a method",
+	"vhost.delaying":               "count over the exchanges",
+	"queue.delayed":                "index of the vhost's",
+	"delayed.timer":                "from the row",
+	"delayed.vhost":                "by number",
+	"delayed.atQueue":              "place in a list without order",
+	"delayedRow.Loc":               "a location is local knowledge",
+	"delayedRow.Parts.Loc":         "a location is local knowledge",
+	"contentRow.Parts.Loc":         "a location is local knowledge",
+	"channelRow.Parts.Loc":         "a location is local knowledge",
+	"channelRow.Pending.Loc":       "a location is local knowledge",
 	"channelRow.Pending.Parts.Loc": "a location is local knowledge",
 	"channel.timer":                "from all else: the channel says when it is due",
 	"vhost.policies":               "the objects themselves are rows",
@@ -356,7 +410,8 @@ type rowField struct {
 	value reflect.Value
 }
 
-// fieldsOf lists the fields of a struct. Where it has a list of structs, that has one that says something afterwards.
+// fieldsOf lists the fields of a struct. Where it has a list of structs, that has one that says
+// something afterwards.
 func fieldsOf(r reflect.Value, name string) []rowField {
 	var list []rowField
 	for i := range r.NumField() {
@@ -437,9 +492,42 @@ func TestFingerprintChangesWithAnyReplicatedField(t *testing.T) {
 }
 
 func TestEveryFieldIsReplicatedOrHasAReasonNotToBe(t *testing.T) {
-	for _, x := range []any{header{}, local{}, link{}, node{}, vhost{}, exchange{}, binding{}, queue{}, consumer{}, session{}, channel{},
-		content{}, annotations{}, remarks{}, traced{}, policy{}, delayed{}, backlogged{}, pulls{}, streamState{}, closedSegment{}, window{}, publisher{}, accessVersion{}, vhostRegistry{}, registered{}, user{}, permission{}, topicPermission{}, Machine{},
-		config{}, agenda{}, current{}, scratch{}} {
+	for _, x := range []any{
+		header{},
+		local{},
+		link{},
+		node{},
+		vhost{},
+		exchange{},
+		binding{},
+		queue{},
+		consumer{},
+		session{},
+		channel{},
+		content{},
+		annotations{},
+		remarks{},
+		traced{},
+		policy{},
+		delayed{},
+		backlogged{},
+		pulls{},
+		streamState{},
+		closedSegment{},
+		window{},
+		publisher{},
+		accessVersion{},
+		vhostRegistry{},
+		registered{},
+		user{},
+		permission{},
+		topicPermission{},
+		Machine{},
+		config{},
+		agenda{},
+		current{},
+		scratch{},
+	} {
 		typ := reflect.TypeOf(x)
 		for i := range typ.NumField() {
 			f := typ.Field(i)
@@ -474,7 +562,11 @@ func TestEachFieldOfAReferenceCounts(t *testing.T) {
 	}
 	h := &channel{channelRow: channelRow{Session: 1, Number: 1}}
 	d := ledger.Record{Ref: r, Queue: 1, Consumer: 1}
-	change := func(f func(*ledger.Record)) *ledger.Record { c := d; f(&c); return &c }
+	change := func(f func(*ledger.Record)) *ledger.Record {
+		c := d
+		f(&c)
+		return &c
+	}
 	note(flightHash(h, 1, &d), "a delivery")
 	note(flightHash(h, 2, &d), "tag")
 	note(flightHash(&channel{channelRow: channelRow{Session: 2, Number: 1}}, 1, &d), "session")
@@ -490,9 +582,15 @@ func TestEachFieldOfAReferenceCounts(t *testing.T) {
 }
 
 func TestEachFieldOfANoteCounts(t *testing.T) {
-	q, other := &queue{queueRow: queueRow{Vhost: 1, ID: 1}}, &queue{queueRow: queueRow{Vhost: 1, ID: 2}}
+	q := &queue{queueRow: queueRow{Vhost: 1, ID: 1}}
+	other := &queue{queueRow: queueRow{Vhost: 1, ID: 2}}
 	hashes := map[uint64]bool{noteHash(other, &ready.Note{Number: 1, Expires: 1, Body: 1}): true}
-	for _, x := range []ready.Note{{Number: 1, Expires: 1, Body: 1}, {Number: 2, Expires: 1, Body: 1}, {Number: 1, Expires: 2, Body: 1}, {Number: 1, Expires: 1, Body: 2}} {
+	for _, x := range []ready.Note{
+		{Number: 1, Expires: 1, Body: 1},
+		{Number: 2, Expires: 1, Body: 1},
+		{Number: 1, Expires: 2, Body: 1},
+		{Number: 1, Expires: 1, Body: 2},
+	} {
 		if h := noteHash(q, &x); hashes[h] {
 			t.Errorf("%v hashes as another", x)
 		} else {

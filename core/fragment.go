@@ -164,7 +164,12 @@ func (m *Machine) FragmentUse(vhost, clientID string) FragmentUse {
 		return FragmentUse{MaxConnections: none}
 	}
 	use := v.clients[clientID]
-	return FragmentUse{Sessions: v.sessions.len() - v.reporting, MaxConnections: v.MaxConnections, Connections: use.connections, Sole: use.sole != nil}
+	return FragmentUse{
+		Sessions:       v.sessions.len() - v.reporting,
+		MaxConnections: v.MaxConnections,
+		Connections:    use.connections,
+		Sole:           use.sole != nil,
+	}
 }
 
 // Add adds the numbers of the same queue in another fragment.

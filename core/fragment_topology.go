@@ -12,9 +12,9 @@ import (
 // EffectTopology answers the TopologyProbe or TopologyRequest with number Request of node Node. Tag
 // is the fragment's topology version afterwards.
 //
-// For a probe, Code is CodeChannelError if the channel is not open, and Active says that the command
-// would change nothing. For a request, Code and Text are the refusal, if any, and Count is 1 if it
-// has created a queue.
+// For a probe, Code is CodeChannelError if the channel is not open, and Active says that the
+// command would change nothing. For a request, Code and Text are the refusal, if any, and Count is
+// 1 if it has created a queue.
 const EffectTopology EffectKind = 129
 
 // A fragment remembers its latest changes up to these sizes. A fragment that lacks older ones is
@@ -42,7 +42,8 @@ func (j *journal) add(x *entry.TopologyCopy) {
 		return
 	}
 	command := entry.Append(nil, x)
-	j.changes, j.bytes = append(j.changes, journaled{x.From.Version, command}), j.bytes+len(command)
+	j.changes = append(j.changes, journaled{x.From.Version, command})
+	j.bytes += len(command)
 	for len(j.changes) > journalChanges || j.bytes > journalBytes && len(j.changes) > 1 {
 		j.bytes -= len(j.changes[0].command)
 		j.changes[0], j.changes = journaled{}, j.changes[1:]
@@ -169,7 +170,12 @@ func (m *Machine) applyTopologyReply(x *entry.TopologyReply) {
 func (m *Machine) nextChange(v *vhost, cmd entry.Command) *entry.TopologyCopy {
 	version := max(uint64(m.micros()), v.Topology.Version+1)
 	return &entry.TopologyCopy{
-		VhostID: v.ID, From: v.Topology, To: entry.Topology{Version: version}, Created: version, Purged: version, Command: entry.Append(nil, cmd),
+		VhostID: v.ID,
+		From:    v.Topology,
+		To:      entry.Topology{Version: version},
+		Created: version,
+		Purged:  version,
+		Command: entry.Append(nil, cmd),
 	}
 }
 
@@ -204,11 +210,14 @@ func (m *Machine) applyTopologyRequest(x *entry.TopologyRequest) {
 	var e Effect
 	switch {
 	case v == nil:
-		e.Code, e.Text = CodeConnectionForced, "the vhost was deleted"
+		e.Code = CodeConnectionForced
+		e.Text = "the vhost was deleted"
 	case err != nil || !ChangesTopology(cmd):
-		e.Code, e.Text = CodeInternalError, "malformed change of topology"
+		e.Code = CodeInternalError
+		e.Text = "malformed change of topology"
 	case !v.decides():
-		e.Code, e.Text = CodeConnectionForced, "the topology of vhost '"+v.Name+"' is being repaired: try again"
+		e.Code = CodeConnectionForced
+		e.Text = "the topology of vhost '" + v.Name + "' is being repaired: try again"
 	default:
 		m.actor = x.User
 		e = m.decide(v, cmd, m.barredBy(rest))
@@ -246,7 +255,8 @@ func (m *Machine) enterStandIn(v *vhost, copying bool) *channel {
 	if copying {
 		s.counted = &Counters{Node: s.Node} // fragment 0 has counted the change
 	}
-	m.standIn, m.payer = standIn{channel: &channel{session: s}, copying: copying}, v
+	m.standIn = standIn{channel: &channel{session: s}, copying: copying}
+	m.payer = v
 	return m.standIn.channel
 }
 

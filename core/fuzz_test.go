@@ -24,11 +24,22 @@ func seeds() []entry.Command {
 		&entry.ConfirmSelect{Ref: ref}, &entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "fanout", AutoDelete: true},
 		&entry.ExchangeDelete{Ref: ref, Name: "x"}, &entry.QueueDeclare{Ref: ref, Name: "q2", Exclusive: true},
 		&entry.QueueDelete{Ref: ref, Name: "q"}, &entry.QueuePurge{Ref: ref, Name: "q"}, &entry.ChannelClose{Ref: ref},
-		&entry.Attach{Vhost: "/"}, &entry.Detach{Ref: ref}, &entry.NodeDown{Node: 1, Incarnation: 1}, &entry.NodeAlarm{Node: 1, Incarnation: 1, Alarms: 1},
-		&entry.QueueDeclare{Ref: ref, Name: "l", Arguments: table("x-message-ttl", int32(1), "x-max-length", int32(1), "x-max-priority", int32(3),
-			"x-dead-letter-exchange", "amq.topic", "x-queue-type", "quorum", "x-delivery-limit", int32(1), "x-single-active-consumer", true, "x-expires", int32(9))},
+		&entry.Attach{Vhost: "/"}, &entry.Detach{Ref: ref}, &entry.NodeDown{Node: 1, Incarnation: 1},
+		&entry.NodeAlarm{Node: 1, Incarnation: 1, Alarms: 1},
+		&entry.QueueDeclare{
+			Ref:  ref,
+			Name: "l",
+			Arguments: table("x-message-ttl", int32(1), "x-max-length", int32(1), "x-max-priority", int32(3),
+				"x-dead-letter-exchange", "amq.topic", "x-queue-type", "quorum", "x-delivery-limit", int32(1),
+				"x-single-active-consumer", true, "x-expires", int32(9)),
+		},
 		&entry.Publish{Ref: ref, Record: coretest.Record("amq.topic", "a.b", table("CC", []any{"l"}), "z")},
-		&entry.ExchangeDeclare{Ref: ref, Name: "d", Type: "x-delayed-message", Arguments: table("x-delayed-type", "x-consistent-hash", "alternate-exchange", "x")},
+		&entry.ExchangeDeclare{
+			Ref:       ref,
+			Name:      "d",
+			Type:      "x-delayed-message",
+			Arguments: table("x-delayed-type", "x-consistent-hash", "alternate-exchange", "x"),
+		},
 		&entry.Publish{Ref: ref, Record: coretest.Record("d", "k", table("x-delay", int32(1)), "z")},
 		&entry.TxSelect{Ref: ref}, &entry.TxCommit{Ref: ref}, &entry.TxRollback{Ref: ref}, &entry.Tick{},
 		&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "q", ApplyTo: "all", Definition: table("max-length", int64(0))},
@@ -52,15 +63,26 @@ func lifeOfASession() []entry.Command {
 	return append(all, &entry.Attach{Vhost: "/", Key: "k", Process: "q", Expiry: 1}, &entry.SessionClose{Session: 9})
 }
 
-// FuzzArguments: whatever arguments a queue, an exchange, a consumer or a policy has, it is refused or survives a restart.
+// FuzzArguments: whatever arguments a queue, an exchange, a consumer or a policy has, it is refused
+// or survives a restart.
 func FuzzArguments(f *testing.F) {
-	f.Add(table("x-message-ttl", int32(1), "x-max-priority", int8(3), "alternate-exchange", "x", "max-length", int64(2), "x-priority", int32(1)), "^q")
+	f.Add(table("x-message-ttl", int32(1), "x-max-priority", int8(3), "alternate-exchange",
+		"x", "max-length", int64(2), "x-priority", int32(1)), "^q")
 	f.Add([]byte{1, 'x', 'S'}, "(")
 	f.Fuzz(func(t *testing.T, arguments []byte, pattern string) {
 		d := started(t)
 		d.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: pattern, ApplyTo: "all", Definition: arguments})
-		for _, cmd := range []entry.Command{&entry.QueueDeclare{Ref: ref, Name: "f", Arguments: arguments}, &entry.QueueDeclare{Ref: ref, Name: "f", Arguments: arguments},
-			&entry.ExchangeDeclare{Ref: ref, Name: "f", Type: "x-consistent-hash", Arguments: arguments}, &entry.Consume{Ref: ref, Queue: "f", Tag: "ct", Arguments: arguments}} {
+		for _, cmd := range []entry.Command{&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      "f",
+			Arguments: arguments,
+		}, &entry.QueueDeclare{Ref: ref, Name: "f", Arguments: arguments},
+			&entry.ExchangeDeclare{
+				Ref:       ref,
+				Name:      "f",
+				Type:      "x-consistent-hash",
+				Arguments: arguments,
+			}, &entry.Consume{Ref: ref, Queue: "f", Tag: "ct", Arguments: arguments}} {
 			d.Batch(1, &entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref}, cmd) // the one before may have failed it
 		}
 		d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "f", nil, "x")})
@@ -69,7 +91,8 @@ func FuzzArguments(f *testing.F) {
 	})
 }
 
-// FuzzApply: whatever commands come, the machine does not panic, keeps its fingerprint up and survives a restart from rows.
+// FuzzApply: whatever commands come, the machine does not panic, keeps its fingerprint up and
+// survives a restart from rows.
 func FuzzApply(f *testing.F) {
 	var all []byte
 	for _, cmd := range seeds() {

@@ -12,11 +12,15 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// tails are fields that are in a row only where they say something: rows without them are what older versions write. Their order is that in
-// which they came, so that none has others printed anew.
-var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited", ".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
-	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest", ".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused",
-	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank", ".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
+// tails are fields that are in a row only where they say something: rows without them are what
+// older versions write. Their order is that in which they came, so that none has others printed
+// anew.
+var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited",
+	".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
+	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest",
+	".Trace", ".Origin", ".Reads", ".Offset", ".NotBefore", ".Paused",
+	".Behind", ".Policy", ".OperatorPolicy", ".Busy", ".Changing", ".NextQueue", ".NextExchange", ".NextRank",
+	".Spread", ".Annotations.Spread", ".Pending.Annotations.Spread",
 	".ClientID", ".Sole", ".Parent", ".Revision", ".Ending",
 	".Guard.Number", ".Guard.Standby", ".Guard.Off", ".SourceGuard.Number", ".SourceGuard.Standby", ".SourceGuard.Off",
 	".Registers.Name", ".Registers.Revision", ".Registers.Value", sessionOwner,
@@ -54,7 +58,8 @@ func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
 }
 
-// Rows as they lie in the store: of every table one in which each field says something of its own. Their number is the store's.
+// Rows as they lie in the store: of every table one in which each field says something of its own.
+// Their number is the store's.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	seen := map[byte]bool{}
@@ -104,7 +109,9 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 		}
 	})
 	chunk := func(t table, code func(*rowCoder)) {
-		c, owner, n := rowCoder{encoding: true}, chunkOwner{300, 301, 302}, uint64(1)
+		c := rowCoder{encoding: true}
+		owner := chunkOwner{300, 301, 302}
+		n := uint64(1)
 		owner.code(&c, &n)
 		code(&c)
 		fmt.Fprintf(&now, "table %d key %x row %x\n", t, owner.key(nil, t), c.buf)

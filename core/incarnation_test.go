@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A node that was silent for a while learns from its nonce's being gone that it has to close its clients and register
-// anew, and a leader that it need not declare the node down again.
+// A node that was silent for a while learns from its nonce's being gone that it has to close its
+// clients and register anew, and a leader that it need not declare the node down again.
 func TestNonceOfANodeThatIsDownIsNotAnswered(t *testing.T) {
 	d := started(t)
 	if incarnation, nonce, seq := d.Machine.Incarnation(1); incarnation != 1 || nonce != 7 || seq != 2 {

@@ -53,7 +53,8 @@ func TestModifiedDeliveriesAreCounted(t *testing.T) {
 	}
 }
 
-// TestReconnectingDoesNotGrowAChannel: one delivery that is never settled must not keep the times of all that came later.
+// TestReconnectingDoesNotGrowAChannel: one delivery that is never settled must not keep the times
+// of all that came later.
 func TestReconnectingDoesNotGrowAChannel(t *testing.T) {
 	m := New(1)
 	seq, fx := uint64(0), &Effects{}
@@ -98,7 +99,8 @@ func TestAnExpirationIsANumberOfMillisecondsOrNothing(t *testing.T) {
 	}
 }
 
-// TestFailuresAreCountedAsFarAsTheirBitsGo: one more must not make them few, nor touch the flags below.
+// TestFailuresAreCountedAsFarAsTheirBitsGo: one more must not make them few, nor touch the flags
+// below.
 func TestFailuresAreCountedAsFarAsTheirBitsGo(t *testing.T) {
 	r := ready.Ref{Flags: flagRedelivered | (1<<(32-countShift)-2)<<countShift}
 	for range 3 {
@@ -109,7 +111,8 @@ func TestFailuresAreCountedAsFarAsTheirBitsGo(t *testing.T) {
 	}
 }
 
-// TestAChannelThatIsOpenedHasTagsLeft: below 2^53, from where on some clients cannot tell them apart.
+// TestAChannelThatIsOpenedHasTagsLeft: below 2^53, from where on some clients cannot tell them
+// apart.
 func TestAChannelThatIsOpenedHasTagsLeft(t *testing.T) {
 	for _, c := range []struct {
 		tags uint64

@@ -10,7 +10,8 @@ import (
 // ReadLevel has the machine read another feature level than this code does: tests have one made up.
 func (m *Machine) ReadLevel(level uint64) { m.reads = level }
 
-// decode decodes the first command of b. One behind which the log needs more than the machine reads is an error.
+// decode decodes the first command of b. One behind which the log needs more than the machine reads
+// is an error.
 func (m *Machine) decode(b []byte) (cmd entry.Command, rest []byte, err error) {
 	cmd, rest, err = entry.Next(b)
 	if x, ok := cmd.(*entry.LevelRaise); ok && err == nil {
@@ -19,8 +20,9 @@ func (m *Machine) decode(b []byte) (cmd entry.Command, rest []byte, err error) {
 	return cmd, rest, err
 }
 
-// applyLevelRaise notes that what follows may need a feature level, and that commands mean from here on what they do at that
-// one. Whoever proposes commands that an older version does not read looks at Level first.
+// applyLevelRaise notes that what follows may need a feature level, and that commands mean from
+// here on what they do at that one. Whoever proposes commands that an older version does not read
+// looks at Level first.
 func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	if uint64(x.Level) <= m.header.Level {
 		return
@@ -68,20 +70,21 @@ func (m *Machine) Level() uint64 { return m.header.Level }
 // loadHeader refuses what a newer version has made of the state.
 func (m *Machine) loadHeader(c *rowCoder) {
 	if m.header.code(c); c.err == nil && m.header.Level > m.reads {
-		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one", m.header.Level, m.reads))
+		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one",
+			m.header.Level, m.reads))
 	}
 	m.header.stored = true
 }
 
-// Rise is the feature level that the cluster goes to next, and from when on (Unix ms). Until then every node can go back to a version that
-// reads less.
+// Rise is the feature level that the cluster goes to next, and from when on (Unix ms). Until then
+// every node can go back to a version that reads less.
 type Rise struct {
 	Level uint64
 	From  int64
 }
 
-// riser is whose place among the nodes' addresses the Rise has. No node has the id, and 0.1.0, which may lead until the last node is
-// newer, keeps what is there.
+// riser is whose place among the nodes' addresses the Rise has. No node has the id, and 0.1.0,
+// which may lead until the last node is newer, keeps what is there.
 const riser = 0
 
 func isRise(a NodeAddress) bool { return a.Node == riser }
@@ -95,7 +98,8 @@ func (r Rise) Command(cluster string) entry.Command {
 	return cmd
 }
 
-// Rise is what was noted last, since which no node has come to read another level. The system group knows.
+// Rise is what was noted last, since which no node has come to read another level. The system group
+// knows.
 func (m *Machine) Rise() (r Rise) {
 	if list := m.local.Addresses; len(list) > 0 && isRise(list[0]) {
 		r.Level = list[0].Level

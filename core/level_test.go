@@ -31,7 +31,8 @@ func TestAFeatureLevelOnlyRisesAndStopsWhoeverCannotReadIt(t *testing.T) {
 	}
 }
 
-// Released versions know no look-ahead: what they would refuse does nothing before the group's level says that there are none.
+// Released versions know no look-ahead: what they would refuse does nothing before the group's
+// level says that there are none.
 func TestPatternsOfPCREWaitForTheFeatureLevel(t *testing.T) {
 	for level, want := range map[uint8]int{1: 1, 2: 3} {
 		m := New(0)
@@ -41,7 +42,12 @@ func TestPatternsOfPCREWaitForTheFeatureLevel(t *testing.T) {
 			&entry.VhostCreate{ID: "v", Name: "/"},
 			&entry.PolicySet{Vhost: "/", Name: "plain", Pattern: `^a`, ApplyTo: "all"},
 			&entry.PolicySet{Vhost: "/", Name: "look-ahead", Pattern: `^(?!amq\.).*`, ApplyTo: "all"},
-			&entry.PolicySet{Vhost: "/", Name: "of users", ApplyTo: "connections", Definition: message.AppendTable(nil, message.Table{{Key: keyUser, Value: "^(?!guest)"}})},
+			&entry.PolicySet{
+				Vhost:      "/",
+				Name:       "of users",
+				ApplyTo:    "connections",
+				Definition: message.AppendTable(nil, message.Table{{Key: keyUser, Value: "^(?!guest)"}}),
+			},
 		} {
 			if err := m.Apply(uint64(i+1), entry.AppendBatch(entry.AppendHeader(nil, 5), 0, 0, 0, entry.Append(nil, cmd)), fx); err != nil {
 				t.Fatal(err)

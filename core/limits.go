@@ -19,18 +19,38 @@ type bounds struct {
 	numbering        int // publishers that the group remembers: some 700 bytes each
 	tombstones       int // of deleted vhosts, in the system group
 	clears           int // messages, and queues of deleted vhosts, that an entry lets go of
-	dues             int // things that an entry carries out because their time has come, messages expired and the like; what is left stays due
-	unread           int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
-	trims            int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
-	// Dead letters that a command makes of messages that are dead letters of this very command: queues that overflow into each other
-	// in every order would otherwise never come to an end. Further ones are dropped.
+	// things that an entry carries out because their time has come, messages expired and the like;
+	// what is left stays due
+	dues   int
+	unread int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
+	trims  int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
+	// Dead letters that a command makes of messages that are dead letters of this very command: queues
+	// that overflow into each other in every order would otherwise never come to an end. Further ones
+	// are dropped.
 	cascades int
 	traced   int // messages that the group follows: some 300 bytes each
 }
 
-var ourBounds = bounds{queues: 500_000, exchanges: 500_000, bindings: 500_000, consumers: 10_000, copies: 1_000, windowIDs: 20_000, groupIDs: 2_000_000,
-	numbering: 100_000, tombstones: tombstonesMax, clears: 2_000, dues: 5_000, unread: 10_000, trims: 1_000, cascades: 1 << 14, traced: 100_000,
-	inFlight: 200_000, sessionConsumers: 20_000, transacted: 100_000}
+var ourBounds = bounds{
+	queues:           500_000,
+	exchanges:        500_000,
+	bindings:         500_000,
+	consumers:        10_000,
+	copies:           1_000,
+	windowIDs:        20_000,
+	groupIDs:         2_000_000,
+	numbering:        100_000,
+	tombstones:       tombstonesMax,
+	clears:           2_000,
+	dues:             5_000,
+	unread:           10_000,
+	trims:            1_000,
+	cascades:         1 << 14,
+	traced:           100_000,
+	inFlight:         200_000,
+	sessionConsumers: 20_000,
+	transacted:       100_000,
+}
 
 // The texts are RabbitMQ's where it has such a limit.
 
@@ -38,14 +58,16 @@ func (m *Machine) checkQueues(v *vhost, name string) (Code, string) {
 	if len(v.queues) < m.bounds.queues {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.Name, m.bounds.queues)
+	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached",
+		name, v.Name, m.bounds.queues)
 }
 
 func (m *Machine) checkExchanges(v *vhost, name string) (Code, string) {
 	if len(v.exchanges) < m.bounds.exchanges {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("cannot declare %s: exchange limit of %d is reached", v.named("exchange", name), m.bounds.exchanges)
+	return CodePreconditionFailed, fmt.Sprintf("cannot declare %s: exchange limit of %d is reached",
+		v.named("exchange", name), m.bounds.exchanges)
 }
 
 func (m *Machine) checkBindings(v *vhost) (Code, string) {
@@ -66,5 +88,6 @@ func (m *Machine) checkCopies(n int) (Code, string) {
 	if n <= m.bounds.copies {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC' exceed the limit of %d", n, m.bounds.copies)
+	return CodePreconditionFailed, fmt.Sprintf("invalid message: %d routing keys in headers 'CC' and 'BCC' exceed the limit of %d",
+		n, m.bounds.copies)
 }

@@ -89,7 +89,8 @@ func TestDeduplicationIDsThatTheGroupEvictsAreCounted(t *testing.T) {
 	for session := range uint64(3) {
 		r := entry.Ref{Session: session + 1, Epoch: 1, Channel: 1}
 		name := fmt.Sprint("u", session)
-		x.do(&entry.Attach{Vhost: "/", User: name, Key: name, Expiry: 60}, &entry.ChannelOpen{Ref: r}, &entry.QueueDeclare{Ref: r, Name: "q"})
+		x.do(&entry.Attach{Vhost: "/", User: name, Key: name, Expiry: 60},
+			&entry.ChannelOpen{Ref: r}, &entry.QueueDeclare{Ref: r, Name: "q"})
 		x.each(250, func(i int) entry.Command { return marked(r, fmt.Sprint(i)) })
 	}
 	x.reached(func(l *core.Limits) *core.Overrun { return &l.GroupIDs }, 1, "user 'u0'")

@@ -26,13 +26,18 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 		code Code
 		text string
 	}{
-		{"queues", []entry.Command{&entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "2"}},
+		{"queues", []entry.Command{
+			&entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "1"}, &entry.QueueDeclare{Ref: ref, Name: "2"},
+		},
 			CodePreconditionFailed, "cannot declare queue '2': queue limit in vhost '/' (2) is reached"},
 		{"exchanges", []entry.Command{exchange("1"), exchange("1"), exchange("2"), exchange("3")},
 			CodePreconditionFailed, "cannot declare exchange '3' in vhost '/': exchange limit of 11 is reached"},
 		{"bindings", []entry.Command{bind("1"), bind("2"), bind("2"), bind("3")},
 			CodePreconditionFailed, "cannot bind: binding limit in vhost '/' (2) is reached"},
-		{"consumers", []entry.Command{&entry.Consume{Ref: ref, Queue: "0", Tag: "a"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "b"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "c"}},
+		{"consumers", []entry.Command{
+			&entry.Consume{Ref: ref, Queue: "0", Tag: "a"}, &entry.Consume{Ref: ref, Queue: "0", Tag: "b"},
+			&entry.Consume{Ref: ref, Queue: "0", Tag: "c"},
+		},
 			CodeNotAllowed, "reached maximum (2) of consumers per channel"},
 		{"copies", []entry.Command{copies(1, 1), copies(2, 1)},
 			CodePreconditionFailed, "invalid message: 3 routing keys in headers 'CC' and 'BCC' exceed the limit of 2"},
@@ -77,11 +82,14 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 	}
 }
 
-// TestTheGroupRemembersABoundedNumberOfPublishes: the oldest ids of any session go first, and publishers are refused.
+// TestTheGroupRemembersABoundedNumberOfPublishes: the oldest ids of any session go first, and
+// publishers are refused.
 func TestTheGroupRemembersABoundedNumberOfPublishes(t *testing.T) {
 	m := New(1)
 	m.bounds = ourBounds
-	m.bounds.windowIDs, m.bounds.groupIDs, m.bounds.numbering = 1000, 4*chunkIDs, 2
+	m.bounds.windowIDs = 1000
+	m.bounds.groupIDs = 4 * chunkIDs
+	m.bounds.numbering = 2
 	seq, fx := uint64(0), &Effects{}
 	apply := func(node uint64, cmds ...entry.Command) {
 		var b []byte
@@ -129,7 +137,12 @@ func TestTheGroupRemembersABoundedNumberOfPublishes(t *testing.T) {
 		t.Error("an id is known though its chunk is not needed any more")
 	}
 	for _, i := range []int{0, 1, 0, 2} {
-		apply(1, &entry.Publish{Ref: entry.Ref{Session: 2, Epoch: 1, Channel: 1}, Publisher: fmt.Append(nil, i), Sequence: 1, Record: record})
+		apply(1, &entry.Publish{
+			Ref:       entry.Ref{Session: 2, Epoch: 1, Channel: 1},
+			Publisher: fmt.Append(nil, i),
+			Sequence:  1,
+			Record:    record,
+		})
 		refused := len(fx.List) == 1 && fx.List[0].Code == CodePreconditionFailed
 		if refused != (i == 2) {
 			t.Errorf("publisher %d refused %v", i, refused)

@@ -143,9 +143,16 @@ func (f *Fence) code(c *rowCoder) {
 	c.str(&f.Cancelled)
 }
 
-func (c *rowCoder) generation(g *entry.Generation) { c.u64(&g.Number); c.str(&g.Cluster) }
+func (c *rowCoder) generation(g *entry.Generation) {
+	c.u64(&g.Number)
+	c.str(&g.Cluster)
+}
 
-func (c *rowCoder) position(p *entry.Position) { c.u64(&p.Index); c.u64(&p.Term); c.u64(&p.Hash) }
+func (c *rowCoder) position(p *entry.Position) {
+	c.u64(&p.Index)
+	c.u64(&p.Term)
+	c.u64(&p.Hash)
+}
 
 // LocalRow reports whether a checkpointed row is local to this cluster. Another cluster's initial
 // snapshot leaves such rows out.
@@ -240,14 +247,18 @@ func (m *Machine) applyReplay(index uint64, data []byte, fx *Effects) error {
 		if err != nil {
 			return m.failed(index, err)
 		}
-		m.replaying, m.fence = true, &m.link.SourceFence
+		m.replaying = true
+		m.fence = &m.link.SourceFence
 		if m.link.Rewound { // the primary was still a standby when it applied this entry
-			m.fence, r.Stamp = &m.muted, 0
+			m.fence = &m.muted
+			r.Stamp = 0
 		}
-		m.nowhere.Node, m.nowhere.List = ^uint64(0), m.nowhere.List[:0]
+		m.nowhere.Node = ^uint64(0)
+		m.nowhere.List = m.nowhere.List[:0]
 		m.replayed = fx
 		err = m.run(index, data, r, &m.nowhere)
-		m.replaying, m.replayed = false, nil
+		m.replaying = false
+		m.replayed = nil
 		if err != nil {
 			return err
 		}
@@ -309,7 +320,8 @@ func (m *Machine) ours(cluster string) bool {
 func (m *Machine) linked(cmd entry.Kind, text string) {
 	m.touch(&m.link)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectLink, Command: cmd, Text: text})
-	m.fx.Linked, m.fx.outdated = true, true
+	m.fx.Linked = true
+	m.fx.outdated = true
 }
 
 func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
@@ -317,7 +329,11 @@ func (m *Machine) applyLinkAttach(x *entry.LinkAttach) {
 	if !m.ours(x.Cluster) || l.Role != RolePrimary || m.fingerprint != x.Fingerprint {
 		return
 	}
-	l.Role, l.Source, l.SourceGeneration, l.Position, l.Rewound = RoleStandby, x.Source, x.Generation, x.Position, x.Rewound
+	l.Role = RoleStandby
+	l.Source = x.Source
+	l.SourceGeneration = x.Generation
+	l.Position = x.Position
+	l.Rewound = x.Rewound
 	m.fence = &m.muted
 	m.linked(x.Kind(), "")
 }
@@ -328,7 +344,8 @@ func (m *Machine) applyLinkSwitch(cluster, id string, state SwitchState, kind en
 	if !m.ours(cluster) || l.Role != RoleStandby || id == "" || l.Switch == id && l.SwitchState >= state {
 		return
 	}
-	l.Switch, l.SwitchState = id, state
+	l.Switch = id
+	l.SwitchState = state
 	m.linked(kind, "")
 }
 
@@ -337,7 +354,9 @@ func (m *Machine) applyLinkGate(x *entry.LinkGate) {
 	if !m.ours(x.Cluster) || l.Role == RoleStandby || l.Guard.On() {
 		return
 	}
-	l.Confirms, l.ConfirmsFor, l.ConfirmsWhy = x.State, x.Standby, x.Text
+	l.Confirms = x.State
+	l.ConfirmsFor = x.Standby
+	l.ConfirmsWhy = x.Text
 	m.linked(x.Kind(), x.Text)
 }
 
@@ -388,7 +407,8 @@ func (m *Machine) applyLinkFenceCancel(x *entry.LinkFenceCancel) {
 	if !m.mayFence(x.Cluster) || f.takenBack(x.Switch) {
 		return
 	}
-	f.Cancelled, m.fx.outdated = x.Switch, true
+	f.Cancelled = x.Switch
+	m.fx.outdated = true
 	if f.Switch != x.Switch || f.By.Number > 0 {
 		m.touch(&m.link)
 		return

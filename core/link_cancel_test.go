@@ -8,10 +8,12 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Drains, fences and the cancel of a switch are proposed by several nodes: the order in which they come is the log's.
+// Drains, fences and the cancel of a switch are proposed by several nodes: the order in which they
+// come is the log's.
 func TestWhatComesLateOfASwitchThatWasTakenBackDoesNothing(t *testing.T) {
 	drain := &entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "a", Millis: 60_000}
-	fence, cancel := &entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"}, &entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "a"}
+	fence := &entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"}
+	cancel := &entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "a"}
 	for what, order := range map[string][]entry.Command{
 		"the cancel comes first":         {cancel, drain, fence},
 		"the fence comes behind it":      {drain, cancel, fence},

@@ -154,9 +154,18 @@ func checkConfirm(t message.Table) error {
 		key, want string
 		good      func(any) bool
 	}{
-		{policyConfirm, "async, bounded or sync", func(v any) bool { _, ok := confirmMode(v); return ok }},
-		{policyMaxLag, "a duration such as 5s", func(v any) bool { _, ok := duration(v); return ok }},
-		{policyOnLoss, "block, or degrade with a duration such as degrade(10s)", func(v any) bool { _, ok := onLoss(v); return ok }},
+		{policyConfirm, "async, bounded or sync", func(v any) bool {
+			_, ok := confirmMode(v)
+			return ok
+		}},
+		{policyMaxLag, "a duration such as 5s", func(v any) bool {
+			_, ok := duration(v)
+			return ok
+		}},
+		{policyOnLoss, "block, or degrade with a duration such as degrade(10s)", func(v any) bool {
+			_, ok := onLoss(v)
+			return ok
+		}},
 	} {
 		if value, ok := t.Get(c.key); ok && !c.good(value) {
 			return fmt.Errorf("invalid '%s': %v is not %s", c.key, value, c.want)
@@ -165,7 +174,8 @@ func checkConfirm(t message.Table) error {
 	return nil
 }
 
-// regate follows a change of a policy: one that says what confirms wait for is met by the standby that catches up next.
+// regate follows a change of a policy: one that says what confirms wait for is met by the standby
+// that catches up next.
 func (m *Machine) regate(p *policy, cmd entry.Kind) {
 	if p != nil && p.ApplyTo == "vhost" && m.regateGuarded(cmd) {
 		return
@@ -174,6 +184,8 @@ func (m *Machine) regate(p *policy, cmd entry.Kind) {
 		return
 	}
 	l := &m.link
-	l.Confirms, l.ConfirmsFor, l.ConfirmsWhy = entry.GateOff, "", ""
+	l.Confirms = entry.GateOff
+	l.ConfirmsFor = ""
+	l.ConfirmsWhy = ""
 	m.linked(cmd, "")
 }

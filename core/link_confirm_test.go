@@ -19,7 +19,10 @@ func TestAVhostsConfirmsAreAPolicysWord(t *testing.T) {
 		want   core.Confirm // zero for a policy that is refused
 	}{
 		{[]any{"link-confirm", "sync"}, core.Confirm{Vhost: "/", Mode: core.ConfirmSync, MaxLag: 5000, Degrade: -1}},
-		{[]any{"link-confirm", "sync", "link-on-loss", "block"}, core.Confirm{Vhost: "/", Mode: core.ConfirmSync, MaxLag: 5000, Degrade: -1}},
+		{
+			[]any{"link-confirm", "sync", "link-on-loss", "block"},
+			core.Confirm{Vhost: "/", Mode: core.ConfirmSync, MaxLag: 5000, Degrade: -1},
+		},
 		{[]any{"link-confirm", "bounded", "link-max-lag", "500ms", "link-on-loss", "degrade(10s)"},
 			core.Confirm{Vhost: "/", Mode: core.ConfirmBounded, MaxLag: 500, Degrade: 10_000}},
 		{[]any{"link-confirm", "bounded", "link-max-lag", int32(70), "link-on-loss", "degrade(2m)"},
@@ -71,7 +74,8 @@ func TestAPolicyForConfirmsIsForVhostsThatItMatches(t *testing.T) {
 	}
 }
 
-// TestSettingThePolicyAgainNamesTheNextStandby: the gate belongs to the first that catches up after it was set.
+// TestSettingThePolicyAgainNamesTheNextStandby: the gate belongs to the first that catches up after
+// it was set.
 func TestSettingThePolicyAgainNamesTheNextStandby(t *testing.T) {
 	d := started(t)
 	set := confirmPolicy("p", ".*", "link-confirm", "sync")

@@ -86,9 +86,12 @@ func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 		m.touch(l)
 	case !m.replaying && x.Guard.Over(l.Guard):
 		if l.Guard = x.Guard; x.Guard.Holds() {
-			l.Confirms, l.ConfirmsFor, l.ConfirmsWhy = entry.GateUp, x.Reader, "automatic failover protects this standby"
+			l.Confirms = entry.GateUp
+			l.ConfirmsFor = x.Reader
+			l.ConfirmsWhy = "automatic failover protects this standby"
 		} else if !x.Guard.Off {
-			l.Confirms, l.ConfirmsWhy = entry.GateDegraded, "the standby may not take over until it has caught up"
+			l.Confirms = entry.GateDegraded
+			l.ConfirmsWhy = "the standby may not take over until it has caught up"
 		}
 		m.linked(x.Kind(), l.ConfirmsWhy)
 	}

@@ -10,7 +10,8 @@ import (
 
 var promotion = &entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: coretest.StandbyCluster}}
 
-// promoted is a standby of a source with a message in flight, one ready and an exclusive queue, after its promotion.
+// promoted is a standby of a source with a message in flight, one ready and an exclusive queue,
+// after its promotion.
 func promoted(t coretest.TB) (*coretest.Driver, *coretest.Standby) {
 	d := started(t)
 	d.Batch(1, publish("in flight"), publish("ready"), &entry.Get{Ref: ref, Queue: "q"},
@@ -27,7 +28,8 @@ func promoted(t coretest.TB) (*coretest.Driver, *coretest.Standby) {
 func TestAPromotionCutsAtThePosition(t *testing.T) {
 	d, s := promoted(t)
 	l := s.Machine.Link()
-	if l.Role != core.RolePromoted || l.Generation != promotion.Generation || l.Stamp != d.Stamp || l.Since != s.Index || l.Print != d.Machine.Fingerprint() {
+	if l.Role != core.RolePromoted || l.Generation != promotion.Generation || l.Stamp != d.Stamp ||
+		l.Since != s.Index || l.Print != d.Machine.Fingerprint() {
 		t.Errorf("link %+v", l)
 	}
 	if standby, _, since := s.Machine.Standing(); standby || since != s.Index {
@@ -81,7 +83,8 @@ func TestCountersJumpAtAPromotion(t *testing.T) {
 	}
 	s.Own(&entry.NodeUp{Node: 1, Nonce: 99})
 	here := of(s.Machine, s.Apply, s.Stamp)
-	a, b := attach(func(c ...entry.Command) []core.Effect { return d.Batch(1, c...) }), attach(here)
+	a := attach(func(c ...entry.Command) []core.Effect { return d.Batch(1, c...) })
+	b := attach(here)
 	if b.Session <= a.Session+1<<30 {
 		t.Errorf("session %d is minted after the source's %d", b.Session, a.Session)
 	}
@@ -151,7 +154,8 @@ func TestAPromotedClusterHasItsSourcesUsersSettingsAndWhatIsScheduled(t *testing
 	s := d.Standby()
 	s.Own(promotion)
 	m := s.Machine
-	if len(m.Users()) != 1 || m.Users()[0].Hash != "h" || len(m.Permissions()) != 1 || len(m.Policies("/")) != 1 || m.Vhosts()[0].MaxQueues != 7 {
+	if len(m.Users()) != 1 || m.Users()[0].Hash != "h" || len(m.Permissions()) != 1 ||
+		len(m.Policies("/")) != 1 || m.Vhosts()[0].MaxQueues != 7 {
 		t.Errorf("users %+v, permissions %+v, policies %+v, vhosts %+v", m.Users(), m.Permissions(), m.Policies("/"), m.Vhosts())
 	}
 	if q := coretest.Queues(m, "/")[0]; q.Ready != 0 || m.NextDeadline() == 0 {

@@ -8,15 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// own applies control commands as an entry of a cluster that was or is promoted, and has the one that has come back as its
-// standby replay that.
+// own applies control commands as an entry of a cluster that was or is promoted, and has the one
+// that has come back as its standby replay that.
 func own(s, back *coretest.Standby, cmds ...entry.Command) {
 	data := control(s.Stamp, cmds...)
 	s.Apply(data)
 	back.Follow(data, s.Machine.Fingerprint())
 }
 
-// changePlaces promotes a driver's standby, wound back at that very place its former source follows it, and both go on alike.
+// changePlaces promotes a driver's standby, wound back at that very place its former source follows
+// it, and both go on alike.
 func changePlaces(d *coretest.Driver) (s, back *coretest.Standby) {
 	s, back = d.Standby(), d.Rewound(promotion.Generation)
 	s.Stamp = d.Stamp + 1_000_000 // of a clock that is ahead: a standby takes its time from its source
@@ -31,13 +32,15 @@ func changePlaces(d *coretest.Driver) (s, back *coretest.Standby) {
 
 func TestASourceThatIsWoundBackReplaysThePromotion(t *testing.T) {
 	d := started(t)
-	d.Batch(1, publish("in flight"), publish("ready"), &entry.Get{Ref: ref, Queue: "q"}, &entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true})
+	d.Batch(1, publish("in flight"), publish("ready"), &entry.Get{Ref: ref, Queue: "q"},
+		&entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true})
 	s, back := changePlaces(d)
 	l := back.Machine.Link()
 	if l.Role != core.RoleStandby || l.Rewound || l.Generation != (entry.Generation{}) || l.SourceGeneration != promotion.Generation {
 		t.Errorf("link %+v", l)
 	}
-	if queues := coretest.Queues(back.Machine, "/"); len(queues) != 1 || queues[0].Ready != 2 || len(coretest.Sessions(back.Machine, "/")) > 0 {
+	if queues := coretest.Queues(back.Machine, "/"); len(queues) != 1 || queues[0].Ready != 2 ||
+		len(coretest.Sessions(back.Machine, "/")) > 0 {
 		t.Errorf("queues %+v, sessions %+v", queues, coretest.Sessions(back.Machine, "/"))
 	}
 	if s.Machine.Stamp() != back.Machine.Stamp() {
@@ -57,12 +60,14 @@ func TestASourceThatHadDrainedAndWasFencedIsWoundBackToTheFence(t *testing.T) {
 	}
 }
 
-// What a standby put into its log before and with its promotion did nothing there, nor does it where that is replayed.
+// What a standby put into its log before and with its promotion did nothing there, nor does it
+// where that is replayed.
 func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
 	d := started(t)
 	s, back := d.Standby(), d.Rewound(promotion.Generation)
 	s.Stamp = d.Stamp + 5000
-	own(s, back, &entry.NodeDown{Node: 1, Incarnation: 1}, &entry.VhostCreate{ID: "x", Name: "x"}, &entry.LinkDrain{Cluster: coretest.StandbyCluster, Millis: 9},
+	own(s, back, &entry.NodeDown{Node: 1, Incarnation: 1}, &entry.VhostCreate{ID: "x", Name: "x"},
+		&entry.LinkDrain{Cluster: coretest.StandbyCluster, Millis: 9},
 		&entry.LinkFence{Cluster: coretest.StandbyCluster, Switch: "s"}, &entry.LinkFenceCancel{Cluster: coretest.StandbyCluster},
 		&entry.VhostCreate{ID: "z", Name: "z"}, promotion, &entry.VhostCreate{ID: "y", Name: "y"})
 	if v := back.Machine.Vhosts(); len(v) != 2 || v[1].Name != "y" {
@@ -73,7 +78,8 @@ func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
 	}
 }
 
-// Another generation's promotion, or one that is replayed by a standby that was not wound back, is a local fact.
+// Another generation's promotion, or one that is replayed by a standby that was not wound back, is
+// a local fact.
 func TestAPromotionIsReplayedOnlyByWhoWasWoundBackToIt(t *testing.T) {
 	d := started(t)
 	back := d.Rewound(promotion.Generation)

@@ -11,8 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// That a standby has the same fingerprint as its source after every entry is checked by coretest.Driver, in every test of
-// the machine. Here is what a standby and a fenced source must not do.
+// That a standby has the same fingerprint as its source after every entry is checked by
+// coretest.Driver, in every test of the machine. Here is what a standby and a fenced source must
+// not do.
 
 // control frames control commands as an entry of the source's.
 func control(stamp int64, cmds ...entry.Command) []byte {
@@ -75,8 +76,8 @@ func TestThePositionAdvancesOverRaftsOwnEntries(t *testing.T) {
 	}
 }
 
-// TestAStandbyOriginatesNothing: what was queued during an election, or comes from a member that does not know yet, has
-// no effect whoever put it into the log.
+// TestAStandbyOriginatesNothing: what was queued during an election, or comes from a member that
+// does not know yet, has no effect whoever put it into the log.
 func TestAStandbyOriginatesNothing(t *testing.T) {
 	d := started(t)
 	s := d.Standby()
@@ -85,7 +86,12 @@ func TestAStandbyOriginatesNothing(t *testing.T) {
 	incarnation, _, seq := s.Machine.Incarnation(1)
 	s.Own(&entry.NodeUp{Node: 9, Nonce: 9}, &entry.NodeDown{Node: 1, Incarnation: incarnation}, &entry.LeaderUp{Node: 1, Term: 9},
 		&entry.Tick{}, &entry.VhostCreate{ID: "x", Name: "x"}, &entry.UserPut{Name: "u"})
-	s.Apply(coretest.Entry(s.Stamp, entry.Batch{Node: 1, Incarnation: incarnation, Seq: seq + 1, Commands: entry.Append(nil, publish("own"))}))
+	s.Apply(coretest.Entry(s.Stamp, entry.Batch{
+		Node:        1,
+		Incarnation: incarnation,
+		Seq:         seq + 1,
+		Commands:    entry.Append(nil, publish("own")),
+	}))
 	if s.Machine.Fingerprint() != before || s.Machine.Stamp() != rows {
 		t.Error("a standby's own entry changed what it has from its source, or its time")
 	}
@@ -142,7 +148,9 @@ func TestACommandOfTheLinkCountsForTheClusterThatItNames(t *testing.T) {
 		command func(cluster string) entry.Command
 		want    core.Fence // what it makes of the fence
 	}{
-		{"drain", func(id string) entry.Command { return &entry.LinkDrain{Cluster: id, Switch: "s", Millis: 50} }, core.Fence{Switch: "s", Drain: 1050}},
+		{"drain", func(id string) entry.Command {
+			return &entry.LinkDrain{Cluster: id, Switch: "s", Millis: 50}
+		}, core.Fence{Switch: "s", Drain: 1050}},
 		{"fence", func(id string) entry.Command { return &entry.LinkFence{Cluster: id, Switch: "s", Hosts: "h"} },
 			core.Fence{Switch: "s", Fenced: true, Hosts: "h"}},
 		{"cancel", func(id string) entry.Command { return &entry.LinkFenceCancel{Cluster: id, Switch: "s"} }, core.Fence{Cancelled: "s"}},
@@ -266,14 +274,16 @@ func TestACancelledFenceLetsTheSourceGoOn(t *testing.T) {
 	}
 	d.Batch(1, &entry.Attach{Vhost: "/"})
 	ref := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
-	if fx := only(d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"}), core.EffectDelivered); len(fx) != 2 {
+	if fx := only(d.Batch(1, &entry.ChannelOpen{Ref: ref}, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"}),
+		core.EffectDelivered); len(fx) != 2 {
 		t.Errorf("a new client gets %+v", fx)
 	}
 }
 
 func TestAFencedClusterStaysFencedOnceAnotherIsPromoted(t *testing.T) {
 	d := fenced(t)
-	one, two := entry.Generation{Number: 1, Cluster: "a"}, entry.Generation{Number: 1, Cluster: "b"}
+	one := entry.Generation{Number: 1, Cluster: "a"}
+	two := entry.Generation{Number: 1, Cluster: "b"}
 	for _, step := range []struct {
 		by   entry.Generation
 		want entry.Generation

@@ -6,16 +6,19 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// bucketShift makes the buckets that liveness is counted in: 16 raft indexes each, 4 MiB of log at most.
+// bucketShift makes the buckets that liveness is counted in: 16 raft indexes each, 4 MiB of log at
+// most.
 const bucketShift = 4
 
-// liveness counts the live references to content in the log, per bucket of entries. It is this node's own knowledge,
-// since Locs are; it is counted anew when rows are loaded. Buckets wholly below the floor are not counted.
+// liveness counts the live references to content in the log, per bucket of entries. It is this
+// node's own knowledge, since Locs are; it is counted anew when rows are loaded. Buckets wholly
+// below the floor are not counted.
 type liveness struct {
 	base    uint64 // the bucket that buckets[0] is
 	buckets []bucket
 	floor   uint64 // content of entries below was moved out of the log
-	// References to content below the floor that have begun (a dead letter, a message whose delay is over) and ended.
+	// References to content below the floor that have begun (a dead letter, a message whose delay is
+	// over) and ended.
 	begun, ended []message.Loc
 }
 
@@ -93,15 +96,17 @@ func (l *liveness) removeParts(parts []message.Part) {
 	}
 }
 
-// Live counts references to content of entries with from <= index < to, of messages that are ready or in flight and of pieces of big ones,
-// and the bytes of what they refer to: a record that three queues hold counts three times. It is cheap, and counts in buckets of
-// 16 entries: at the edges it may count too much, never too little. Buckets wholly below the floor count nothing.
+// Live counts references to content of entries with from <= index < to, of messages that are ready
+// or in flight and of pieces of big ones, and the bytes of what they refer to: a record that three
+// queues hold counts three times. It is cheap, and counts in buckets of 16 entries: at the edges it
+// may count too much, never too little. Buckets wholly below the floor count nothing.
 func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	l := &m.live
 	if from >= to || len(l.buckets) == 0 {
 		return 0, 0
 	}
-	first, last := max(from>>bucketShift, l.base), min((to-1)>>bucketShift, l.base+uint64(len(l.buckets))-1)
+	first := max(from>>bucketShift, l.base)
+	last := min((to-1)>>bucketShift, l.base+uint64(len(l.buckets))-1)
 	for b := first; b <= last; b++ {
 		at := l.buckets[b-l.base]
 		references += at.references
@@ -110,8 +115,8 @@ func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	return references, bytes
 }
 
-// Contents visits the references that Live counts, exactly, once per reference: a record that three queues hold is
-// visited three times. It takes time proportional to the state.
+// Contents visits the references that Live counts, exactly, once per reference: a record that three
+// queues hold is visited three times. It takes time proportional to the state.
 func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uint32)) {
 	if from >= to {
 		return
@@ -156,8 +161,8 @@ func (m *Machine) contents(visit func(loc message.Loc, size uint32)) {
 	})
 }
 
-// SetFloor says that the content of entries below index was moved out of the log: from now on each reference to it that
-// begins or ends is kept for TakeReferences. The floor never goes down.
+// SetFloor says that the content of entries below index was moved out of the log: from now on each
+// reference to it that begins or ends is kept for TakeReferences. The floor never goes down.
 func (m *Machine) SetFloor(index uint64) {
 	l := &m.live
 	if index <= l.floor {
@@ -169,8 +174,9 @@ func (m *Machine) SetFloor(index uint64) {
 	}
 }
 
-// TakeReferences reports the references to content below the floor that have begun and ended since the last call, each once: first
-// all that have begun, so that what a message takes over from another is never without one.
+// TakeReferences reports the references to content below the floor that have begun and ended since
+// the last call, each once: first all that have begun, so that what a message takes over from
+// another is never without one.
 func (m *Machine) TakeReferences(begun, ended func(message.Loc)) {
 	for _, loc := range m.live.begun {
 		begun(loc)
@@ -178,5 +184,6 @@ func (m *Machine) TakeReferences(begun, ended func(message.Loc)) {
 	for _, loc := range m.live.ended {
 		ended(loc)
 	}
-	m.live.begun, m.live.ended = m.live.begun[:0], m.live.ended[:0]
+	m.live.begun = m.live.begun[:0]
+	m.live.ended = m.live.ended[:0]
 }

@@ -72,7 +72,9 @@ func TestContentMovedOutOfTheLogIsReportedOncePerReferenceDropped(t *testing.T) 
 	var dropped []uint64
 	take := func() []uint64 {
 		dropped = nil
-		d.Machine.TakeReferences(func(message.Loc) { t.Error("a reference has begun") }, func(loc message.Loc) { dropped = append(dropped, loc.Index()) })
+		d.Machine.TakeReferences(func(message.Loc) {
+			t.Error("a reference has begun")
+		}, func(loc message.Loc) { dropped = append(dropped, loc.Index()) })
 		return dropped
 	}
 	d.Batch(1, &entry.QueuePurge{Ref: ref, Name: "q"})
@@ -117,7 +119,10 @@ func TestExactRowsTellNoContentThatIsGone(t *testing.T) {
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "ranked", Arguments: table("x-max-priority", int32(1))},
 		&entry.QueueDeclare{Ref: ref, Name: "purged"})
 	for range 600 {
-		d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.RecordWith(&message.Properties{Set: message.PropPriority, Priority: 1}, "", "ranked", "x")})
+		d.Batch(1, &entry.Publish{
+			Ref:    ref,
+			Record: coretest.RecordWith(&message.Properties{Set: message.PropPriority, Priority: 1}, "", "ranked", "x"),
+		})
 	}
 	publishMany(d, "purged", 5000)
 	d.Batch(1, &entry.QueuePurge{Ref: ref, Name: "purged"})
@@ -127,7 +132,8 @@ func TestExactRowsTellNoContentThatIsGone(t *testing.T) {
 	}
 	checkpoint()
 	d.Control(&entry.Tick{})
-	d.Batch(1, &entry.Get{Ref: ref, Queue: "q", NoAck: true}, &entry.Get{Ref: ref, Queue: "ranked", NoAck: true}, &entry.Written{Ref: ref, Tag: 2})
+	d.Batch(1, &entry.Get{Ref: ref, Queue: "q", NoAck: true},
+		&entry.Get{Ref: ref, Queue: "ranked", NoAck: true}, &entry.Written{Ref: ref, Tag: 2})
 	d.Machine.Exact()
 	checkpoint()
 	found := 0
@@ -165,12 +171,16 @@ func TestCheckpointWritesOnlyWhatChanged(t *testing.T) {
 	d.Loaded()
 }
 
-// A dead letter, and a message whose delay is over, are new messages with the old content: what was moved out of the log must not go with the
-// old one's reference.
+// A dead letter, and a message whose delay is over, are new messages with the old content: what was
+// moved out of the log must not go with the old one's reference.
 func TestAReferenceThatBeginsToContentMovedOutOfTheLogIsReported(t *testing.T) {
 	d := started(t)
 	d.Batch(1,
-		&entry.QueueDeclare{Ref: ref, Name: "aged", Arguments: table("x-message-ttl", int32(50), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")},
+		&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      "aged",
+			Arguments: table("x-message-ttl", int32(50), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q"),
+		},
 		&entry.ExchangeDeclare{Ref: ref, Name: "later", Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "later", Destination: "q", Key: "k"}},
 		&entry.ChannelOpen{Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 7}},

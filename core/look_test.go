@@ -42,7 +42,8 @@ type Copy struct {
 	Reason      string
 }
 
-// Copies lists every message of every queue. What was purged is none any more, nor what is in flight of a queue that is gone.
+// Copies lists every message of every queue. What was purged is none any more, nor what is in
+// flight of a queue that is gone.
 func Copies(m *Machine) map[CopyOf]Copy {
 	all := map[CopyOf]Copy{}
 	note := func(q *queue, r *ready.Ref, x Copy) {
@@ -208,8 +209,19 @@ func Annotated(m *Machine) map[MessageOf]Annotations {
 	all := map[MessageOf]Annotations{}
 	for _, v := range m.vhosts {
 		for _, t := range v.annotations.list {
-			x := Annotations{Key: t.Key, CC: t.CC, BCC: t.BCC, Headers: t.Headers, Priority: t.Priority, Lowest: t.Lowest, Moved: t.Moved, Exchange: t.Exchange,
-				NewKey: t.NewKey, FirstQueue: t.FirstQueue, Deaths: t.Deaths}
+			x := Annotations{
+				Key:        t.Key,
+				CC:         t.CC,
+				BCC:        t.BCC,
+				Headers:    t.Headers,
+				Priority:   t.Priority,
+				Lowest:     t.Lowest,
+				Moved:      t.Moved,
+				Exchange:   t.Exchange,
+				NewKey:     t.NewKey,
+				FirstQueue: t.FirstQueue,
+				Deaths:     t.Deaths,
+			}
 			if t.Moved {
 				x.FirstReason = reasonNames[t.FirstReason]
 			}
@@ -238,7 +250,8 @@ func Topology(m *Machine) (sum uint64) {
 	return sum
 }
 
-// RoutesOf finds the queues that an exchange leads to by any of the keys; seed is for exchanges that choose by it.
+// RoutesOf finds the queues that an exchange leads to by any of the keys; seed is for exchanges
+// that choose by it.
 func RoutesOf(m *Machine, vhost uint32, exchange string, keys []string, headers []byte, seed uint64) (routes []uint32) {
 	v := vhostBy(m, vhost)
 	v.router.Seed(seed)

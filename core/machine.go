@@ -125,8 +125,11 @@ func New(group uint64) *Machine {
 		session: make(map[uint64]*session),
 	}
 	m.local.local, m.link.local = true, true
-	m.muted, m.fence = mutedFence(), &m.link.Fence
-	m.headers, m.fields, m.noHeaders = m.recordHeaders, m.recordFields, m.missingHeaders
+	m.muted = mutedFence()
+	m.fence = &m.link.Fence
+	m.headers = m.recordHeaders
+	m.fields = m.recordFields
+	m.noHeaders = m.missingHeaders
 	m.fingerprint = m.Recompute()
 	m.each(func(o object) { o.state().hash = m.rowHash(o) })
 	return m
@@ -177,7 +180,9 @@ func (m *Machine) Apply(index uint64, data []byte, fx *Effects) error {
 	}
 	m.fence = &m.link.Fence
 	if m.link.Role == RoleStandby {
-		m.fence, r.Stamp = &m.muted, 0 // a standby takes its time from the primary
+		// a standby takes its time from the primary
+		m.fence = &m.muted
+		r.Stamp = 0
 	}
 	return m.run(index, data, r, fx)
 }
@@ -188,12 +193,17 @@ func (m *Machine) failed(index uint64, err error) error {
 
 // run applies the batches of an entry.
 func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (err error) {
-	m.index, m.data, m.fx, m.dueLeft, m.clearLeft = index, data, fx, m.bounds.dues, m.bounds.clears
+	m.index = index
+	m.data = data
+	m.fx = fx
+	m.dueLeft = m.bounds.dues
+	m.clearLeft = m.bounds.clears
 	if r.Stamp > m.header.Stamp {
 		m.header.Stamp = r.Stamp
 		m.touch(&m.header)
 	}
-	m.wary, m.reading = len(m.behind) > 0 || m.overShare(m.busy), reading{}
+	m.wary = len(m.behind) > 0 || m.overShare(m.busy)
+	m.reading = reading{}
 	for b, ok := r.Next(); ok; b, ok = r.Next() {
 		if err = m.applyBatch(b); err != nil {
 			break
@@ -203,7 +213,9 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 		err = r.Err()
 	}
 	m.settleRows()
-	m.data, m.fx, m.batch = nil, nil, entry.Batch{}
+	m.data = nil
+	m.fx = nil
+	m.batch = entry.Batch{}
 	if err != nil {
 		return m.failed(index, err)
 	}
@@ -213,7 +225,8 @@ func (m *Machine) run(index uint64, data []byte, r entry.Reader, fx *Effects) (e
 // applyBatch applies a batch exactly once, in its node's order. It ignores a batch that is a
 // duplicate, out of order, or from an earlier registration.
 func (m *Machine) applyBatch(b entry.Batch) error {
-	m.batch, m.commandAt = b, 0
+	m.batch = b
+	m.commandAt = 0
 	if b.Incarnation != 0 {
 		n := m.node(b.Node)
 		if m.fence == &m.muted || n == nil || !n.Up || n.Incarnation != b.Incarnation || b.Seq != n.Seq+1 {
@@ -251,7 +264,8 @@ func (m *Machine) applyBatch(b entry.Batch) error {
 func (m *Machine) begin() {
 	m.commands++
 	m.steps += stepsCommand
-	m.cascade, m.multiple = 0, false
+	m.cascade = 0
+	m.multiple = false
 }
 
 // applyNext applies the first command of b and returns the rest. Per-message commands are decoded

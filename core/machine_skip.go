@@ -17,9 +17,9 @@ func (id CommandID) String() string {
 	return fmt.Sprintf("%d-%d-%d-%d-%d-%d", id.Group, id.Stamp, id.Node, id.Seq, id.Offset, id.Kind)
 }
 
-// SkipCommands has skip called before each command; rest begins with that command. A skipped command
-// is not applied, and its client is treated as having lost its connection just before it. All
-// replicas must skip the same commands.
+// SkipCommands has skip called before each command; rest begins with that command. A skipped
+// command is not applied, and its client is treated as having lost its connection just before it.
+// All replicas must skip the same commands.
 func (m *Machine) SkipCommands(skip func(id CommandID, rest []byte) bool) { m.skip = skip }
 
 func (m *Machine) commandID() CommandID {

@@ -11,13 +11,14 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What the model knows of time beyond TTLs: messages that wait before they are routed or return, deliveries that are settled
-// too late; and of policies, which change what queues do while they are at it.
+// What the model knows of time beyond TTLs: messages that wait before they are routed or return,
+// deliveries that are settled too late; and of policies, which change what queues do while they are
+// at it.
 
 const delayingExchange = "later"
 
-// modelDelays is what waits. What comes due at one moment comes in order: first what is still to be routed, as it began to
-// wait, then what returns, by message; each is served before the next.
+// modelDelays is what waits. What comes due at one moment comes in order: first what is still to be
+// routed, as it began to wait, then what returns, by message; each is served before the next.
 type modelDelays struct {
 	began    int
 	waiting  []modelWait
@@ -177,7 +178,8 @@ func (m *model) onTime(next int64) {
 	}
 }
 
-// nobodyIsLate checks that deliveries are found late: the machine knows their time to within a second.
+// nobodyIsLate checks that deliveries are found late: the machine knows their time to within a
+// second.
 func (m *model) nobodyIsLate() {
 	for id, h := range m.channels {
 		for tag, d := range h.flight {
@@ -204,8 +206,8 @@ func (m *model) limited(queue string) bool {
 	return false
 }
 
-// configure makes what counts for a queue of its own arguments and the policies: the smaller number. A policy with a delivery
-// limit is not for classic queues.
+// configure makes what counts for a queue of its own arguments and the policies: the smaller
+// number. A policy with a delivery limit is not for classic queues.
 func (m *model) configure(q *modelQueue) {
 	q.features = q.own
 	smaller := func(a, b int) int {
@@ -263,7 +265,14 @@ func (w *walk) setPolicy(*modelChannel) {
 			fields = append(fields, "delivery-limit", int32(p.failures))
 		}
 		w.m.policies[name] = p
-		cmd = &entry.PolicySet{Vhost: "/", Name: name, Pattern: "^" + p.queue + "$", ApplyTo: "queues", Operator: operator, Definition: table(fields...)}
+		cmd = &entry.PolicySet{
+			Vhost:      "/",
+			Name:       name,
+			Pattern:    "^" + p.queue + "$",
+			ApplyTo:    "queues",
+			Operator:   operator,
+			Definition: table(fields...),
+		}
 	}
 	for _, q := range w.m.queues {
 		if q.dead == nil {

@@ -14,8 +14,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// model is the slow and obvious broker beside the machine: slices, maps, and everything counted anew each time. It does
-// not know who is next, only who may be: any consumer with credit, and nobody may wait while there is something to give.
+// model is the slow and obvious broker beside the machine: slices, maps, and everything counted
+// anew each time. It does not know who is next, only who may be: any consumer with credit, and
+// nobody may wait while there is something to give.
 type model struct {
 	t        *rapid.T
 	now      int64  // stamp
@@ -39,8 +40,8 @@ type modelMessage struct {
 	death       string // of a dead letter: the queue that it left, and why
 }
 
-// modelQueue has its messages in the order of delivery. The queue of dead letters knows only how many it has of each kind:
-// the model cannot tell in which order a command makes them.
+// modelQueue has its messages in the order of delivery. The queue of dead letters knows only how
+// many it has of each kind: the model cannot tell in which order a command makes them.
 type modelQueue struct {
 	name  string
 	ready []modelMessage
@@ -49,8 +50,8 @@ type modelQueue struct {
 	features
 }
 
-// features of a queue. Where messages of several priorities may expire it has no maximal length: whether an expired one of a higher
-// priority makes room in time is no promise.
+// features of a queue. Where messages of several priorities may expire it has no maximal length:
+// whether an expired one of a higher priority makes room in time is no promise.
 type features struct {
 	ttl, limit, priorities, failures int // 0 for none
 	deadLetters, single, quorum      bool
@@ -143,7 +144,11 @@ func (m *model) commit(h *modelChannel) {
 	h.rollback()
 }
 
-func (h *modelChannel) rollback() { h.published, h.settled, h.outcomes = nil, nil, nil }
+func (h *modelChannel) rollback() {
+	h.published = nil
+	h.settled = nil
+	h.outcomes = nil
+}
 
 // gathered says whether a transaction has a delivery's settlement.
 func (h *modelChannel) gathered(tag uint64) bool {
@@ -270,7 +275,10 @@ func (m *model) alive(q *modelQueue) bool {
 
 // settle does what a Settle means, and expects a refusal where a tag is not there.
 func (m *model) settle(h *modelChannel, x *entry.Settle) {
-	there := func(tag uint64) bool { d, ok := h.flight[tag]; return ok && !d.noAck && !h.gathered(tag) }
+	there := func(tag uint64) bool {
+		d, ok := h.flight[tag]
+		return ok && !d.noAck && !h.gathered(tag)
+	}
 	var tags []uint64
 	for _, tag := range slices.Sorted(maps.Keys(h.flight)) {
 		covered := tag >= x.First && tag <= x.Last
@@ -304,7 +312,11 @@ func (m *model) release(h *modelChannel, how entry.Outcome) {
 	}
 	h.rollback()
 	h.tx = false
-	h.prefetch, h.limit, h.last, h.written, h.confirm = 0, 0, 0, 0, false
+	h.prefetch = 0
+	h.limit = 0
+	h.last = 0
+	h.written = 0
+	h.confirm = false
 }
 
 func (m *model) written(h *modelChannel, tag uint64) {
@@ -355,7 +367,9 @@ func (m *model) outranked(c *modelConsumer) bool {
 
 // credit counts what a consumer has out.
 func (h *modelChannel) credit(c *modelConsumer) bool {
-	own, all, unwritten := 0, 0, 0
+	own := 0
+	all := 0
+	unwritten := 0
 	for tag, d := range h.flight {
 		if d.consumer == c && !d.noAck {
 			own++
@@ -393,7 +407,8 @@ func (m *model) take(e *core.Effect, h *modelChannel, q *modelQueue, c *modelCon
 	m.expire(q, q.priorities)
 	for (len(q.ready) == 0 || q.ready[0].number != e.Number) && m.comeNext() {
 	}
-	if len(q.ready) == 0 || q.ready[0].number != e.Number || q.ready[0].redelivered != e.Redelivered || e.Tag != h.last+1 || e.NoAck != noAck {
+	if len(q.ready) == 0 || q.ready[0].number != e.Number || q.ready[0].redelivered != e.Redelivered ||
+		e.Tag != h.last+1 || e.NoAck != noAck {
 		m.t.Fatalf("delivery %+v with tag %d of #%d is not the next of %v after tag %d", e.Kind, e.Tag, e.Number, q.ready, h.last)
 	}
 	if failed := failures(e); q.failures > 0 && failed != q.ready[0].failed {

@@ -11,8 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// TestWhateverIsMovedIsThereOnce moves messages about at random, between queues that dead-letter, have priorities or little room, or are paused,
-// while a client gets, settles and rejects them. Each stays in one queue until it is accepted, or rejected where nobody wants dead letters.
+// TestWhateverIsMovedIsThereOnce moves messages about at random, between queues that dead-letter,
+// have priorities or little room, or are paused, while a client gets, settles and rejects them.
+// Each stays in one queue until it is accepted, or rejected where nobody wants dead letters.
 func TestWhateverIsMovedIsThereOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := coretest.New(t)
@@ -56,10 +57,12 @@ func TestWhateverIsMovedIsThereOnce(t *testing.T) {
 				}
 				was := core.Copies(d.Machine)
 				tag := rapid.SampledFrom(look.Tags).Draw(t, "tag")
-				outcome := rapid.SampledFrom([]entry.Outcome{entry.Accepted, entry.Rejected, entry.Released, entry.Modified}).Draw(t, "outcome")
+				outcome := rapid.SampledFrom([]entry.Outcome{entry.Accepted, entry.Rejected,
+					entry.Released, entry.Modified}).Draw(t, "outcome")
 				for at, x := range was {
 					name := core.QueueLooks(d.Machine)[[2]uint32{at.Vhost, at.Queue}].Name
-					if x.Place == core.CopyInFlight && x.Tag == tag && (outcome == entry.Accepted || outcome == entry.Rejected && (name == "plain" || name == "small")) {
+					if x.Place == core.CopyInFlight && x.Tag == tag &&
+						(outcome == entry.Accepted || outcome == entry.Rejected && (name == "plain" || name == "small")) {
 						delete(there, x.Loc)
 					}
 				}

@@ -15,7 +15,11 @@ func narrow(t *testing.T, arguments ...any) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewNarrow)
 	d.Audit = core.Audit
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
-	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q", Arguments: table(arguments...)})
+	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{
+		Ref:       ref,
+		Name:      "q",
+		Arguments: table(arguments...),
+	})
 	return d
 }
 
@@ -24,8 +28,8 @@ func mortalPublish(millis int) *entry.Publish {
 	return &entry.Publish{Ref: ref, Record: coretest.RecordWith(&p, "", "q", "x")}
 }
 
-// An entry drops so many expired messages and no more, here 3. Who has to wait for that is served as soon as the others are gone, whoever sees
-// to it.
+// An entry drops so many expired messages and no more, here 3. Who has to wait for that is served
+// as soon as the others are gone, whoever sees to it.
 func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 	for name, c := range map[string]struct {
 		expired int
@@ -36,7 +40,13 @@ func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 		"a get":             {5, false, &entry.Get{Ref: ref, Queue: "q"}},
 		"a declare":         {5, false, &entry.QueueDeclare{Ref: ref, Name: "q"}},
 		"a passive declare": {5, false, &entry.QueueDeclare{Ref: ref, Name: "q", Passive: true}},
-		"a limit":           {8, true, &entry.PolicySet{Vhost: "/", Name: "p", Pattern: "q", ApplyTo: "queues", Definition: table("max-length", int32(2))}},
+		"a limit": {8, true, &entry.PolicySet{
+			Vhost:      "/",
+			Name:       "p",
+			Pattern:    "q",
+			ApplyTo:    "queues",
+			Definition: table("max-length", int32(2)),
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := narrow(t)
@@ -61,8 +71,8 @@ func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 	}
 }
 
-// What passes a fence is a command as any other: what it may do does not depend on the commands before, which a machine that was loaded meanwhile
-// has not seen.
+// What passes a fence is a command as any other: what it may do does not depend on the commands
+// before, which a machine that was loaded meanwhile has not seen.
 func TestWhatPassesAFenceDoesTheSameOnAMachineThatWasLoaded(t *testing.T) {
 	d := narrow(t)
 	for range 9 {

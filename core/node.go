@@ -39,8 +39,8 @@ func (m *Machine) node(id uint64) *node {
 	return nil
 }
 
-// applyNodeUp gives a node that has started its next incarnation, once per nonce. A node that was marked down since must
-// come with a new nonce: its sessions are gone, and it has to notice.
+// applyNodeUp gives a node that has started its next incarnation, once per nonce. A node that was
+// marked down since must come with a new nonce: its sessions are gone, and it has to notice.
 func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 	n := m.node(x.Node)
 	if n == nil {
@@ -55,7 +55,10 @@ func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 		m.passOverGroup(passDoubt, 0)
 	}
 	n.Incarnation++
-	n.Nonce, n.Seq, n.Up, n.Alarms = x.Nonce, 0, true, 0
+	n.Nonce = x.Nonce
+	n.Seq = 0
+	n.Up = true
+	n.Alarms = 0
 	m.touch(n)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: x.Node, Incarnation: n.Incarnation, Request: x.Nonce})
 }
@@ -65,14 +68,16 @@ func (m *Machine) applyNodeDown(x *entry.NodeDown) {
 	if n == nil || n.Incarnation != x.Incarnation || !n.Up {
 		return
 	}
-	n.Up, n.Alarms = false, 0
+	n.Up = false
+	n.Alarms = 0
 	m.touch(n)
 	m.passOverGroup(passNodeDown, x.Node)
 	m.fx.List = append(m.fx.List, Effect{Kind: EffectNode, Node: x.Node, Request: n.Nonce})
 }
 
 func (m *Machine) applyLeaderUp(x *entry.LeaderUp) {
-	m.header.Leader, m.header.Term = x.Node, x.Term
+	m.header.Leader = x.Node
+	m.header.Term = x.Term
 	m.touch(&m.header)
 	// No client could use a queue or resume a session while there was no leader.
 	m.passOverGroup(passSpare, 0)

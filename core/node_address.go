@@ -36,7 +36,8 @@ func (m *Machine) applyNodeAddress(x *entry.NodeAddress) {
 	m.touch(&m.local)
 }
 
-// Addresses lists where the cluster's nodes serve clients, and what they read, by node. The system group knows.
+// Addresses lists where the cluster's nodes serve clients, and what they read, by node. The system
+// group knows.
 func (m *Machine) Addresses() []NodeAddress {
 	return slices.DeleteFunc(slices.Clone(m.local.Addresses), isRise)
 }

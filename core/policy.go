@@ -12,9 +12,10 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// A policy gives arguments to the queues and exchanges whose name its pattern matches. Of a vhost's policies the one with
-// the highest priority counts for each, and beside it one operator policy (policy_match.go), so what a queue
-// does is a function of its own arguments and the vhost's policies.
+// A policy gives arguments to the queues and exchanges whose name its pattern matches. Of a vhost's
+// policies the one with the highest priority counts for each, and beside it one operator policy
+// (policy_match.go), so what a queue does is a function of its own arguments and the vhost's
+// policies.
 
 // Bounds of a policy, in bytes.
 const (
@@ -61,8 +62,9 @@ func (p *policyRow) code(c *rowCoder) {
 	c.bytes(&p.Definition)
 }
 
-// policyKey is a key that RabbitMQ and its plugins know in the definition of a policy: which types of queue lack the
-// feature, the argument that a key stands for where it counts here, and since which feature level it does.
+// policyKey is a key that RabbitMQ and its plugins know in the definition of a policy: which types
+// of queue lack the feature, the argument that a key stands for where it counts here, and since
+// which feature level it does.
 type policyKey struct {
 	key, argument string
 	unsupported   queueTypes
@@ -108,12 +110,18 @@ var policyKeys = []policyKey{
 	{key: "routing-key"},
 	{key: "shards-per-node"},
 	{key: "stream-filter-size-bytes"},
-	{key: "stream-max-segment-size-bytes", argument: argumentSegment, unsupported: classic | quorum, check: checkNotNegative, since: entry.LevelStreams},
+	{
+		key:         "stream-max-segment-size-bytes",
+		argument:    argumentSegment,
+		unsupported: classic | quorum,
+		check:       checkNotNegative,
+		since:       entry.LevelStreams,
+	},
 	{key: "target-group-size", unsupported: classic | stream},
 }
 
-// UnknownPolicyKeys names the keys of a definition that mean nothing to any version of RabbitMQ, its plugins, or here: somebody has
-// mistyped them, or they are of a plugin of others'.
+// UnknownPolicyKeys names the keys of a definition that mean nothing to any version of RabbitMQ,
+// its plugins, or here: somebody has mistyped them, or they are of a plugin of others'.
 func UnknownPolicyKeys(definition []byte) (unknown []string) {
 	for _, f := range tableOf(definition) {
 		known := slices.Contains([]string{policyConfirm, policyMaxLag, policyOnLoss}, f.Key)
@@ -137,8 +145,8 @@ func checkText(value any, _ message.Table) string {
 	return ""
 }
 
-// policyTargets are what a policy may apply to. Those for connections and the vhost are kept for whoever reads them: they
-// match no queue and no exchange.
+// policyTargets are what a policy may apply to. Those for connections and the vhost are kept for
+// whoever reads them: they match no queue and no exchange.
 var policyTargets = []string{"all", "queues", "classic_queues", "quorum_queues", "exchanges", "streams", "connections", "vhost"}
 
 // CheckPolicy tells what is wrong with a policy, nil for nothing.
@@ -171,7 +179,8 @@ func (p *policy) compileSteps() int {
 
 // sameAs reports whether two policies of one name say the same; either may be nil.
 func (p *policy) sameAs(o *policy) bool {
-	return p != nil && o != nil && p.Pattern == o.Pattern && p.ApplyTo == o.ApplyTo && p.Priority == o.Priority && bytes.Equal(p.Definition, o.Definition)
+	return p != nil && o != nil && p.Pattern == o.Pattern && p.ApplyTo == o.ApplyTo &&
+		p.Priority == o.Priority && bytes.Equal(p.Definition, o.Definition)
 }
 
 // checkSize refuses patterns that are too large. Older versions have accepted them.
@@ -193,7 +202,8 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	case len(x.Pattern) > policyPatternMax:
 		return nil, fmt.Errorf("pattern of policy '%s' has %d bytes, at most %d are allowed", x.Name, len(x.Pattern), policyPatternMax)
 	case len(x.Definition) > policyDefinitionMax:
-		return nil, fmt.Errorf("definition of policy '%s' has %d bytes, at most %d are allowed", x.Name, len(x.Definition), policyDefinitionMax)
+		return nil, fmt.Errorf("definition of policy '%s' has %d bytes, at most %d are allowed",
+			x.Name, len(x.Definition), policyDefinitionMax)
 	case level >= entry.LevelGuards && len(text(tableOf(x.Definition), keyUser)) > policyPatternMax:
 		return nil, fmt.Errorf("definition of policy '%s': '%s' is longer than the limit of %d bytes", x.Name, keyUser, policyPatternMax)
 	case !slices.Contains(policyTargets, x.ApplyTo):
@@ -265,8 +275,8 @@ func (v *vhost) searchPolicy(name string, operator bool) (int, bool) {
 	})
 }
 
-// definitionFor is what a policy and an operator policy say together, by the arguments that their keys stand for. of is the type of
-// the queue, 0 for what is none.
+// definitionFor is what a policy and an operator policy say together, by the arguments that their
+// keys stand for. of is the type of the queue, 0 for what is none.
 func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Table {
 	if own == nil && operator == nil {
 		return nil
@@ -282,13 +292,14 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 	return t
 }
 
-// counts says whether a key's value has an effect. A policy from before the key meant something may say anything there.
+// counts says whether a key's value has an effect. A policy from before the key meant something may
+// say anything there.
 func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
 	return k.since == 0 || k.since <= level && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
 }
 
-// MergeDefinitions merges the definitions of a policy and an operator policy: of numbers the smaller counts, of all else the
-// operator's. The result may share memory with own.
+// MergeDefinitions merges the definitions of a policy and an operator policy: of numbers the
+// smaller counts, of all else the operator's. The result may share memory with own.
 func MergeDefinitions(own, operator message.Table) message.Table {
 	return mergeDefinitions(own, operator, entry.Level)
 }
@@ -320,7 +331,8 @@ func (p *policy) argumentTable() message.Table {
 	return p.arguments
 }
 
-// tighter says whether a is the smaller number. A negative delivery limit is none, which is more than any.
+// tighter says whether a is the smaller number. A negative delivery limit is none, which is more
+// than any.
 func tighter(key string, a, b any, level uint64) bool {
 	x, xIsInt := message.Integer(a)
 	y, yIsInt := message.Integer(b)
@@ -330,22 +342,24 @@ func tighter(key string, a, b any, level uint64) bool {
 	return xIsInt && yIsInt && x < y
 }
 
-// withPolicy merges a queue's or exchange's own arguments with what its policies say: of numbers the smaller counts, of all
-// else the own.
+// withPolicy merges a queue's or exchange's own arguments with what its policies say: of numbers
+// the smaller counts, of all else the own.
 func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 	if len(definition) == 0 {
 		return own
 	}
 	t := slices.Clone(own)
 	for _, f := range definition {
-		if value, ok := own.Get(f.Key); !ok || tighter(f.Key, f.Value, value, v.header.Level) || v.header.Level >= 2 && overrules(f.Key, own) {
+		if value, ok := own.Get(f.Key); !ok || tighter(f.Key, f.Value, value, v.header.Level) ||
+			v.header.Level >= 2 && overrules(f.Key, own) {
 			t = set(t, f.Key, f.Value)
 		}
 	}
 	return t
 }
 
-// overrules says whether a policy counts before an argument, as in streams, and in quorum queues for what is no number.
+// overrules says whether a policy counts before an argument, as in streams, and in quorum queues
+// for what is no number.
 func overrules(key string, own message.Table) bool {
 	of := typeOf(own)
 	return of == stream || (key == "x-overflow" || key == "x-delayed-retry-type") && of == quorum
@@ -375,7 +389,9 @@ func (v *vhost) configure(q *queue) bool {
 		next := s // a copy, so that only what is kept is allocated
 		v.settings = &next
 	}
-	q.set, q.configured, q.ready.ranked = v.settings, true, s.ranked
+	q.set = v.settings
+	q.configured = true
+	q.ready.ranked = s.ranked
 	limited := s.maxLength != none || s.maxBytes != none
 	q.trims = limited && s.overflow == dropHead
 	q.counts = s.quorum || s.deliveryLimit != none

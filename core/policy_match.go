@@ -9,11 +9,12 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A name is matched against the policies once, when its queue or exchange is declared. A change of a
-// policy is then compared with what each has, in slices if there are many. From entry.LevelGuards on
-// the rows name their policies, so that a restart matches nothing.
+// A name is matched against the policies once, when its queue or exchange is declared. A change of
+// a policy is then compared with what each has, in slices if there are many. From entry.LevelGuards
+// on the rows name their policies, so that a restart matches nothing.
 
-// chosen is the policy and the operator policy that count for a queue or exchange; either may be nil.
+// chosen is the policy and the operator policy that count for a queue or exchange; either may be
+// nil.
 type chosen struct{ policy, operator *policy }
 
 func (c *chosen) of(operator bool) **policy {
@@ -85,7 +86,8 @@ func (p *policy) applies(s subject, level uint64) bool {
 	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0
 }
 
-// matches reports whether a policy matches a subject, and counts the steps. It gives up beyond limit.
+// matches reports whether a policy matches a subject, and counts the steps. It gives up beyond
+// limit.
 func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
 	if !p.applies(s, v.header.Level) {
 		return false, stepsVisit
@@ -130,7 +132,8 @@ func (v *vhost) ownPolicies() (own, operator *policy) {
 func (v *vhost) matchOwn(policies ...*policy) (steps int) {
 	for _, p := range policies {
 		yes, n := v.matches(p, v.subject(), math.MaxInt)
-		p.ofVhost, steps = yes, steps+n
+		p.ofVhost = yes
+		steps += n
 	}
 	return steps
 }
@@ -151,14 +154,15 @@ func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, cod
 	}
 	if m.steps += steps; steps > limit {
 		m.work.Refused++
-		return c, CodePreconditionFailed, fmt.Sprintf("matching the name '%s' against the policies of vhost '%s' exceeds the work limit of %d steps: "+
-			"use a shorter name, or fewer or simpler patterns", s.name, v.Name, limit)
+		return c, CodePreconditionFailed,
+			fmt.Sprintf("matching the name '%s' against the policies of vhost '%s' exceeds the work limit of %d steps: "+
+				"use a shorter name, or fewer or simpler patterns", s.name, v.Name, limit)
 	}
 	return c, CodeOK, ""
 }
 
-// rollout is how far a change of a policy has come that takes more than one entry. Its command is the
-// first in the vhost's policyLine, and the policy is listed once it is through.
+// rollout is how far a change of a policy has come that takes more than one entry. Its command is
+// the first in the vhost's policyLine, and the policy is listed once it is through.
 type rollout struct {
 	Changing     bool
 	NextQueue    uint32 // queues with a lower id have the change
@@ -190,13 +194,16 @@ func (v *vhost) changeOf(cmd entry.Command) *policyChange {
 	c, name := &policyChange{}, ""
 	switch x := cmd.(type) {
 	case *entry.PolicyDelete:
-		c.operator, name = x.Operator, x.Name
+		c.operator = x.Operator
+		name = x.Name
 	case *entry.PolicySet:
 		p, err := newPolicy(v.Vhost, x, v.header.Level)
 		if err != nil || p.level() > v.header.Level {
 			return nil
 		}
-		c.operator, name, c.next = x.Operator, x.Name, p
+		c.operator = x.Operator
+		name = x.Name
+		c.next = p
 	}
 	if c.old = v.policyNamed(name, c.operator); c.old == nil && c.next == nil {
 		return nil
@@ -273,12 +280,14 @@ func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 
 // rollOut takes the change to queues and exchanges, and reports whether all have it.
 func (m *Machine) rollOut(v *vhost) bool {
-	timeout, begun := int64(consumerTimeout), m.steps
+	timeout := int64(consumerTimeout)
+	begun := m.steps
 	defer func() { m.lookAgain(v, timeout) }()
 	for at, _ := searchQueue(v.queues, v.NextQueue); at < len(v.queues); at++ {
 		q := v.queues[at]
 		if q.ID != v.NextQueue {
-			v.NextQueue, v.NextRank = q.ID, 0
+			v.NextQueue = q.ID
+			v.NextRank = 0
 		}
 		changed, done := m.rematch(v, q.subject(), &q.chosen, begun)
 		if !done {
@@ -290,12 +299,14 @@ func (m *Machine) rollOut(v *vhost) bool {
 		}
 	}
 	if v.NextQueue != allQueues {
-		v.NextQueue, v.NextRank = allQueues, 0
+		v.NextQueue = allQueues
+		v.NextRank = 0
 	}
 	for at, _ := v.searchExchange(v.NextExchange); at < len(v.exchanges); at++ {
 		x := v.exchanges[at]
 		if x.Name != v.NextExchange {
-			v.NextExchange, v.NextRank = x.Name, 0
+			v.NextExchange = x.Name
+			v.NextRank = 0
 		}
 		changed, done := m.rematch(v, exchangeSubject(x.Name), &x.chosen, begun)
 		if !done {
@@ -431,7 +442,8 @@ func (v *vhost) linkPolicies() error {
 	return nil
 }
 
-// chosenBefore returns the policies that a loaded queue or exchange had. changed is as for chooseForNew.
+// chosenBefore returns the policies that a loaded queue or exchange had. changed is as for
+// chooseForNew.
 func (v *vhost) chosenBefore(s subject, row chosenRow, changed bool) (c chosen) {
 	if !v.header.guarded() {
 		c, _ = v.choose(s, math.MaxInt)

@@ -61,14 +61,16 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		}
 	}
 	var with sideData
-	with.parts, with.tracing = parts, traced
+	with.parts = parts
+	with.tracing = traced
 	if m.needsAnnotations(v, &meta) {
 		with.annotations = m.newAnnotations(v, &meta, false)
 	}
 	m.freshen(v)
 	v.Messages++
 	m.touchInline(v, &v.meta)
-	r, cause := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}, Trouble("")
+	r := ready.Ref{Number: v.Messages, Loc: uint64(loc), Size: uint32(len(x.Record))}
+	cause := Trouble("")
 	switch {
 	case full != nil:
 		m.turnAway(v, r, &meta, with)
@@ -272,7 +274,9 @@ func (m *Machine) unroutable(h *channel, x *entry.Publish, r *ready.Ref, parts [
 func (m *Machine) giveReturn(h *channel, c Content, parts []message.Part) {
 	h.session.counters().Returned++
 	if e := m.emit(h.session, EffectReturned, h.Number); e != nil {
-		e.Command, e.Code, e.Text = entry.KindPublish, CodeNoRoute, "NO_ROUTE"
+		e.Command = entry.KindPublish
+		e.Code = CodeNoRoute
+		e.Text = "NO_ROUTE"
 		e.Content = c
 		e.Parts = parts
 	}
@@ -314,7 +318,8 @@ func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
 // takeParts removes a channel's fragments. The caller takes over their references to the log.
 func (m *Machine) takeParts(h *channel) []message.Part {
 	parts := h.Parts
-	h.Parts, h.PartBytes = nil, 0
+	h.Parts = nil
+	h.PartBytes = 0
 	m.touch(h)
 	return parts
 }

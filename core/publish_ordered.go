@@ -20,7 +20,8 @@ func (m *Machine) halts(h *channel, x *entry.Publish, full *queue, body uint64, 
 	case full != nil:
 		m.refuse(h, entry.KindPublish, CodeResourceLocked, v.named("queue", full.Name)+" is full")
 	case len(m.routes) == 0 && !delayed && x.Mandatory && !m.toReplies():
-		m.refuse(h, entry.KindPublish, CodeNoRoute, fmt.Sprintf("no queue for exchange '%s' and key '%s'", m.record.Exchange, m.record.RoutingKey))
+		m.refuse(h, entry.KindPublish, CodeNoRoute,
+			fmt.Sprintf("no queue for exchange '%s' and key '%s'", m.record.Exchange, m.record.RoutingKey))
 	default:
 		return false
 	}

@@ -10,8 +10,8 @@ import (
 
 // A pull moves messages from one fragment of a vhost to another. The origin sets them aside as
 // delayed rows, whose ids are their sequences. The destination accepts them in that order, and
-// records the last sequence. Only then does the origin release them. cmd/internal/cluster/pull proposes the
-// commands, and its DESIGN.md has the reasons.
+// records the last sequence. Only then does the origin release them. cmd/internal/cluster/pull
+// proposes the commands, and its DESIGN.md has the reasons.
 //
 // A fragment numbers its own messages from ready.High on, and pulled ones below. Pulled messages
 // are therefore ahead of its own in every lane, in their order of arrival.
@@ -126,7 +126,8 @@ func (m *Machine) loadPulls(c *rowCoder) {
 	case v.pulls == nil || len(row.Peers) != len(v.pulls.Peers):
 		c.fail("the state of pulls does not match the vhost's fragments")
 	default:
-		v.pulls.pullsRow, v.pulls.stored = row, true
+		v.pulls.pullsRow = row
+		v.pulls.stored = true
 	}
 }
 
@@ -171,7 +172,8 @@ func (m *Machine) applyPullOffer(x *entry.PullOffer) {
 	if len(p.outgoing[peer]) > 0 || m.fence.Holds() {
 		return
 	}
-	wants, bytes := min(len(x.Wants)/entry.WantBytes, PullMessagesMax), 0
+	wants := min(len(x.Wants)/entry.WantBytes, PullMessagesMax)
+	bytes := 0
 	for i := 0; i < wants && bytes < pullBytesMax && !m.sliceSpent(); i++ {
 		w := entry.ReadWant(x.Wants[i*entry.WantBytes:])
 		if q := v.queue[w.Origin]; q != nil && !q.Paused {
@@ -241,7 +243,8 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 	from := &v.pulls.Peers[peer]
 	if m.touch(v.pulls); from.PartsOf != x.Sequence { // the origin has lost the message of any parts
 		m.live.removeParts(from.Parts)
-		from.PartsOf, from.Parts = x.Sequence, nil
+		from.PartsOf = x.Sequence
+		from.Parts = nil
 	}
 	return v, from
 }
@@ -254,8 +257,8 @@ func (m *Machine) applyPullPart(x *entry.PullPart, loc message.Loc) {
 	}
 }
 
-// applyPullAccept enqueues a pulled message, whatever the queue's limits. loc is the location of its
-// record in the log.
+// applyPullAccept enqueues a pulled message, whatever the queue's limits. loc is the location of
+// its record in the log.
 func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 	v, from := m.expected(&x.Pulled)
 	h, ok := readHistory(x.History)
@@ -263,7 +266,9 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 		return
 	}
 	parts := from.Parts
-	from.Received, from.PartsOf, from.Parts = x.Sequence, 0, nil
+	from.Received = x.Sequence
+	from.PartsOf = 0
+	from.Parts = nil
 	q := v.queue[x.Queue]
 	if q == nil || q.stream != nil || !m.admitPulled(q, x.Record) {
 		m.live.removeParts(parts)

@@ -20,7 +20,8 @@ type history struct {
 }
 
 func (h *history) code(c *rowCoder) {
-	annotated, traced := h.Annotations != nil, h.Trace != ""
+	annotated := h.Annotations != nil
+	traced := h.Trace != ""
 	c.booleans(&h.Redelivered, &annotated, &traced)
 	c.u16(&h.Failures)
 	c.u32(&h.Releases)
@@ -50,7 +51,12 @@ func readHistory(b []byte) (h history, ok bool) {
 // appendHistory encodes the history of a message of the queue.
 func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
 	v := q.vhost
-	h := history{Redelivered: r.Flags&flagRedelivered != 0, Failures: uint16(r.Flags >> countShift), Rank: uint8(q.rankOf(r)), Expires: q.expiresAt(r)}
+	h := history{
+		Redelivered: r.Flags&flagRedelivered != 0,
+		Failures:    uint16(r.Flags >> countShift),
+		Rank:        uint8(q.rankOf(r)),
+		Expires:     q.expiresAt(r),
+	}
 	if t := v.annotations.of[r.Number]; t != nil && r.Flags&flagSideData != 0 {
 		h.Annotations = t.annotationData
 	}
@@ -61,7 +67,8 @@ func (q *queue) appendHistory(dst []byte, r *ready.Ref) []byte {
 		}
 	}
 	if t := v.tracedBy(r.Number); t != nil {
-		h.Attempts, h.tracing = t.attempt(q.ID), tracing{t.Trace, t.Origin}
+		h.Attempts = t.attempt(q.ID)
+		h.tracing = tracing{t.Trace, t.Origin}
 	}
 	c := rowCoder{buf: dst, encoding: true}
 	h.code(&c)

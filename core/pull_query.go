@@ -114,7 +114,8 @@ func (m *Machine) Supply(k VhostKey, named string, from, limit int) (x Supply) {
 	p := v.pulls
 	x.Vhost = v.Vhost
 	for i := range p.Peers {
-		x.Offers, x.InTransit = append(x.Offers, p.Peers[i].Offers), append(x.InTransit, len(p.outgoing[i]))
+		x.Offers = append(x.Offers, p.Peers[i].Offers)
+		x.InTransit = append(x.InTransit, len(p.outgoing[i]))
 	}
 	list := p.stocked[min(from, len(p.stocked)):]
 	if q := v.queueByName[named]; q != nil {
@@ -332,7 +333,8 @@ func Carry(messages []InTransit, from uint64, r *Receipt, limit int) (commands [
 		}
 		id := entry.Pulled{Vhost: r.Vhost, From: from, After: r.Received, Sequence: t.Sequence}
 		if r.PartsOf != t.Sequence {
-			r.PartsOf, r.Parts = t.Sequence, 0
+			r.PartsOf = t.Sequence
+			r.Parts = 0
 		}
 		if r.Parts < len(t.Parts) {
 			commands = append(commands, &entry.PullPart{Pulled: id, Index: uint32(r.Parts)})
@@ -340,7 +342,8 @@ func Carry(messages []InTransit, from uint64, r *Receipt, limit int) (commands [
 			r.Parts++
 		} else {
 			commands = append(commands, &entry.PullAccept{Pulled: id, Queue: t.Queue, Parts: uint32(len(t.Parts)), History: t.History})
-			contents, limit = append(contents, t.Record), limit-len(t.History)
+			contents = append(contents, t.Record)
+			limit -= len(t.History)
 			*r = Receipt{Vhost: r.Vhost, Received: t.Sequence}
 		}
 		limit -= int(contents[len(contents)-1].Size)

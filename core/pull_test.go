@@ -37,8 +37,13 @@ func newFragment(t coretest.TB) *coretest.Driver {
 // offerOf returns the offer that a puller makes from the present state of two fragments.
 func offerOf(origin, destination *coretest.Driver, from, to uint64, count int) *entry.PullOffer {
 	supply := origin.Machine.Supply(pulledVhost, "", 0, 0)
-	return &entry.PullOffer{Vhost: supply.Vhost, To: to, Received: destination.Machine.Receipt(pulledVhost, from).Received, Offers: supply.Offers[to-1],
-		Wants: entry.AppendWant(nil, entry.Want{Origin: 1, Destination: 1, Count: uint32(count)})}
+	return &entry.PullOffer{
+		Vhost:    supply.Vhost,
+		To:       to,
+		Received: destination.Machine.Receipt(pulledVhost, from).Received,
+		Offers:   supply.Offers[to-1],
+		Wants:    entry.AppendWant(nil, entry.Want{Origin: 1, Destination: 1, Count: uint32(count)}),
+	}
 }
 
 // pullWalk has three fragments, and pullers that crash at any step. Their commands are lost,
@@ -69,7 +74,14 @@ func (w *pullWalk) Fatalf(format string, args ...any) {
 
 func TestAPullIsExactlyOnce(t *testing.T) {
 	pullWalks.Run(func(seed uint64, operations int) {
-		w := &pullWalk{T: t, seed: seed, r: rand.New(rand.NewPCG(seed, 3)), consuming: []uint64{1, 2}[:1+seed%2], seen: map[string]bool{}, last: map[byte]string{}}
+		w := &pullWalk{
+			T:         t,
+			seed:      seed,
+			r:         rand.New(rand.NewPCG(seed, 3)),
+			consuming: []uint64{1, 2}[:1+seed%2],
+			seen:      map[string]bool{},
+			last:      map[byte]string{},
+		}
 		for g := range w.fragments[1:] {
 			w.fragments[g+1] = newFragment(w)
 		}
@@ -130,13 +142,18 @@ func (w *pullWalk) publish(group uint64) {
 	body := fmt.Sprintf("%d-%06d", group, w.published)
 	var commands []entry.Command
 	for w.r.IntN(4) == 0 && len(body) > 1 {
-		commands, body = append(commands, &entry.Fragment{Ref: ref, Piece: []byte(body[:1])}), body[1:]
+		commands = append(commands, &entry.Fragment{Ref: ref, Piece: []byte(body[:1])})
+		body = body[1:]
 	}
 	p := message.Properties{}
 	if w.r.IntN(2) == 0 { // it needs a note
 		p.Set, p.Expiration = message.PropExpiration, "1000000"
 	}
-	w.apply(group, append(commands, &entry.Publish{Ref: ref, Fragmented: len(commands) > 0, Record: coretest.RecordWith(&p, "", "q", body)})...)
+	w.apply(group, append(commands, &entry.Publish{
+		Ref:        ref,
+		Fragmented: len(commands) > 0,
+		Record:     coretest.RecordWith(&p, "", "q", body),
+	})...)
 }
 
 func (w *pullWalk) settle(group uint64) {
@@ -282,7 +299,12 @@ func (x *storm) pull(k core.VhostKey) int {
 	slices.SortFunc(supply.Stocks, func(a, b core.Stock) int { return int(a.Queue) - int(b.Queue) })
 	for _, s := range supply.Stocks {
 		m.AppendDemands(nil, k, []string{s.Name})
-		offer.Wants = entry.AppendWant(offer.Wants, entry.Want{Origin: s.Queue, Destination: s.Queue, Count: uint32(x.one(4)), Again: x.coin(3)})
+		offer.Wants = entry.AppendWant(offer.Wants, entry.Want{
+			Origin:      s.Queue,
+			Destination: s.Queue,
+			Count:       uint32(x.one(4)),
+			Again:       x.coin(3),
+		})
 	}
 	x.control(offer)
 	return 0

@@ -159,7 +159,8 @@ func (s *session) info() SessionInfo {
 	return x
 }
 
-// SessionCounts counts what became of named sessions since the process started. It is no part of the state.
+// SessionCounts counts what became of named sessions since the process started. It is no part of
+// the state.
 type SessionCounts struct {
 	Attached    uint64 // attachments of any session
 	Resumed     uint64 // sessions that were detached
@@ -255,9 +256,24 @@ func (m *Machine) Vhosts() []VhostInfo {
 }
 
 func (v *vhost) info() VhostInfo {
-	return VhostInfo{Name: v.Name, ID: v.ID, Queues: len(v.queues) - v.replies, Exchanges: len(v.exchanges) + 1, Consumers: len(v.consumer), Sessions: v.sessions.len() - v.reporting, Named: len(v.byKey),
-		Detached: v.detached, Ready: v.ready, Unacknowledged: v.unacked, MaxQueues: v.MaxQueues, MaxConnections: v.MaxConnections,
-		Fragments: v.Fragments, Fragment: v.fragment, Backlogged: len(v.backlog) > 0, TearingDown: v.tearingDown()}
+	return VhostInfo{
+		Name:           v.Name,
+		ID:             v.ID,
+		Queues:         len(v.queues) - v.replies,
+		Exchanges:      len(v.exchanges) + 1,
+		Consumers:      len(v.consumer),
+		Sessions:       v.sessions.len() - v.reporting,
+		Named:          len(v.byKey),
+		Detached:       v.detached,
+		Ready:          v.ready,
+		Unacknowledged: v.unacked,
+		MaxQueues:      v.MaxQueues,
+		MaxConnections: v.MaxConnections,
+		Fragments:      v.Fragments,
+		Fragment:       v.fragment,
+		Backlogged:     len(v.backlog) > 0,
+		TearingDown:    v.tearingDown(),
+	}
 }
 
 // Vhost is one vhost, for listings; false if the group does not have it.
@@ -269,7 +285,8 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	return v.info(), true
 }
 
-// Occupant is the session that has a queue for itself, and its node, where the queue comes free with its connection; else 0.
+// Occupant is the session that has a queue for itself, and its node, where the queue comes free
+// with its connection; else 0.
 func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[name] == nil {
@@ -310,11 +327,33 @@ func (q *queue) info() QueueInfo {
 	if c := q.vhost.consumer[q.Active]; c != nil && q.set.singleActive {
 		active = c.Tag
 	}
-	x := QueueInfo{Share: q.shareInfo(),
-		Active: active, DeliveryLimit: q.set.deliveryLimit, LetterNext: q.leadsWithLetter(), Paused: q.Paused, Counters: q.counters, Vhost: q.vhost.Name, Name: q.Name, Durable: q.Durable, Exclusive: q.Owner != 0, AutoDelete: q.AutoDelete,
-		Owner: q.Owner, Ready: q.messages(), Unacknowledged: int(q.Unacked), ReadyBytes: q.bytes, Waiting: len(q.delayed),
-		UnacknowledgedBytes: q.flying, Consumers: len(q.consumers), MemoryBytes: q.memory(), HeldBack: int(q.heldBack),
-		Arguments: q.Arguments, Policy: q.policy.nameOf(), OperatorPolicy: q.operator.nameOf(), Created: q.Created, Purged: q.Purged}
+	x := QueueInfo{
+		Share:               q.shareInfo(),
+		Active:              active,
+		DeliveryLimit:       q.set.deliveryLimit,
+		LetterNext:          q.leadsWithLetter(),
+		Paused:              q.Paused,
+		Counters:            q.counters,
+		Vhost:               q.vhost.Name,
+		Name:                q.Name,
+		Durable:             q.Durable,
+		Exclusive:           q.Owner != 0,
+		AutoDelete:          q.AutoDelete,
+		Owner:               q.Owner,
+		Ready:               q.messages(),
+		Unacknowledged:      int(q.Unacked),
+		ReadyBytes:          q.bytes,
+		Waiting:             len(q.delayed),
+		UnacknowledgedBytes: q.flying,
+		Consumers:           len(q.consumers),
+		MemoryBytes:         q.memory(),
+		HeldBack:            int(q.heldBack),
+		Arguments:           q.Arguments,
+		Policy:              q.policy.nameOf(),
+		OperatorPolicy:      q.operator.nameOf(),
+		Created:             q.Created,
+		Purged:              q.Purged,
+	}
 	if q.stream != nil {
 		x.ReadyBytes, x.Stream = q.stream.bytes, q.stream.info()
 	}

@@ -2,7 +2,8 @@ package core
 
 import "fmt"
 
-// Place and Lineage are opaque, but travel between nodes when a node without a replica asks another.
+// Place and Lineage are opaque, but travel between nodes when a node without a replica asks
+// another.
 
 const (
 	placeFormat   = "%q %d %d %d %t %t"
@@ -27,6 +28,7 @@ func (l Lineage) MarshalBinary() ([]byte, error) {
 
 // UnmarshalBinary implements encoding.BinaryUnmarshaler.
 func (l *Lineage) UnmarshalBinary(b []byte) error {
-	_, err := fmt.Sscanf(string(b), lineageFormat, &l.name, &l.next, &l.present.Number, &l.present.Cluster, &l.previous.Number, &l.previous.Cluster)
+	_, err := fmt.Sscanf(string(b), lineageFormat, &l.name, &l.next, &l.present.Number,
+		&l.present.Cluster, &l.previous.Number, &l.previous.Cluster)
 	return err
 }

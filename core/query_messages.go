@@ -4,7 +4,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// What queues have and clients hold, for people who look into it: nothing is delivered, marked or counted by that.
+// What queues have and clients hold, for people who look into it: nothing is delivered, marked or
+// counted by that.
 
 // MessageInfo is a ready message, for listings.
 type MessageInfo struct {
@@ -13,8 +14,8 @@ type MessageInfo struct {
 	Content     // without its record
 }
 
-// Messages lists up to so many of a queue's ready messages in the order of delivery, from a place on, and counts them all; false for a
-// queue that is not there.
+// Messages lists up to so many of a queue's ready messages in the order of delivery, from a place
+// on, and counts them all; false for a queue that is not there.
 func (m *Machine) Messages(vhost, queue string, from, limit int) (list []MessageInfo, all int, there bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil {
@@ -71,8 +72,8 @@ type Held struct {
 	Before  int64  // stamp before which they were made, 0 for any
 }
 
-// Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It looks at up to so many sessions, channels
-// and deliveries.
+// Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It
+// looks at up to so many sessions, channels and deliveries.
 func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list []DeliveryInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -91,7 +92,9 @@ func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list 
 			return list
 		}
 		if s.ID != at.id {
-			at.id, at.in, at.tag = s.ID, 0, 0
+			at.id = s.ID
+			at.in = 0
+			at.tag = 0
 			limit--
 		}
 		if !s.gone && s.vhost == v && !s.holds(&of, at, &limit, &list) {
@@ -107,7 +110,8 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 	first, _ := placeIn(s.channels, at.in)
 	for _, h := range s.channels[first:] {
 		if h.number() != at.in {
-			at.in, at.tag = h.number(), 0
+			at.in = h.number()
+			at.tag = 0
 			*limit--
 		}
 		if len(h.Runs) == 0 { // it has made only deliveries that need no acknowledgement
@@ -135,15 +139,27 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 	return true
 }
 
-// delivery is one in flight; false for one that needs no settlement, or is not of the queue that is asked for.
+// delivery is one in flight; false for one that needs no settlement, or is not of the queue that is
+// asked for.
 func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 	s, r := h.session, h.flight.Get(tag)
 	q := s.vhost.queue[r.Queue]
 	if r.Flags&flagNoAck != 0 || q == nil || queue != "" && q.Name != queue {
 		return DeliveryInfo{}, false
 	}
-	x := DeliveryInfo{User: s.User, Owner: s.Owner, Connection: s.Connection, Session: s.Key, Node: s.Node, Channel: h.Number, Tag: tag, Queue: q.Name,
-		Number: r.Number, Size: s.vhost.sizeOf(&r.Ref), Redelivered: r.Flags&flagRedelivered != 0}
+	x := DeliveryInfo{
+		User:        s.User,
+		Owner:       s.Owner,
+		Connection:  s.Connection,
+		Session:     s.Key,
+		Node:        s.Node,
+		Channel:     h.Number,
+		Tag:         tag,
+		Queue:       q.Name,
+		Number:      r.Number,
+		Size:        s.vhost.sizeOf(&r.Ref),
+		Redelivered: r.Flags&flagRedelivered != 0,
+	}
 	if c := s.vhost.consumer[r.Consumer]; c != nil {
 		x.Consumer = c.Tag
 	}

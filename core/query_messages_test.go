@@ -124,15 +124,29 @@ func TestDeliveriesAreListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 		of   core.Held
 		want int
 	}{
-		{"a queue", core.Held{Queue: "other"}, 1}, {"a session", core.Held{Session: 3}, channels * each},
-		{"a session that is not there", core.Held{Session: 99}, 0}, {"the old ones", core.Held{Before: old}, total - 1}, {"all until now", core.Held{Before: d.Stamp + 1}, total},
+		{"a queue", core.Held{Queue: "other"}, 1},
+		{"a session", core.Held{Session: 3}, channels * each},
+		{"a session that is not there", core.Held{Session: 99}, 0},
+		{"the old ones", core.Held{Before: old}, total - 1},
+		{"all until now", core.Held{Before: d.Stamp + 1}, total},
 	} {
 		if got := deliveries(t, d.Machine, c.of, 7); len(got) != c.want {
 			t.Errorf("%s: %d deliveries, want %d", c.name, len(got), c.want)
 		}
 	}
 	x := deliveries(t, d.Machine, core.Held{Session: 3}, 7)[0]
-	if want := (core.DeliveryInfo{User: "u", Connection: "c3", Node: 1, Channel: 1, Tag: 1, Queue: "q", Consumer: "t", Number: x.Number, Since: 1000, Size: x.Size}); x != want {
+	if want := (core.DeliveryInfo{
+		User:       "u",
+		Connection: "c3",
+		Node:       1,
+		Channel:    1,
+		Tag:        1,
+		Queue:      "q",
+		Consumer:   "t",
+		Number:     x.Number,
+		Since:      1000,
+		Size:       x.Size,
+	}); x != want {
 		t.Errorf("listed is %+v, want %+v", x, want)
 	}
 }
@@ -154,7 +168,9 @@ func TestAQueueSaysWhetherADeadLetterIsNext(t *testing.T) {
 }
 
 func TestDeliveriesWithoutAcknowledgementAreNotListed(t *testing.T) {
-	for _, take := range []entry.Command{&entry.Get{Ref: ref, Queue: "q", NoAck: true}, &entry.Consume{Ref: ref, Queue: "q", Tag: "t", NoAck: true}} {
+	for _, take := range []entry.Command{
+		&entry.Get{Ref: ref, Queue: "q", NoAck: true}, &entry.Consume{Ref: ref, Queue: "q", Tag: "t", NoAck: true},
+	} {
 		d := started(t)
 		d.Batch(1, publish("x"), take)
 		if got := deliveries(t, d.Machine, core.Held{}, 7); len(got) != 0 {

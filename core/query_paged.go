@@ -5,12 +5,14 @@ import (
 	"slices"
 )
 
-// What may be very much is listed in portions: whoever reads a machine keeps its group from applying, and with it everybody who waits
-// for a confirm. What a group has few of (vhosts, policies, nodes) query.go lists whole.
+// What may be very much is listed in portions: whoever reads a machine keeps its group from
+// applying, and with it everybody who waits for a confirm. What a group has few of (vhosts,
+// policies, nodes) query.go lists whole.
 
 // Place is where a listing goes on. The zero Place is its beginning.
 //
-// What is there all the time is listed once, but a binding perhaps twice; what comes or goes meanwhile may be missing.
+// What is there all the time is listed once, but a binding perhaps twice; what comes or goes
+// meanwhile may be missing.
 type Place struct {
 	name   string // of the last exchange
 	id, in uint64 // of what was read last: its number, or its owner's and its own; of bindings how many are left
@@ -22,7 +24,8 @@ type Place struct {
 // Ended says that there is nothing more to list.
 func (p *Place) Ended() bool { return p.ended }
 
-// Queues lists up to so many of a vhost's queues, the oldest first; none for a vhost that the group does not have.
+// Queues lists up to so many of a vhost's queues, the oldest first; none for a vhost that the group
+// does not have.
 func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
 	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]QueueInfo, 0, len(part))
@@ -77,8 +80,9 @@ func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []Exchange
 	return list
 }
 
-// Bindings lists up to so many of a vhost's bindings, in no order. They are read from the end of their list: into the place of one that
-// goes the last one comes, which has been read then, or is still ahead.
+// Bindings lists up to so many of a vhost's bindings, in no order. They are read from the end of
+// their list: into the place of one that goes the last one comes, which has been read then, or is
+// still ahead.
 func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -120,7 +124,8 @@ func (m *Machine) HasBindings(vhost, exchange string) bool {
 
 func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 	if !at.begun {
-		at.id, at.begun = uint64(len(bindings)), true
+		at.id = uint64(len(bindings))
+		at.begun = true
 	}
 	to := min(int(at.id), len(bindings))
 	from := max(0, to-limit)
@@ -128,7 +133,8 @@ func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 	for _, b := range bindings[from:to] {
 		list = append(list, b.info(v))
 	}
-	at.id, at.ended = uint64(from), from == 0
+	at.id = uint64(from)
+	at.ended = from == 0
 	return list
 }
 
@@ -157,7 +163,8 @@ func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 	return v.byKey[sessionKey{user, key}].info(), true
 }
 
-// Channels lists a vhost's open channels, by session and number. It looks at up to so many of the group's sessions and channels.
+// Channels lists a vhost's open channels, by session and number. It looks at up to so many of the
+// group's sessions and channels.
 func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions.len() == 0 {
@@ -173,8 +180,18 @@ func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 		if of.ID != s.ID {
 			of = s.info()
 		}
-		list = append(list, ChannelInfo{Session: of, Number: h.Number, Confirm: h.Confirm, Tx: h.Tx, Prefetch: h.Prefetch, GlobalPrefetch: h.Limit,
-			Unacknowledged: h.flight.Len(), Consumers: len(h.consumers), PendingPublishes: len(h.Pending), PendingSettles: len(h.Settled)})
+		list = append(list, ChannelInfo{
+			Session:          of,
+			Number:           h.Number,
+			Confirm:          h.Confirm,
+			Tx:               h.Tx,
+			Prefetch:         h.Prefetch,
+			GlobalPrefetch:   h.Limit,
+			Unacknowledged:   h.flight.Len(),
+			Consumers:        len(h.consumers),
+			PendingPublishes: len(h.Pending),
+			PendingSettles:   len(h.Settled),
+		})
 	})
 	return list
 }
@@ -189,14 +206,32 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 	}
 }
 
-// Consumers lists a vhost's consumers by age of their queue, and then by their own. It looks at up to so many queues and consumers.
+// Consumers lists a vhost's consumers by age of their queue, and then by their own. It looks at up
+// to so many queues and consumers.
 func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
 	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers }, limit, func(q *queue, c *consumer) {
 		s := c.channel.session
-		list = append(list, ConsumerInfo{Vhost: q.vhost.Name, Queue: q.Name, Tag: c.Tag, User: s.User, Connection: s.Connection, Node: s.Node,
-			Session: c.Session, Channel: c.Channel, NoAck: c.NoAck, Exclusive: c.Exclusive, Active: !q.set.singleActive || q.Active == c.Number, SingleActive: q.set.singleActive,
-			Priority: c.Priority, Prefetch: c.Limit, InFlight: c.InFlight, TimeoutMillis: timeoutOf(q, c), Arguments: c.Arguments, Reading: c.reading()})
+		list = append(list, ConsumerInfo{
+			Vhost:         q.vhost.Name,
+			Queue:         q.Name,
+			Tag:           c.Tag,
+			User:          s.User,
+			Connection:    s.Connection,
+			Node:          s.Node,
+			Session:       c.Session,
+			Channel:       c.Channel,
+			NoAck:         c.NoAck,
+			Exclusive:     c.Exclusive,
+			Active:        !q.set.singleActive || q.Active == c.Number,
+			SingleActive:  q.set.singleActive,
+			Priority:      c.Priority,
+			Prefetch:      c.Limit,
+			InFlight:      c.InFlight,
+			TimeoutMillis: timeoutOf(q, c),
+			Arguments:     c.Arguments,
+			Reading:       c.reading(),
+		})
 	})
 	return list
 }
@@ -224,7 +259,8 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 // Clients are what a node's clients have: open channels that have published, and consumers.
 type Clients struct{ Publishers, Consumers int }
 
-// CountClients adds up what the clients of a node have. It looks at up to so many of the group's sessions and channels.
+// CountClients adds up what the clients of a node have. It looks at up to so many of the group's
+// sessions and channels.
 func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(_ *session, h *channel) {
 		to.Consumers += len(h.consumers)
@@ -234,8 +270,9 @@ func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 	})
 }
 
-// HeldBy counts a user's attached sessions and their open channels in this group, those of one node left out. Detached ones
-// have no connection that could be one too many: a client must not be kept from its own session by it. It looks at up to so many sessions.
+// HeldBy counts a user's attached sessions and their open channels in this group, those of one node
+// left out. Detached ones have no connection that could be one too many: a client must not be kept
+// from its own session by it. It looks at up to so many sessions.
 func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
 	for _, s := range next(at, m.sessions.list, limit) {
 		if s.gone || s.User != user || !s.attached() || s.Node == exceptNode {
@@ -284,7 +321,8 @@ func next[T listed](at *Place, list []T, limit int) []T {
 	return part
 }
 
-// within visits what owners have, owner by owner. An owner counts as well: there may be many that have nothing.
+// within visits what owners have, owner by owner. An owner counts as well: there may be many that
+// have nothing.
 func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visit func(O, T)) {
 	from, _ := placeIn(owners, at.id)
 	for _, o := range owners[from:] {
@@ -292,7 +330,8 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 			if limit--; limit < 0 {
 				return
 			}
-			at.id, at.in = o.number(), 0
+			at.id = o.number()
+			at.in = 0
 		}
 		for _, x := range behind(has(o), at.in) {
 			if limit--; limit < 0 {

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// comings makes and undoes things of every kind that is listed in portions, in vhost / and in another one.
+// comings makes and undoes things of every kind that is listed in portions, in vhost / and in
+// another one.
 type comings struct {
 	d      *coretest.Driver
 	random *rand.Rand
@@ -31,7 +32,8 @@ func newComings(t *testing.T, seed uint64) *comings {
 
 func (c *comings) step() {
 	at := entry.Ref{Session: 1 + c.random.Uint64N(8), Epoch: 1, Channel: uint16(1 + c.random.IntN(4))}
-	queue, exchange := fmt.Sprint("q", c.random.IntN(12)), fmt.Sprint("x", c.random.IntN(12))
+	queue := fmt.Sprint("q", c.random.IntN(12))
+	exchange := fmt.Sprint("x", c.random.IntN(12))
 	binding := entry.Binding{Ref: at, Source: exchange, Destination: queue, Key: fmt.Sprint(c.random.IntN(4))}
 	var cmds []entry.Command
 	if _, open := c.open[at]; !open {
@@ -87,7 +89,8 @@ func (c *comings) listings() map[string]listing {
 	}
 }
 
-// What is there all the time is listed once, whatever comes and goes between two portions, and no portion is bigger than was asked for.
+// What is there all the time is listed once, whatever comes and goes between two portions, and no
+// portion is bigger than was asked for.
 func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 	for seed := range uint64(20) {
 		c := newComings(t, seed)

@@ -8,9 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Destinations names the queues that a message would enter if it was published in vhost now, none where it routes nowhere.
-// It is for whoever studies a state that no node serves. Errors: no such vhost, or a record that a publish would be refused
-// for.
+// Destinations names the queues that a message would enter if it was published in vhost now, none
+// where it routes nowhere. It is for whoever studies a state that no node serves. Errors: no such
+// vhost, or a record that a publish would be refused for.
 func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -40,7 +40,8 @@ type WayInfo struct {
 	ByChance   bool     // another message like it may come to other queues
 }
 
-// Explain finds the way that a message would go if it was published in vhost now. Nothing is published or counted. Errors: those of Destinations.
+// Explain finds the way that a message would go if it was published in vhost now. Nothing is
+// published or counted. Errors: those of Destinations.
 func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	v := m.vhost[vhost]
 	if v == nil {

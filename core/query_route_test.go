@@ -30,7 +30,10 @@ func TestDestinationsAreWhereAPublishWouldGoAndPublishNothing(t *testing.T) {
 			t.Errorf("%q %q: %q, %v; want %q", c.exchange, c.key, got, err, c.want)
 		}
 	}
-	for vhost, record := range map[string][]byte{"no such": coretest.Record("", "q", nil, ""), "/": coretest.Record("no such", "q", nil, "")} {
+	for vhost, record := range map[string][]byte{
+		"no such": coretest.Record("", "q", nil, ""),
+		"/":       coretest.Record("no such", "q", nil, ""),
+	} {
 		if got, err := m.Destinations(vhost, record); err == nil {
 			t.Errorf("vhost %q: %q, want an error", vhost, got)
 		}

@@ -161,7 +161,8 @@ var readStates = map[string]func(t *testing.T, n int) *core.Machine{
 // newFragmentTenant is newTenant for the first of two fragments, with so many queues.
 func newFragmentTenant(t *testing.T, queues int) *tenant {
 	x := &tenant{t: t, m: core.New(1), stamp: 1000, effects: map[core.EffectKind]int{}}
-	x.control(&entry.LevelRaise{Level: entry.Level}, &entry.NodeUp{Node: 1, Nonce: 7}, createFragment(core.VhostKey{Name: "/", ID: "v"}, 1, 2))
+	x.control(&entry.LevelRaise{Level: entry.Level}, &entry.NodeUp{Node: 1, Nonce: 7},
+		createFragment(core.VhostKey{Name: "/", ID: "v"}, 1, 2))
 	x.do(&entry.Attach{Vhost: "/", Key: "k", Expiry: 60}, &entry.ChannelOpen{Ref: ref})
 	x.each(queues, func(i int) entry.Command {
 		declare := entry.Append(nil, &entry.QueueDeclare{Name: nth(i), Durable: true})

@@ -92,7 +92,9 @@ func (q *queueRow) code(c *rowCoder) {
 	c.i64(&q.Used)
 	c.bytes(&q.Arguments)
 	q.naming.code(c)
-	named, fragmented, marked := q.chosenRow != chosenRow{}, q.milestones != milestones{}, q.listening != listening{}
+	named := q.chosenRow != chosenRow{}
+	fragmented := q.milestones != milestones{}
+	marked := q.listening != listening{}
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked) {
 		return // as versions of feature level 1 have it
 	}
@@ -343,15 +345,16 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 		m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, 0, 0)
 		return
 	}
-	// The reply first, as RabbitMQ has it: a client that awaits it may take a cancel before it for somebody else's doing.
+	// The reply first, as RabbitMQ has it: a client that awaits it may take a cancel before it for
+	// somebody else's doing.
 	m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, q.messages(), 0)
 	if !m.deleteQueueLater(q) {
 		m.deleteQueue(q)
 	}
 }
 
-// deleteQueue removes a queue with its bindings and ready messages. Deliveries in flight stay with their channels and
-// settle as no-ops; consumers are told.
+// deleteQueue removes a queue with its bindings and ready messages. Deliveries in flight stay with
+// their channels and settle as no-ops; consumers are told.
 func (m *Machine) deleteQueue(q *queue) {
 	m.dissolveQueue(q)
 	m.unlistQueues(q.vhost, []*queue{q})
@@ -444,8 +447,8 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	m.replyNamed(h, entry.KindQueuePurge, x.NoWait, x.Name, n, 0)
 }
 
-// autoDelete deletes those of some queues of one vhost that are auto-delete and have lost their last
-// consumer. It is called when one has gone: a queue that never had any stays.
+// autoDelete deletes those of some queues of one vhost that are auto-delete and have lost their
+// last consumer. It is called when one has gone: a queue that never had any stays.
 func (m *Machine) autoDelete(queues ...*queue) {
 	var gone []*queue
 	for _, q := range queues {

@@ -12,7 +12,8 @@ type messageMeta struct {
 	body uint64
 }
 
-// rank is a message's priority. Quorum queues tell one that asks for 0, the lowest, from one that asks for none.
+// rank is a message's priority. Quorum queues tell one that asks for 0, the lowest, from one that
+// asks for none.
 type rank struct {
 	priority uint8
 	lowest   bool
@@ -35,7 +36,8 @@ func (x *messageMeta) read(props []byte, ranked bool) {
 	x.ttl = milliseconds(expiration)
 }
 
-// milliseconds reads an expiration property; the endpoint that took it in has refused what is no number.
+// milliseconds reads an expiration property; the endpoint that took it in has refused what is no
+// number.
 func milliseconds(text []byte) int64 {
 	if len(text) == 0 || len(text) > 15 {
 		return none
@@ -87,8 +89,8 @@ func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
 	m.fingerprint += noteHash(q, &note)
 }
 
-// dispose ends one reference to a message: the queue forgets it, and its content loses a holder. q is nil where the queue
-// is gone.
+// dispose ends one reference to a message: the queue forgets it, and its content loses a holder. q
+// is nil where the queue is gone.
 func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	if r.Flags&flagNoted != 0 && q != nil {
 		if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
@@ -99,7 +101,8 @@ func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	m.dropContent(v, r)
 }
 
-// bodyOf is what a message counts for its queue's limit of bytes: its body, where the queue has noted it.
+// bodyOf is what a message counts for its queue's limit of bytes: its body, where the queue has
+// noted it.
 func (q *queue) bodyOf(r *ready.Ref) uint64 {
 	if r.Flags&flagNoted != 0 {
 		if note, ok := q.notes.Get(r.Number); ok {
@@ -121,7 +124,8 @@ func (q *queue) expiresAt(r *ready.Ref) int64 {
 // freshen notes that messages which the vhost gets from now on came with the command at hand.
 func (m *Machine) freshen(v *vhost) {
 	if v.freshIn != m.commands {
-		v.freshIn, v.fresh = m.commands, v.Messages
+		v.freshIn = m.commands
+		v.fresh = v.Messages
 	}
 }
 
@@ -130,14 +134,16 @@ func (m *Machine) isFresh(v *vhost, r *ready.Ref) bool {
 	return v.freshIn == m.commands && r.Number > v.fresh
 }
 
-// isExpired judges a message. Where spare is set, one that came in this very command with a TTL of 0 may still be delivered.
+// isExpired judges a message. Where spare is set, one that came in this very command with a TTL of
+// 0 may still be delivered.
 func (m *Machine) isExpired(q *queue, r *ready.Ref, spare bool) bool {
 	at := q.expiresAt(r)
 	return at != 0 && (at < m.header.Stamp || at == m.header.Stamp && !(spare && m.isFresh(q.vhost, r)))
 }
 
-// expireLane drops expired messages from the head of a lane, as far as the entry's budget goes: false if it did not
-// suffice. Those behind one that lives stay until they are at the head, but are never delivered.
+// expireLane drops expired messages from the head of a lane, as far as the entry's budget goes:
+// false if it did not suffice. Those behind one that lives stay until they are at the head, but are
+// never delivered.
 func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 	for q.notes.Len() > 0 && lane.Len() > 0 {
 		r := lane.Head()
@@ -175,8 +181,8 @@ func (q *queue) over() bool {
 		q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
 }
 
-// trim drops the oldest messages of the lowest priority until the queue is within its limits. It mostly drops as many as
-// were let in, but a limit may be new.
+// trim drops the oldest messages of the lowest priority until the queue is within its limits. It
+// mostly drops as many as were let in, but a limit may be new.
 func (m *Machine) trim(q *queue) {
 	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && !m.sliceSpent(); {
 		r := m.takeOldestOwn(q)
@@ -187,7 +193,8 @@ func (m *Machine) trim(q *queue) {
 	}
 }
 
-// refuses says whether a queue has no room for a message and would rather not have it than drop another.
+// refuses says whether a queue has no room for a message and would rather not have it than drop
+// another.
 func (q *queue) refuses(body uint64) bool {
 	return q.set.overflow != dropHead && q.full(body)
 }
@@ -198,8 +205,8 @@ func (q *queue) full(body uint64) bool {
 		q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes)
 }
 
-// abandonedExpiry is how long a queue that is not durable waits for somebody to use it after a node was started again. RabbitMQ
-// would have deleted it then.
+// abandonedExpiry is how long a queue that is not durable waits for somebody to use it after a node
+// was started again. RabbitMQ would have deleted it then.
 const abandonedExpiry = 24 * 3600 * 1000
 
 // use notes that somebody uses a queue that would be deleted otherwise.
@@ -226,7 +233,8 @@ func (m *Machine) spare(q *queue) {
 // doubt starts the expiry of a transient queue without consumers after a node's restart. Its client
 // may never return, since RabbitMQ deletes such a queue at a restart.
 func (m *Machine) doubt(q *queue) {
-	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none && len(q.consumers) == 0 && q.Used == 0 && !q.vhost.fragmented() {
+	if m.header.Level >= 2 && !q.Durable && q.Owner == 0 && q.set.expires == none &&
+		len(q.consumers) == 0 && q.Used == 0 && !q.vhost.fragmented() {
 		q.Used = m.header.Stamp
 		m.touch(q)
 	}
@@ -299,7 +307,8 @@ const (
 	reasonDeliveryLimit
 )
 
-// expireHead sees to it that the message to hand out next is not expired; false if there is none, or not yet.
+// expireHead sees to it that the message to hand out next is not expired; false if there is none,
+// or not yet.
 func (m *Machine) expireHead(q *queue) bool {
 	for q.ready.len() > 0 {
 		lane := q.ready.top()

@@ -6,11 +6,12 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// A queue has a list of ready messages, or with x-max-priority one per priority: its lanes. What returns goes back to
-// its lane and its place there.
+// A queue has a list of ready messages, or with x-max-priority one per priority: its lanes. What
+// returns goes back to its lane and its place there.
 //
-// A quorum queue without x-max-priority has the priorities 0 to 31, and takes a message without one for 4. Almost all are, so that
-// is its lane 0, and the others are made when the first message needs one: 5 is lane 1, 31 is lane 27, 0 to 3 are the last ones.
+// A quorum queue without x-max-priority has the priorities 0 to 31, and takes a message without one
+// for 4. Almost all are, so that is its lane 0, and the others are made when the first message
+// needs one: 5 is lane 1, 31 is lane 27, 0 to 3 are the last ones.
 const (
 	ranks    = 32
 	unranked = 4 // the rank of a message that asks for none
@@ -167,7 +168,8 @@ func (l *lanes) detach(to func(lane int, all ready.List, last uint32)) {
 			to(i, all, last)
 		}
 	}
-	l.n, l.used = 0, [4]uint64{}
+	l.n = 0
+	l.used = [4]uint64{}
 }
 
 func (l *lanes) clear(p *ready.Pool) {
@@ -175,10 +177,12 @@ func (l *lanes) clear(p *ready.Pool) {
 	for i := range l.more {
 		l.more[i].Clear(p)
 	}
-	l.n, l.used = 0, [4]uint64{}
+	l.n = 0
+	l.used = [4]uint64{}
 }
 
-// exact has the next checkpoint report anew the first chunks whose rows may have messages that are gone; it says whether there are any.
+// exact has the next checkpoint report anew the first chunks whose rows may have messages that are
+// gone; it says whether there are any.
 func (l *lanes) exact() bool {
 	some := l.zero.Exact()
 	for i := range l.more {

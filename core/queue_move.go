@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Messages that somebody moves to another queue leave the one and enter the other in one step, each with a new number and the old content, as
-// dead letters do. So one that is named twice moves once.
+// Messages that somebody moves to another queue leave the one and enter the other in one step, each
+// with a new number and the old content, as dead letters do. So one that is named twice moves once.
 
 func (m *Machine) applyMove(x *entry.Move) {
 	h := m.channelOf(&x.Ref)
@@ -24,9 +24,12 @@ func (m *Machine) applyMove(x *entry.Move) {
 	switch {
 	case code != CodeOK:
 	case from == to:
-		code, text = CodePreconditionFailed, "cannot move messages from "+from.vhost.named("queue", from.Name)+" to itself: choose another destination"
+		code, text = CodePreconditionFailed,
+			"cannot move messages from "+from.vhost.named("queue", from.Name)+" to itself: choose another destination"
 	case from.stream != nil || to.stream != nil:
-		code, text = CodeNotImplemented, fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves", from.vhost.named("queue", from.Name), to.Name)
+		code, text = CodeNotImplemented,
+			fmt.Sprintf("messages cannot be moved from %s to '%s': streams do not support moves",
+				from.vhost.named("queue", from.Name), to.Name)
 	case !m.admitReports(to, from.Holds):
 		code, text = CodeAccessRefused, fmt.Sprintf("%s has a user who may not read the reports of '%s': move them to another queue",
 			to.vhost.named("queue", to.Name), (from.Holds&to.Shuns).exchange())
@@ -89,7 +92,8 @@ func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 	m.dispose(v, from, r)
 }
 
-// asPublished is what a message is known by that goes by what it was published with, but for the deaths that it has died: nil without a head.
+// asPublished is what a message is known by that goes by what it was published with, but for the
+// deaths that it has died: nil without a head.
 func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationData {
 	var r message.Record
 	if len(head) == 0 || message.ParseRecord(head, &r) != nil {
@@ -101,13 +105,18 @@ func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationDa
 		p.Waited = old.Waited
 	}
 	if old != nil && old.Moved {
-		p.Moved, p.Exchange, p.FirstQueue, p.FirstReason, p.Deaths = true, string(r.Exchange), old.FirstQueue, old.FirstReason, old.Deaths
+		p.Moved = true
+		p.Exchange = string(r.Exchange)
+		p.FirstQueue = old.FirstQueue
+		p.FirstReason = old.FirstReason
+		p.Deaths = old.Deaths
 		x.ttl = none // it died once, and does not expire again
 	}
 	return p
 }
 
-// HeadOf is what Move needs of a record: where it was published, and what of its properties queues go by. It is empty for what is no record.
+// HeadOf is what Move needs of a record: where it was published, and what of its properties queues
+// go by. It is empty for what is no record.
 func HeadOf(record []byte) []byte {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
@@ -117,7 +126,11 @@ func HeadOf(record []byte) []byte {
 	if err != nil {
 		return nil
 	}
-	short := message.Properties{Set: p.Set & (message.PropPriority | message.PropExpiration), Priority: p.Priority, Expiration: p.Expiration}
+	short := message.Properties{
+		Set:        p.Set & (message.PropPriority | message.PropExpiration),
+		Priority:   p.Priority,
+		Expiration: p.Expiration,
+	}
 	headers, _ := message.ParseTable(p.Headers)
 	var copies message.Table
 	for _, name := range copyHeaders {
@@ -129,7 +142,12 @@ func HeadOf(record []byte) []byte {
 		short.Set |= message.PropHeaders
 		short.Headers = message.AppendTable(nil, copies)
 	}
-	return message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Exchange: r.Exchange, RoutingKey: r.RoutingKey, Properties: message.AppendProperties(nil, &short)})
+	return message.AppendRecord(nil, &message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   r.Exchange,
+		RoutingKey: r.RoutingKey,
+		Properties: message.AppendProperties(nil, &short),
+	})
 }
 
 func (m *Machine) applyQueuePause(x *entry.QueuePause) {
@@ -153,8 +171,9 @@ func (m *Machine) applyQueuePause(x *entry.QueuePause) {
 	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), len(q.consumers))
 }
 
-// GoesAsPublished says whether a message is in another queue as it was published, so that Move needs its head: but for a dead letter, which goes on to
-// be one, unless that is the queue that it first died in.
+// GoesAsPublished says whether a message is in another queue as it was published, so that Move
+// needs its head: but for a dead letter, which goes on to be one, unless that is the queue that it
+// first died in.
 func (x *MessageInfo) GoesAsPublished(to string) bool {
 	return x.Extra == nil || !x.Extra.Moved || x.Extra.FirstQueue == to
 }

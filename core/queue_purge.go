@@ -7,12 +7,12 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// What a deleted or purged queue, or a deleted vhost, leaves behind is not let go of at once where it is much: a million
-// messages would stall everybody else. They are set aside, out of sight, which takes no time; Ticks take the remains apart,
-// a bounded amount in each entry.
+// What a deleted or purged queue, or a deleted vhost, leaves behind is not let go of at once where
+// it is much: a million messages would stall everybody else. They are set aside, out of sight,
+// which takes no time; Ticks take the remains apart, a bounded amount in each entry.
 
-// pendingPurgeRow is the messages of one lane of a queue that was cleared. They lie in the chunks that they were in before, under
-// the queue's id, whether that queue is still there or not.
+// pendingPurgeRow is the messages of one lane of a queue that was cleared. They lie in the chunks
+// that they were in before, under the queue's id, whether that queue is still there or not.
 type pendingPurgeRow struct {
 	Queue uint32
 	Lane  uint32
@@ -61,7 +61,9 @@ func (m *Machine) clearQueue(q *queue) {
 		})
 		q.ready.clear(&m.queuePool)
 	}
-	q.bytes, q.bodies, q.pulled = 0, 0, 0
+	q.bytes = 0
+	q.bodies = 0
+	q.pulled = 0
 	m.touch(q)
 }
 
@@ -148,7 +150,8 @@ func (m *Machine) takeApart(v *vhost) bool {
 			return false
 		}
 	}
-	v.ranking, v.operatorRanking = nil, nil
+	v.ranking = nil
+	v.operatorRanking = nil
 	v.policies = withdraw(m, v.policies, func(*policy) bool { return true })
 	v.parameters = withdraw(m, v.parameters, func(*vhostParameter) bool { return true })
 	m.endPulls(v)
@@ -175,7 +178,8 @@ func (m *Machine) linkPurges(v *vhost) error {
 			q.ready.lane(int(x.Lane)).Behind(x.Last)
 		}
 		if x.list.Loaded(x.First); x.list.First() != x.First {
-			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not", ErrRow, x.Queue, v.Name, x.First)
+			return fmt.Errorf("%w: the pending purge of queue %d in vhost '%s' should start with message %d, but its stored messages do not",
+				ErrRow, x.Queue, v.Name, x.First)
 		}
 	}
 	if len(v.pendingPurges) > 0 && !v.staging() || v.Deleted {

@@ -11,14 +11,19 @@ import (
 
 const letters = 5_000
 
-// withLetters makes a vhost with a queue of dead letters, each with a time to live and so a note, and one beside it.
+// withLetters makes a vhost with a queue of dead letters, each with a time to live and so a note,
+// and one beside it.
 func withLetters(t *testing.T) *coretest.Driver {
 	t.Helper()
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"}, &entry.VhostCreate{ID: "v2", Name: "other"})
 	d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref},
 		&entry.QueueDeclare{Ref: ref, Name: "dead", Arguments: table("x-message-ttl", int64(1<<30))},
-		&entry.QueueDeclare{Ref: ref, Name: "full", Arguments: table("x-max-length", int32(0), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
+		&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      "full",
+			Arguments: table("x-max-length", int32(0), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead"),
+		})
 	publishMany(d, "full", letters)
 	return d
 }
@@ -31,8 +36,8 @@ func publishMany(d *coretest.Driver, queue string, n int) {
 	d.Batch(1, cmds...)
 }
 
-// drained ticks until nothing is left to do. Each entry lets go of a bounded part, restarts in between change nothing, and
-// the driver compares with a replica that had none.
+// drained ticks until nothing is left to do. Each entry lets go of a bounded part, restarts in
+// between change nothing, and the driver compares with a replica that had none.
 func drained(t *testing.T, d *coretest.Driver, from int) {
 	t.Helper()
 	for ticks, left := 0, from; d.Machine.NextDeadline() == 1; ticks++ {

@@ -6,8 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// The queues that direct reply-to is made of are none for clients: they are in no listing, count towards no limit, know no policy and are
-// declared by nobody. What is sent to one counts as routed, whether it is there or not.
+// The queues that direct reply-to is made of are none for clients: they are in no listing, count
+// towards no limit, know no policy and are declared by nobody. What is sent to one counts as
+// routed, whether it is there or not.
 
 // repliesPrefix begins their names.
 const repliesPrefix = "amq.rabbitmq.reply-to."

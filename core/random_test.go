@@ -272,7 +272,8 @@ func (w *walk) forget(session uint64) {
 	}
 }
 
-// failNode ends what a node holds, by its death or its restart, and has it come back with a new session.
+// failNode ends what a node holds, by its death or its restart, and has it come back with a new
+// session.
 func (w *walk) failNode(h *modelChannel) {
 	node := nodeOf(h.id.session)
 	for id := range maps.Clone(w.m.channels) {
@@ -349,8 +350,16 @@ func (f *features) arguments() []byte {
 	for _, x := range []struct {
 		key   string
 		value int
-	}{{"x-message-ttl", f.ttl}, {"x-max-length", length}, {"x-max-length-bytes", bytes}, {"x-max-priority", f.priorities}, {"x-delivery-limit", f.failures},
-		{"x-delayed-retry-min", f.retry.minimum}, {"x-delayed-retry-max", f.retry.limit}, {"x-consumer-timeout", f.timeout}} {
+	}{
+		{"x-message-ttl", f.ttl},
+		{"x-max-length", length},
+		{"x-max-length-bytes", bytes},
+		{"x-max-priority", f.priorities},
+		{"x-delivery-limit", f.failures},
+		{"x-delayed-retry-min", f.retry.minimum},
+		{"x-delayed-retry-max", f.retry.limit},
+		{"x-consumer-timeout", f.timeout},
+	} {
 		if x.value > 0 {
 			fields = append(fields, x.key, int32(x.value))
 		}
@@ -384,8 +393,9 @@ func (w *walk) restart(*modelChannel) {
 	}
 }
 
-// TestMachineBehavesAsTheModel also holds the promises that coretest.Driver checks after every entry: two replicas agree,
-// the kept-up fingerprint is the recomputed one, and a restart from rows changes nothing.
+// TestMachineBehavesAsTheModel also holds the promises that coretest.Driver checks after every
+// entry: two replicas agree, the kept-up fingerprint is the recomputed one, and a restart from rows
+// changes nothing.
 func TestMachineBehavesAsTheModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := &walk{t: rt, d: coretest.NewOf(rt, core.NewFrugal), m: newModel(rt)}
@@ -396,7 +406,12 @@ func TestMachineBehavesAsTheModel(t *testing.T) {
 		w.m.now = w.d.Stamp
 		w.m.queues[deadQueue] = &modelQueue{name: deadQueue, dead: map[string]int{}}
 		w.do(w.m.channels[modelID{1, 1}], &entry.QueueDeclare{Ref: w.m.channels[modelID{1, 1}].ref(), Name: deadQueue},
-			&entry.ExchangeDeclare{Ref: w.m.channels[modelID{1, 1}].ref(), Name: delayingExchange, Type: "x-delayed-message", Arguments: table("x-delayed-type", "direct")})
+			&entry.ExchangeDeclare{
+				Ref:       w.m.channels[modelID{1, 1}].ref(),
+				Name:      delayingExchange,
+				Type:      "x-delayed-message",
+				Arguments: table("x-delayed-type", "direct"),
+			})
 		for _, name := range w.queues() {
 			w.declare(w.m.channels[modelID{1, 1}], name)
 		}

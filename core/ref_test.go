@@ -12,7 +12,12 @@ func TestReferencesWithNumbersOfEveryLengthAreReadAsTheyWereWritten(t *testing.T
 	refs, w := make([]ready.Ref, 10_000), rowCoder{encoding: true}
 	for i := range refs {
 		if number := rng.Uint64() >> rng.IntN(65); number != 0 {
-			refs[i] = ready.Ref{Number: number, Loc: rng.Uint64() >> rng.IntN(65), Size: rng.Uint32() >> rng.IntN(33), Flags: rng.Uint32() >> rng.IntN(33)}
+			refs[i] = ready.Ref{
+				Number: number,
+				Loc:    rng.Uint64() >> rng.IntN(65),
+				Size:   rng.Uint32() >> rng.IntN(33),
+				Flags:  rng.Uint32() >> rng.IntN(33),
+			}
 		}
 		w.ref(&refs[i])
 	}

@@ -80,7 +80,9 @@ func (m *Machine) applyVhostPlace(x *entry.VhostPlace) {
 		return
 	}
 	s.count(&r.registeredRow, -1)
-	r.Group, r.Fragments, r.Relocation = x.Group, x.Fragments, x.Relocation
+	r.Group = x.Group
+	r.Fragments = x.Fragments
+	r.Relocation = x.Relocation
 	s.count(&r.registeredRow, 1)
 	m.changedVhosts()
 	m.touch(r)
@@ -124,7 +126,9 @@ func (m *Machine) startCopy(v *vhost) {
 	if v.Phase == entry.CopyClosing { // its clients have missed replies
 		m.passOver(v, passVhostMoves, 0)
 	}
-	v.MoveOf, v.Imported, v.Staged = 0, entry.CopyCursor{}, 0
+	v.MoveOf = 0
+	v.Imported = entry.CopyCursor{}
+	v.Staged = 0
 	m.setPhase(v, entry.CopyServing)
 	if len(v.pendingPurges) > 0 {
 		m.drainLater(v)

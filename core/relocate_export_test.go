@@ -78,7 +78,9 @@ func (d *description) object(o object) {
 	switch x := o.(type) {
 	case *vhost:
 		row := x.vhostRow
-		row.Remains, row.Busy, row.copyRow = nil, 0, copyRow{}
+		row.Remains = nil
+		row.Busy = 0
+		row.copyRow = copyRow{}
 		d.add(encoded(&row))
 	case *queue:
 		row := x.queueRow
@@ -97,7 +99,9 @@ func (d *description) object(o object) {
 		d.add(encoded(&row), d.message(x.ref(), x.Parts...))
 	case *session:
 		row := x.sessionRow
-		row.Vhost, row.FirstID, row.Left = 0, 0, 0
+		row.Vhost = 0
+		row.FirstID = 0
+		row.Left = 0
 		d.add(encoded(&row))
 	case *channel:
 		d.add(encoded(x), d.name(x.Session))

@@ -48,7 +48,8 @@ func (e *exporter) ready() bool {
 		for q.ready.len() > 0 && q.ready.has(int(e.at.Part)) {
 			refs := q.ready.lane(int(e.at.Part)).AppendAfter(page[:0], e.at.Item, len(page))
 			if len(refs) == 0 {
-				e.at.Part, e.at.Item = e.at.Part+1, 0
+				e.at.Part++
+				e.at.Item = 0
 			}
 			for i := range refs {
 				if e.full() {
@@ -117,7 +118,9 @@ func (in *importer) delivery() {
 	if !ok {
 		return
 	}
-	m, v, h := in.m, in.v, s.channel(d.channel)
+	m := in.m
+	v := in.v
+	h := s.channel(d.channel)
 	r := ledger.Record{Ref: ref, Queue: d.queue, Consumer: d.consumer}
 	h.flight.Put(&m.tagPool, d.tag, r)
 	m.fingerprint += flightHash(h, d.tag, &r)
@@ -251,7 +254,8 @@ func (in *importer) countSideRow(side sideTable, x *movedRef) {
 		if side.find(in.v, x.Number) != nil || !in.need(text != "") {
 			break
 		}
-		theirs, ours := rowCoder{buf: []byte(text[1:])}, rowCoder{encoding: true}
+		theirs := rowCoder{buf: []byte(text[1:])}
+		ours := rowCoder{encoding: true}
 		new(sideRow).codeSide(&theirs)
 		(&sideRow{Vhost: in.v.Vhost, Number: x.Number}).codeSide(&ours)
 		c := rowCoder{buf: append(ours.buf, theirs.buf...)}

@@ -61,7 +61,8 @@ func (in *importer) session() {
 	m.header.Sessions++
 	m.touch(&m.header)
 	s.FirstID = cmp.Or(s.FirstID, s.ID)
-	s.ID, s.Vhost = m.header.Sessions, in.v.Vhost
+	s.ID = m.header.Sessions
+	s.Vhost = in.v.Vhost
 	m.addSession(s)
 	m.touch(s)
 }
@@ -103,7 +104,8 @@ func (in *importer) consumer() {
 	if !in.need(s != nil && q != nil && s.channel(c.Channel) != nil) {
 		return
 	}
-	c.Vhost, c.Session = in.v.Vhost, s.ID
+	c.Vhost = in.v.Vhost
+	c.Session = s.ID
 	h := s.channel(c.Channel)
 	at, _ := slices.BinarySearchFunc(h.consumers, c, func(a, b *consumer) int { return compare(a.Number, b.Number) })
 	in.m.linkConsumer(c, q, h)

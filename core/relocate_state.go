@@ -158,7 +158,9 @@ func byID[T object](e *exporter, list []T, id func(T) uint64, export func(T) (do
 	at, _ := slices.BinarySearchFunc(list, e.at.Object, func(o T, want uint64) int { return compare(id(o), want) })
 	for _, o := range list[at:] {
 		if id(o) != e.at.Object {
-			e.at.Object, e.at.Part, e.at.Item = id(o), 0, 0
+			e.at.Object = id(o)
+			e.at.Part = 0
+			e.at.Item = 0
 		}
 		if e.full() || !o.state().gone && !export(o) {
 			return false

@@ -40,7 +40,12 @@ func (r *relocation) progress() (info core.CopyInfo) {
 func (r *relocation) contents(x *core.Excerpt) (commands []entry.Command) {
 	vhost := r.progress().Vhost
 	for _, c := range r.to.Machine.Unstaged(r.target(), x.Contents) {
-		commands = append(commands, &entry.CopyContent{Vhost: vhost, Copy: r.number, Origin: uint64(c.Loc), Content: r.from.Content(c.Loc, c.Size)})
+		commands = append(commands, &entry.CopyContent{
+			Vhost:   vhost,
+			Copy:    r.number,
+			Origin:  uint64(c.Loc),
+			Content: r.from.Content(c.Loc, c.Size),
+		})
 	}
 	return commands
 }
@@ -128,7 +133,8 @@ func (x *storm) relocate(r *relocation) []string {
 			x.step()
 		}
 	}
-	want, got := core.DescribeCopy(x.d.Machine, r.origin, x.d.Content), core.DescribeCopy(x.d.Machine, r.target(), x.d.Content)
+	want := core.DescribeCopy(x.d.Machine, r.origin, x.d.Content)
+	got := core.DescribeCopy(x.d.Machine, r.target(), x.d.Content)
 	if !slices.Equal(want, got) {
 		x.Fatalf("only the origin has\n%s\nand only the copy\n%s", without(want, got), without(got, want))
 	}

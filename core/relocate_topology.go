@@ -40,8 +40,13 @@ func (in *importer) vhost() {
 		return
 	}
 	v := in.v
-	v.Queues, v.Consumers, v.Delayed = row.Queues, row.Consumers, row.Delayed
-	v.QueueType, v.MaxQueues, v.MaxConnections, v.Lenient = row.QueueType, row.MaxQueues, row.MaxConnections, row.Lenient
+	v.Queues = row.Queues
+	v.Consumers = row.Consumers
+	v.Delayed = row.Delayed
+	v.QueueType = row.QueueType
+	v.MaxQueues = row.MaxQueues
+	v.MaxConnections = row.MaxConnections
+	v.Lenient = row.Lenient
 	if v.pulls == nil {
 		v.Messages = row.Messages
 		return
@@ -115,7 +120,10 @@ func (in *importer) queue() {
 	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
 		return
 	}
-	row.Vhost, row.Unacked, row.Active = v.Vhost, 0, 0 // deliveries and consumers restore the last two
+	// deliveries and consumers restore the last two
+	row.Vhost = v.Vhost
+	row.Unacked = 0
+	row.Active = 0
 	if v.fragmented() {
 		row.Used = 0 // a fragment abandons no queue
 	}
@@ -137,7 +145,8 @@ func (e *exporter) bindings() bool {
 		return true
 	}
 	if byIndex(e, list, &e.at.Item, func(b *binding) { e.object(&b.bindingRow) }) {
-		e.at.Part, e.at.Item = e.at.Part+1, 0
+		e.at.Part++
+		e.at.Item = 0
 	}
 	return false
 }

@@ -5,13 +5,15 @@ import (
 	"fmt"
 )
 
-// The headers CC and BCC carry more routing keys (RabbitMQ's sender-selected distribution). The content stays as it is;
-// whoever renders a delivery leaves BCC out.
+// The headers CC and BCC carry more routing keys (RabbitMQ's sender-selected distribution). The
+// content stays as it is; whoever renders a delivery leaves BCC out.
 var copyHeaders = [...]string{"CC", "BCC"}
 
-// mayHaveCopies is a cheap look for the headers' names, so that messages without them are not decoded.
+// mayHaveCopies is a cheap look for the headers' names, so that messages without them are not
+// decoded.
 func mayHaveCopies(properties []byte) bool {
-	return bytes.IndexByte(properties, 'C') >= 0 && (bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
+	return bytes.IndexByte(properties, 'C') >= 0 &&
+		(bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
 }
 
 // routeCopies finds the routes of the publish at hand by all its keys.

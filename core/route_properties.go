@@ -8,8 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// What exchanges go by besides keys is a table: a message's headers and, where somebody asks for them, its properties. These stand
-// ahead of the headers, under names that begin with route.PropertyPrefix.
+// What exchanges go by besides keys is a table: a message's headers and, where somebody asks for
+// them, its properties. These stand ahead of the headers, under names that begin with
+// route.PropertyPrefix.
 
 // hashedProperties are those that an exchange may go by (hash-property).
 var hashedProperties = []string{"correlation_id", "message_id", "timestamp"}
@@ -30,8 +31,8 @@ func (v *vhost) hashed(arguments message.Table) string {
 	return text(arguments, argumentHashHeader)
 }
 
-// fieldsFor has the router read of the publish at hand no more than somebody in the vhost goes by. Before feature level 2 that may only be a header
-// which is called as a property is here.
+// fieldsFor has the router read of the publish at hand no more than somebody in the vhost goes by.
+// Before feature level 2 that may only be a header which is called as a property is here.
 func (m *Machine) fieldsFor(v *vhost) func() message.Table {
 	if m.header.Level >= 2 && v.router.ReadsProperties() {
 		return m.fields
@@ -57,9 +58,14 @@ func routedBy(r *message.Record) message.Table {
 		name  string
 		value any
 	}{
-		{message.PropAppID, "app_id", p.AppID}, {message.PropCorrelationID, "correlation_id", p.CorrelationID}, {message.PropDeliveryMode, "delivery_mode", p.DeliveryMode},
-		{message.PropMessageID, "message_id", p.MessageID}, {message.PropPriority, "priority", p.Priority}, {message.PropTimestamp, "timestamp", p.Timestamp},
-		{message.PropType, "type", p.Type}, {message.PropUserID, "user_id", p.UserID},
+		{message.PropAppID, "app_id", p.AppID},
+		{message.PropCorrelationID, "correlation_id", p.CorrelationID},
+		{message.PropDeliveryMode, "delivery_mode", p.DeliveryMode},
+		{message.PropMessageID, "message_id", p.MessageID},
+		{message.PropPriority, "priority", p.Priority},
+		{message.PropTimestamp, "timestamp", p.Timestamp},
+		{message.PropType, "type", p.Type},
+		{message.PropUserID, "user_id", p.UserID},
 	}
 	t := make(message.Table, 0, len(own)+len(headers))
 	for i := range own {
@@ -70,7 +76,8 @@ func routedBy(r *message.Record) message.Table {
 	return append(t, headers...)
 }
 
-// subjectOf is the subject of a message of AMQP 1.0, which properties of AMQP 0-9-1 have no place for.
+// subjectOf is the subject of a message of AMQP 1.0, which properties of AMQP 0-9-1 have no place
+// for.
 func subjectOf(r *message.Record) (string, bool) {
 	var h amqp10.Head
 	if r.Form == message.FormAMQP091 || amqp10.ParseSections(r.Sections, &h) != nil {

@@ -18,11 +18,17 @@ func TestAHeaderThatIsCalledAsAPropertyIsOneBeforeTheFeatureLevel(t *testing.T) 
 	apply(1, &entry.Attach{Vhost: "/", User: "u"}, &entry.ChannelOpen{Ref: ref},
 		&entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "x-consistent-hash", Arguments: arguments})
 	for _, name := range []string{"a", "b"} {
-		apply(1, &entry.QueueDeclare{Ref: ref, Name: name}, &entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: name, Source: "x", Key: "1"}})
+		apply(1, &entry.QueueDeclare{Ref: ref, Name: name}, &entry.QueueBind{
+			Binding: entry.Binding{Ref: ref, Destination: name, Source: "x", Key: "1"},
+		})
 	}
 	for i := range 20 {
 		p := message.Properties{Set: message.PropMessageID, MessageID: fmt.Sprint(i)}
-		record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Exchange: []byte("x"), Properties: message.AppendProperties(nil, &p)})
+		record := message.AppendRecord(nil, &message.Record{
+			Form:       message.FormAMQP091,
+			Exchange:   []byte("x"),
+			Properties: message.AppendProperties(nil, &p),
+		})
 		apply(1, &entry.Publish{Ref: ref, Record: record})
 	}
 	if a, b := m.vhosts[0].queues[0].ready.len(), m.vhosts[0].queues[1].ready.len(); a+b != 20 || a*b != 0 {

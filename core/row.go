@@ -11,8 +11,8 @@ import (
 // ErrRow says that bytes are no row of this package's: the store is damaged or of another version.
 var ErrRow = errors.New("malformed row")
 
-// table is a row key's first octet. Rows load in key order, so what is referred to comes before what refers to it.
-// Numbers are part of the stored form and never reused.
+// table is a row key's first octet. Rows load in key order, so what is referred to comes before
+// what refers to it. Numbers are part of the stored form and never reused.
 type table byte
 
 const (
@@ -46,7 +46,8 @@ const (
 	tableSegment
 )
 
-// object is one thing of the replicated state that is a row: in checkpoints, and in the fingerprint.
+// object is one thing of the replicated state that is a row: in checkpoints, and in the
+// fingerprint.
 type object interface {
 	key(dst []byte) []byte
 	code(c *rowCoder)
@@ -74,7 +75,8 @@ func keyOf(dst []byte, t table, ids ...uint64) []byte {
 	return dst
 }
 
-// rowCoder walks the fields of a row in one order for both directions, so that a row's form is written down once.
+// rowCoder walks the fields of a row in one order for both directions, so that a row's form is
+// written down once.
 type rowCoder struct {
 	buf      []byte // encoding: what is written so far; decoding: what is left
 	encoding bool
@@ -90,7 +92,8 @@ func (c *rowCoder) fail(what string) {
 	c.buf = nil
 }
 
-// tail reports whether optional fields at the end of a row are coded: when encoding, if they are set.
+// tail reports whether optional fields at the end of a row are coded: when encoding, if they are
+// set.
 func (c *rowCoder) tail(set bool) bool { return c.encoding && set || !c.encoding && len(c.buf) > 0 }
 
 func (c *rowCoder) u64(v *uint64) {

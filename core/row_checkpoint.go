@@ -12,8 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// chunkOwner is how a chunk's row begins: (vhost, queue, chunk id) for ready messages, (session, channel, first tag) for
-// deliveries in flight. The chunk id of ready messages has their lane above bit 32.
+// chunkOwner is how a chunk's row begins: (vhost, queue, chunk id) for ready messages, (session,
+// channel, first tag) for deliveries in flight. The chunk id of ready messages has their lane above
+// bit 32.
 type chunkOwner [3]uint64
 
 func (o *chunkOwner) key(dst []byte, t table) []byte { return keyOf(dst, t, o[:]...) }
@@ -25,7 +26,8 @@ func (o *chunkOwner) code(c *rowCoder, count *uint64) {
 	c.u64(count)
 }
 
-// usualRef decodes a reference that is well formed, or does nothing. A node that starts decodes one for each message that waits.
+// usualRef decodes a reference that is well formed, or does nothing. A node that starts decodes one
+// for each message that waits.
 func (c *rowCoder) usualRef(r *ready.Ref) bool {
 	var x [4]uint64
 	b := c.buf
@@ -46,7 +48,11 @@ func (c *rowCoder) usualRef(r *ready.Ref) bool {
 	if x[0] == 0 || x[2]|x[3] > math.MaxUint32 {
 		return false
 	}
-	r.Number, r.Loc, r.Size, r.Flags, c.buf = x[0], x[1], uint32(x[2]), uint32(x[3]), b
+	r.Number = x[0]
+	r.Loc = x[1]
+	r.Size = uint32(x[2])
+	r.Flags = uint32(x[3])
+	c.buf = b
 	return true
 }
 
@@ -89,12 +95,14 @@ type checkpoint struct {
 	key []byte
 }
 
-// Changed is how many objects the next Checkpoint is about: it takes time, and memory until then, for each.
+// Changed is how many objects the next Checkpoint is about: it takes time, and memory until then,
+// for each.
 func (m *Machine) Changed() int { return len(m.dirty) }
 
-// Checkpoint reports what has changed since the last call, or since the state was loaded or made: rows to put and rows to
-// delete, to be written in this order in one batch. Slices are valid during the call only. Keys begin with a table octet
-// and are meant to be loaded in order; what a row holds is this package's business.
+// Checkpoint reports what has changed since the last call, or since the state was loaded or made:
+// rows to put and rows to delete, to be written in this order in one batch. Slices are valid during
+// the call only. Keys begin with a table octet and are meant to be loaded in order; what a row
+// holds is this package's business.
 func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) {
 	m.CheckpointSome(len(m.dirty), put, del)
 }
@@ -102,7 +110,8 @@ func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) 
 // CheckpointSome is Checkpoint for the n objects that changed first. Its rows are no state by
 // themselves: they must begin the batch of the next Checkpoint. Entries may be applied in between.
 func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(key []byte)) {
-	c, n := checkpoint{m: m, put: put, del: del}, min(n, len(m.dirty))
+	c := checkpoint{m: m, put: put, del: del}
+	n = min(n, len(m.dirty))
 	for _, o := range m.dirty[:n] {
 		c.row(o)
 		switch x := o.(type) {
@@ -118,8 +127,9 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 	m.dirty = slices.Delete(m.dirty, 0, n)
 }
 
-// Exact has the next Checkpoint leave no row that refers to a message which is gone: consuming the head of a queue changes no chunk, so the row
-// of its first one goes on to name what was consumed. Whoever looks up the content of all that rows refer to needs this.
+// Exact has the next Checkpoint leave no row that refers to a message which is gone: consuming the
+// head of a queue changes no chunk, so the row of its first one goes on to name what was consumed.
+// Whoever looks up the content of all that rows refer to needs this.
 func (m *Machine) Exact() {
 	for _, v := range m.vhosts {
 		for _, q := range v.queues {
@@ -218,8 +228,8 @@ func (c *checkpoint) flightChunks(h *channel) {
 	})
 }
 
-// RowContents visits the references to content that a row holds, once per reference. Consumed references at the head of a
-// chunk may be among them (Exact). Errors: ErrRow.
+// RowContents visits the references to content that a row holds, once per reference. Consumed
+// references at the head of a chunk may be among them (Exact). Errors: ErrRow.
 func RowContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	if len(key) == 0 {
 		return fmt.Errorf("%w: empty key", ErrRow)
@@ -285,7 +295,8 @@ func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
 	return chunkOf(c, ledger.ChunkRecords, "invalid count of deliveries", (*rowCoder).flight)
 }
 
-// chunkOf decodes a chunk's owner and its things, at most so many: the count is checked before memory is taken.
+// chunkOf decodes a chunk's owner and its things, at most so many: the count is checked before
+// memory is taken.
 func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
 	var owner chunkOwner
 	var n uint64

@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Load takes one row that Checkpoint reported, into a Machine fresh from New. Rows come in key order, and Loaded ends them.
-// The slices may be reused afterwards. Errors: ErrRow, wrapped with what is wrong.
+// Load takes one row that Checkpoint reported, into a Machine fresh from New. Rows come in key
+// order, and Loaded ends them. The slices may be reused afterwards. Errors: ErrRow, wrapped with
+// what is wrong.
 func (m *Machine) Load(key, value []byte) error {
 	if len(key) == 0 {
 		return fmt.Errorf("%w: empty key", ErrRow)
@@ -277,7 +278,8 @@ func (m *Machine) loadDelayed(c *rowCoder) {
 	if v == nil {
 		return
 	}
-	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 && row.To == 0 || q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
+	if q := v.queue[row.Queue]; row.Queue != 0 && (q == nil && row.Died == 0 && row.To == 0 ||
+		q != nil && !q.ready.has(priorityOf(&ready.Ref{Flags: row.Flags}))) {
 		c.fail("a delayed message's queue is missing, or does not support its priority")
 		return
 	}
@@ -394,10 +396,12 @@ func (h *channel) countHoldings() {
 	}
 }
 
-// linkQueue makes what a queue derives: its ring in order of turns, its size, its place with its owner.
+// linkQueue makes what a queue derives: its ring in order of turns, its size, its place with its
+// owner.
 func (m *Machine) linkQueue(q *queue) error {
 	if !q.ready.loaded(q.First, q.Firsts) {
-		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not", ErrRow, q.vhost.named("queue", q.Name), q.First)
+		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not",
+			ErrRow, q.vhost.named("queue", q.Name), q.First)
 	}
 	q.vhost.ready += uint64(q.ready.len())
 	q.vhost.unacked += uint64(q.Unacked)

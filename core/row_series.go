@@ -2,8 +2,9 @@ package core
 
 import "slices"
 
-// series is objects in the order in which they were made. One that goes stays in the list, marked as gone, unless it is at an end of it, until
-// there are many such: so it does not matter where in a million it was, and the order is the same on every replica.
+// series is objects in the order in which they were made. One that goes stays in the list, marked
+// as gone, unless it is at an end of it, until there are many such: so it does not matter where in
+// a million it was, and the order is the same on every replica.
 type series[T object] struct {
 	list []T
 	gone int // of the list

@@ -13,11 +13,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The rules of the architecture ("Rules that keep it correct") that concern the machine and are not told in testdata.
+// The rules of the architecture ("Rules that keep it correct") that concern the machine and are not
+// told in testdata.
 
 var ref = entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 
-// started makes a Driver with node 1, vhost / and session 1 with channel 1, which has declared queue q.
+// started makes a Driver with node 1, vhost / and session 1 with channel 1, which has declared
+// queue q.
 func started(t coretest.TB) *coretest.Driver {
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
@@ -175,15 +177,24 @@ func TestPoliciesAreChecked(t *testing.T) {
 			t.Errorf("%+v passes", x)
 		}
 	}
-	if err := core.CheckPolicy(&entry.PolicySet{Name: "p", Pattern: "^x", ApplyTo: "queues", Definition: table("max-length", int64(1), "ha-mode", "all")}); err != nil {
+	if err := core.CheckPolicy(&entry.PolicySet{
+		Name:       "p",
+		Pattern:    "^x",
+		ApplyTo:    "queues",
+		Definition: table("max-length", int64(1), "ha-mode", "all"),
+	}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestC18_FailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 	d := started(t)
-	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dlq"}, &entry.QueueDeclare{Ref: ref, Name: "quorum", Arguments: table("x-queue-type", "quorum",
-		"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dlq")})
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dlq"}, &entry.QueueDeclare{
+		Ref:  ref,
+		Name: "quorum",
+		Arguments: table("x-queue-type", "quorum",
+			"x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dlq"),
+	})
 	for _, queue := range []string{"quorum", "q"} {
 		d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", queue, nil, "x")})
 		for n := range 30 {
@@ -207,13 +218,15 @@ func TestC18_FailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 			d.Batch(1, &entry.Settle{Ref: ref, First: got.Tag, Last: got.Tag, Outcome: entry.Modified})
 		}
 	}
-	if got := d.Batch(1, &entry.Get{Ref: ref, Queue: "dlq"})[0]; got.Kind != core.EffectGot || got.Extra.Deaths[0].Reason != "delivery_limit" {
+	if got := d.Batch(1, &entry.Get{Ref: ref, Queue: "dlq"})[0]; got.Kind != core.EffectGot ||
+		got.Extra.Deaths[0].Reason != "delivery_limit" {
 		t.Errorf("the queue of dead letters has %+v", got)
 	}
 }
 
-// TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother: a node's sessions in two vhosts end in one command. Messages
-// have numbers of their vhost, so what is new in one says nothing about the other.
+// TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother: a node's sessions in two vhosts end in
+// one command. Messages have numbers of their vhost, so what is new in one says nothing about the
+// other.
 func TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother(t *testing.T) {
 	many := core.CascadeMost + 100
 	d := coretest.New(t)

@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// TestScripts runs testdata/*.txt; each setup begins a case with a machine of its own. -rewrite writes what comes out: read
-// the difference.
+// TestScripts runs testdata/*.txt; each setup begins a case with a machine of its own. -rewrite
+// writes what comes out: read the difference.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
@@ -40,17 +40,22 @@ func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
 	return d
 }
 
-// TestScriptsSayTheSameWhateverHappensBetweenTheirEntries runs the scripts with a restart from rows, a new leader, or both
-// before every single entry: timers of TTLs and of delayed retries, delivery counts, priorities, who is the active consumer,
-// transactions and whatever else a script shows are in the middle of it then. (A snapshot is what a restart loads: rows.)
+// TestScriptsSayTheSameWhateverHappensBetweenTheirEntries runs the scripts with a restart from
+// rows, a new leader, or both before every single entry: timers of TTLs and of delayed retries,
+// delivery counts, priorities, who is the active consumer, transactions and whatever else a script
+// shows are in the middle of it then. (A snapshot is what a restart loads: rows.)
 func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 	restart := func(d *coretest.Driver) { d.Restart() }
 	leader := func(d *coretest.Driver) { d.Control(&entry.LeaderUp{Node: 1, Term: d.Index + 1}) }
 	for name, interrupt := range map[string]func(*coretest.Driver){
-		"restart": restart, "leader": leader, "both": func(d *coretest.Driver) { leader(d); restart(d) },
+		"restart": restart, "leader": leader, "both": func(d *coretest.Driver) {
+			leader(d)
+			restart(d)
+		},
 	} {
 		scripts := []string{
-			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters", "delays", "exchangetypes", "fragments", "limits", "moves",
+			"acquired", "arguments", "basics", "bindings", "confirms", "consumers", "deadletters",
+			"delays", "exchangetypes", "fragments", "limits", "moves",
 			"listeners", "priorities", "pulls", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
 		if name == "restart" { // a new leader is a use of the queues that expire without one, and gives sessions their time again

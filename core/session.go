@@ -59,6 +59,10 @@ func (m *Machine) emit(s *session, kind EffectKind, channel uint16) *Effect {
 	s.lastEffect = len(m.fx.List)
 	m.fx.List = append(m.fx.List, Effect{})
 	e := &m.fx.List[s.lastEffect] // filled in place, to avoid a copy
-	e.Kind, e.Channel, e.Session, e.Epoch, e.Node = kind, channel, s.ID, s.Epoch, s.Node
+	e.Kind = kind
+	e.Channel = channel
+	e.Session = s.ID
+	e.Epoch = s.Epoch
+	e.Node = s.Node
 	return e
 }

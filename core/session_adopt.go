@@ -8,11 +8,13 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// A claim is a consumer whose connection was lost. A client that consumes from its queue again adopts it, and with it its
-// deliveries: it is the same consumer from then on, in its place among the queue's.
+// A claim is a consumer whose connection was lost. A client that consumes from its queue again
+// adopts it, and with it its deliveries: it is the same consumer from then on, in its place among
+// the queue's.
 
-// claimFor finds the claim that a consumer of the channel adopts: of the session's on the queue the one with its tag and
-// channel, else the oldest on its channel, else the oldest. Nil if there is none.
+// claimFor finds the claim that a consumer of the channel adopts: of the session's on the queue the
+// one with its tag and channel, else the oldest on its channel, else the oldest. Nil if there is
+// none.
 func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 	if !h.session.named() || h.session.Adopt == 0 && q.stream == nil {
 		return nil
@@ -41,8 +43,11 @@ func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 
 // revive makes a claim a consumer of the channel, as row says.
 func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
-	row.Number, row.InFlight, row.Turn = c.Number, c.InFlight, c.Turn
-	row.Owed, row.Cursor = c.Owed, 0
+	row.Number = c.Number
+	row.InFlight = c.InFlight
+	row.Turn = c.Turn
+	row.Owed = c.Owed
+	row.Cursor = 0
 	if c.queue.stream != nil && sameOffset(c.Arguments, row.Arguments) {
 		row.progress = c.progress
 	}
@@ -128,8 +133,8 @@ func (m *Machine) adopt(c *consumer) {
 	m.touch(c)
 }
 
-// awaitResend has a consumer sent what it is owed at the end of the command: a settlement must not find among its tags one
-// that was sent again meanwhile.
+// awaitResend has a consumer sent what it is owed at the end of the command: a settlement must not
+// find among its tags one that was sent again meanwhile.
 func (m *Machine) awaitResend(c *consumer) {
 	if !c.owing {
 		c.owing = true
@@ -215,8 +220,8 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.counts.Redelivered++
 }
 
-// askAgain makes what is unsettled on a channel owed, and sends it to the consumers that have it. What a consumer left that
-// was cancelled has nowhere to go, and stays as it is.
+// askAgain makes what is unsettled on a channel owed, and sends it to the consumers that have it.
+// What a consumer left that was cancelled has nowhere to go, and stays as it is.
 func (m *Machine) askAgain(h *channel) {
 	h.Resumed = true
 	m.touch(h)
@@ -240,7 +245,8 @@ func (m *Machine) askAgain(h *channel) {
 	m.regainAll(h)
 }
 
-// reget answers the first delivery of an earlier get of the queue on the channel that is to be sent again, 0 for none.
+// reget answers the first delivery of an earlier get of the queue on the channel that is to be sent
+// again, 0 for none.
 func (h *channel) reget(q *queue) uint64 {
 	if h.OwedGets == 0 {
 		return 0
@@ -277,8 +283,8 @@ func (h *channel) runOf(tag uint64) int {
 	return max(sort.Search(len(h.Runs), func(i int) bool { return h.Runs[i].Tag > tag })-1, 0)
 }
 
-// sentUnder is the epoch of the attachment that a delivery was last sent on, also of one that is settled; 0 if that is not
-// known any more, or it was on none.
+// sentUnder is the epoch of the attachment that a delivery was last sent on, also of one that is
+// settled; 0 if that is not known any more, or it was on none.
 func (h *channel) sentUnder(tag uint64) uint64 {
 	if len(h.Runs) == 0 {
 		return 0

@@ -10,7 +10,8 @@ import (
 // applyAttach opens a session for a connection. Without a key the session is anonymous and ends
 // with the connection. With a key it resumes the named session, or creates it.
 func (m *Machine) applyAttach(full *entry.AttachOwned) {
-	x, c := &full.Attach, client{full.ClientID, full.Sole, full.Parent}
+	x := &full.Attach
+	c := client{full.ClientID, full.Sole, full.Parent}
 	if m.batch.Incarnation == 0 {
 		return // only a registered node can hold a session
 	}
@@ -33,7 +34,8 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 		return
 	}
 	if v.clientIDTaken(c, s) {
-		m.refuseAttach(x, CodePreconditionFailed, "another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
+		m.refuseAttach(x, CodePreconditionFailed,
+			"another connection to vhost '"+v.Name+"' has this client id: close it, or use another id")
 		return
 	}
 	if s != nil && x.Expect != entry.ExpectNew {
@@ -46,7 +48,11 @@ func (m *Machine) applyAttach(full *entry.AttachOwned) {
 	s.counters().SessionsOpened++
 	m.touch(s)
 	if e := m.emit(s, EffectAttached, 0); e != nil {
-		e.Request, e.State, e.Count, e.Messages, e.Name = x.Request, s.State, s.Released, uint32(s.flying-s.reserved), s.Address
+		e.Request = x.Request
+		e.State = s.State
+		e.Count = s.Released
+		e.Messages = uint32(s.flying - s.reserved)
+		e.Name = s.Address
 	}
 }
 
@@ -65,7 +71,8 @@ func (m *Machine) validateAttach(v *vhost, s *session, x *entry.AttachOwned) (Co
 	case x.Key != "" && x.Expect == entry.ExpectResume:
 		return CodeNotFound, "session not found: it has expired or never existed"
 	case x.Key != "" && x.SessionsMax > 0 && v.namedOf[principal(x.User, x.Owner)] >= x.SessionsMax:
-		return CodeNotAllowed, fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached", v.Name, x.User, x.SessionsMax)
+		return CodeNotAllowed, fmt.Sprintf("access to vhost '%s' refused for user '%s': session limit (%d) is reached",
+			v.Name, x.User, x.SessionsMax)
 	}
 	if text := v.checkConnectionLimit(x.User); text != "" {
 		return CodeNotAllowed, text
@@ -85,8 +92,17 @@ func (m *Machine) refuseAttach(x *entry.Attach, code Code, text string) {
 func (m *Machine) newSession(v *vhost, old *session, x *entry.AttachOwned) *session {
 	m.header.Sessions++
 	m.touch(&m.header)
-	s := &session{vhost: v, sessionRow: sessionRow{ID: m.header.Sessions, Epoch: m.header.Generation<<epochCounterBits + 1,
-		Vhost: v.Vhost, Node: m.batch.Node, Incarnation: m.batch.Incarnation, User: x.User, Owner: x.Owner, Key: x.Key, Connection: x.Connection}}
+	s := &session{vhost: v, sessionRow: sessionRow{
+		ID:          m.header.Sessions,
+		Epoch:       m.header.Generation<<epochCounterBits + 1,
+		Vhost:       v.Vhost,
+		Node:        m.batch.Node,
+		Incarnation: m.batch.Incarnation,
+		User:        x.User,
+		Owner:       x.Owner,
+		Key:         x.Key,
+		Connection:  x.Connection,
+	}}
 	if s.named() {
 		s.Process = x.Process
 		m.agree(s, &x.Attach)
@@ -164,7 +180,9 @@ func (m *Machine) detach(s *session, how ending) {
 	s.setClient(client{})
 	s.counters().SessionsClosed++
 	s.setNode(0)
-	s.Incarnation, s.Left, s.Adopt = 0, m.header.Stamp, 0
+	s.Incarnation = 0
+	s.Left = m.header.Stamp
+	s.Adopt = 0
 	s.Crashed = how >= crashed && m.header.Level >= 2
 	s.vhost.detached++
 	m.touch(s)
@@ -192,7 +210,8 @@ func (m *Machine) applySessionClose(x *entry.SessionClose) {
 	}
 	if s.attached() {
 		if e := m.emit(s, EffectDetached, 0); e != nil {
-			e.Command, e.Text = entry.KindSessionClose, x.Text
+			e.Command = entry.KindSessionClose
+			e.Text = x.Text
 		}
 	}
 	m.endSession(s, closed)
@@ -248,5 +267,6 @@ func (m *Machine) closeChannels(s *session, how ending) {
 		h.gone = true
 		m.touch(h)
 	}
-	s.channels, s.lastUsed = nil, nil
+	s.channels = nil
+	s.lastUsed = nil
 }

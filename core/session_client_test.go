@@ -23,7 +23,8 @@ func attachClient(d *coretest.Driver, node uint64, x entry.AttachClient) entry.R
 }
 
 func TestAClientIDIsRefusedWhileAnotherConnectionHasIt(t *testing.T) {
-	sole, plain := entry.AttachClient{ClientID: "a", Sole: true}, entry.AttachClient{ClientID: "a"}
+	sole := entry.AttachClient{ClientID: "a", Sole: true}
+	plain := entry.AttachClient{ClientID: "a"}
 	named := entry.AttachClient{Attach: entry.Attach{Key: "k", Expiry: 60}, ClientID: "a", Sole: true}
 	lost := func(d *coretest.Driver, at entry.Ref) { d.Batch(2, &entry.Detach{Ref: at}) }
 	for name, x := range map[string]struct {
@@ -32,19 +33,23 @@ func TestAClientIDIsRefusedWhileAnotherConnectionHasIt(t *testing.T) {
 		second  entry.AttachClient
 		refused bool
 	}{
-		"both sole":             {sole, nil, sole, true},
-		"the first sole":        {sole, nil, plain, true},
-		"the second sole":       {plain, nil, sole, true},
-		"neither sole":          {plain, nil, plain, false},
-		"another id":            {sole, nil, entry.AttachClient{ClientID: "b", Sole: true}, false},
-		"a part":                {sole, nil, entry.AttachClient{ClientID: "a", Parent: 2}, false},
-		"the same session":      {named, nil, named, false},
-		"another session":       {named, nil, sole, true},
-		"a detached session":    {named, lost, sole, false},
-		"a lost connection":     {sole, lost, sole, false},
-		"a closed connection":   {sole, func(d *coretest.Driver, at entry.Ref) { d.Batch(2, &entry.End{Ref: at}) }, sole, false},
-		"a node that is down":   {sole, func(d *coretest.Driver, _ entry.Ref) { d.Control(&entry.NodeDown{Node: 2, Incarnation: 1}) }, sole, false},
-		"a node that restarted": {sole, func(d *coretest.Driver, _ entry.Ref) { d.Control(&entry.NodeUp{Node: 2, Nonce: 99}) }, sole, false},
+		"both sole":           {sole, nil, sole, true},
+		"the first sole":      {sole, nil, plain, true},
+		"the second sole":     {plain, nil, sole, true},
+		"neither sole":        {plain, nil, plain, false},
+		"another id":          {sole, nil, entry.AttachClient{ClientID: "b", Sole: true}, false},
+		"a part":              {sole, nil, entry.AttachClient{ClientID: "a", Parent: 2}, false},
+		"the same session":    {named, nil, named, false},
+		"another session":     {named, nil, sole, true},
+		"a detached session":  {named, lost, sole, false},
+		"a lost connection":   {sole, lost, sole, false},
+		"a closed connection": {sole, func(d *coretest.Driver, at entry.Ref) { d.Batch(2, &entry.End{Ref: at}) }, sole, false},
+		"a node that is down": {sole, func(d *coretest.Driver, _ entry.Ref) {
+			d.Control(&entry.NodeDown{Node: 2, Incarnation: 1})
+		}, sole, false},
+		"a node that restarted": {sole, func(d *coretest.Driver, _ entry.Ref) {
+			d.Control(&entry.NodeUp{Node: 2, Nonce: 99})
+		}, sole, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := started(t)

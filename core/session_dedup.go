@@ -9,10 +9,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What a named session has published with an id is remembered, so that it is known when it is sent again. An id is kept as
-// a digest, in chunks of a row each: the window of a session is its chunks, of which the oldest go when there are newer ids
-// enough, when they are too old, or when the group has too many in all. The record is made in the command that enqueues
-// the message.
+// What a named session has published with an id is remembered, so that it is known when it is sent
+// again. An id is kept as a digest, in chunks of a row each: the window of a session is its chunks,
+// of which the oldest go when there are newer ids enough, when they are too old, or when the group
+// has too many in all. The record is made in the command that enqueues the message.
 
 const (
 	digestBytes = 16
@@ -86,7 +86,8 @@ func (d *dedup) note(x digest) {
 	d.seen[x] = struct{}{}
 }
 
-// token says how to recognise a publish: by a digest, or by a publisher and its sequence. The zero token does not.
+// token says how to recognise a publish: by a digest, or by a publisher and its sequence. The zero
+// token does not.
 type token struct {
 	Digest    []byte
 	Publisher []byte
@@ -208,8 +209,8 @@ func (m *Machine) forgetPublishes(s *session) {
 	s.publishers = nil
 }
 
-// identify finds out what is known of the publish at hand; true if that is all there is to do about it. In a transaction
-// it is the commit that counts.
+// identify finds out what is known of the publish at hand; true if that is all there is to do about
+// it. In a transaction it is the commit that counts.
 func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 	m.token = m.tokenOf(h.session, x)
 	if code, text := m.checkPublisher(h.session, &m.token); code != CodeOK {

@@ -9,8 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// world is the slow and obvious keeper of sessions beside the machine's: every fact is written down where it arises, and
-// counted anew whenever it is asked for. Like model, it knows who may get a message, not who does.
+// world is the slow and obvious keeper of sessions beside the machine's: every fact is written down
+// where it arises, and counted anew whenever it is asked for. Like model, it knows who may get a
+// message, not who does.
 type world struct {
 	t        failer
 	now      int64
@@ -206,7 +207,10 @@ func (w *world) attach(node uint64, x *entry.Attach) {
 		state, released = w.resume(s, x)
 	}
 	s.epoch++
-	s.node, s.expiry, s.keep, s.keepOnClose = node, int64(x.Expiry)*1000, x.KeepInFlight && x.Key != "", x.KeepOnClose && x.Key != ""
+	s.node = node
+	s.expiry = int64(x.Expiry) * 1000
+	s.keep = x.KeepInFlight && x.Key != ""
+	s.keepOnClose = x.KeepOnClose && x.Key != ""
 	w.say("s%d attached to %d.%d %v %d released %d", s.id, s.node, s.epoch, state, s.inFlight(), released)
 }
 
@@ -224,7 +228,9 @@ func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 	if !same && s.process != "" {
 		s.former = append(s.former, s.process)
 	}
-	s.process, s.adopt, s.failed = x.Process, 0, false
+	s.process = x.Process
+	s.adopt = 0
+	s.failed = false
 	released := 0
 	for _, n := range s.numbers() {
 		h := s.channels[n]
@@ -264,7 +270,11 @@ func (w *world) consumersOf(h *wChannel) []*wConsumer {
 func (w *world) park(s *wSession) {
 	for _, h := range s.channels {
 		h.rollback()
-		h.open, h.failed, h.confirm, h.tx, h.order = false, false, false, false, nil
+		h.open = false
+		h.failed = false
+		h.confirm = false
+		h.tx = false
+		h.order = nil
 		for tag, f := range h.flight {
 			if f.noAck {
 				delete(h.flight, tag)
@@ -321,7 +331,11 @@ func (w *world) release(h *wChannel, how entry.Outcome) {
 	for _, q := range queues {
 		w.autoDelete(q)
 	}
-	h.prefetch, h.limit, h.confirm, h.tx, h.order = 0, 0, false, false, nil
+	h.prefetch = 0
+	h.limit = 0
+	h.confirm = false
+	h.tx = false
+	h.order = nil
 	if h.session.key == "" {
 		h.last = 0
 	}

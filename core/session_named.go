@@ -5,9 +5,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A named session outlives its connection. While it is detached its channels are parked: their deliveries, consumers and
-// prefetch stay, and nothing new is assigned to them. The sessions of a machine are found by
-// (vhost, user, owner, key).
+// A named session outlives its connection. While it is detached its channels are parked: their
+// deliveries, consumers and prefetch stay, and nothing new is assigned to them. The sessions of a
+// machine are found by (vhost, user, owner, key).
 
 // Times of a named session, in milliseconds.
 const (
@@ -98,7 +98,10 @@ func processDigest(process string) uint64 { return xxhash.Sum64String(process) }
 // agree takes over what an attach says of the session.
 func (m *Machine) agree(s *session, x *entry.Attach) {
 	renewed := s.Expiry != x.Expiry
-	s.Connection, s.Expiry, s.KeepInFlight, s.KeepOnClose = x.Connection, x.Expiry, x.KeepInFlight, x.KeepOnClose
+	s.Connection = x.Connection
+	s.Expiry = x.Expiry
+	s.KeepInFlight = x.KeepInFlight
+	s.KeepOnClose = x.KeepOnClose
 	if s.Address == "" {
 		s.Address = x.Address
 	}

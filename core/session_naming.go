@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// argumentSessionName names a server-named queue for its session: the client that declares one with that name again has
-// it back for certain.
+// argumentSessionName names a server-named queue for its session: the client that declares one with
+// that name again has it back for certain.
 const argumentSessionName = "x-session-name"
 
 // naming is what a queue that a named session had the server name has beside others.
@@ -31,7 +31,8 @@ func (m *Machine) claimName(h *channel, q *queue) {
 	case !s.named() || !q.Generated || q.Maker != 0 && q.Maker != s.ID:
 		return
 	case q.Maker == 0:
-		q.Maker, q.MadeOn = s.ID, h.Number
+		q.Maker = s.ID
+		q.MadeOn = h.Number
 		at, _ := searchQueue(s.generated, q.ID)
 		s.generated = slices.Insert(s.generated, at, q)
 	}
@@ -49,9 +50,9 @@ func (m *Machine) unnamed(q *queue) {
 	m.touch(q)
 }
 
-// declaredBefore finds the queue that a client means by declaring one without a name: of its session's the one with the
-// same x-session-name, or else the only one that it has not declared on this attachment and that is the same in all. Nil if
-// there is none.
+// declaredBefore finds the queue that a client means by declaring one without a name: of its
+// session's the one with the same x-session-name, or else the only one that it has not declared on
+// this attachment and that is the same in all. Nil if there is none.
 func (m *Machine) declaredBefore(h *channel, x *entry.QueueDeclare) *queue {
 	if h.session.vhost.queueByName[x.Name] != nil {
 		return nil

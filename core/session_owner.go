@@ -39,16 +39,19 @@ func (m *Machine) HeldFrom(vhost, user, owner, key string) (queues []string) {
 // HeldQueues lists the queues from which a named session has unsettled deliveries. It visits up to
 // limit deliveries. Several portions may name the same queue.
 func (m *Machine) HeldQueues(vhost, user, owner, key string, at *Place, limit int) (queues []string) {
-	v, id := m.vhost[vhost], sessionKey{principal(user, owner), key}
+	v := m.vhost[vhost]
+	id := sessionKey{principal(user, owner), key}
 	if v == nil || v.byKey[id] == nil {
 		at.ended = true
 		return nil
 	}
-	channels, seen := v.byKey[id].channels, map[uint32]bool{}
+	channels := v.byKey[id].channels
+	seen := map[uint32]bool{}
 	first, _ := placeIn(channels, at.in)
 	for _, h := range channels[first:] {
 		if h.number() != at.in {
-			at.in, at.tag = h.number(), 0
+			at.in = h.number()
+			at.tag = 0
 		}
 		for tag := h.flight.Next(at.tag + 1); tag != 0; tag = h.flight.Next(tag + 1) {
 			if limit == 0 {

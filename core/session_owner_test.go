@@ -11,7 +11,11 @@ import (
 
 // attachOwned attaches alice's session "k", and returns its channel 1. The session is 0 if refused.
 func attachOwned(d *coretest.Driver, x entry.AttachOwned) entry.Ref {
-	x.Vhost, x.User, x.Key, x.Expiry, x.SessionsMax = "/", "alice", "k", 60, 1
+	x.Vhost = "/"
+	x.User = "alice"
+	x.Key = "k"
+	x.Expiry = 60
+	x.SessionsMax = 1
 	for _, e := range d.Batch(1, &x) {
 		if e.Kind == core.EffectAttached {
 			at := entry.Ref{Session: e.Session, Epoch: e.Epoch, Channel: 1}
@@ -37,7 +41,8 @@ func TestUsersOfOneNameHaveTheirOwnSessions(t *testing.T) {
 	d.Restart()
 	for i, owner := range owners {
 		info, _ := d.Machine.OwnedSession("/", "alice", owner, "k")
-		if at := attachOwned(d, entry.AttachOwned{Owner: owner}); at.Session != first[i].Session || info.ID != at.Session || info.Owner != owner {
+		if at := attachOwned(d, entry.AttachOwned{Owner: owner}); at.Session != first[i].Session ||
+			info.ID != at.Session || info.Owner != owner {
 			t.Errorf("owner %q resumes session %d, want %d; it is listed as %+v", owner, at.Session, first[i].Session, info)
 		}
 	}

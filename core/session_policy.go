@@ -5,8 +5,9 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// Session policies are policies that apply to connections: they give sessions to clients that ask for none, and terms to
-// those that do. The pattern is over the connection's name (or an AMQP 1.0 client's container-id).
+// Session policies are policies that apply to connections: they give sessions to clients that ask
+// for none, and terms to those that do. The pattern is over the connection's name (or an AMQP 1.0
+// client's container-id).
 
 // SessionPolicy is what a vhost's policies say for one connection. The zero value says nothing.
 type SessionPolicy struct {
@@ -71,8 +72,8 @@ func checkTexts(value any, t message.Table) string {
 	return ""
 }
 
-// SessionPolicy finds the policy for a connection of a user's: of those that match both the one with the highest priority,
-// an operator policy before all others.
+// SessionPolicy finds the policy for a connection of a user's: of those that match both the one
+// with the highest priority, an operator policy before all others.
 func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -116,7 +117,8 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	return x
 }
 
-// patternOf is the pattern that a checked definition has for a key; where there is none, one that matches everything.
+// patternOf is the pattern that a checked definition has for a key; where there is none, one that
+// matches everything.
 func patternOf(t message.Table, key string) *pattern.Pattern {
 	p, err := pattern.Compile(text(t, key))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A publisher that numbers its messages is remembered in constant space: its highest sequence, and a bit for each of those
-// below it that are not too far behind.
+// A publisher that numbers its messages is remembered in constant space: its highest sequence, and
+// a bit for each of those below it that are not too far behind.
 
 const (
 	sequenceBits  = 4096
@@ -105,11 +105,14 @@ func (m *Machine) checkPublisher(s *session, t *token) (Code, string) {
 	case len(t.Digest) > 0 || s.publisher(t.Publisher) != nil:
 		return CodeOK, ""
 	case len(t.Publisher) > entry.PublisherBytesMax:
-		return CodePreconditionFailed, fmt.Sprintf("the publisher's name has %d bytes, and the limit is %d: use a shorter name", len(t.Publisher), entry.PublisherBytesMax)
+		return CodePreconditionFailed, fmt.Sprintf("the publisher's name has %d bytes, and the limit is %d: use a shorter name",
+			len(t.Publisher), entry.PublisherBytesMax)
 	case len(s.publishers) >= publishersMax:
-		return CodePreconditionFailed, fmt.Sprintf("the session has reached the limit of %d publishers: reuse a publisher's name", publishersMax)
+		return CodePreconditionFailed, fmt.Sprintf("the session has reached the limit of %d publishers: reuse a publisher's name",
+			publishersMax)
 	case m.dedup.publishers >= m.bounds.numbering:
-		return CodePreconditionFailed, fmt.Sprintf("the Raft group has reached the limit of %d publishers: reuse names, or close unused sessions", m.bounds.numbering)
+		return CodePreconditionFailed,
+			fmt.Sprintf("the Raft group has reached the limit of %d publishers: reuse names, or close unused sessions", m.bounds.numbering)
 	}
 	return CodeOK, ""
 }

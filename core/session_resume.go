@@ -7,10 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// A channel of a named session is parked when its connection is lost: its transaction and pieces go, what it held without
-// acknowledgement too, and its deliveries, consumers and prefetch wait. At the next attachment deliveries are owed: they
-// are to be sent again under their tags, to the consumer that adopts them (session_adopt.go), before anything new. With
-// KeepInFlight they are not owed, the client still has them.
+// A channel of a named session is parked when its connection is lost: its transaction and pieces
+// go, what it held without acknowledgement too, and its deliveries, consumers and prefetch wait. At
+// the next attachment deliveries are owed: they are to be sent again under their tags, to the
+// consumer that adopts them (session_adopt.go), before anything new. With KeepInFlight they are not
+// owed, the client still has them.
 
 // again is what a channel of a named session has beside one of an anonymous session.
 type again struct {
@@ -55,7 +56,8 @@ func (m *Machine) parkAll(s *session) {
 		kept = append(kept, h)
 	}
 	clear(s.channels[len(kept):])
-	s.channels, s.lastUsed = kept, nil
+	s.channels = kept
+	s.lastUsed = nil
 }
 
 // empty says whether nothing of a parked channel needs to be remembered.
@@ -79,8 +81,15 @@ func (m *Machine) park(h *channel) {
 		m.touch(c)
 	}
 	m.steps += h.flight.Len() * stepsVisit
-	h.byTag, h.resentTimes = nil, nil
-	h.Tx, h.Confirm, h.Dead, h.Parked, h.Resumed, h.Resent, h.grant = false, false, true, true, true, nil, grant{}
+	h.byTag = nil
+	h.resentTimes = nil
+	h.Tx = false
+	h.Confirm = false
+	h.Dead = true
+	h.Parked = true
+	h.Resumed = true
+	h.Resent = nil
+	h.grant = grant{}
 	m.touch(h)
 }
 
@@ -109,8 +118,11 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	s.Epoch++
 	s.setNode(m.batch.Node)
 	s.Incarnation = m.batch.Incarnation
-	s.Failed, s.Crashed = false, false
-	s.Left, s.Adopt, s.Released = 0, 0, 0
+	s.Failed = false
+	s.Crashed = false
+	s.Left = 0
+	s.Adopt = 0
+	s.Released = 0
 	for _, h := range s.channels {
 		m.reclaim(h, s.KeepInFlight && !changed, changed)
 		if h.flight.Len() > 0 || len(h.consumers) > 0 {
@@ -122,9 +134,11 @@ func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 // reclaim prepares a parked channel for a new connection. Its deliveries become owed unless keep is
 // set. With failed, the client's process has changed, and each counts as a failed delivery.
 func (m *Machine) reclaim(h *channel, keep, failed bool) {
-	h.Owed, h.OwedGets = 0, 0
+	h.Owed = 0
+	h.OwedGets = 0
 	for _, c := range h.consumers {
-		c.Owed, c.Cursor = 0, 0
+		c.Owed = 0
+		c.Cursor = 0
 		m.touch(c)
 	}
 	h.restartRuns(m.header.Stamp)
@@ -196,7 +210,8 @@ func (m *Machine) owedOne(h *channel, r *ledger.Record) {
 	}
 }
 
-// holder is the consumer of the channel that a delivery was made to; nil if it is not there any more.
+// holder is the consumer of the channel that a delivery was made to; nil if it is not there any
+// more.
 func (m *Machine) holder(h *channel, r *ledger.Record) *consumer {
 	if c := h.session.vhost.consumerByNumber(r.Consumer); c != nil && c.channel == h {
 		return c
@@ -235,8 +250,8 @@ func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 	}
 }
 
-// writtenAgain renews windows for what was sent again and has reached the socket with delivery tag. It answers the highest
-// of the new tags that have.
+// writtenAgain renews windows for what was sent again and has reached the socket with delivery tag.
+// It answers the highest of the new tags that have.
 func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	m.steps += len(h.Resent) * 2 * stepsVisit
 	h.resentTimes = nil

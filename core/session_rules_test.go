@@ -80,7 +80,10 @@ func (w *world) consume(h *wChannel, name, tag string, noAck bool) {
 	if c.channel != h {
 		w.move(c, h)
 	}
-	c.tag, c.noAck, c.claim, c.limit = tag, noAck, false, h.prefetch
+	c.tag = tag
+	c.noAck = noAck
+	c.claim = false
+	c.limit = h.prefetch
 	if noAck {
 		c.limit = 0
 	}
@@ -161,7 +164,9 @@ func (w *world) cancel(h *wChannel, tag string) {
 func (w *world) publish(h *wChannel, name string, p wPublish) {
 	s := h.session
 	if p.queue = w.queues[name]; s.key == "" {
-		p.id, p.name, p.sequence = "", "", 0
+		p.id = ""
+		p.name = ""
+		p.sequence = 0
 	}
 	if h.tx {
 		h.published = append(h.published, p)
@@ -273,7 +278,10 @@ func (h *wChannel) meant(x *entry.Settle) (tags []uint64, good bool) {
 			epoch = h.sent[last]
 		}
 	}
-	there := func(tag uint64) bool { f := h.flight[tag]; return f != nil && !f.noAck && !f.gathered }
+	there := func(tag uint64) bool {
+		f := h.flight[tag]
+		return f != nil && !f.noAck && !f.gathered
+	}
 	named := h.session.key != ""
 	for _, tag := range h.tags() {
 		same := !x.Multiple || !named || h.sent[tag] == epoch && epoch != 0

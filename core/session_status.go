@@ -14,8 +14,8 @@ const (
 
 func (s SessionState) String() string { return [...]string{"new", "resumed", "taken-over"}[s] }
 
-// An epoch is a generation (of the cluster: each promotion of a standby raises it) and the count of the session's
-// attachments in it, in one number that orders them.
+// An epoch is a generation (of the cluster: each promotion of a standby raises it) and the count of
+// the session's attachments in it, in one number that orders them.
 const epochCounterBits = 40
 
 // EpochParts takes an epoch apart.
@@ -23,7 +23,8 @@ func EpochParts(epoch uint64) (generation, counter uint64) {
 	return epoch >> epochCounterBits, epoch & (1<<epochCounterBits - 1)
 }
 
-// SessionStatus is what a client may know of its session. Apply makes it, so that it is right after a failover too.
+// SessionStatus is what a client may know of its session. Apply makes it, so that it is right after
+// a failover too.
 type SessionStatus struct {
 	State        SessionState
 	Expiry       uint32 // seconds
@@ -62,7 +63,13 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 }
 
 func (s *session) status() *SessionStatus {
-	x := &SessionStatus{State: s.State, Expiry: s.Expiry, KeepInFlight: s.KeepInFlight, InFlight: s.flying - s.noAck, Released: int(s.Released)}
+	x := &SessionStatus{
+		State:        s.State,
+		Expiry:       s.Expiry,
+		KeepInFlight: s.KeepInFlight,
+		InFlight:     s.flying - s.noAck,
+		Released:     int(s.Released),
+	}
 	listed := 0
 	for _, h := range s.channels {
 		c := ChannelStatus{Number: h.Number, Highest: h.LastTag}

@@ -15,7 +15,8 @@ const (
 // tellTaken tells a connection that it has lost its session to another one.
 func (m *Machine) tellTaken(s *session) {
 	if e := m.emit(s, EffectDetached, 0); e != nil {
-		e.Command, e.Text = entry.KindAttach, takenText
+		e.Command = entry.KindAttach
+		e.Text = takenText
 	}
 }
 
@@ -32,7 +33,8 @@ func (s *session) follow(process string) {
 	s.Former = append(slices.Clip(s.Former), digest)
 }
 
-// noteTakeover remembers that the present attachment is ended by one of the same process, in case it still answers.
+// noteTakeover remembers that the present attachment is ended by one of the same process, in case
+// it still answers.
 func (s *session) noteTakeover(stamp int64) {
 	if len(s.Takeovers) >= takeoversMax {
 		s.Takeovers = slices.Delete(s.Takeovers, 0, 1)
@@ -40,7 +42,8 @@ func (s *session) noteTakeover(stamp int64) {
 	s.Takeovers = append(s.Takeovers, takeover{Epoch: s.Epoch, Stamp: stamp})
 }
 
-// applyAnswered counts a takeover of a connection that was alive. Two that fight over a session would do so for ever.
+// applyAnswered counts a takeover of a connection that was alive. Two that fight over a session
+// would do so for ever.
 func (m *Machine) applyAnswered(x *entry.Answered) {
 	s := m.session[x.Session]
 	if s == nil {
@@ -64,13 +67,15 @@ func (m *Machine) applyAnswered(x *entry.Answered) {
 
 // contend detaches a session that is fought over, and has it refuse everybody for a while.
 func (m *Machine) contend(s *session) {
-	s.Contended, s.Takeovers = m.header.Stamp+contendedWait, nil
+	s.Contended = m.header.Stamp + contendedWait
+	s.Takeovers = nil
 	m.touch(s)
 	if !s.attached() {
 		return
 	}
 	if e := m.emit(s, EffectDetached, 0); e != nil {
-		e.Command, e.Text = entry.KindAnswered, contendedText
+		e.Command = entry.KindAnswered
+		e.Text = contendedText
 	}
 	m.detach(s, lost)
 }

@@ -50,7 +50,8 @@ func TestWhatIsSentAgainHasTheWindowOfAConsumerWithoutPrefetch(t *testing.T) {
 	if n := delivered(d.Batch(1, &entry.Written{Ref: ref, Tag: windowMessages + 5})); n != windowMessages {
 		t.Errorf("%d deliveries after all that were sent were written, want %d", n, windowMessages)
 	}
-	// Five of those were new: what is left of them comes once the last one that was sent again is written.
+	// Five of those were new: what is left of them comes once the last one that was sent again is
+	// written.
 	fx = only(d.Batch(1, &entry.Written{Ref: ref, Tag: 2 * windowMessages}), core.EffectDelivered)
 	if len(fx) != 5 || fx[0].Tag != 2*windowMessages+6 {
 		t.Errorf("%d deliveries once all that was sent again is written, want the 5 that are left", len(fx))
@@ -74,8 +75,8 @@ func TestNewDeliveriesFollowOnceAllIsSentAgain(t *testing.T) {
 	}
 }
 
-// TestIdleSessionsAreSmall: 100,000 detached sessions take 200 MB at most. An exclusive queue with a consumer takes more
-// than its session.
+// TestIdleSessionsAreSmall: 100,000 detached sessions take 200 MB at most. An exclusive queue with
+// a consumer takes more than its session.
 func TestIdleSessionsAreSmall(t *testing.T) {
 	const sessions = 20_000
 	for _, c := range []struct {
@@ -103,8 +104,8 @@ func heap() int64 {
 	return int64(s.HeapAlloc)
 }
 
-// idle makes a machine with detached sessions, each with a channel that has a prefetch, and with queues an exclusive queue
-// and a consumer of it.
+// idle makes a machine with detached sessions, each with a channel that has a prefetch, and with
+// queues an exclusive queue and a consumer of it.
 func idle(t testing.TB, sessions int, queues bool) *core.Machine {
 	m := core.New(1)
 	index, seq := uint64(1), uint64(0)
@@ -114,7 +115,9 @@ func idle(t testing.TB, sessions int, queues bool) *core.Machine {
 			t.Fatal(err)
 		}
 	}
-	apply(coretest.Entry(1, entry.Batch{Commands: entry.Append(entry.Append(nil, &entry.NodeUp{Node: 1, Nonce: 1}), &entry.VhostCreate{ID: "v", Name: "/"})}))
+	apply(coretest.Entry(1, entry.Batch{
+		Commands: entry.Append(entry.Append(nil, &entry.NodeUp{Node: 1, Nonce: 1}), &entry.VhostCreate{ID: "v", Name: "/"}),
+	}))
 	for i := range sessions {
 		name := fmt.Sprintf("session-%08d-0123456789abcdef", i)
 		ref := entry.Ref{Session: uint64(i + 1), Epoch: 1, Channel: 1}
@@ -220,7 +223,8 @@ func TestAttachesOfAbsurdSizeAreRefused(t *testing.T) {
 func TestManyProcessesDoNotGrowASession(t *testing.T) {
 	d := named(t)
 	attach := func(process int) bool {
-		return len(only(d.Batch(1, &entry.Attach{Vhost: "/", Key: "p", Expiry: 60, Process: fmt.Sprint(process)}), core.EffectAttached)) == 1
+		return len(only(d.Batch(1, &entry.Attach{Vhost: "/", Key: "p", Expiry: 60, Process: fmt.Sprint(process)}),
+			core.EffectAttached)) == 1
 	}
 	for i := range 300 {
 		if !attach(i) {
@@ -240,10 +244,20 @@ func TestManyProcessesDoNotGrowASession(t *testing.T) {
 func TestSessionPoliciesAreFoundByConnectionAndUser(t *testing.T) {
 	d := named(t)
 	set := func(name, pattern, user string, priority int64, operator bool, definition []byte) {
-		d.Control(&entry.PolicySet{Vhost: "/", Name: name, Pattern: pattern, ApplyTo: "connections", Priority: priority, Operator: operator, Definition: definition})
+		d.Control(&entry.PolicySet{
+			Vhost:      "/",
+			Name:       name,
+			Pattern:    pattern,
+			ApplyTo:    "connections",
+			Priority:   priority,
+			Operator:   operator,
+			Definition: definition,
+		})
 	}
-	set("all", ".*", "", 0, false, table("session", "connection-name", "session-expiry", int32(30), "session-dedup-headers", []any{"a", "b"}))
-	set("app", "^app-", "", 5, false, table("session", "client-id", "session-dedup", "message-id", "session-inflight", "keep", "session-dedup-headers", "c"))
+	set("all", ".*", "", 0, false,
+		table("session", "connection-name", "session-expiry", int32(30), "session-dedup-headers", []any{"a", "b"}))
+	set("app", "^app-", "", 5, false,
+		table("session", "client-id", "session-dedup", "message-id", "session-inflight", "keep", "session-dedup-headers", "c"))
 	set("bob", ".*", "", 9, false, table("session-user", "^bob$", "session-expiry", int32(7)))
 	set("ops", "^ops", "", -1, true, table("session-expiry", int32(1)))
 	d.Control(&entry.PolicySet{Vhost: "/", Name: "queues", Pattern: ".*", ApplyTo: "all", Priority: 99})
@@ -260,16 +274,18 @@ func TestSessionPoliciesAreFoundByConnectionAndUser(t *testing.T) {
 	if got := fmt.Sprint(d.Machine.SessionPolicy("none", "alice", "x")); got != "{  -1   [] }" {
 		t.Errorf("a vhost that is not there has %s", got)
 	}
-	for _, bad := range [][]byte{table("session", "always"), table("session", int32(1)), table("session-user", "("), table("session-user", int32(1)),
-		table("session-expiry", int32(-1)), table("session-dedup", "on"), table("session-inflight", "drop"), table("session-dedup-headers", []any{int32(1)})} {
+	for _, bad := range [][]byte{table("session", "always"), table("session", int32(1)),
+		table("session-user", "("), table("session-user", int32(1)),
+		table("session-expiry", int32(-1)), table("session-dedup", "on"), table("session-inflight", "drop"),
+		table("session-dedup-headers", []any{int32(1)})} {
 		if core.CheckPolicy(&entry.PolicySet{Vhost: "/", Name: "p", ApplyTo: "connections", Definition: bad}) == nil {
 			t.Errorf("a policy with %q was taken", bad)
 		}
 	}
 }
 
-// TestAPromotionKeepsNamedSessions: with what they have in flight, under a generation of its own. Their time begins with the
-// first leader, however long the promotion was in coming.
+// TestAPromotionKeepsNamedSessions: with what they have in flight, under a generation of its own.
+// Their time begins with the first leader, however long the promotion was in coming.
 func TestAPromotionKeepsNamedSessions(t *testing.T) {
 	d := named(t)
 	d.Batch(1, publish("x"), &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true})
@@ -294,7 +310,8 @@ func TestAPromotionKeepsNamedSessions(t *testing.T) {
 	ref := entry.Ref{Session: fx[0].Session, Epoch: fx[0].Epoch, Channel: 1}
 	fx = apply(&entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true},
 		&entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.Publish{Ref: ref, Record: coretest.Record("", "q", nil, "new")})
-	if again := only(fx, core.EffectDelivered); len(only(fx, core.EffectRefused)) > 0 || len(again) != 2 || again[0].Tag != 1 || again[1].Tag < 1<<30 {
+	if again := only(fx, core.EffectDelivered); len(only(fx, core.EffectRefused)) > 0 ||
+		len(again) != 2 || again[0].Tag != 1 || again[1].Tag < 1<<30 {
 		t.Errorf("after the promotion come %+v", fx)
 	}
 	if got, want := s.Machine.Fingerprint(), s.Machine.Recompute(); got != want {
@@ -342,19 +359,22 @@ func TestNothingIsSentAgainWhileAClusterDrains(t *testing.T) {
 	if n := delivered(d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.Settle{Ref: ref, First: 1, Last: 1})); n != 0 {
 		t.Errorf("%d deliveries while the cluster drains", n)
 	}
-	if fx := only(d.Control(&entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "s"}), core.EffectDelivered); len(fx) != 1 || fx[0].Tag != 2 || !fx[0].Redelivered {
+	if fx := only(d.Control(&entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "s"}), core.EffectDelivered); len(fx) != 1 ||
+		fx[0].Tag != 2 || !fx[0].Redelivered {
 		t.Errorf("afterwards come %+v, want delivery 2", fx)
 	}
 }
 
-// TestARefusalReachesASessionWhoseChannelIsParked: what the node did not let through may be what would have opened it.
+// TestARefusalReachesASessionWhoseChannelIsParked: what the node did not let through may be what
+// would have opened it.
 func TestARefusalReachesASessionWhoseChannelIsParked(t *testing.T) {
 	d := named(t)
 	fill(d, 1, "x")
 	d.Batch(1, &entry.Get{Ref: ref, Queue: "q"})
 	e := only(d.Batch(1, &entry.Attach{Vhost: "/", Key: "k", Expiry: 60}), core.EffectAttached)[0]
 	parked := entry.Ref{Session: e.Session, Epoch: e.Epoch, Channel: 1}
-	fx := only(d.Batch(1, &entry.Refuse{Ref: parked, Command: entry.KindChannelOpen, Code: uint8(core.CodeNotAllowed), Text: "limit"}), core.EffectRefused)
+	fx := only(d.Batch(1, &entry.Refuse{Ref: parked, Command: entry.KindChannelOpen, Code: uint8(core.CodeNotAllowed), Text: "limit"}),
+		core.EffectRefused)
 	if len(fx) != 1 || fx[0].Text != "limit" {
 		t.Errorf("refused with %+v", fx)
 	}
@@ -368,13 +388,19 @@ func marked(ref entry.Ref, id string) *entry.Publish {
 	return &entry.Publish{Ref: ref, DedupID: []byte(id), Record: coretest.Record("", "q", nil, "x")}
 }
 
-// TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays: an entry has the batches of nodes and the leader's tick.
+// TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays: an entry has the batches of nodes and the
+// leader's tick.
 func TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays(t *testing.T) {
 	d := named(t)
 	d.Batch(1, marked(ref, "a"))
 	d.Stamp += 660_000 // the session's expiry and ten minutes
 	incarnation, _, seq := d.Machine.Incarnation(1)
-	d.Apply(coretest.Entry(d.Stamp, entry.Batch{Node: 1, Incarnation: incarnation, Seq: seq + 1, Commands: entry.Append(nil, marked(ref, "b"))},
+	d.Apply(coretest.Entry(d.Stamp, entry.Batch{
+		Node:        1,
+		Incarnation: incarnation,
+		Seq:         seq + 1,
+		Commands:    entry.Append(nil, marked(ref, "b")),
+	},
 		entry.Batch{Commands: entry.Append(nil, &entry.Tick{})}))
 	d.Batch(1, marked(ref, "a"))
 	if q := coretest.Queues(d.Machine, "/")[0]; q.Ready != 2 {

@@ -46,7 +46,10 @@ func (x *ramble) Fatalf(format string, args ...any) {
 }
 
 // Fatal is Fatalf for coretest.
-func (x *ramble) Fatal(args ...any) { x.Helper(); x.Fatalf("%s", fmt.Sprint(args...)) }
+func (x *ramble) Fatal(args ...any) {
+	x.Helper()
+	x.Fatalf("%s", fmt.Sprint(args...))
+}
 
 func (x *ramble) run(operations int) {
 	x.d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.NodeUp{Node: 2, Nonce: 7}, &entry.VhostCreate{ID: "v1", Name: "/"})
@@ -60,8 +63,15 @@ func (x *ramble) run(operations int) {
 	}{
 		{wQueue{name: deadQueue, limit: -1}, nil},
 		{wQueue{name: "a", limit: -1}, nil},
-		{wQueue{name: "limited", limit: 2}, table("x-queue-type", "quorum", "x-delivery-limit", int32(2), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", deadQueue)},
-		{wQueue{name: "short", limit: -1, ttl: 300}, table("x-message-ttl", int32(300), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", deadQueue)},
+		{
+			wQueue{name: "limited", limit: 2},
+			table("x-queue-type", "quorum", "x-delivery-limit", int32(2),
+				"x-dead-letter-exchange", "", "x-dead-letter-routing-key", deadQueue),
+		},
+		{
+			wQueue{name: "short", limit: -1, ttl: 300},
+			table("x-message-ttl", int32(300), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", deadQueue),
+		},
 		{wQueue{name: "single", limit: -1, single: true}, table("x-single-active-consumer", true)},
 	} {
 		x.w.queues[q.name] = &q.wQueue
@@ -81,7 +91,8 @@ func (x *ramble) note(format string, args ...any) {
 	x.log = append(x.log, fmt.Sprintf("%d: ", x.d.Stamp)+fmt.Sprintf(format, args...))
 }
 
-// validate has the world look at the effects of a command, and at those of the ticks that are due then.
+// validate has the world look at the effects of a command, and at those of the ticks that are due
+// then.
 func (x *ramble) validate(effects []core.Effect) {
 	for i := range effects {
 		x.log = append(x.log, "    "+coretest.Format(&effects[i]))
@@ -112,12 +123,35 @@ func (x *ramble) step() {
 		weight int
 		do     func()
 	}
-	steps := []step{{3, x.someAttach}, {2, x.detach}, {1, x.end}, {1, x.nodeDown}, {1, x.crash}, {4, x.comeBack}, {1, x.fight}, {1, x.leaderUp}, {1, x.closeSession},
-		{2, x.answer}, {4, x.wait}, {1, x.restart}, {1, x.stale},
-		{3, x.onChannel(x.openAnother)}, {1, x.onChannel(x.closeChannel)}, {2, x.onChannel(x.qos)}, {6, x.onChannel(x.consume)},
-		{1, x.onChannel(x.cancel)}, {3, x.onChannel(x.get)}, {14, x.onChannel(x.publish)}, {10, x.onChannel(x.settle)},
-		{1, x.onChannel(x.recover)}, {3, x.onChannel(x.written)}, {1, x.onChannel(x.modes)}, {2, x.onChannel(x.transact)},
-		{2, x.onChannel(x.declare)}, {1, x.onChannel(x.remove)}}
+	steps := []step{
+		{3, x.someAttach},
+		{2, x.detach},
+		{1, x.end},
+		{1, x.nodeDown},
+		{1, x.crash},
+		{4, x.comeBack},
+		{1, x.fight},
+		{1, x.leaderUp},
+		{1, x.closeSession},
+		{2, x.answer},
+		{4, x.wait},
+		{1, x.restart},
+		{1, x.stale},
+		{3, x.onChannel(x.openAnother)},
+		{1, x.onChannel(x.closeChannel)},
+		{2, x.onChannel(x.qos)},
+		{6, x.onChannel(x.consume)},
+		{1, x.onChannel(x.cancel)},
+		{3, x.onChannel(x.get)},
+		{14, x.onChannel(x.publish)},
+		{10, x.onChannel(x.settle)},
+		{1, x.onChannel(x.recover)},
+		{3, x.onChannel(x.written)},
+		{1, x.onChannel(x.modes)},
+		{2, x.onChannel(x.transact)},
+		{2, x.onChannel(x.declare)},
+		{1, x.onChannel(x.remove)},
+	}
 	all := 0
 	for _, s := range steps {
 		all += s.weight
@@ -196,9 +230,14 @@ func (x *ramble) someAttach() {
 		x.attach(entry.Attach{Key: pick(x, "k", "l")})
 		return
 	}
-	x.attach(entry.Attach{Key: pick(x, "", "k", "k", "k", "l", "m"), Process: pick(x, "", "", "A", "A", "B"),
-		Expiry: pick(x, uint32(60), 60, 60, 0, 5), Expect: pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectAny, entry.ExpectResume, entry.ExpectNew),
-		KeepInFlight: x.coin(3), KeepOnClose: x.coin(3)})
+	x.attach(entry.Attach{
+		Key:          pick(x, "", "k", "k", "k", "l", "m"),
+		Process:      pick(x, "", "", "A", "A", "B"),
+		Expiry:       pick(x, uint32(60), 60, 60, 0, 5),
+		Expect:       pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectAny, entry.ExpectResume, entry.ExpectNew),
+		KeepInFlight: x.coin(3),
+		KeepOnClose:  x.coin(3),
+	})
 }
 
 func (x *ramble) detach() {
@@ -254,8 +293,8 @@ func (x *ramble) down(node uint64) {
 	x.validate(x.d.Control(&entry.NodeUp{Node: node, Nonce: x.r.Uint64() | 1}))
 }
 
-// crash has two sessions on one node take turns at a queue's messages and lose their connections at once, while a third waits for what
-// they leave.
+// crash has two sessions on one node take turns at a queue's messages and lose their connections at
+// once, while a third waits for what they leave.
 func (x *ramble) crash() {
 	crashed := uint64(1 + x.one(2))
 	x.attachOn(3-crashed, entry.Attach{})
@@ -286,8 +325,9 @@ func (x *ramble) crash() {
 	x.waitFor(pick(x, int64(60_000), 61_000))
 }
 
-// comeBack has a session with several consumers of one queue lose its connection with deliveries in flight, and its client come back to some
-// of them on other channels or under other tags, some in a transaction, and wait until what it has not adopted goes back.
+// comeBack has a session with several consumers of one queue lose its connection with deliveries in
+// flight, and its client come back to some of them on other channels or under other tags, some in a
+// transaction, and wait until what it has not adopted goes back.
 func (x *ramble) comeBack() {
 	a := entry.Attach{Key: pick(x, "k", "l"), Expiry: 60, KeepInFlight: x.coin(4)}
 	queue, tags := pick(x, "a", "a", "limited", "single"), []string{"t", "u", "v"}
@@ -346,7 +386,8 @@ func (x *ramble) fight() {
 	}
 }
 
-// onOne does something on a channel of the session with a key, one of two; nothing where that has failed.
+// onOne does something on a channel of the session with a key, one of two; nothing where that has
+// failed.
 func (x *ramble) onOne(key string, do func(*wChannel)) {
 	s := x.w.find(key)
 	if s == nil || s.node == 0 || s.failed {
@@ -422,10 +463,16 @@ func (x *ramble) stale() {
 		return
 	}
 	if s.node != 0 { // nor does another node speak for it
-		x.validate(x.d.Batch(3-s.node, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch, Channel: 1}, Record: coretest.Record("", "a", nil, "of another node")}))
+		x.validate(x.d.Batch(3-s.node, &entry.Publish{
+			Ref:    entry.Ref{Session: s.id, Epoch: s.epoch, Channel: 1},
+			Record: coretest.Record("", "a", nil, "of another node"),
+		}))
 	}
 	x.note("s%d stale", s.id)
-	x.validate(x.d.Batch(1, &entry.Publish{Ref: entry.Ref{Session: s.id, Epoch: s.epoch - 1, Channel: 1}, Record: coretest.Record("", "a", nil, "stale")}))
+	x.validate(x.d.Batch(1, &entry.Publish{
+		Ref:    entry.Ref{Session: s.id, Epoch: s.epoch - 1, Channel: 1},
+		Record: coretest.Record("", "a", nil, "stale"),
+	}))
 }
 
 func (x *ramble) queue() string { return pick(x, slices.Sorted(maps.Keys(x.w.queues))...) }

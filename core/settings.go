@@ -11,7 +11,8 @@ import (
 // none is a limit or a time that is not set.
 const none = -1
 
-// expiryMax is the longest TTL, expiry or time-out that is accepted: ten years, as RabbitMQ has it, in milliseconds.
+// expiryMax is the longest TTL, expiry or time-out that is accepted: ten years, as RabbitMQ has it,
+// in milliseconds.
 const expiryMax = 10 * 365 * 24 * 3600 * 1000
 
 // priorityMax is the highest priority of a message, and the most that x-max-priority may say.
@@ -112,7 +113,8 @@ func settingsOf(t message.Table) settings {
 	return s
 }
 
-// argumentCheck judges the value of an argument; "" is good, anything else what RabbitMQ says is wrong.
+// argumentCheck judges the value of an argument; "" is good, anything else what RabbitMQ says is
+// wrong.
 type argumentCheck func(value any, t message.Table) string
 
 var (
@@ -120,8 +122,8 @@ var (
 	checkRetry    = oneOf("invalid_delayed_retry_type", retryNames...)
 )
 
-// queueChecks are the arguments that RabbitMQ knows for queues, with the types that have each, in the order of judgement. Those
-// without a check mean nothing here.
+// queueChecks are the arguments that RabbitMQ knows for queues, with the types that have each, in
+// the order of judgement. Those without a check mean nothing here.
 var queueChecks = []struct {
 	key   string
 	of    queueTypes
@@ -155,7 +157,8 @@ var queueChecks = []struct {
 	{"x-stream-max-segment-size-bytes", stream, nil},
 }
 
-// rejects says whether queues of the types have no such argument, while others have it. What no type has is nobody's business.
+// rejects says whether queues of the types have no such argument, while others have it. What no
+// type has is nobody's business.
 func (of queueTypes) rejects(argument string) bool {
 	for i := range queueChecks {
 		if x := &queueChecks[i]; x.key == argument {
@@ -165,8 +168,9 @@ func (of queueTypes) rejects(argument string) bool {
 	return false
 }
 
-// SplitArguments parts a queue's arguments: the names of those that its type lacks, for which a client that declares it is
-// refused, and a table of all others. Definitions of other versions may have some.
+// SplitArguments parts a queue's arguments: the names of those that its type lacks, for which a
+// client that declares it is refused, and a table of all others. Definitions of other versions may
+// have some.
 func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
 	t := tableOf(arguments)
 	of := typeOf(t)
@@ -182,8 +186,8 @@ func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
 	return message.AppendTable(nil, rest), unsupported
 }
 
-// checkQueueArguments refuses arguments of a new queue that are malformed, of the wrong type or out of range, or that its type
-// lacks.
+// checkQueueArguments refuses arguments of a new queue that are malformed, of the wrong type or out
+// of range, or that its type lacks.
 func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string) {
 	t, err := message.ParseTable(arguments)
 	if err != nil {
@@ -217,7 +221,8 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 	return CodeOK, ""
 }
 
-// checkQueueType accepts classic and quorum, which mean the same replicated queue here, and streams where the log may have them.
+// checkQueueType accepts classic and quorum, which mean the same replicated queue here, and streams
+// where the log may have them.
 func (v *vhost) checkQueueType(name string, t message.Table) (Code, string) {
 	value, ok := t.Get(argumentQueueType)
 	if !ok || value == "classic" || value == queueTypeQuorum || value == queueTypeStream && v.header.Level >= entry.LevelStreams {

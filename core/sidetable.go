@@ -5,15 +5,17 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Some messages have more than a record: the pieces of a big body, annotations. Each such thing lies beside the
-// message: in a row of a side table, under the message's number, for as long as queues and deliveries refer to the
-// message. The flags of a reference say whether there is anything: flagFragmented for pieces, flagSideData for all
-// else. So side tables cost a plain message one test of its flags.
+// Some messages have more than a record: the pieces of a big body, annotations. Each such thing
+// lies beside the message: in a row of a side table, under the message's number, for as long as
+// queues and deliveries refer to the message. The flags of a reference say whether there is
+// anything: flagFragmented for pieces, flagSideData for all else. So side tables cost a plain
+// message one test of its flags.
 //
-// Side rows come and go by this file alone. A new table is a type that implements sideTable, a line in sideTables,
-// and a field in beside for what its rows are made of.
+// Side rows come and go by this file alone. A new table is a type that implements sideTable, a line
+// in sideTables, and a field in beside for what its rows are made of.
 
-// sideData is what is to lie beside a message that is about to enter queues; the zero value is nothing.
+// sideData is what is to lie beside a message that is about to enter queues; the zero value is
+// nothing.
 type sideData struct {
 	of          uint64         // the message that this one is made of: what lies beside it is passed on; 0 for none
 	parts       []message.Part // of a big body
@@ -63,8 +65,8 @@ func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	}
 }
 
-// layMore has x lie beside r, one reference to a message that is in its queues already. All rows count the references with
-// the flag.
+// layMore has x lie beside r, one reference to a message that is in its queues already. All rows
+// count the references with the flag.
 func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	refs := uint32(1)
 	for i := range m.sides {

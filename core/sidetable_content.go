@@ -31,8 +31,8 @@ func (t *contentRow) code(c *rowCoder) {
 // contentTable is the side table of big messages.
 type contentTable struct{}
 
-// lay implements sideTable. A message that is made of another one shares its pieces, and has references of its own to
-// them.
+// lay implements sideTable. A message that is made of another one shares its pieces, and has
+// references of its own to them.
 func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	parts := x.parts
 	if from := v.contents.of[x.of]; from != nil {
@@ -70,7 +70,8 @@ func (contentTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// contentOf says where a message's content is. The record itself comes along where the entry at hand carries it.
+// contentOf says where a message's content is. The record itself comes along where the entry at
+// hand carries it.
 func (m *Machine) contentOf(v *vhost, r *ready.Ref) (c Content) {
 	m.locate(&c, v, r)
 	return c

@@ -91,7 +91,8 @@ func TestAQueuesBytesAreThoseOfItsMessagesAndTheirPieces(t *testing.T) {
 		for _, when := range []string{"", " and loaded"} {
 			q, _ := d.Machine.Queue("/", "q")
 			if q.ReadyBytes != step.ready || q.UnacknowledgedBytes != step.flying {
-				t.Errorf("%s%s: %d bytes ready and %d in flight, want %d and %d", step.name, when, q.ReadyBytes, q.UnacknowledgedBytes, step.ready, step.flying)
+				t.Errorf("%s%s: %d bytes ready and %d in flight, want %d and %d",
+					step.name, when, q.ReadyBytes, q.UnacknowledgedBytes, step.ready, step.flying)
 			}
 			d.Restart()
 		}

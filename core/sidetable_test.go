@@ -11,8 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// Witnessed has machines keep one more side table. Its rows lie beside every message that has anything beside it, and
-// say which message was published at first: so a test can tell whether side rows go where their message goes.
+// Witnessed has machines keep one more side table. Its rows lie beside every message that has
+// anything beside it, and say which message was published at first: so a test can tell whether side
+// rows go where their message goes.
 func Witnessed(make func(group uint64) *Machine) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := make(group)
@@ -79,8 +80,8 @@ func (w witnesses) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// AuditWitnesses checks that of all messages with the same record, which is where the published one's was written, the
-// witnesses name the same origin, and of others another one.
+// AuditWitnesses checks that of all messages with the same record, which is where the published
+// one's was written, the witnesses name the same origin, and of others another one.
 func AuditWitnesses(m *Machine) (messages int, err error) {
 	w := m.sides[len(m.sides)-1].sideTable.(witnesses)
 	var wrong []error

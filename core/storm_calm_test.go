@@ -15,8 +15,9 @@ type published struct {
 	id      string
 }
 
-// calm looks at what an entry does to each message: none may vanish but for a reason that the entry gives, none comes back, what is known of
-// it stays, nothing overtakes, and what was taken in is not taken in again.
+// calm looks at what an entry does to each message: none may vanish but for a reason that the entry
+// gives, none comes back, what is known of it stays, nothing overtakes, and what was taken in is
+// not taken in again.
 type calm struct {
 	off   bool // its rules assume that a command takes effect in its own entry
 	t     coretest.TB
@@ -89,7 +90,8 @@ func (c *calm) after(effects []core.Effect) {
 
 // same checks what must not change of a message, or only grow.
 func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
-	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires || old.Redelivered && !x.Redelivered || x.Failures < old.Failures {
+	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires ||
+		old.Redelivered && !x.Redelivered || x.Failures < old.Failures {
 		c.t.Fatalf("message %d of queue %d was %+v and is %+v", at.Number, at.Queue, old, x)
 	}
 	if x.Remarks != old.Remarks && !c.remarked {
@@ -108,14 +110,16 @@ func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool
 	if old.Expires != 0 && old.Expires <= c.d.Machine.Stamp() || look.Limited || c.queues[[2]uint32{at.Vhost, at.Queue}].Limited {
 		return true
 	}
-	if old.Died != 0 && !c.only(entry.KindPublish, entry.KindFragment, entry.KindConsume, entry.KindGet, entry.KindWritten, entry.KindSettle) {
+	if old.Died != 0 && !c.only(entry.KindPublish, entry.KindFragment, entry.KindConsume,
+		entry.KindGet, entry.KindWritten, entry.KindSettle) {
 		return true
 	}
 	if c.refused && (old.Place == core.CopyUnwritten || len(c.cmds) > 1) { // it may have been taken in this very batch
 		return true
 	}
 	limited := look.DeliveryLimit >= 0 && int64(old.Failures) >= look.DeliveryLimit
-	if old.Place == core.CopyInFlight && limited && (c.refused || !c.only(entry.KindPublish, entry.KindFragment, entry.KindConsume, entry.KindGet, entry.KindWritten)) {
+	if old.Place == core.CopyInFlight && limited &&
+		(c.refused || !c.only(entry.KindPublish, entry.KindFragment, entry.KindConsume, entry.KindGet, entry.KindWritten)) {
 		return true
 	}
 	for _, cmd := range c.cmds {
@@ -136,7 +140,8 @@ func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool
 			if c.holds(&x.Ref, old) && (old.Place == core.CopyUnwritten || len(c.cmds) > 1) {
 				return true
 			}
-		case *entry.Get, *entry.Consume, *entry.Publish, *entry.Fragment: // what is given away without acknowledgement is still there, unwritten
+			// what is given away without acknowledgement is still there, unwritten
+		case *entry.Get, *entry.Consume, *entry.Publish, *entry.Fragment:
 		default:
 			if old.Place == core.CopyUnwritten || len(c.cmds) > 1 {
 				return true
@@ -164,7 +169,8 @@ func (c *calm) holds(r *entry.Ref, old *core.Copy) bool {
 	return old.Session == r.Session && old.Channel == r.Channel || len(c.cmds) > 1
 }
 
-// inOrder checks that nothing that has waited all along was overtaken by what is in flight now and was not.
+// inOrder checks that nothing that has waited all along was overtaken by what is in flight now and
+// was not.
 func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 	type first struct {
 		number   uint64
@@ -196,7 +202,8 @@ func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 	}
 }
 
-// answered checks that a lone publish on a channel that confirms is confirmed, nacked or refused, once.
+// answered checks that a lone publish on a channel that confirms is confirmed, nacked or refused,
+// once.
 func (c *calm) answered(effects []core.Effect) {
 	if len(c.cmds) != 1 {
 		return
@@ -224,14 +231,15 @@ func (c *calm) answered(effects []core.Effect) {
 // remembered is for how long what a session has published is known at least, in milliseconds.
 const remembered = 600_000
 
-// once checks that a lone publish which its session has identified does nothing where it was taken in before, and confirmed: else it may have
-// been refused and made a dead letter.
+// once checks that a lone publish which its session has identified does nothing where it was taken
+// in before, and confirmed: else it may have been refused and made a dead letter.
 func (c *calm) once(has map[core.CopyOf]core.Copy, confirmed bool) {
 	p, ok := c.cmds[0].(*entry.Publish)
 	if !ok || len(c.cmds) != 1 || len(p.DedupID) == 0 {
 		return
 	}
-	what, vhost := published{p.Session, string(p.DedupID)}, core.VhostNumber(c.d.Machine, p.Session)
+	what := published{p.Session, string(p.DedupID)}
+	vhost := core.VhostNumber(c.d.Machine, p.Session)
 	minted := core.MintedBy(c.d.Machine)[vhost]
 	if at, before := c.taken[what]; before && !p.First && c.d.Machine.Stamp() < at+remembered && minted != c.last[vhost] {
 		c.t.Fatalf("session %d has published %q at %d, and it is taken in again", p.Session, p.DedupID, at)

@@ -10,9 +10,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// inquest asks, after an entry of one command, of each dead letter that the entry has made: which message was it, why did that die, does the
-// letter say so, and has it gone where that message's queue sends it; and of each message that can only have died: where is its letter. What a
-// letter has to say and where it goes is worked out here anew; only finding the queues that an exchange leads to is the machine's own.
+// inquest asks, after an entry of one command, of each dead letter that the entry has made: which
+// message was it, why did that die, does the letter say so, and has it gone where that message's
+// queue sends it; and of each message that can only have died: where is its letter. What a letter
+// has to say and where it goes is worked out here anew; only finding the queues that an exchange
+// leads to is the machine's own.
 type inquest struct {
 	*calm
 	has     map[core.CopyOf]core.Copy
@@ -105,7 +107,8 @@ func (q *inquest) findVictims() {
 	}
 }
 
-// outcomes are the deaths that a message may have died, and whether something else may have become of it.
+// outcomes are the deaths that a message may have died, and whether something else may have become
+// of it.
 func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
 	if old.Place == core.CopyUnwritten {
 		return nil, true
@@ -143,7 +146,8 @@ func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []stri
 	return reasons, false
 }
 
-// die is what the letter of a message says that has died in a queue, and the keys by which it is sent on.
+// die is what the letter of a message says that has died in a queue, and the keys by which it is
+// sent on.
 func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string, died int64) (x core.Annotations, keys []string) {
 	if died == 0 {
 		died = q.d.Machine.Stamp()
@@ -152,7 +156,12 @@ func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string
 	x = core.Annotations{Key: look.Name, Moved: true, Exchange: look.Exchange, FirstQueue: look.Name, FirstReason: reason}
 	keys = []string{x.Key}
 	if old != nil {
-		x.Key, x.CC, x.Headers, x.Priority, x.Lowest, x.NewKey = old.Key, old.CC, old.Headers, old.Priority, old.Lowest, old.NewKey
+		x.Key = old.Key
+		x.CC = old.CC
+		x.Headers = old.Headers
+		x.Priority = old.Priority
+		x.Lowest = old.Lowest
+		x.NewKey = old.NewKey
 		keys = append(append([]string{x.Key}, old.CC...), old.BCC...)
 	}
 	if old != nil && old.Moved {
@@ -174,7 +183,8 @@ func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string
 	return x, keys
 }
 
-// leads answers the queues that a letter goes to, where none of them is too full; seed is the vhost's last message before it.
+// leads answers the queues that a letter goes to, where none of them is too full; seed is the
+// vhost's last message before it.
 func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, headers []byte, seed uint64) []uint32 {
 	routes := core.RoutesOf(q.d.Machine, vhost, x.Exchange, keys, headers, seed)
 	return slices.DeleteFunc(routes, func(id uint32) bool {
@@ -193,7 +203,8 @@ func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, header
 
 // explain finds the message that a letter was.
 func (q *inquest) explain(at core.MessageOf) {
-	letter, loc := q.letters[at], q.has[core.CopyOf{Vhost: at.Vhost, Queue: q.placed[at][0], Number: at.Number}].Loc
+	letter := q.letters[at]
+	loc := q.has[core.CopyOf{Vhost: at.Vhost, Queue: q.placed[at][0], Number: at.Number}].Loc
 	q.seen.letters++
 	for _, v := range q.victims[loc] {
 		for _, reason := range v.reasons {
@@ -244,8 +255,8 @@ type corpse struct {
 // corpsesMax is how many messages that may have died in passing are looked at.
 const corpsesMax = 400
 
-// inPassing looks for a message that was made and died in this very entry, and whose letter this is; the keys are those that sent it on. It
-// may not have looked at all.
+// inPassing looks for a message that was made and died in this very entry, and whose letter this
+// is; the keys are those that sent it on. It may not have looked at all.
 func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc message.Loc) (keys []string, found, all bool) {
 	var list []corpse
 	for _, v := range q.victims[loc] {
@@ -359,13 +370,15 @@ func (q *inquest) deaths() {
 				}
 			}
 			if kept == len(v.reasons) {
-				q.t.Fatalf("message %d of %s, annotations %+v, has died of %v, and there is no letter", v.at.Number, v.look.Name, v.annotations, v.reasons)
+				q.t.Fatalf("message %d of %s, annotations %+v, has died of %v, and there is no letter",
+					v.at.Number, v.look.Name, v.annotations, v.reasons)
 			}
 		}
 	}
 }
 
-// order checks that what died of one thing in one queue is in the order that it had there, or was settled in.
+// order checks that what died of one thing in one queue is in the order that it had there, or was
+// settled in.
 func (q *inquest) order() {
 	type cause struct {
 		vhost, queue uint32
@@ -397,7 +410,8 @@ func (q *inquest) order() {
 		for i := 1; i < len(list); i++ {
 			q.seen.ordered++
 			if list[i].number < list[i-1].number {
-				q.t.Fatalf("of what died of %+v, %d has letter %d, and %d behind it letter %d", at, list[i-1].at.Number, list[i-1].number, list[i].at.Number, list[i].number)
+				q.t.Fatalf("of what died of %+v, %d has letter %d, and %d behind it letter %d",
+					at, list[i-1].at.Number, list[i-1].number, list[i].at.Number, list[i].number)
 			}
 		}
 	}

@@ -23,7 +23,8 @@ type taken struct {
 	stamp       int64
 }
 
-// note remembers the entry's publishes by where their records lie, unless the entry has changed what becomes of them.
+// note remembers the entry's publishes by where their records lie, unless the entry has changed
+// what becomes of them.
 func (c *calm) note() {
 	if core.Topology(c.d.Machine) != c.topology {
 		return
@@ -39,7 +40,8 @@ func (c *calm) note() {
 		if core.IsNamed(c.d.Machine, p.Session) && p.Marked() && !p.First {
 			x.as = published{p.Session, fmt.Sprint(string(p.DedupID), " ", string(p.Publisher), p.Sequence)}
 		}
-		x.special = len(r.Exchange) > 0 || properties.Priority > 0 || x.annotations.Lowest || len(x.annotations.CC)+len(x.annotations.BCC) > 0
+		x.special = len(r.Exchange) > 0 || properties.Priority > 0 || x.annotations.Lowest ||
+			len(x.annotations.CC)+len(x.annotations.BCC) > 0
 		if n, err := strconv.ParseInt(properties.Expiration, 10, 64); err == nil {
 			x.ttl = n
 		}
@@ -59,7 +61,8 @@ func read(p *entry.Publish) (r message.Record, properties message.Properties) {
 	return r, properties
 }
 
-// annotationsOf is what the broker may have to know of a message to route it again; its headers it reads when it has died.
+// annotationsOf is what the broker may have to know of a message to route it again; its headers it
+// reads when it has died.
 func annotationsOf(r *message.Record, properties *message.Properties) core.Annotations {
 	headers, _ := message.ParseTable(properties.Headers)
 	return core.Annotations{Key: string(r.RoutingKey), CC: texts(headers, "CC"), BCC: texts(headers, "BCC"), Priority: properties.Priority,
@@ -77,8 +80,9 @@ func texts(t message.Table, key string) (list []string) {
 	return list
 }
 
-// marked checks that a message which is new to a queue has there the priority and the time that its publisher and the queue say, and beside it what
-// its death will need: whether it came at once, by a transaction, or after a delay.
+// marked checks that a message which is new to a queue has there the priority and the time that its
+// publisher and the queue say, and beside it what its death will need: whether it came at once, by
+// a transaction, or after a delay.
 func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
 	if core.Topology(c.d.Machine) != c.topology {
 		return
@@ -121,7 +125,8 @@ func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Qu
 	}
 }
 
-// again says whether another publish under the same name has been taken in, as far as its session remembers.
+// again says whether another publish under the same name has been taken in, as far as its session
+// remembers.
 func (c *calm) again(loc message.Loc, p *taken) bool {
 	if p.as == (published{}) {
 		return false

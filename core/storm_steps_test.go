@@ -39,9 +39,18 @@ func (x *storm) attach() {
 		x.leave()
 		return
 	}
-	a := &entry.Attach{Vhost: pick(x, "/", "/", "/", "/", "w"), User: pick(x, "u", "u", "u", "v"), Key: pick(x, "", "k", "k", "l", "l"), Process: pick(x, "", "A", "A", "B"),
-		Expiry: pick(x, uint32(60), 60, 5, 0), Expect: pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectAny, entry.ExpectResume, entry.ExpectNew),
-		KeepInFlight: x.coin(3), KeepOnClose: x.coin(3), Address: x.fresh("address"), SessionsMax: pick(x, uint32(0), 0, 1, 5)}
+	a := &entry.Attach{
+		Vhost:        pick(x, "/", "/", "/", "/", "w"),
+		User:         pick(x, "u", "u", "u", "v"),
+		Key:          pick(x, "", "k", "k", "l", "l"),
+		Process:      pick(x, "", "A", "A", "B"),
+		Expiry:       pick(x, uint32(60), 60, 5, 0),
+		Expect:       pick(x, entry.ExpectAny, entry.ExpectAny, entry.ExpectAny, entry.ExpectResume, entry.ExpectNew),
+		KeepInFlight: x.coin(3),
+		KeepOnClose:  x.coin(3),
+		Address:      x.fresh("address"),
+		SessionsMax:  pick(x, uint32(0), 0, 1, 5),
+	}
 	x.entry(uint64(1+x.one(2)), a)
 }
 
@@ -69,7 +78,8 @@ func (x *storm) leave() {
 	}
 }
 
-// resume has a named session lose its connection and come back, and its client go on where it was, some in a transaction.
+// resume has a named session lose its connection and come back, and its client go on where it was,
+// some in a transaction.
 func (x *storm) resume() {
 	for _, s := range x.sessions(true) {
 		if s.Key == "" || s.InFlight == 0 && !x.coin(6) {
@@ -184,22 +194,38 @@ func i32(list ...int32) (all []any) {
 }
 
 func (x *storm) policy() {
-	name, operator, vhost := pick(x, "p0", "p1", "p2"), x.coin(3), pick(x, "/", "/", "/", "w")
+	name := pick(x, "p0", "p1", "p2")
+	operator := x.coin(3)
+	vhost := pick(x, "/", "/", "/", "w")
 	if x.coin(3) {
 		x.control(&entry.PolicyDelete{Vhost: vhost, Name: name, Operator: operator})
 		return
 	}
-	definition := x.fields(6, x.field("message-ttl", i32(0, 20, 300)...), x.field("expires", i32(5000, 100_000)...), x.field("max-length", i32(0, 2, 5)...),
+	definition := x.fields(6, x.field("message-ttl", i32(0, 20, 300)...),
+		x.field("expires", i32(5000, 100_000)...), x.field("max-length", i32(0, 2, 5)...),
 		x.field("max-length-bytes", i32(0, 40, 80)...), x.field("overflow", "drop-head", "reject-publish", "reject-publish-dlx"),
 		x.field("dead-letter-exchange", "", "amq.fanout", "e1", "later"), x.field("dead-letter-routing-key", "q0", "q1", "a.b"),
-		x.field("delivery-limit", i32(0, 1, 2, -1)...), x.field("consumer-timeout", i32(500, 3000)...), x.field("alternate-exchange", "amq.fanout", "e0"))
-	x.control(&entry.PolicySet{Vhost: vhost, Name: name, Operator: operator, Priority: int64(x.one(3)), Definition: definition,
-		Pattern: pick(x, "^q[0-2]$", "^q", ".*", "^e", "^q3$", "gen"), ApplyTo: pick(x, "all", "queues", "queues", "classic_queues", "quorum_queues", "exchanges")})
+		x.field("delivery-limit", i32(0, 1, 2, -1)...), x.field("consumer-timeout", i32(500, 3000)...),
+		x.field("alternate-exchange", "amq.fanout", "e0"))
+	x.control(&entry.PolicySet{
+		Vhost:      vhost,
+		Name:       name,
+		Operator:   operator,
+		Priority:   int64(x.one(3)),
+		Definition: definition,
+		Pattern:    pick(x, "^q[0-2]$", "^q", ".*", "^e", "^q3$", "gen"),
+		ApplyTo:    pick(x, "all", "queues", "queues", "classic_queues", "quorum_queues", "exchanges"),
+	})
 }
 
 // change is a command about exchanges, queues or bindings.
 func (x *storm) change(ref entry.Ref) entry.Command {
-	binding := entry.Binding{Ref: ref, Source: pick(x, "amq.fanout", "amq.topic", "amq.headers", x.exchange(), x.exchange()), Destination: x.queue(), Key: x.key()}
+	binding := entry.Binding{
+		Ref:         ref,
+		Source:      pick(x, "amq.fanout", "amq.topic", "amq.headers", x.exchange(), x.exchange()),
+		Destination: x.queue(),
+		Key:         x.key(),
+	}
 	if x.coin(4) {
 		binding.Arguments = table("x-match", pick(x, "any", "all"), "h", pick(x, "1", "2"))
 	}
@@ -230,17 +256,27 @@ func (x *storm) change(ref entry.Ref) entry.Command {
 }
 
 func (x *storm) declareExchange(ref entry.Ref) entry.Command {
-	d := &entry.ExchangeDeclare{Ref: ref, Name: pick(x, "e0", "e1", "e2", "e3", "later"), Durable: x.coin(2), AutoDelete: x.coin(4), Internal: x.coin(8), Passive: x.coin(8),
-		Type: pick(x, "direct", "fanout", "topic", "headers", "x-consistent-hash", "x-random", "x-modulus-hash")}
+	d := &entry.ExchangeDeclare{
+		Ref:        ref,
+		Name:       pick(x, "e0", "e1", "e2", "e3", "later"),
+		Durable:    x.coin(2),
+		AutoDelete: x.coin(4),
+		Internal:   x.coin(8),
+		Passive:    x.coin(8),
+		Type:       pick(x, "direct", "fanout", "topic", "headers", "x-consistent-hash", "x-random", "x-modulus-hash"),
+	}
 	if d.Name != "later" {
 		d.Arguments = x.fields(5, x.field("alternate-exchange", "amq.fanout", "e0", "later"))
 		return d
 	}
-	d.Arguments, d.Type, d.Internal = table("x-delayed-type", pick(x, "direct", "direct", "topic", "fanout")), "x-delayed-message", false
+	d.Arguments = table("x-delayed-type", pick(x, "direct", "direct", "topic", "fanout"))
+	d.Type = "x-delayed-message"
+	d.Internal = false
 	return d
 }
 
-// declareQueue declares a queue with a few of the things that a queue can do, and leaves out mostly what would be its end soon.
+// declareQueue declares a queue with a few of the things that a queue can do, and leaves out mostly
+// what would be its end soon.
 func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	d := &entry.QueueDeclare{Ref: ref, Name: x.queue(), Durable: true, Exclusive: x.coin(8), AutoDelete: x.coin(12), Passive: x.coin(12)}
 	if x.coin(6) {
@@ -254,7 +290,8 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 		{x.field("x-max-priority", i32(1, 3, 3, 200)...)},
 		{x.field("x-delivery-limit", i32(0, 1, 3, 20, -1)...)}, {x.field("x-delivery-limit", i32(1, 3, 20)...)},
 		{x.field("x-single-active-consumer", true)}, {x.field("x-single-active-consumer", true)},
-		{x.field("x-delayed-retry-type", "all", "failed", "returned"), x.field("x-delayed-retry-min", i32(20, 100, 3000)...), x.field("x-delayed-retry-max", i32(30, 1000)...)},
+		{x.field("x-delayed-retry-type", "all", "failed", "returned"), x.field("x-delayed-retry-min", i32(20, 100, 3000)...),
+			x.field("x-delayed-retry-max", i32(30, 1000)...)},
 		{x.field("x-dead-letter-exchange", "", "amq.fanout", "amq.topic", "amq.headers", "e1", "later")},
 		{x.field("x-dead-letter-exchange", "", "e1"), x.field("x-dead-letter-routing-key", x.queue())},
 		{x.field("x-dead-letter-strategy", "at-least-once", "at-most-once")},
@@ -275,10 +312,13 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 // deadLettering declares a queue whose messages die of many things, and go on.
 func (x *storm) deadLettering(ref entry.Ref, name string) entry.Command {
 	d := &entry.QueueDeclare{Ref: ref, Name: name, Durable: true}
-	d.Arguments = x.fields(1, pick(x, x.field("x-message-ttl", i32(20, 300)...), x.field("x-max-length", i32(1, 3)...), x.field("x-delivery-limit", i32(0, 1)...)),
+	d.Arguments = x.fields(1,
+		pick(x, x.field("x-message-ttl", i32(20, 300)...), x.field("x-max-length", i32(1, 3)...),
+			x.field("x-delivery-limit", i32(0, 1)...)),
 		x.field("x-dead-letter-exchange", "", "amq.fanout", "amq.fanout", "amq.topic"), x.field("x-queue-type", "quorum"))
 	if x.coin(2) {
-		d.Arguments = x.fields(1, x.field("x-message-ttl", i32(20, 300)...), x.field("x-dead-letter-exchange", ""), x.field("x-dead-letter-routing-key", x.queue(), name))
+		d.Arguments = x.fields(1, x.field("x-message-ttl", i32(20, 300)...), x.field("x-dead-letter-exchange", ""),
+			x.field("x-dead-letter-routing-key", x.queue(), name))
 	}
 	return d
 }
@@ -294,7 +334,8 @@ func (x *storm) reject() {
 	if len(names) == 0 {
 		return
 	}
-	ref, queue := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: 3}, pick(x, names...)
+	ref := entry.Ref{Session: s.ID, Epoch: s.Epoch, Channel: 3}
+	queue := pick(x, names...)
 	x.entry(s.Node, &entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref})
 	for range 1 + x.one(4) {
 		x.entry(s.Node, &entry.Get{Ref: ref, Queue: queue})
@@ -342,7 +383,14 @@ func (x *storm) command(ref entry.Ref, look *core.ChannelLook) []entry.Command {
 	case n < 55 && !look.Tx && x.coin(3):
 		return []entry.Command{&entry.ConfirmSelect{Ref: ref}}
 	case n < 56 && x.coin(3):
-		return []entry.Command{&entry.Refuse{Ref: ref, Command: entry.KindPublish, Code: uint8(pick(x, core.CodeAccessRefused, core.CodeNotAllowed)), Text: "refused"}}
+		return []entry.Command{
+			&entry.Refuse{
+				Ref:     ref,
+				Command: entry.KindPublish,
+				Code:    uint8(pick(x, core.CodeAccessRefused, core.CodeNotAllowed)),
+				Text:    "refused",
+			},
+		}
 	}
 	return []entry.Command{x.change(ref)}
 }
@@ -399,7 +447,8 @@ func (x *storm) publishTo(ref entry.Ref) *entry.Publish {
 	if exchange == "later" {
 		rarely = 2
 	}
-	if h := x.fields(rarely, x.field("h", "1", "2"), x.field("x-delay", i32(0, 15, 60, 5000)...), x.field("CC", []any{x.queue()}, []any{"a.b", x.queue()}), x.field("BCC", []any{x.queue()})); h != nil {
+	if h := x.fields(rarely, x.field("h", "1", "2"), x.field("x-delay", i32(0, 15, 60, 5000)...),
+		x.field("CC", []any{x.queue()}, []any{"a.b", x.queue()}), x.field("BCC", []any{x.queue()})); h != nil {
 		p.Set, p.Headers = p.Set|message.PropHeaders, h
 	}
 	cmd := &entry.Publish{Ref: ref, Mandatory: x.coin(4), Record: coretest.RecordWith(&p, exchange, key, x.fresh("body "))}

@@ -21,11 +21,12 @@ var (
 	stormPairs = flag.Bool("storm-pairs", false, "print how often what was at work together in one queue")
 )
 
-// TestEverythingTogether drives the machine with random commands about everything that it knows, all in one life. No
-// model tells what must come; what must never come is judged: core.Audit recounts each machine after each entry,
-// coretest.Driver compares the machine, which restarts, with a replica, which does not, and with a standby, calm
-// looks at what became of each message, and an inquest at what died. In some lives the machines have one more side
-// table, whose rows have to go where their messages go, and change nothing for clients.
+// TestEverythingTogether drives the machine with random commands about everything that it knows,
+// all in one life. No model tells what must come; what must never come is judged: core.Audit
+// recounts each machine after each entry, coretest.Driver compares the machine, which restarts,
+// with a replica, which does not, and with a standby, calm looks at what became of each message,
+// and an inquest at what died. In some lives the machines have one more side table, whose rows have
+// to go where their messages go, and change nothing for clients.
 func TestEverythingTogether(t *testing.T) {
 	together, seen := &core.Together{}, inquests{}
 	witnesses := 0
@@ -38,7 +39,8 @@ func TestEverythingTogether(t *testing.T) {
 		x.run(operations)
 		witnesses += x.witnesses
 	})
-	if n := storms.Operations(); n >= 20_000 && (seen.letters < n/100 || seen.unknown > seen.letters/20 || min(seen.destinations, seen.deaths, 2*seen.ordered) < seen.letters/10) {
+	if n := storms.Operations(); n >= 20_000 && (seen.letters < n/100 || seen.unknown > seen.letters/20 ||
+		min(seen.destinations, seen.deaths, 2*seen.ordered) < seen.letters/10) {
 		t.Errorf("too little was looked at: %+v", seen)
 	}
 	if storms.Operations() >= 20_000 && witnesses == 0 {
@@ -77,7 +79,14 @@ func newStorm(t *testing.T, seed uint64) *storm {
 		x.alike(nil) // the entry that raised the level
 	}
 	watchEvents(x, x.d)
-	x.calm = calm{t: x, d: x.d, taken: map[published]int64{}, records: map[message.Loc]taken{}, entered: map[published]message.Loc{}, seen: &inquests{}}
+	x.calm = calm{
+		t:       x,
+		d:       x.d,
+		taken:   map[published]int64{},
+		records: map[message.Loc]taken{},
+		entered: map[published]message.Loc{},
+		seen:    &inquests{},
+	}
 	return x
 }
 
@@ -92,7 +101,8 @@ func (x *storm) witnessed(make func(uint64) *core.Machine) {
 	}
 }
 
-// alike checks that the plain machine has answered the entry at hand with the same effects, but for what clients do not see.
+// alike checks that the plain machine has answered the entry at hand with the same effects, but for
+// what clients do not see.
 func (x *storm) alike(effects []core.Effect) []core.Effect {
 	if x.plain == nil {
 		return effects
@@ -133,7 +143,10 @@ func (x *storm) Fatalf(format string, args ...any) {
 }
 
 // Fatal is Fatalf for coretest.
-func (x *storm) Fatal(args ...any) { x.Helper(); x.Fatalf("%s", fmt.Sprint(args...)) }
+func (x *storm) Fatal(args ...any) {
+	x.Helper()
+	x.Fatalf("%s", fmt.Sprint(args...))
+}
 
 func (x *storm) run(steps int) {
 	x.storm(steps)
@@ -241,8 +254,22 @@ func (x *storm) step() {
 		weight int
 		do     func()
 	}
-	steps := []step{{4, x.attach}, {3, x.leave}, {6, x.wait}, {3, x.restart}, {1, x.node}, {1, x.leader}, {1, x.vhost}, {4, x.policy}, {1, x.fence}, {1, x.stale}, {3, x.resume}, {6, x.reject},
-		{12, x.topology}, {80, x.client}}
+	steps := []step{
+		{4, x.attach},
+		{3, x.leave},
+		{6, x.wait},
+		{3, x.restart},
+		{1, x.node},
+		{1, x.leader},
+		{1, x.vhost},
+		{4, x.policy},
+		{1, x.fence},
+		{1, x.stale},
+		{3, x.resume},
+		{6, x.reject},
+		{12, x.topology},
+		{80, x.client},
+	}
 	all := 0
 	for _, s := range steps {
 		all += s.weight

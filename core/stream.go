@@ -6,8 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// A stream is a queue that keeps what is read. The machine counts its messages and knows how they lie in segments; the messages
-// themselves lie in files of each node, which core/store writes (Kept). So they take no memory here, however many there are.
+// A stream is a queue that keeps what is read. The machine counts its messages and knows how they
+// lie in segments; the messages themselves lie in files of each node, which core/store writes
+// (Kept). So they take no memory here, however many there are.
 
 // Bounds of a segment, in bytes.
 const (
@@ -15,11 +16,13 @@ const (
 	segmentBytesMax = 3_000_000_000
 )
 
-// segmentParts is how many segments a limit of age or bytes is made of at least: the oldest goes whole.
+// segmentParts is how many segments a limit of age or bytes is made of at least: the oldest goes
+// whole.
 const segmentParts = 8
 
-// A segment is a file on every node. However small its limits are, it does not end for its size before it has so many bytes or is so
-// many milliseconds old: a file for each message would hold up the whole group.
+// A segment is a file on every node. However small its limits are, it does not end for its size
+// before it has so many bytes or is so many milliseconds old: a file for each message would hold up
+// the whole group.
 const (
 	segmentBytesMin  = 128 << 10
 	segmentMillisMin = 1000
@@ -118,7 +121,8 @@ func (m *Machine) loadStream(c *rowCoder) {
 	var row streamRow
 	row.code(c)
 	if s := m.streamOf(c, row.Vhost, row.Queue); s != nil {
-		s.streamRow, s.stored = row, true
+		s.streamRow = row
+		s.stored = true
 		s.bytes += row.Bytes
 		s.count += row.Next - row.First
 	}
@@ -161,10 +165,12 @@ func (q *queue) messages() int {
 	return q.ready.len()
 }
 
-// Kept is what an entry has meant for the messages of a stream. Who keeps them has to write it down.
+// Kept is what an entry has meant for the messages of a stream. Who keeps them has to write it
+// down.
 type Kept struct {
 	Stream uint64 // number of the stream in its group
-	// Kind says what: of a message, Offset is its own; of KeptFrom that of the first message which is left.
+	// Kind says what: of a message, Offset is its own; of KeptFrom that of the first message which is
+	// left.
 	Kind    KeptKind
 	Offset  uint64
 	Begins  bool  // a segment begins with the message
@@ -172,8 +178,8 @@ type Kept struct {
 	Content       // of the message
 }
 
-// Streams visits the streams that there are: which messages each has, in runs from an offset up to another one, in order. There is one at
-// least, which may be empty.
+// Streams visits the streams that there are: which messages each has, in runs from an offset up to
+// another one, in order. There is one at least, which may be empty.
 func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 	for _, v := range m.vhosts {
 		for _, q := range v.queues {
@@ -219,7 +225,8 @@ const (
 	KeptNone                    // it is deleted
 )
 
-// Kept is what the last entry has meant for streams, in order. It is valid until the next one is applied.
+// Kept is what the last entry has meant for streams, in order. It is valid until the next one is
+// applied.
 func (m *Machine) Kept() []Kept { return m.kept }
 
 // keptMax bounds what is kept of the list for the next entry.
@@ -242,13 +249,17 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 		m.closeSegment(s)
 	}
 	if s.entry != m.index {
-		s.entry, s.Block = m.index, s.Next
+		s.entry = m.index
+		s.Block = s.Next
 	}
 	if s.Since == 0 {
 		s.Since = stamp
 	}
 	size := q.vhost.sizeOf(r)
-	s.Next, s.Until, s.Bytes, s.bytes = s.Next+1, stamp, s.Bytes+size, s.bytes+size
+	s.Next++
+	s.Until = stamp
+	s.Bytes += size
+	s.bytes += size
 	s.count++
 	m.steps += stepsCopy
 	m.dropContent(q.vhost, r)
@@ -281,7 +292,8 @@ func (m *Machine) closeSegment(s *streamState) {
 	m.touch(x)
 }
 
-// spent says whether the oldest segment is to go: all of it is too old, or the stream is too big. The newest one stays for its size.
+// spent says whether the oldest segment is to go: all of it is too old, or the stream is too big.
+// The newest one stays for its size.
 func (s *streamState) spent(stamp int64) bool {
 	set, x := s.queue.set, s.oldest()
 	return set.maxAge != none && x.Until != 0 && x.Until+set.maxAge <= stamp || s.overfull()

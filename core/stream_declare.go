@@ -39,8 +39,11 @@ type streamSettings struct {
 
 // ofStream makes settings those of a stream.
 func (s *settings) ofStream(t message.Table) {
-	s.stream, s.maxAge, s.segmentBytes = true, none, segmentBytes
-	s.streamBytes, s.maxBytes = s.maxBytes, none
+	s.stream = true
+	s.maxAge = none
+	s.segmentBytes = segmentBytes
+	s.streamBytes = s.maxBytes
+	s.maxBytes = none
 	if value, ok := t.Get(argumentMaxAge); ok {
 		text, _ := value.(string)
 		s.maxAge, _ = parseAge(text)
@@ -74,7 +77,8 @@ var streamChecks = []struct {
 	{argumentInitial, checkNotNegative},
 }
 
-// checkNewStream refuses what a new queue cannot be if it is to be a stream. Its arguments are those of one.
+// checkNewStream refuses what a new queue cannot be if it is to be a stream. Its arguments are
+// those of one.
 func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 	t := tableOf(x.Arguments)
 	if typeOf(t) != stream {
@@ -103,7 +107,9 @@ func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 		return CodePreconditionFailed, "Exceeded max value for " + argumentSegment
 	}
 	if n, ok := argumentInteger(x.Arguments, argumentInitial); ok && n > initialOffsetMax && v.header.guarded() {
-		return CodePreconditionFailed, fmt.Sprintf("invalid arg '%s' for %s: %d is above the limit of %d, which leaves room for later offsets", argumentInitial, what, n, int64(initialOffsetMax))
+		return CodePreconditionFailed,
+			fmt.Sprintf("invalid arg '%s' for %s: %d is above the limit of %d, which leaves room for later offsets",
+				argumentInitial, what, n, int64(initialOffsetMax))
 	}
 	if n, ok := argumentInteger(x.Arguments, argumentFilter); ok && (n < 16 || n > 255) {
 		return CodePreconditionFailed, "Invalid value for  " + argumentFilter // with two spaces, as RabbitMQ says it
@@ -115,7 +121,9 @@ func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 func (m *Machine) beginStream(q *queue) {
 	if n, ok := argumentInteger(q.Arguments, argumentInitial); ok {
 		s := q.stream
-		s.Next, s.Block, s.First = uint64(n), uint64(n), uint64(n)
+		s.Next = uint64(n)
+		s.Block = uint64(n)
+		s.First = uint64(n)
 	}
 	m.touch(q.stream)
 }

@@ -10,13 +10,15 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A reader is a consumer of a stream. The machine says where it begins; from there on its node reads the files by itself, as far as the
-// client's credit goes. What comes into the log of that is now and then how far it has come: a named session's reader goes on from there.
+// A reader is a consumer of a stream. The machine says where it begins; from there on its node
+// reads the files by itself, as far as the client's credit goes. What comes into the log of that is
+// now and then how far it has come: a named session's reader goes on from there.
 
 // argumentOffset says where a reader begins.
 const argumentOffset = "x-stream-offset"
 
-// unsettledMax is how many deliveries a reader without a prefetch may have unsettled: its node keeps a note of each.
+// unsettledMax is how many deliveries a reader without a prefetch may have unsettled: its node
+// keeps a note of each.
 const unsettledMax = 1<<16 - 1
 
 // checkReader refuses what a reader cannot have.
@@ -41,7 +43,8 @@ func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 	return CodeOK, ""
 }
 
-// place is where a reader begins: with the message of an offset, or the first behind it that came in time.
+// place is where a reader begins: with the message of an offset, or the first behind it that came
+// in time.
 type place struct {
 	Offset    uint64
 	NotBefore int64 // Unix ms, 0 for any
@@ -137,8 +140,8 @@ func (p *progress) code(c *rowCoder) {
 	c.i64(&p.NotBefore)
 }
 
-// sameOffset says whether a consumer asks for the place that an earlier one has asked for: a client that comes back repeats itself, and
-// wants to go on.
+// sameOffset says whether a consumer asks for the place that an earlier one has asked for: a client
+// that comes back repeats itself, and wants to go on.
 func sameOffset(earlier, now []byte) bool {
 	a, _ := tableOf(earlier).Get(argumentOffset)
 	b, _ := tableOf(now).Get(argumentOffset)
@@ -154,7 +157,10 @@ func (m *Machine) beginReading(c *consumer) {
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
 		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMax)
-		e.Record, e.Incarnation, e.NoAck, e.Text = c.Arguments, uint64(m.header.Stamp), c.NoAck, c.queue.Name
+		e.Record = c.Arguments
+		e.Incarnation = uint64(m.header.Stamp)
+		e.NoAck = c.NoAck
+		e.Text = c.queue.Name
 	}
 }
 
@@ -177,8 +183,8 @@ func (m *Machine) endReading(c *consumer) {
 	}
 }
 
-// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has so many before it; zeros
-// for what is no stream.
+// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has
+// so many before it; zeros for what is no stream.
 func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {

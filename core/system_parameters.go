@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Parameters are what the system group keeps for people and their tools: of the cluster, and of vhosts. It looks into none but ParameterProtected.
+// Parameters are what the system group keeps for people and their tools: of the cluster, and of
+// vhosts. It looks into none but ParameterProtected.
 
 const tableParameter table = 36
 
@@ -32,7 +33,8 @@ func (p *parameter) compare(q *parameter) int {
 	return cmp.Or(cmp.Compare(p.Vhost, q.Vhost), cmp.Compare(p.Name, q.Name))
 }
 
-// Parameter answers a parameter's value, "" where it is not set. vhost is an ID, "" for the cluster's own.
+// Parameter answers a parameter's value, "" where it is not set. vhost is an ID, "" for the
+// cluster's own.
 func (m *Machine) Parameter(vhost, name string) string {
 	at, ok := slices.BinarySearchFunc(m.parameters, &parameter{parameterRow: parameterRow{Vhost: vhost, Name: name}}, (*parameter).compare)
 	if !ok {

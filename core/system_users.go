@@ -22,7 +22,8 @@ type access struct {
 	topicPermissions []*topicPermission
 }
 
-// accessVersionRow counts changes: whoever made something of the lists sees by it whether that is still good.
+// accessVersionRow counts changes: whoever made something of the lists sees by it whether that is
+// still good.
 type accessVersionRow struct{ Version uint64 }
 
 type accessVersion struct {
@@ -168,7 +169,8 @@ type PermissionInfo struct{ User, Vhost, Configure, Write, Read string }
 // TopicPermissionInfo says which routing keys a user may use with an exchange: patterns over keys.
 type TopicPermissionInfo struct{ User, Vhost, Exchange, Write, Read string }
 
-// AccessVersion changes whenever Users, Permissions or TopicPermissions do. It is 0 before the first change.
+// AccessVersion changes whenever Users, Permissions or TopicPermissions do. It is 0 before the
+// first change.
 func (m *Machine) AccessVersion() uint64 { return m.access.version.Version }
 
 // Users lists the users by name.

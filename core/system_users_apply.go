@@ -31,8 +31,8 @@ func (m *Machine) applyAccess(cmd entry.Command) bool {
 	return true
 }
 
-// answerAccess tells the node that sent a command what became of it. Every node hears of it: each has made something of
-// the lists that may no longer be good.
+// answerAccess tells the node that sent a command what became of it. Every node hears of it: each
+// has made something of the lists that may no longer be good.
 func (m *Machine) answerAccess(kind entry.Kind, request uint64, code Code, text string) {
 	e := Effect{Kind: EffectReply, Command: kind, Request: request, Node: m.batch.Node, Code: code, Text: text}
 	if code != CodeOK {
@@ -48,7 +48,8 @@ func (m *Machine) changedAccess() uint64 {
 	return m.access.version.Version
 }
 
-// user answers the user of a name; where there is none the command is refused and the answer is nil.
+// user answers the user of a name; where there is none the command is refused and the answer is
+// nil.
 func (m *Machine) user(kind entry.Kind, request uint64, name string) *user {
 	at, ok := search(m.access.users, name, "", "")
 	if !ok {
@@ -72,7 +73,8 @@ func (m *Machine) applyUserPut(x *entry.UserPut) {
 	u := m.access.users[at]
 	u.Tags = x.Tags
 	if !x.KeepHash {
-		u.Hash, u.Algorithm = x.Hash, x.Algorithm
+		u.Hash = x.Hash
+		u.Algorithm = x.Algorithm
 	}
 	m.touch(u)
 	if x.FirstIn != "" {
@@ -111,7 +113,8 @@ func (m *Machine) applyUserLimits(x *entry.UserLimits) {
 	if u == nil {
 		return
 	}
-	u.MaxConnections, u.MaxChannels = x.MaxConnections, x.MaxChannels
+	u.MaxConnections = x.MaxConnections
+	u.MaxChannels = x.MaxChannels
 	m.touch(u)
 	m.changedAccess()
 	m.answerAccess(entry.KindUserLimits, x.Request, CodeOK, "")
@@ -136,7 +139,8 @@ func (m *Machine) permit(row permissionRow) {
 	m.touch(p)
 }
 
-// applyPermissionClear leaves topic permissions as they are, as RabbitMQ does: without the permission they give nothing.
+// applyPermissionClear leaves topic permissions as they are, as RabbitMQ does: without the
+// permission they give nothing.
 func (m *Machine) applyPermissionClear(x *entry.PermissionClear) {
 	if m.user(entry.KindPermissionClear, x.Request, x.User) == nil {
 		return
@@ -174,8 +178,9 @@ func (m *Machine) applyTopicPermissionClear(x *entry.TopicPermissionClear) {
 	m.answerAccess(entry.KindTopicPermissionClear, x.Request, CodeOK, "")
 }
 
-// applyRefuse fails a channel, or with a hard code its session, in the place of a command that the node did not let
-// through. The session's channel need not be open for that: the command may have been the one to open it.
+// applyRefuse fails a channel, or with a hard code its session, in the place of a command that the
+// node did not let through. The session's channel need not be open for that: the command may have
+// been the one to open it.
 func (m *Machine) applyRefuse(x *entry.Refuse) {
 	code := Code(x.Code)
 	if code == CodeOK || code > CodeInternalError {
@@ -193,7 +198,9 @@ func (m *Machine) applyRefuse(x *entry.Refuse) {
 		return
 	}
 	if e := m.emit(s, EffectRefused, x.Channel); e != nil {
-		e.Command, e.Code, e.Text = x.Command, code, x.Text
+		e.Command = x.Command
+		e.Code = code
+		e.Text = x.Text
 	}
 	m.fail(s)
 }

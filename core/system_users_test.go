@@ -37,10 +37,12 @@ func TestUsersAndPermissionsAreListedInOrder(t *testing.T) {
 	if got := m.Users(); len(got) != 2 || got[0].Name != "a" || !reflect.DeepEqual(got[1], zoe) {
 		t.Errorf("users %+v", got)
 	}
-	if got := m.Permissions(); len(got) != 2 || got[0].User != "a" || got[1] != (core.PermissionInfo{User: "zoe", Vhost: "/", Configure: "c", Write: "w", Read: "r"}) {
+	if got := m.Permissions(); len(got) != 2 || got[0].User != "a" ||
+		got[1] != (core.PermissionInfo{User: "zoe", Vhost: "/", Configure: "c", Write: "w", Read: "r"}) {
 		t.Errorf("permissions %+v", got)
 	}
-	if got := m.TopicPermissions(); len(got) != 2 || got[0] != (core.TopicPermissionInfo{User: "zoe", Vhost: "/", Exchange: "x", Write: "w", Read: "r"}) {
+	if got := m.TopicPermissions(); len(got) != 2 ||
+		got[0] != (core.TopicPermissionInfo{User: "zoe", Vhost: "/", Exchange: "x", Write: "w", Read: "r"}) {
 		t.Errorf("topic permissions %+v", got)
 	}
 }

@@ -7,17 +7,19 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Which vhosts there are and which data group holds each, in the system group. The tables' numbers begin at 34.
+// Which vhosts there are and which data group holds each, in the system group. The tables' numbers
+// begin at 34.
 const (
 	tableVhosts table = iota + 34
 	tableRegistered
 )
 
-// tombstonesMax bounds the tombstones that are kept; the oldest goes first. A data group that has not heard of a deletion
-// while so many others came after it brings its vhost back.
+// tombstonesMax bounds the tombstones that are kept; the oldest goes first. A data group that has
+// not heard of a deletion while so many others came after it brings its vhost back.
 const tombstonesMax = 1 << 14
 
-// vhostRegistryRow counts changes: whoever made something of the list sees by it whether that is still good.
+// vhostRegistryRow counts changes: whoever made something of the list sees by it whether that is
+// still good.
 type vhostRegistryRow struct{ Version uint64 }
 
 // vhostRegistry is what the system group knows of the vhosts of the whole cluster.
@@ -170,7 +172,8 @@ func (v RegisteredVhost) Groups() []uint64 { return groupsOf(v.Group, v.Fragment
 // VhostsVersion changes whenever RegisteredVhosts does. It is 0 before the first vhost.
 func (m *Machine) VhostsVersion() uint64 { return m.vhostRegistry.Version }
 
-// RegisteredVhosts lists the vhosts of the whole cluster and the tombstones of deleted ones, by name and ID.
+// RegisteredVhosts lists the vhosts of the whole cluster and the tombstones of deleted ones, by
+// name and ID.
 func (m *Machine) RegisteredVhosts() []RegisteredVhost {
 	list := make([]RegisteredVhost, 0, len(m.vhostRegistry.list))
 	for _, r := range m.vhostRegistry.list {
@@ -198,9 +201,19 @@ func (m *Machine) RegisteredVhostByID(id string) RegisteredVhost {
 }
 
 func (m *Machine) registeredInfo(r *registered) RegisteredVhost {
-	return RegisteredVhost{Protected: m.Parameter(r.ID, ParameterProtected) != "", ID: r.ID, Name: r.Name, Group: r.Group, Description: r.Description,
-		QueueType: r.QueueType, Tags: splitTags(r.Tags), Buried: r.Buried != 0, Tracing: m.Parameter(r.ID, ParameterTracing) != "", Fragments: r.Fragments,
-		Relocation: r.Relocation}
+	return RegisteredVhost{
+		Protected:   m.Parameter(r.ID, ParameterProtected) != "",
+		ID:          r.ID,
+		Name:        r.Name,
+		Group:       r.Group,
+		Description: r.Description,
+		QueueType:   r.QueueType,
+		Tags:        splitTags(r.Tags),
+		Buried:      r.Buried != 0,
+		Tracing:     m.Parameter(r.ID, ParameterTracing) != "",
+		Fragments:   r.Fragments,
+		Relocation:  r.Relocation,
+	}
 }
 
 // HeldVhost is a vhost as its data group has it.
@@ -209,7 +222,8 @@ type HeldVhost struct {
 	Fragments           entry.Fragments
 }
 
-// HeldVhosts lists the vhosts that this group holds, but for those that are being deleted, in no order.
+// HeldVhosts lists the vhosts that this group holds, but for those that are being deleted, in no
+// order.
 func (m *Machine) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {

@@ -52,14 +52,24 @@ func (m *Machine) applyVhostPut(x *entry.VhostPut, fragments entry.Fragments) {
 	case x.First && s.Version > 0 || r == nil && s.byID[x.ID] != nil:
 	case r != nil:
 		m.changedVhosts()
-		r.Description, r.Tags, r.QueueType = x.Description, x.Tags, x.QueueType
+		r.Description = x.Description
+		r.Tags = x.Tags
+		r.QueueType = x.QueueType
 		m.touch(r)
 	default:
 		group := x.Group
 		if group == 0 {
 			group = s.idlest(x.Groups)
 		}
-		m.register(registeredRow{ID: x.ID, Name: x.Name, Group: group, Description: x.Description, Tags: x.Tags, QueueType: x.QueueType, Fragments: fragments})
+		m.register(registeredRow{
+			ID:          x.ID,
+			Name:        x.Name,
+			Group:       group,
+			Description: x.Description,
+			Tags:        x.Tags,
+			QueueType:   x.QueueType,
+			Fragments:   fragments,
+		})
 		made = true
 		if _, ok := search(m.access.users, x.Owner, "", ""); ok {
 			m.permit(permissionRow{x.Owner, x.Name, ".*", ".*", ".*"})
@@ -80,11 +90,15 @@ func (m *Machine) applyVhostTombstone(x *entry.VhostBury) {
 		return
 	}
 	if m.Parameter(r.ID, ParameterProtected) != "" {
-		m.answerAccess(entry.KindVhostBury, x.Request, CodePreconditionFailed, "Refusing to delete virtual host '"+r.Name+"' because it is protected from deletion")
+		m.answerAccess(entry.KindVhostBury, x.Request, CodePreconditionFailed,
+			"Refusing to delete virtual host '"+r.Name+"' because it is protected from deletion")
 		return
 	}
 	r.Buried = m.changedVhosts()
-	r.Description, r.Tags, r.QueueType, r.Relocation = "", "", "", entry.Relocation{}
+	r.Description = ""
+	r.Tags = ""
+	r.QueueType = ""
+	r.Relocation = entry.Relocation{}
 	m.touch(r)
 	delete(s.byName, r.Name)
 	s.count(&r.registeredRow, -1)
@@ -110,8 +124,8 @@ func (m *Machine) forgetTombstone(r *registered) {
 	m.touch(r)
 }
 
-// applyVhostFound registers what a data group holds. The name may be another vhost's by now: both were made while their
-// groups did not know of each other, as can be after a promotion.
+// applyVhostFound registers what a data group holds. The name may be another vhost's by now: both
+// were made while their groups did not know of each other, as can be after a promotion.
 func (m *Machine) applyVhostFound(x *entry.VhostFound, fragments entry.Fragments) {
 	s := &m.vhostRegistry
 	if s.byID[x.ID] == nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// roomAfter subtracts the steps for removing bindings from room. It stops once the result is negative,
-// so only the sign of a negative result is the same on every replica.
+// roomAfter subtracts the steps for removing bindings from room. It stops once the result is
+// negative, so only the sign of a negative result is the same on every replica.
 func roomAfter(room int, lists ...[]*binding) int {
 	for _, list := range lists {
 		for i := 0; i < len(list) && room >= 0; i++ {
@@ -31,8 +31,8 @@ type hashedBinding struct {
 	*binding
 }
 
-// newUnbinding puts the bindings that lead to an object first: an auto-delete exchange goes with the
-// last binding from it, and would take all the others with it at once.
+// newUnbinding puts the bindings that lead to an object first: an auto-delete exchange goes with
+// the last binding from it, and would take all the others with it at once.
 func newUnbinding(of object, to, from []*binding) *unbinding {
 	u := &unbinding{of: of, list: make([]hashedBinding, 0, len(to)+len(from))}
 	for i, list := range [][]*binding{to, from} {

@@ -28,7 +28,9 @@ func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
 
 // passOver runs a pass in one vhost.
 func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
-	t, visit, n := task{Kind: kind, Subject: subject}, m.visitSessions, v.sessions.len()
+	t := task{Kind: kind, Subject: subject}
+	visit := m.visitSessions
+	n := v.sessions.len()
 	if kind.visitsQueues() {
 		visit, n = m.visitQueues, len(v.queues)
 	}

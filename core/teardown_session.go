@@ -75,7 +75,8 @@ func (m *Machine) endSession(s *session, how ending) {
 		return
 	}
 	s.setClient(client{}) // a new connection may have its client id
-	s.Left, s.Adopt = 0, 0
+	s.Left = 0
+	s.Adopt = 0
 	m.touch(s)
 	m.addTask(s.vhost, task{Kind: taskEndSession, Subject: s.ID, Ending: how}, nil)
 }

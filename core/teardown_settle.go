@@ -27,7 +27,8 @@ func (l *settlementList) requeue(h *channel, tag uint64) {
 	if l.run.Last == 0 {
 		l.run.Settle = settlementOf(h, settled{uint8(entry.Released), tag, tag})
 	}
-	l.run.First, l.run.Last = min(l.run.First, tag), max(l.run.Last, tag)
+	l.run.First = min(l.run.First, tag)
+	l.run.Last = max(l.run.Last, tag)
 }
 
 func (l *settlementList) skip(m *Machine) {
@@ -142,7 +143,8 @@ func (m *Machine) settlePart(h *channel, x *entry.Modify, first uint64) (next ui
 	part := settlement{settled: settled{uint8(x.Outcome), first, x.Last}}
 	if x.Last-first >= uint64(n) {
 		if beyond := h.flight.After(first, n); beyond != 0 && beyond <= x.Last {
-			part.Last, next = beyond-1, beyond
+			part.Last = beyond - 1
+			next = beyond
 		}
 	}
 	m.settleRemarked(h, &part, x.Until, x.Remarks, flagGathered)

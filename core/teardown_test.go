@@ -14,16 +14,25 @@ import (
 // bystander is the session on node 2 that watches the teardown of session 1.
 var bystander = entry.Ref{Session: 2, Epoch: 1, Channel: 1}
 
-// crowded has session 1 with 60 of the 70 messages of "work" in flight, and with 12 exclusive queues.
-// The queues "work" and q0 and the auto-delete exchange "x" have many bindings.
+// crowded has session 1 with 60 of the 70 messages of "work" in flight, and with 12 exclusive
+// queues. The queues "work" and q0 and the auto-delete exchange "x" have many bindings.
 func crowded(t *testing.T, machine func(uint64) *core.Machine, attach entry.Attach) *coretest.Driver {
 	d := coretest.NewOf(t, machine)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.NodeUp{Node: 2, Nonce: 8}, &entry.VhostCreate{ID: "v", Name: "/"})
 	attach.Vhost = "/"
 	cmds := []entry.Command{&attach, &entry.ChannelOpen{Ref: ref}, &entry.Qos{Ref: ref, Prefetch: 60},
-		&entry.QueueDeclare{Ref: ref, Name: "work", Durable: true}, &entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "direct", AutoDelete: true},
+		&entry.QueueDeclare{Ref: ref, Name: "work", Durable: true}, &entry.ExchangeDeclare{
+			Ref:        ref,
+			Name:       "x",
+			Type:       "direct",
+			AutoDelete: true,
+		},
 		&entry.QueueDeclare{Ref: ref, Name: "auto", AutoDelete: true}, &entry.Consume{Ref: ref, Queue: "auto", Tag: "auto"},
-		&entry.QueueDeclare{Ref: ref, Name: "idle", Arguments: table("x-expires", int32(50_000))}, &entry.Consume{Ref: ref, Queue: "work", Tag: "c"}}
+		&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      "idle",
+			Arguments: table("x-expires", int32(50_000)),
+		}, &entry.Consume{Ref: ref, Queue: "work", Tag: "c"}}
 	for i := range 12 {
 		cmds = append(cmds, &entry.QueueDeclare{Ref: ref, Name: nth(i), Exclusive: true}, bindTo("x", "work", nth(i), nil),
 			bindTo("x", nth(0), nth(i), nil), bindTo("amq.direct", "auto", nth(i), nil), bindTo("amq.direct", "idle", nth(i), nil),
@@ -66,27 +75,33 @@ func TestATeardownInSlicesHasTheResultOfOneAtOnce(t *testing.T) {
 		return func(d *coretest.Driver) []core.Effect { return d.Batch(1, cmds...) }
 	}
 	control := func(millis int64, cmd entry.Command) step {
-		return func(d *coretest.Driver) []core.Effect { d.Stamp += millis; return d.Control(cmd) }
+		return func(d *coretest.Driver) []core.Effect {
+			d.Stamp += millis
+			return d.Control(cmd)
+		}
 	}
-	crash, named := control(0, &entry.NodeDown{Node: 1, Incarnation: 1}), entry.Attach{Key: "k", Expiry: 5}
+	crash := control(0, &entry.NodeDown{Node: 1, Incarnation: 1})
+	named := entry.Attach{Key: "k", Expiry: 5}
 	for name, c := range map[string]struct {
 		attach entry.Attach
 		steps  []step
 	}{
-		"close":                {steps: []step{client(&entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref})}},
-		"close, crash":         {named, []step{client(&entry.ChannelClose{Ref: ref}), crash}},
-		"channel error":        {steps: []step{client(&entry.Get{Ref: ref, Queue: "missing"})}},
-		"connection error":     {steps: []step{client(&entry.ChannelOpen{Ref: ref})}},
-		"end":                  {named, []step{client(&entry.End{Ref: ref})}},
-		"end, crash":           {named, []step{client(&entry.End{Ref: ref}), crash}},
-		"lost":                 {steps: []step{client(&entry.Detach{Ref: ref})}},
-		"crash":                {steps: []step{crash}},
-		"operator":             {steps: []step{control(0, &entry.SessionClose{Session: 1})}},
-		"session expiry":       {named, []step{client(&entry.Detach{Ref: ref}), control(6000, &entry.Tick{})}},
-		"queue expiry":         {steps: []step{control(60_000, &entry.Tick{})}},
-		"auto-delete":          {steps: []step{client(&entry.Cancel{Ref: ref, Tag: "auto"})}},
-		"queue, declare again": {steps: []step{client(&entry.QueueDelete{Ref: ref, Name: nth(0)}, &entry.QueueDeclare{Ref: ref, Name: nth(0)})}},
-		"exchange, crash":      {named, []step{client(&entry.ExchangeDelete{Ref: ref, Name: "x"}), crash}},
+		"close":            {steps: []step{client(&entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref})}},
+		"close, crash":     {named, []step{client(&entry.ChannelClose{Ref: ref}), crash}},
+		"channel error":    {steps: []step{client(&entry.Get{Ref: ref, Queue: "missing"})}},
+		"connection error": {steps: []step{client(&entry.ChannelOpen{Ref: ref})}},
+		"end":              {named, []step{client(&entry.End{Ref: ref})}},
+		"end, crash":       {named, []step{client(&entry.End{Ref: ref}), crash}},
+		"lost":             {steps: []step{client(&entry.Detach{Ref: ref})}},
+		"crash":            {steps: []step{crash}},
+		"operator":         {steps: []step{control(0, &entry.SessionClose{Session: 1})}},
+		"session expiry":   {named, []step{client(&entry.Detach{Ref: ref}), control(6000, &entry.Tick{})}},
+		"queue expiry":     {steps: []step{control(60_000, &entry.Tick{})}},
+		"auto-delete":      {steps: []step{client(&entry.Cancel{Ref: ref, Tag: "auto"})}},
+		"queue, declare again": {
+			steps: []step{client(&entry.QueueDelete{Ref: ref, Name: nth(0)}, &entry.QueueDeclare{Ref: ref, Name: nth(0)})},
+		},
+		"exchange, crash": {named, []step{client(&entry.ExchangeDelete{Ref: ref, Name: "x"}), crash}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run := func(machine func(uint64) *core.Machine) ([]string, int) {

@@ -1,8 +1,9 @@
 package core
 
-// What is due at some time waits in a heap. It is derived: each object says itself when it is next due, and is asked
-// again whenever it has changed. Apply carries out nothing by itself; a Tick does, a bounded amount of it at once, so that
-// a million messages that expire together do not stall the group: what is left stays due, and another Tick comes.
+// What is due at some time waits in a heap. It is derived: each object says itself when it is next
+// due, and is asked again whenever it has changed. Apply carries out nothing by itself; a Tick
+// does, a bounded amount of it at once, so that a million messages that expire together do not
+// stall the group: what is left stays due, and another Tick comes.
 
 // timed is an object with a deadline.
 type timed interface {
@@ -70,7 +71,8 @@ func (h *timers) remove(t *timer) {
 	moved := h.heap[last]
 	h.heap[last] = nil
 	h.heap = h.heap[:last]
-	t.place, t.at = 0, 0
+	t.place = 0
+	t.at = 0
 	if moved != t {
 		h.put(i, moved)
 		h.settle(i)
@@ -110,7 +112,8 @@ func (m *Machine) schedule(o timed) {
 	m.timersOf(o).set(o.timing(), at)
 }
 
-// timersOf is the heap in which an object waits. Sessions and channels give deliveries back when they are due.
+// timersOf is the heap in which an object waits. Sessions and channels give deliveries back when
+// they are due.
 func (m *Machine) timersOf(o timed) *timers {
 	if t := o.timing().table; t == tableSession || t == tableChannel {
 		return &m.returns
@@ -146,8 +149,9 @@ func (m *Machine) nextDue(h *timers) timed {
 	return h.heap[0].owner
 }
 
-// applyTick carries out what is due. All that comes back to its queues is there before any of it goes out again: otherwise
-// what came back second would be delivered behind what came back first, whatever their order in the queue.
+// applyTick carries out what is due. All that comes back to its queues is there before any of it
+// goes out again: otherwise what came back second would be delivered behind what came back first,
+// whatever their order in the queue.
 func (m *Machine) applyTick() {
 	m.drained()
 	m.begin()

@@ -7,11 +7,12 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// Of a message that is traced the machine keeps what its publish said of the trace, and how often each queue has given it out, and says step by
-// step what becomes of it. So whoever tells of a step can name the ones before, after a failover too.
+// Of a message that is traced the machine keeps what its publish said of the trace, and how often
+// each queue has given it out, and says step by step what becomes of it. So whoever tells of a step
+// can name the ones before, after a failover too.
 //
-// The row is found by the message's number and not by a flag: references to a traced message are as those to any other, nothing goes another way
-// because of it, and the row may go first.
+// The row is found by the message's number and not by a flag: references to a traced message are as
+// those to any other, nothing goes another way because of it, and the row may go first.
 
 // Step is one step in the way of a traced message: what the node has to tell that it happened on.
 type Step struct {
@@ -52,7 +53,8 @@ const (
 	StepReplicated // a publish has come to a standby; Node is 0, for its leader
 )
 
-// Trouble is what was in the way, in the words of OpenTelemetry's error.type; "" where all went as somebody had asked for.
+// Trouble is what was in the way, in the words of OpenTelemetry's error.type; "" where all went as
+// somebody had asked for.
 type Trouble string
 
 // The troubles.
@@ -68,7 +70,8 @@ const (
 // causes are those of deliveries that go back when a channel or session ends.
 var causes = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode, relocated: TroubleConnection}
 
-// stepsMax bounds the steps that are told at once: one command may settle a hundred thousand deliveries.
+// stepsMax bounds the steps that are told at once: one command may settle a hundred thousand
+// deliveries.
 const stepsMax = 1000
 
 // tracing is what a message brings along that begins to be traced.
@@ -88,7 +91,8 @@ const heldBack = 1 << 63
 // nextDelay is what the next message is known by that has to wait.
 func (v *vhost) nextDelay() uint64 { return heldBack | v.Delayed + 1 }
 
-// tracingOf is what a publish brings along that says something of its trace, nil for nothing or too much. Those before feature level 2 cannot have any.
+// tracingOf is what a publish brings along that says something of its trace, nil for nothing or too
+// much. Those before feature level 2 cannot have any.
 func (m *Machine) tracingOf(v *vhost, x *entry.Publish, held bool) *tracing {
 	if m.header.Level < 2 || len(x.Trace) > entry.TraceBytesMax {
 		return nil
@@ -110,7 +114,8 @@ type tracedRow struct {
 	Attempts []attempts
 }
 
-// attemptsMax is for how many queues of a message that is counted: one may go to all that there are. Deliveries of the others have no number.
+// attemptsMax is for how many queues of a message that is counted: one may go to all that there
+// are. Deliveries of the others have no number.
 const attemptsMax = 64
 
 // attempts is how often a queue has given a message out.
@@ -161,13 +166,15 @@ func (v *vhost) tracedBy(number uint64) *traced {
 	return v.traced[number]
 }
 
-// sieve counts a vhost's traced messages by the remainders of their numbers. It spares the others a look into the map, at each
-// delivery and each settlement; its size is a prime, since samplers take every n-th message.
+// sieve counts a vhost's traced messages by the remainders of their numbers. It spares the others a
+// look into the map, at each delivery and each settlement; its size is a prime, since samplers take
+// every n-th message.
 type sieve [sieveSize]uint32
 
 const sieveSize = 1021
 
-// follow begins to follow a message that refs queues are about to get, where x says that it is traced, or is made of one that is.
+// follow begins to follow a message that refs queues are about to get, where x says that it is
+// traced, or is made of one that is.
 func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *sideData) {
 	of := tracing{}
 	if from := v.tracedBy(x.of); from != nil {
@@ -186,14 +193,17 @@ func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *sideData) {
 	if m.traced.len() > 0 {
 		order = m.traced.newest().Order + 1
 	}
-	t := &traced{tracedRow: tracedRow{Order: order, Vhost: v.Vhost, Number: number, Refs: refs, Origin: cmp.Or(of.Origin, number), Trace: of.Trace}}
+	t := &traced{
+		tracedRow: tracedRow{Order: order, Vhost: v.Vhost, Number: number, Refs: refs, Origin: cmp.Or(of.Origin, number), Trace: of.Trace},
+	}
 	m.addTraced(v, t)
 	m.touch(t)
 }
 
 func (m *Machine) addTraced(v *vhost, t *traced) {
 	if v.traced == nil {
-		v.traced, v.sieve = map[uint64]*traced{}, &sieve{}
+		v.traced = map[uint64]*traced{}
+		v.sieve = &sieve{}
 	}
 	v.sieve[t.Number%sieveSize]++
 	t.vhost, v.traced[t.Number] = v, t
@@ -245,14 +255,23 @@ func (m *Machine) addStep(fx *Effects, x Step) *Step {
 		}
 		return nil
 	}
-	x.Stamp, x.Generation = m.header.Stamp, m.header.Generation
+	x.Stamp = m.header.Stamp
+	x.Generation = m.header.Generation
 	fx.Steps = append(fx.Steps, &x)
 	return &x
 }
 
 // step is one of a message in a queue, which may be gone.
 func (t *traced) step(kind StepKind, queue uint32) Step {
-	x := Step{Kind: kind, Trace: t.Trace, Vhost: t.vhost.Name, QueueID: queue, Number: t.Number, Origin: t.Origin, Attempt: t.attempt(queue)}
+	x := Step{
+		Kind:    kind,
+		Trace:   t.Trace,
+		Vhost:   t.vhost.Name,
+		QueueID: queue,
+		Number:  t.Number,
+		Origin:  t.Origin,
+		Attempt: t.attempt(queue),
+	}
 	if q := t.vhost.queue[queue]; q != nil {
 		x.Queue = q.Name
 	}
@@ -316,7 +335,8 @@ func (m *Machine) delivers(e *Effect, q *queue, number uint64) {
 	e.Extra.Step = step
 }
 
-// settled tells how a delivery has ended. One that goes back without its client's doing is the leader's to tell where the client's node is gone.
+// settled tells how a delivery has ended. One that goes back without its client's doing is the
+// leader's to tell where the client's node is gone.
 func (m *Machine) settled(kind StepKind, h *channel, tag uint64, r *ready.Ref, queue uint32) {
 	if m.follows() {
 		m.tellSettled(kind, h, tag, r, queue)
@@ -329,7 +349,9 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 		return
 	}
 	x, node := t.step(kind, queue), h.session.Node
-	x.Tag, x.Multiple, x.Trouble = tag, m.multiple, m.cause
+	x.Tag = tag
+	x.Multiple = m.multiple
+	x.Trouble = m.cause
 	if node == 0 || m.cause == TroubleNode {
 		node = m.header.Leader
 	}
@@ -348,7 +370,8 @@ func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, caus
 // dies tells that another message is made of t, a dead letter, and what that one is known by.
 func (m *Machine) dies(t *traced, queue uint32, queues int, letter uint64) {
 	x := t.step(StepDeadLettered, queue)
-	x.Queues, x.Letter = uint32(queues), letter
+	x.Queues = uint32(queues)
+	x.Letter = letter
 	m.tell(m.header.Leader, x)
 }
 

@@ -6,8 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// policyTrace is the key of a policy that says which messages are traced of those that are published to an exchange, to a queue by its name, or in a
-// vhost. It goes before what the nodes are set to.
+// policyTrace is the key of a policy that says which messages are traced of those that are
+// published to an exchange, to a queue by its name, or in a vhost. It goes before what the nodes
+// are set to.
 const policyTrace = "trace"
 
 // Sampling says which messages are traced.
@@ -59,7 +60,8 @@ func (m *Machine) TracePolicies() (vhosts []string) {
 	return vhosts
 }
 
-// TracePolicy is what policies say of the messages that are published to an exchange with a key; false for nothing.
+// TracePolicy is what policies say of the messages that are published to an exchange with a key;
+// false for nothing.
 func (m *Machine) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool) {
 	v := m.vhost[vhost]
 	if v == nil {

@@ -22,13 +22,15 @@ func applierOf(t *testing.T, m *Machine) func(node uint64, commands ...entry.Com
 		for _, x := range commands {
 			b = entry.Append(b, x)
 		}
-		if err := m.Apply(index, entry.AppendBatch(entry.AppendHeader(nil, 1000), node, incarnation, at, b), &Effects{Node: 9}); err != nil {
+		if err := m.Apply(index, entry.AppendBatch(entry.AppendHeader(nil, 1000), node, incarnation, at, b),
+			&Effects{Node: 9}); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// Case 18 of tracing's design: what nobody consumes is followed up to a bound, the newest first, and leaves nothing once it is gone.
+// Case 18 of tracing's design: what nobody consumes is followed up to a bound, the newest first,
+// and leaves nothing once it is gone.
 func TestTracingCase18_NoMoreMessagesAreFollowedThanTheBound(t *testing.T) {
 	m := New(1)
 	apply := applierOf(t, m)
@@ -63,7 +65,9 @@ func TestATracedMessageIsCountedForSoManyQueuesOnly(t *testing.T) {
 	const queues = 3 * attemptsMax
 	for i := range queues {
 		name := fmt.Sprint("q", i)
-		apply(1, &entry.QueueDeclare{Ref: ref, Name: name}, &entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: name, Source: "amq.fanout"}})
+		apply(1, &entry.QueueDeclare{Ref: ref, Name: name}, &entry.QueueBind{
+			Binding: entry.Binding{Ref: ref, Destination: name, Source: "amq.fanout"},
+		})
 	}
 	record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Exchange: []byte("amq.fanout")})
 	apply(1, &entry.Publish{Ref: ref, Record: record, Trace: make([]byte, entry.TraceBytesMax+1)})

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// traits are what may be used together in one queue. What is counted is that it is at work there, not that it could be.
+// traits are what may be used together in one queue. What is counted is that it is at work there,
+// not that it could be.
 var traits = []struct {
 	name string
 	has  func(*queueView) bool
@@ -117,7 +118,8 @@ func viewOf(m *Machine, q *queue) *queueView {
 	return v
 }
 
-// String is a table: a row and a column for each trait, numbered; and the pairs that were never seen.
+// String is a table: a row and a column for each trait, numbered; and the pairs that were never
+// seen.
 func (t *Together) String() string {
 	var out, never strings.Builder
 	fmt.Fprintf(&out, "%d entries\n", t.entries)

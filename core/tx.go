@@ -9,9 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A transactional channel gathers publishes and settlements until they are committed. A publish is routed when it comes,
-// as RabbitMQ does, and what is refused is refused then. A commit is one command, so that the whole vhost sees all of it or
-// nothing.
+// A transactional channel gathers publishes and settlements until they are committed. A publish is
+// routed when it comes, as RabbitMQ does, and what is refused is refused then. A commit is one
+// command, so that the whole vhost sees all of it or nothing.
 
 // txMax bounds what one transaction gathers.
 const txMax = 1 << 16
@@ -85,7 +85,8 @@ func (h *channelRow) codeTx(c *rowCoder) {
 		c.gathered.code(c)
 		return
 	}
-	n, k := uint64(len(h.Pending)), uint64(len(h.Settled))
+	n := uint64(len(h.Pending))
+	k := uint64(len(h.Settled))
 	if c.count(&n); !c.encoding {
 		h.Pending = make([]pending, n)
 	}
@@ -120,7 +121,8 @@ func (m *Machine) applyTxSelect(x *entry.TxSelect) {
 	m.reply(h, entry.KindTxSelect, false)
 }
 
-// transaction answers the channel of a commit or rollback; nil if there is none, which the client has been told.
+// transaction answers the channel of a commit or rollback; nil if there is none, which the client
+// has been told.
 func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 	h := m.channelOf(r)
 	if h != nil && !h.Tx {
@@ -131,7 +133,9 @@ func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 }
 
 // gather keeps the current publish, which is already routed, until the commit.
-func (m *Machine) gather(h *channel, x *entry.Publish, loc message.Loc, meta *messageMeta, held []string, wait int64, parts []message.Part) {
+func (m *Machine) gather(
+	h *channel, x *entry.Publish, loc message.Loc, meta *messageMeta, held []string, wait int64, parts []message.Part,
+) {
 	if len(h.Pending) == txMax {
 		m.live.removeParts(parts)
 		m.refuse(h, entry.KindPublish, CodePreconditionFailed, tooLarge(txMax, "publishes"))
@@ -221,7 +225,9 @@ func (m *Machine) unmark(h *channel, x *settled) {
 // takeTransaction removes and returns a channel's uncommitted publishes and settlements.
 func (m *Machine) takeTransaction(h *channel) ([]pending, []settled) {
 	p, s := h.Pending, h.Settled
-	h.Pending, h.Settled, h.gathered = nil, nil, gathered{}
+	h.Pending = nil
+	h.Settled = nil
+	h.gathered = gathered{}
 	for i := range p {
 		h.session.pending -= p[i].weight()
 	}
@@ -306,8 +312,17 @@ func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
 	for _, exchange := range exchanges {
 		m.live.add(uint64(p.Loc), p.Size)
 		m.live.addParts(p.Parts)
-		m.addDelay(s.vhost, delayedRow{Until: m.header.Stamp + p.Wait, Loc: p.Loc, Size: p.Size, Exchange: exchange, TTL: p.TTL, Body: p.Body,
-			Parts: p.Parts, Annotations: p.Annotations, Skips: s.vhost.carried(s.Barred)})
+		m.addDelay(s.vhost, delayedRow{
+			Until:       m.header.Stamp + p.Wait,
+			Loc:         p.Loc,
+			Size:        p.Size,
+			Exchange:    exchange,
+			TTL:         p.TTL,
+			Body:        p.Body,
+			Parts:       p.Parts,
+			Annotations: p.Annotations,
+			Skips:       s.vhost.carried(s.Barred),
+		})
 	}
 }
 

@@ -29,7 +29,8 @@ func (d *digestOf) add(item interface{ code(*rowCoder) }, summed bool) {
 	d.count++
 	d.bytes += len(c.buf) - len(d.encoded)
 	if d.encoded = c.buf; summed {
-		d.sum, d.encoded = mix(d.sum^mixC, xxhash.Sum64(c.buf)), c.buf[:0]
+		d.sum = mix(d.sum^mixC, xxhash.Sum64(c.buf))
+		d.encoded = c.buf[:0]
 	}
 }
 

@@ -68,7 +68,8 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 	return list, ""
 }
 
-// obstacle says why a message of a channel's transaction would be lost by its commit, "" where none is.
+// obstacle says why a message of a channel's transaction would be lost by its commit, "" where none
+// is.
 func (m *Machine) obstacle(h *channel) string {
 	if m.tooOld(h) {
 		return tooOldText
@@ -83,7 +84,8 @@ func (m *Machine) obstacle(h *channel) string {
 				continue
 			}
 			there = true
-			if q.refuses(p.Body) || q.set.overflow != dropHead && q.set.maxLength != none && int64(uint64(q.ready.len())+added[id]) >= q.set.maxLength {
+			if q.refuses(p.Body) ||
+				q.set.overflow != dropHead && q.set.maxLength != none && int64(uint64(q.ready.len())+added[id]) >= q.set.maxLength {
 				return "a message of the transaction is refused: " + v.named("queue", q.Name) + " is full"
 			}
 			added[id]++

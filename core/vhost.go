@@ -148,7 +148,8 @@ func (m *Machine) applyVhostCreate(x *entry.VhostCreate, fragments entry.Fragmen
 func (m *Machine) createVhost(row vhostRow, fragments entry.Fragments) *vhost {
 	m.header.Vhosts++
 	m.touch(&m.header)
-	row.Vhost, row.Fragments = m.header.Vhosts, fragments
+	row.Vhost = m.header.Vhosts
+	row.Fragments = fragments
 	v := newVhost(row)
 	m.addVhost(v)
 	v.Messages = uint64(v.fragment) << fragmentShift
@@ -173,12 +174,14 @@ func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 	if v.Name, v.QueueType = x.Name, x.QueueType; renamed {
 		v.matchOwn(v.policies...)
 	}
-	m.vhost[v.Name], m.fx.outdated = v, m.fx.outdated || renamed
+	m.vhost[v.Name] = v
+	m.fx.outdated = m.fx.outdated || renamed
 	m.touch(v)
 }
 
 func (m *Machine) addVhost(v *vhost) {
-	v.header, v.reached = &m.header, &m.work.Limits
+	v.header = &m.header
+	v.reached = &m.work.Limits
 	v.router.Limit(m.messageSteps())
 	v.openFragment(m.group)
 	v.openPulls()
@@ -214,17 +217,20 @@ func (m *Machine) applyVhostDelete(x *entry.VhostDelete) {
 
 // deleteVhost ends a vhost's sessions and frees its name at once. Ticks free its other objects.
 func (m *Machine) deleteVhost(v *vhost) {
-	v.Deleted, m.fx.Rebound, m.fx.outdated = true, true, true
+	v.Deleted = true
+	m.fx.Rebound = true
+	m.fx.outdated = true
 	m.touch(v)
 	m.drainLater(v)
 	m.assignName(v.Name)
 	m.passOver(v, passVhostDeleted, 0)
 }
 
-// giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum queue or a stream is durable and is
-// no single connection's.
+// giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum
+// queue or a stream is durable and is no single connection's.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
-	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || v.header.Level < entry.LevelStreams) || !x.Durable || x.Exclusive || x.AutoDelete {
+	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || v.header.Level < entry.LevelStreams) ||
+		!x.Durable || x.Exclusive || x.AutoDelete {
 		return
 	}
 	table, err := message.ParseTable(x.Arguments)
@@ -236,7 +242,8 @@ func (v *vhost) giveType(x *entry.QueueDeclare) {
 
 func (m *Machine) applyVhostLimit(x *entry.VhostLimit) {
 	if v := m.vhost[x.Vhost]; v != nil && m.acceptsSetting(v, x) {
-		v.MaxQueues, v.MaxConnections = max(x.MaxQueues, none), max(x.Connections, none)
+		v.MaxQueues = max(x.MaxQueues, none)
+		v.MaxConnections = max(x.Connections, none)
 		m.recordSetting(v, x)
 		m.touch(v)
 	}
@@ -253,7 +260,8 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 	if v.MaxQueues == none || int64(n) < v.MaxQueues {
 		return CodeOK, ""
 	}
-	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", name, v.Name, v.MaxQueues)
+	return CodePreconditionFailed, fmt.Sprintf("cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached",
+		name, v.Name, v.MaxQueues)
 }
 
 // checkConnectionLimit refuses one more session than the vhost may have; "" is good.

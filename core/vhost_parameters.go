@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Parameters of a vhost say which bridges it has: what the node does that leads its group. The machine keeps them, and looks into none.
+// Parameters of a vhost say which bridges it has: what the node does that leads its group. The
+// machine keeps them, and looks into none.
 
 const tableVhostParameter table = 40
 
@@ -98,7 +99,9 @@ func (m *Machine) applyVhostParameter(x *entry.VhostParameter) {
 	if v == nil || v.suspended() || m.header.Level < 2 {
 		return
 	}
-	p := &vhostParameter{vhostParameterRow: vhostParameterRow{Vhost: v.Vhost, Component: x.Component, Name: x.Name, Value: x.Value, User: x.User}}
+	p := &vhostParameter{
+		vhostParameterRow: vhostParameterRow{Vhost: v.Vhost, Component: x.Component, Name: x.Name, Value: x.Value, User: x.User},
+	}
 	at, there := slices.BinarySearchFunc(v.parameters, p, (*vhostParameter).compare)
 	if there && v.parameters[at].Value == x.Value {
 		p.Revision = v.parameters[at].Revision

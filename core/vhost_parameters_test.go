@@ -14,8 +14,14 @@ func TestAVhostsParametersAreKeptAndGoWithIt(t *testing.T) {
 		return &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: name, Value: value, User: "u"}
 	}
 	d := coretest.New(t)
-	d.Control(&entry.VhostCreate{ID: "v", Name: "/"}, set("b", "1"), set("a", "2"), set("b", "3"), set("c", "4"), set("c", ""), set("never set", ""),
-		&entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "b", Was: "1"}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "d", Value: "5", Was: "4"},
+	d.Control(&entry.VhostCreate{ID: "v", Name: "/"}, set("b", "1"), set("a", "2"),
+		set("b", "3"), set("c", "4"), set("c", ""), set("never set", ""),
+		&entry.VhostParameter{
+			Vhost:     "/",
+			Component: "shovel",
+			Name:      "b",
+			Was:       "1",
+		}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "d", Value: "5", Was: "4"},
 		&entry.VhostParameter{Vhost: "nowhere", Component: "shovel", Name: "x", Value: "x"})
 	d.Restart()
 	if got := fmt.Sprint(d.Machine.VhostParameters("/")); got != "[{/ shovel a 2 u} {/ shovel b 3 u}]" {
@@ -31,8 +37,11 @@ func TestAVhostsParametersAreKeptAndGoWithIt(t *testing.T) {
 // Released versions do not read the command: before the feature level it does nothing.
 func TestAVhostsParametersWaitForTheFeatureLevel(t *testing.T) {
 	m := core.New(1)
-	for i, cmd := range []entry.Command{&entry.VhostCreate{ID: "v", Name: "/"}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "s", Value: "{}"}} {
-		if err := m.Apply(uint64(i+1), entry.AppendBatch(entry.AppendHeader(nil, 5), 0, 0, 0, entry.Append(nil, cmd)), &core.Effects{}); err != nil {
+	for i, cmd := range []entry.Command{
+		&entry.VhostCreate{ID: "v", Name: "/"}, &entry.VhostParameter{Vhost: "/", Component: "shovel", Name: "s", Value: "{}"},
+	} {
+		if err := m.Apply(uint64(i+1), entry.AppendBatch(entry.AppendHeader(nil, 5), 0, 0, 0, entry.Append(nil, cmd)),
+			&core.Effects{}); err != nil {
 			t.Fatal(err)
 		}
 	}

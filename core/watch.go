@@ -68,7 +68,8 @@ func (m *Machine) provideExchange(v *vhost, name string) {
 // noteRebound tells every node that the listeners of events or of the log have changed.
 func (m *Machine) noteRebound(source string) {
 	rebound := source == ExchangeEvent || source == ExchangeLog
-	m.fx.Rebound, m.fx.outdated = m.fx.Rebound || rebound, m.fx.outdated || rebound || source == ExchangeTrace
+	m.fx.Rebound = m.fx.Rebound || rebound
+	m.fx.outdated = m.fx.outdated || rebound || source == ExchangeTrace
 }
 
 // newTap appends a tap for a channel's message, and returns it. It returns nil if the firehose is
@@ -78,7 +79,14 @@ func (m *Machine) newTap(h *channel) *Tap {
 	if fx.Watcher == nil || s.reports() || !fx.collects(s.Node) || !fx.Watcher.Traces(s.vhost.Name) {
 		return nil
 	}
-	fx.Taps = append(fx.Taps, Tap{Index: m.index, Node: s.Node, Vhost: s.vhost.Name, User: s.User, Connection: s.Connection, Channel: h.Number})
+	fx.Taps = append(fx.Taps, Tap{
+		Index:      m.index,
+		Node:       s.Node,
+		Vhost:      s.vhost.Name,
+		User:       s.User,
+		Connection: s.Connection,
+		Channel:    h.Number,
+	})
 	return &fx.Taps[len(fx.Taps)-1]
 }
 
@@ -89,7 +97,9 @@ func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
 	if t == nil {
 		return
 	}
-	c.Size, c.Record, c.Parts = uint32(len(x.Record)), x.Record, slices.Clone(c.Parts)
+	c.Size = uint32(len(x.Record))
+	c.Record = x.Record
+	c.Parts = slices.Clone(c.Parts)
 	t.Content = c
 	for _, id := range m.routes {
 		t.Routed = append(t.Routed, h.session.vhost.queue[id].Name)
@@ -99,6 +109,8 @@ func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
 // tapDelivery reports the delivery that e describes.
 func (m *Machine) tapDelivery(e *Effect, q *queue) {
 	if t := m.newTap(m.session[e.Session].channel(e.Channel)); t != nil {
-		t.Queue, t.Redelivered, t.Content = q.Name, e.Redelivered, e.Content
+		t.Queue = q.Name
+		t.Redelivered = e.Redelivered
+		t.Content = e.Content
 	}
 }

@@ -103,7 +103,8 @@ func (m *Machine) reporter() uint64 {
 func (m *Machine) report(key, user string, fields ...any) {
 	var nested nestedTable
 	if table, ok := fields[len(fields)-1].([]byte); ok {
-		nested, fields = nestedTable{fields[len(fields)-2].(string), table}, fields[:len(fields)-2]
+		nested = nestedTable{fields[len(fields)-2].(string), table}
+		fields = fields[:len(fields)-2]
 	}
 	headers := message.Table{{Key: "user_who_performed_action", Value: cmp.Or(user, InternalUser)}}
 	for i := 0; i < len(fields); i += 2 {

@@ -57,7 +57,8 @@ func (m *Machine) ReportsRefusal(vhost, queue string, barred ReportSet) string {
 }
 
 func (q *queue) reportsRefusal(barred ReportSet) string {
-	exchange, needs := (q.Holds & barred).exchange(), "read permission on that exchange"
+	exchange := (q.Holds & barred).exchange()
+	needs := "read permission on that exchange"
 	if Builtin(exchange).Monitored && q.vhost.Name == "/" {
 		needs += " and the monitoring tag"
 	} else {
@@ -192,7 +193,8 @@ func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	if b.queue != nil {
 		return
 	}
-	stored, shuns := s.vhost.binding[b.identity], s.Barred
+	stored := s.vhost.binding[b.identity]
+	shuns := s.Barred
 	if stored != b {
 		shuns &= stored.Shuns
 	}

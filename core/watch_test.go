@@ -30,7 +30,8 @@ func watchEvents(t coretest.TB, d *coretest.Driver) {
 			actual := core.Census(d.Machine)
 			for _, kind := range []string{"queue", "exchange", "binding", "consumer", "channel"} {
 				if actual[kind] != expected[kind] {
-					t.Fatalf("entry %d: there are %d of kind %s, but %d according to the events", d.Index, actual[kind], kind, expected[kind])
+					t.Fatalf("entry %d: there are %d of kind %s, but %d according to the events",
+						d.Index, actual[kind], kind, expected[kind])
 				}
 			}
 		}
@@ -65,7 +66,10 @@ func TestTheLeaderReportsTheEventsOfANodeThatIsDown(t *testing.T) {
 }
 
 func TestTheEventExchangeNeedsItsFeatureLevel(t *testing.T) {
-	for d, want := range map[*coretest.Driver]core.EffectKind{coretest.New(t): core.EffectReply, coretest.NewReleased(t): core.EffectRefused} {
+	for d, want := range map[*coretest.Driver]core.EffectKind{
+		coretest.New(t):         core.EffectReply,
+		coretest.NewReleased(t): core.EffectRefused,
+	} {
 		ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 		d.Control(&entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 		d.Batch(1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref})

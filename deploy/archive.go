@@ -38,7 +38,9 @@ func (r *release) archive(b build) error {
 		{name: folder + "/LICENSE", path: filepath.Join(r.source, "LICENSE"), mode: 0o644},
 	}
 	if b.os == "linux" {
-		for _, name := range []string{program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml", "compose.witness.yaml"} {
+		for _, name := range []string{
+			program + ".yaml", program + ".service", "compose.yaml", "compose.standby.yaml", "compose.witness.yaml",
+		} {
 			entries = append(entries, entry{name: folder + "/" + name, path: "files/" + name, mode: 0o644})
 		}
 	}
@@ -50,7 +52,15 @@ func (r *release) tar(out io.Writer, entries []entry) error {
 	w := tar.NewWriter(out)
 	for _, e := range entries {
 		text := []byte(e.text)
-		h := &tar.Header{Name: e.name, Mode: e.mode, Uid: e.owner, Gid: e.owner, ModTime: r.at, Typeflag: tar.TypeReg, Format: tar.FormatPAX}
+		h := &tar.Header{
+			Name:     e.name,
+			Mode:     e.mode,
+			Uid:      e.owner,
+			Gid:      e.owner,
+			ModTime:  r.at,
+			Typeflag: tar.TypeReg,
+			Format:   tar.FormatPAX,
+		}
 		switch {
 		case e.path != "":
 			var err error
@@ -58,7 +68,8 @@ func (r *release) tar(out io.Writer, entries []entry) error {
 				return err
 			}
 		case e.link != "":
-			h.Typeflag, h.Linkname = tar.TypeSymlink, e.link
+			h.Typeflag = tar.TypeSymlink
+			h.Linkname = e.link
 		case e.text == "":
 			h.Typeflag = tar.TypeDir
 		}

@@ -32,7 +32,8 @@ func (r *release) page(path string) error {
 	if err != nil {
 		return err
 	}
-	commands, settings := rows(string(reference), "commands"), rows(string(reference), "settings")
+	commands := rows(string(reference), "commands")
+	settings := rows(string(reference), "settings")
 	if commands == nil || settings == nil {
 		return fmt.Errorf("docs/reference.md has %d commands and %d settings: run make reference", len(commands), len(settings))
 	}

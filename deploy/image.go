@@ -34,7 +34,9 @@ func (r *release) image(b build) error {
 		{name: "var/lib/rabbitmq/mnesia/", mode: 0o700, owner: imageUser},
 	}
 	programs := []entry{{name: "usr/bin/understudy", path: b.binary, mode: 0o755}}
-	for _, name := range []string{"usr/bin/rabbitmqctl", "usr/bin/rabbitmq-diagnostics", "usr/bin/rabbitmq-plugins", "usr/bin/sh", "bin/sh"} {
+	for _, name := range []string{
+		"usr/bin/rabbitmqctl", "usr/bin/rabbitmq-diagnostics", "usr/bin/rabbitmq-plugins", "usr/bin/sh", "bin/sh",
+	} {
 		programs = append(programs, entry{name: name, link: "/usr/bin/understudy", mode: 0o777})
 	}
 	image := mutate.MediaType(empty.Image, "application/vnd.docker.distribution.manifest.v2+json")
@@ -68,18 +70,26 @@ func (r *release) config(image v1.Image, b build) *v1.ConfigFile {
 		panic(err) // the image is in memory
 	}
 	c = c.DeepCopy()
-	c.OS, c.Architecture, c.Created = "linux", b.arch, v1.Time{Time: r.at}
+	c.OS = "linux"
+	c.Architecture = b.arch
+	c.Created = v1.Time{Time: r.at}
 	c.Config = v1.Config{
 		User: "10001:10001", WorkingDir: home, Entrypoint: []string{"/usr/bin/understudy"}, Cmd: []string{"serve"},
 		Env:     []string{"PATH=/usr/bin", "UNDERSTUDY_DATA=" + home + "/data", "UNDERSTUDY_IMAGE=1"},
 		Volumes: map[string]struct{}{home: {}}, StopSignal: "SIGTERM",
 		ExposedPorts: map[string]struct{}{"5672/tcp": {}, "15672/tcp": {}, "7400/tcp": {}, "7500/tcp": {}},
 		Healthcheck: &v1.HealthConfig{
-			Test: []string{"CMD", "/usr/bin/understudy", "health", "ready"}, Interval: 10 * time.Second, Timeout: 5 * time.Second, StartPeriod: time.Minute,
+			Test:        []string{"CMD", "/usr/bin/understudy", "health", "ready"},
+			Interval:    10 * time.Second,
+			Timeout:     5 * time.Second,
+			StartPeriod: time.Minute,
 		},
 		Labels: map[string]string{
-			"org.opencontainers.image.title": "Understudy", "org.opencontainers.image.version": r.version, "org.opencontainers.image.revision": r.commit,
-			"org.opencontainers.image.source": "https://" + modulePath, "org.opencontainers.image.licenses": "Apache-2.0",
+			"org.opencontainers.image.title":    "Understudy",
+			"org.opencontainers.image.version":  r.version,
+			"org.opencontainers.image.revision": r.commit,
+			"org.opencontainers.image.source":   "https://" + modulePath,
+			"org.opencontainers.image.licenses": "Apache-2.0",
 		},
 	}
 	return c

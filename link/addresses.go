@@ -35,16 +35,23 @@ func (l *Link) readdress(ctx context.Context) (context.Context, context.CancelFu
 	if slices.Equal(l.wanted, l.o.Addresses) {
 		return ctx, l.interrupt
 	}
-	sources, told := make([]SourceNode, len(l.wanted)), make([]failure, len(l.wanted))
+	sources := make([]SourceNode, len(l.wanted))
+	told := make([]failure, len(l.wanted))
 	for i, address := range l.wanted {
 		sources[i].Address = address
 		if was := slices.Index(l.o.Addresses, address); was >= 0 {
-			sources[i], told[i] = l.sources[was], l.told[was]
+			sources[i] = l.sources[was]
+			told[i] = l.told[was]
 		}
 	}
-	l.o.Addresses, l.shared.addresses, l.sources, l.told = l.wanted, l.wanted, sources, told
+	l.o.Addresses = l.wanted
+	l.shared.addresses = l.wanted
+	l.sources = sources
+	l.told = told
 	for _, f := range l.all() {
-		f.at, f.round, f.tries = f.at%len(l.wanted), nil, 0
+		f.at = f.at % len(l.wanted)
+		f.round = nil
+		f.tries = 0
 	}
 	l.shared.view.forgetAddresses()
 	return ctx, l.interrupt

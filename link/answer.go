@@ -63,7 +63,8 @@ func (a *answer) open(r *http.Response) error {
 	}
 	size := 4 << 10
 	if w, ok := r.Body.(io.Writer); ok && r.StatusCode == http.StatusSwitchingProtocols {
-		a.acks, size = w, 64<<10
+		a.acks = w
+		size = 64 << 10
 	}
 	a.in = bufio.NewReaderSize(body, size)
 	a.Reader, err = wire.NewReader(a.in)

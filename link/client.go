@@ -98,8 +98,8 @@ func (c *client) bearer() (string, error) {
 	return "", fmt.Errorf("link token: %s holds no token", c.token)
 }
 
-// post sends a request and answers the response of a success; its body is the caller's to close. Errors: *refusal, or why
-// there was no answer.
+// post sends a request and answers the response of a success; its body is the caller's to close.
+// Errors: *refusal, or why there was no answer.
 func (c *client) post(ctx context.Context, address, path string, body any, header http.Header) (*http.Response, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -137,7 +137,8 @@ func (c *client) do(ctx context.Context, method, address, path string, body io.R
 	return nil, &refusal{answer.StatusCode, why.Reason}
 }
 
-// remedy names the flags where TLS is the trouble; "" where it is not. Alerts of the other side have no type of their own.
+// remedy names the flags where TLS is the trouble; "" where it is not. Alerts of the other side
+// have no type of their own.
 func remedy(err error) string {
 	text := err.Error()
 	switch {

@@ -54,14 +54,16 @@ type Cluster interface {
 	Serves() error
 	// Hosts are where this cluster's clients connect.
 	Hosts() []string
-	// FenceTaken notes for good that the former source's node at the address has confirmed that its cluster is fenced.
+	// FenceTaken notes for good that the former source's node at the address has confirmed that its
+	// cluster is fenced.
 	FenceTaken(address string)
 	// Begins is what a group is attached with.
 	Begins(group uint64) Beginning
 }
 
-// Beginning is where a standby's group begins to replay, and its state's fingerprint there: of an empty machine at the log's
-// origin, of a seed, or of a former source that was wound back (entry.LinkAttach.Rewound).
+// Beginning is where a standby's group begins to replay, and its state's fingerprint there: of an
+// empty machine at the log's origin, of a seed, or of a former source that was wound back
+// (entry.LinkAttach.Rewound).
 type Beginning struct {
 	At          entry.Position
 	Fingerprint uint64
@@ -72,8 +74,9 @@ type Beginning struct {
 	Generation entry.Generation
 }
 
-// Conductor carries out what a standby's life consists of beside replaying: attaching to the source, promotion, the planned
-// switch, fencing the former source. It runs on every node; what one began another completes, for each step is an entry.
+// Conductor carries out what a standby's life consists of beside replaying: attaching to the
+// source, promotion, the planned switch, fencing the former source. It runs on every node; what one
+// began another completes, for each step is an entry.
 type Conductor struct {
 	cluster Cluster
 	link    *Link
@@ -144,10 +147,11 @@ func (c *Conductor) duties() {
 	}
 }
 
-// attach makes standbys of the groups that this node leads, once a source node has told whose it is.
-// Later groups take that from the system group, since the primary may be gone by then.
+// attach makes standbys of the groups that this node leads, once a source node has told whose it
+// is. Later groups take that from the system group, since the primary may be gone by then.
 func (c *Conductor) attach(groups []uint64, first Standing) {
-	source, ok := SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}, true
+	source := SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}
+	ok := true
 	if first.Role == Primary {
 		source, ok = c.link.identity()
 	}
@@ -168,7 +172,8 @@ func (c *Conductor) attach(groups []uint64, first Standing) {
 	}
 }
 
-// follow accepts a switchover once the source has fenced every group for it, and then promotes the system group.
+// follow accepts a switchover once the source has fenced every group for it, and then promotes the
+// system group.
 func (c *Conductor) follow(groups []uint64, first Standing) {
 	id := first.Fence
 	if id == "" || !first.Leads || first.Cancelled && first.Switch == id {
@@ -220,14 +225,15 @@ func (c *Conductor) propose(group uint64, cmd entry.Command) {
 	}
 }
 
-// Promote makes the standby an ordinary cluster, and returns once it serves. It may be called again, on any node, at any
-// time. Errors: ErrNoStandby, ErrCancelled; ctx's, with what is still missing.
+// Promote makes the standby an ordinary cluster, and returns once it serves. It may be called
+// again, on any node, at any time. Errors: ErrNoStandby, ErrCancelled; ctx's, with what is still
+// missing.
 func (c *Conductor) Promote(ctx context.Context) error {
 	return c.promote(ctx, func(Standing) error { return nil })
 }
 
-// promote promotes the system group unless step, called with its standing until it is promoted, says why not (errNotYet: not
-// at present), and waits until the cluster serves.
+// promote promotes the system group unless step, called with its standing until it is promoted,
+// says why not (errNotYet: not at present), and waits until the cluster serves.
 func (c *Conductor) promote(ctx context.Context, step func(Standing) error) error {
 	system, begun := c.cluster.Groups()[0], c.now()
 	for {
@@ -246,7 +252,8 @@ func (c *Conductor) promote(ctx context.Context, step func(Standing) error) erro
 	}
 }
 
-// towards is one look. A standby that is new becomes one when it first hears of its source: that is waited for.
+// towards is one look. A standby that is new becomes one when it first hears of its source: that is
+// waited for.
 func (c *Conductor) towards(first Standing, begun time.Time, step func(Standing) error) error {
 	switch first.Role {
 	case Primary:
@@ -277,11 +284,15 @@ func (c *Conductor) whole() bool {
 	return true
 }
 
-// Switchover has the source drain, for at most drain, and fence itself; then this standby promotes itself, having everything.
-// It returns once that serves. Where the source does not answer, or it cannot be completed before ctx ends, it is cancelled, if
-// that is still possible. Errors: ErrNoStandby; ErrCancelled, and why it did not come to it.
+// Switchover has the source drain, for at most drain, and fence itself; then this standby promotes
+// itself, having everything. It returns once that serves. Where the source does not answer, or it
+// cannot be completed before ctx ends, it is cancelled, if that is still possible. Errors:
+// ErrNoStandby; ErrCancelled, and why it did not come to it.
 func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
-	id, last, begun, heard := uuid.NewString(), time.Time{}, c.now(), false
+	id := uuid.NewString()
+	last := time.Time{}
+	begun := c.now()
+	heard := false
 	var lastErr error
 	err := c.promote(ctx, func(first Standing) error {
 		if first.Cancelled && first.Switch == id {
@@ -311,8 +322,8 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	return c.cancel(id, lastErr)
 }
 
-// Cancel ends a switchover that is under way, whichever node was asked for it: this standby will not promote itself for it, and the source goes
-// on. An error says that it may still come, or has.
+// Cancel ends a switchover that is under way, whichever node was asked for it: this standby will
+// not promote itself for it, and the source goes on. An error says that it may still come, or has.
 func (c *Conductor) Cancel(id string) error {
 	err := c.cancel(id, errors.New("an operator cancelled it"))
 	switch {
@@ -342,15 +353,17 @@ func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 	return errors.Join(errs...)
 }
 
-// cancel records that this standby will not promote itself for the switch, and only then tells the source. Answers
-// ErrCancelled with the reason, or nil where the promotion came first.
+// cancel records that this standby will not promote itself for the switch, and only then tells the
+// source. Answers ErrCancelled with the reason, or nil where the promotion came first.
 //
-// One switch is on record. That an earlier one is cancelled has to stay there until the source has carried that out: its fence would
-// stay, and if all of its fences came after all, this standby would take it for one to accept.
+// One switch is on record. That an earlier one is cancelled has to stay there until the source has
+// carried that out: its fence would stay, and if all of its fences came after all, this standby
+// would take it for one to accept.
 func (c *Conductor) cancel(id string, reason error) error {
 	ctx, stop := context.WithTimeout(c.lifetime, 2*exchangeLimit)
 	defer stop()
-	system, last := c.cluster.Groups()[0], errNoMajority
+	system := c.cluster.Groups()[0]
+	last := errNoMajority
 	for ; ctx.Err() == nil; sleep(ctx, maintenanceInterval) {
 		first := c.cluster.Standing(system)
 		switch {
@@ -383,10 +396,11 @@ func (c *Conductor) cancel(id string, reason error) error {
 	return last
 }
 
-// replaceable says whether another switch may take the place of the one on record: the source has taken that back in every group, if it
-// was cancelled.
+// replaceable says whether another switch may take the place of the one on record: the source has
+// taken that back in every group, if it was cancelled.
 func (c *Conductor) replaceable(first Standing) bool {
-	return !first.Cancelled || !slices.ContainsFunc(c.cluster.Groups(), func(g uint64) bool { return c.cluster.Standing(g).Undone != first.Switch })
+	return !first.Cancelled ||
+		!slices.ContainsFunc(c.cluster.Groups(), func(g uint64) bool { return c.cluster.Standing(g).Undone != first.Switch })
 }
 
 // cancelGiven cancels a switch that was given up and could not be cancelled then.
@@ -407,8 +421,8 @@ func (c *Conductor) takenBack(ctx context.Context, first Standing) error {
 	return c.drain(ctx, wire.Drain{Standby: c.cluster.ID(), Cluster: first.Source, Switch: first.Switch, Cancelled: true})
 }
 
-// takeBack cancels what could not be cancelled at once, and tells the source of a switch that was cancelled, until that is carried out
-// there: its fence would stay.
+// takeBack cancels what could not be cancelled at once, and tells the source of a switch that was
+// cancelled, until that is carried out there: its fence would stay.
 func (c *Conductor) takeBack(ctx context.Context) {
 	told := ""
 	for ; ctx.Err() == nil; sleep(ctx, fencePause) {

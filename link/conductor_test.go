@@ -28,7 +28,12 @@ type assembly struct {
 }
 
 func newAssembly() *assembly {
-	a := &assembly{groups: map[uint64]Standing{}, leader: map[uint64]int{0: 1, 1: 2, 2: 3}, promoted: map[uint64]int{}, attached: map[uint64]*entry.LinkAttach{}}
+	a := &assembly{
+		groups:   map[uint64]Standing{},
+		leader:   map[uint64]int{0: 1, 1: 2, 2: 3},
+		promoted: map[uint64]int{},
+		attached: map[uint64]*entry.LinkAttach{},
+	}
 	for g := range a.leader {
 		a.groups[g] = Standing{Role: Standby, Source: sourceID, Position: entry.Position{Index: 10 + g, Term: 2}}
 	}
@@ -109,11 +114,15 @@ func (m member) apply(group uint64, s *Standing, cmd entry.Command) (counts bool
 		return s.Role == Primary
 	case *entry.LinkAccept:
 		if counts = !s.Accepted && !(s.Cancelled && s.Switch == x.Switch); counts {
-			s.Switch, s.Accepted, s.Cancelled = x.Switch, true, false
+			s.Switch = x.Switch
+			s.Accepted = true
+			s.Cancelled = false
 		}
 	case *entry.LinkCancel:
 		if counts = s.Role == Standby && !(s.Cancelled && s.Switch == x.Switch); counts {
-			s.Switch, s.Accepted, s.Cancelled = x.Switch, false, true
+			s.Switch = x.Switch
+			s.Accepted = false
+			s.Cancelled = true
 		}
 	case *entry.LinkPromote:
 		if counts = s.Role == Standby && !(s.Cancelled && x.Switch != "" && s.Switch == x.Switch); counts {
@@ -132,8 +141,14 @@ func conduct(t *testing.T, a *assembly, id int) (c *Conductor, stop func()) {
 	c = NewConductor(member{a, id}, New(Options{Logger: discard()}), discard())
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); c.Run(ctx) }()
-	stop = func() { cancel(); <-done }
+	go func() {
+		defer close(done)
+		c.Run(ctx)
+	}()
+	stop = func() {
+		cancel()
+		<-done
+	}
 	t.Cleanup(stop)
 	return c, stop
 }
@@ -148,7 +163,9 @@ func TestAPromotionWaitsForAStandbyThatIsNewToHearOfItsSource(t *testing.T) {
 	a := newAssembly()
 	standing := a.groups
 	looked := make(chan struct{})
-	a.groups, a.waits, a.looked = map[uint64]Standing{0: {Role: Primary}, 1: {Role: Primary}, 2: {Role: Primary}}, true, looked
+	a.groups = map[uint64]Standing{0: {Role: Primary}, 1: {Role: Primary}, 2: {Role: Primary}}
+	a.waits = true
+	a.looked = looked
 	for id := range 3 {
 		conduct(t, a, id+1)
 	}
@@ -174,10 +191,14 @@ func TestAPromotionOfWhatNeverBecomesAStandbyIsRefused(t *testing.T) {
 		says  string
 	}{{false, "nothing to promote"}, {true, "has never reached its primary"}} {
 		a := newAssembly()
-		a.groups, a.waits = map[uint64]Standing{0: {Role: Primary}, 1: {Role: Primary}, 2: {Role: Primary}}, x.waits
+		a.groups = map[uint64]Standing{0: {Role: Primary}, 1: {Role: Primary}, 2: {Role: Primary}}
+		a.waits = x.waits
 		c := NewConductor(member{a, 1}, New(Options{Logger: discard()}), discard())
 		now := time.Now()
-		c.now = func() time.Time { now = now.Add(nobodyLimit / 2); return now }
+		c.now = func() time.Time {
+			now = now.Add(nobodyLimit / 2)
+			return now
+		}
 		if err := c.Promote(bounded(t)); !errors.Is(err, ErrNoStandby) || !strings.Contains(err.Error(), x.says) {
 			t.Errorf("it is to become a standby: %v: %v", x.waits, err)
 		}

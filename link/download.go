@@ -32,7 +32,9 @@ type seedRange struct {
 
 // part downloads a file from the byte at have on, until the end or a failure. It returns the number
 // of bytes written.
-func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io.Writer, have int64, progress func(int64)) (n int64, err error) {
+func (f *fetch) part(
+	ctx context.Context, address string, x wire.SeedFile, to io.Writer, have int64, progress func(int64),
+) (n int64, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -41,7 +43,8 @@ func (f *fetch) part(ctx context.Context, address string, x wire.SeedFile, to io
 	var begun []*seedRange
 	for next := have; have+n < x.Bytes; begun = begun[1:] {
 		for ; len(begun) < seedConnections && next < x.Bytes; next += seedRangeBytes {
-			r, from := &seedRange{chunks: make(chan []byte, seedRangeBytes/seedChunk)}, next
+			r := &seedRange{chunks: make(chan []byte, seedRangeBytes/seedChunk)}
+			from := next
 			begun = append(begun, r)
 			running.Go(func() {
 				defer close(r.chunks)

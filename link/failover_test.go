@@ -20,7 +20,8 @@ func TestFailoverNotesPassOnlyWithATokenThatMayFence(t *testing.T) {
 	for token, want := range map[string]string{"read": "", "fence": "answer"} {
 		l, heard := linkWithToken(t, token, n.address()), ""
 		l.o.Replicas[1].(*replica).s.Source = sourceID
-		l.o.Failover, l.o.Heard = func(string) []byte { return []byte(token) }, func(_ string, note []byte) { heard = string(note) }
+		l.o.Failover = func(string) []byte { return []byte(token) }
+		l.o.Heard = func(_ string, note []byte) { heard = string(note) }
 		if err := l.beat(t.Context(), 0); err != nil || heard != want {
 			t.Errorf("with the token %q, the standby heard %q: %v", token, heard, err)
 		}

@@ -21,9 +21,14 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	token := tokenFile(t, "bad")
 	var log bytes.Buffer
 	l := New(Options{
-		Addresses: []string{n.address()}, TokenFile: token, Name: func() string { return "reader" }, Cluster: func() string { return standbyID },
-		Groups: []uint64{1}, Replicas: map[uint64]Replica{1: newReplica()}, Active: func() bool { return true },
-		Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		Addresses: []string{n.address()},
+		TokenFile: token,
+		Name:      func() string { return "reader" },
+		Cluster:   func() string { return standbyID },
+		Groups:    []uint64{1},
+		Replicas:  map[uint64]Replica{1: newReplica()},
+		Active:    func() bool { return true },
+		Logger:    slog.New(slog.NewTextHandler(&log, nil)),
 	})
 	beat := func(times int, want string) {
 		t.Helper()
@@ -64,7 +69,10 @@ func TestTroubleWithTLSNamesTheFlags(t *testing.T) {
 		roots.AddCert(s.Certificate())
 		return &tls.Config{RootCAs: roots, Certificates: mine}
 	}
-	open, asks, checks, plain := start(true, tls.NoClientCert), start(true, tls.RequireAnyClientCert), start(true, tls.RequireAndVerifyClientCert), start(false, 0)
+	open := start(true, tls.NoClientCert)
+	asks := start(true, tls.RequireAnyClientCert)
+	checks := start(true, tls.RequireAndVerifyClientCert)
+	plain := start(false, 0)
 	for name, c := range map[string]struct {
 		to   *httptest.Server
 		with *tls.Config

@@ -108,7 +108,8 @@ func (f *follower) run(ctx context.Context) {
 // behind the primary for silentBefore and no other node's reads advance it.
 func (f *follower) toRead(now Standing) bool {
 	if at := now.Position.Index; at != f.position {
-		f.position, f.moved = at, time.Now()
+		f.position = at
+		f.moved = time.Now()
 	}
 	behind := f.shared.view.behindFor(f.group, f.position) >= silentBefore
 	if behind && !f.helping && time.Since(f.moved) >= silentBefore {
@@ -152,7 +153,9 @@ func (f *follower) try(ctx context.Context, now Standing) {
 }
 
 func (f *follower) succeeded() {
-	f.round, f.tries, f.pause = nil, 0, 0
+	f.round = nil
+	f.tries = 0
+	f.pause = 0
 	f.show(Following, "")
 }
 
@@ -165,7 +168,8 @@ func (f *follower) choose(now Standing) {
 	if better, ok := f.shared.view.better(f.group, f.at, now.Position.Index); ok {
 		f.at = better
 	} else if nearer, ok := f.nearer(f.at); ok {
-		f.at, f.neared = nearer, time.Now()
+		f.at = nearer
+		f.neared = time.Now()
 	}
 }
 
@@ -225,7 +229,8 @@ func (f *follower) concluded(ctx context.Context, err error) {
 }
 
 func (f *follower) endRound(ctx context.Context, pause time.Duration) {
-	f.round, f.tries = nil, 0
+	f.round = nil
+	f.tries = 0
 	sleep(ctx, pause)
 }
 
@@ -239,8 +244,13 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 	f.mu.Unlock()
 	asked := time.Now()
 	a, err := f.shared.client.read(ctx, address, now.Leads, wire.ReadRequest{
-		Reader: f.shared.name(), Standby: f.shared.cluster(), Cluster: now.Source, After: wire.Position{Group: f.group, Position: now.Position},
-		BytesMax: readBytes, WaitMillis: waitMillis, Level: f.shared.level(),
+		Reader:     f.shared.name(),
+		Standby:    f.shared.cluster(),
+		Cluster:    now.Source,
+		After:      wire.Position{Group: f.group, Position: now.Position},
+		BytesMax:   readBytes,
+		WaitMillis: waitMillis,
+		Level:      f.shared.level(),
 	})
 	if err != nil {
 		return 0, f.classed(err)
@@ -365,7 +375,8 @@ func (f *follower) differs() {
 func (f *follower) show(s State, err string) {
 	f.mu.Lock()
 	changed := s != f.state || err != f.err
-	f.state, f.err = s, err
+	f.state = s
+	f.err = err
 	f.mu.Unlock()
 	if !changed {
 		return

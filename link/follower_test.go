@@ -92,13 +92,24 @@ func TestEachTroubleHasItsStateAndReason(t *testing.T) {
 			defer l.Close()
 			return l.Addr().String()
 		}, nil, Waiting, "no answer from"},
-		"still forming":  {refusing(func(o *source.Options) { o.Identity = func() source.Identity { return source.Identity{} } }), nil, Waiting, "forming"},
-		"other cluster":  {refusing(nil), func(s *Standing) { s.Source = "a-third" }, Halted, "different history"},
-		"purged":         {func(t *testing.T, h *history) string { h.purge(9); return serve(t, h, nil).address() }, nil, Halted, "new initial snapshot"},
-		"rewound":        {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 90, Term: 3} }, Waiting, "has reached"},
-		"other term":     {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 5, Term: 9} }, Halted, "restored from a backup"},
-		"other content":  {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 5, Term: 2, Hash: 1} }, Halted, "restored from a backup"},
-		"damaged":        {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh\xff\xff\xff\x7f") }, nil, Waiting, "corrupt"},
+		"still forming": {refusing(func(o *source.Options) {
+			o.Identity = func() source.Identity { return source.Identity{} }
+		}), nil, Waiting, "forming"},
+		"other cluster": {refusing(nil), func(s *Standing) { s.Source = "a-third" }, Halted, "different history"},
+		"purged": {func(t *testing.T, h *history) string {
+			h.purge(9)
+			return serve(t, h, nil).address()
+		}, nil, Halted, "new initial snapshot"},
+		"rewound": {refusing(nil), func(s *Standing) { s.Position = entry.Position{Index: 90, Term: 3} }, Waiting, "has reached"},
+		"other term": {refusing(nil), func(s *Standing) {
+			s.Position = entry.Position{Index: 5, Term: 9}
+		}, Halted, "restored from a backup"},
+		"other content": {refusing(nil), func(s *Standing) {
+			s.Position = entry.Position{Index: 5, Term: 2, Hash: 1}
+		}, Halted, "restored from a backup"},
+		"damaged": {func(t *testing.T, _ *history) string {
+			return garbage(t, "understudy link 1\nh\xff\xff\xff\x7f")
+		}, nil, Waiting, "corrupt"},
 		"truncated":      {func(t *testing.T, _ *history) string { return garbage(t, "understudy link 1\nh") }, nil, Waiting, "corrupt"},
 		"something else": {func(t *testing.T, _ *history) string { return garbage(t, "<html>") }, nil, Waiting, "corrupt"},
 	} {
@@ -137,8 +148,14 @@ func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 		r := newReplica()
 		r.set(func(s *Standing) { s.Role, s.Leads = Primary, c.leads })
 		l := New(Options{
-			Addresses: []string{n.address()}, TokenFile: tokenFile(t, c.token), Name: func() string { return "reader" }, Cluster: func() string { return c.own },
-			Groups: []uint64{1}, Replicas: map[uint64]Replica{1: r}, Active: func() bool { return true }, Logger: discard(),
+			Addresses: []string{n.address()},
+			TokenFile: tokenFile(t, c.token),
+			Name:      func() string { return "reader" },
+			Cluster:   func() string { return c.own },
+			Groups:    []uint64{1},
+			Replicas:  map[uint64]Replica{1: r},
+			Active:    func() bool { return true },
+			Logger:    discard(),
 		})
 		if c.asked {
 			if err := l.beat(t.Context(), 0); (err == nil) != (c.token == "good") {
@@ -199,7 +216,9 @@ func TestAStandbyPointedAtAnotherStandbyWaits(t *testing.T) {
 
 // A source's log that was rewound is behind at first and other entries follow: neither is replayed.
 func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
-	h, restored, r := newHistory(), newHistory(), newReplica()
+	h := newHistory()
+	restored := newHistory()
+	r := newReplica()
 	h.many(2, 20)
 	n := serve(t, h, nil)
 	l := follow(t, r, "", n.address())
@@ -207,7 +226,9 @@ func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
 	n.Close()
 	restored.many(2, 10)
 	l = follow(t, r, "", serve(t, restored, nil).address())
-	eventually(t, "the source is behind", func() bool { return l.only().State == Waiting && strings.Contains(l.only().Error, "has reached") })
+	eventually(t, "the source is behind", func() bool {
+		return l.only().State == Waiting && strings.Contains(l.only().Error, "has reached")
+	})
 	restored.many(3, 20)
 	eventually(t, "the source has another history", func() bool {
 		return l.only().State == Halted && strings.Contains(l.only().Error, "restored from a backup")
@@ -265,7 +286,9 @@ func TestAStateThatDivergesHaltsTheLinkAtThatEntry(t *testing.T) {
 }
 
 func TestAPurgedNodeIsPassedOverForOneThatStillHasTheLog(t *testing.T) {
-	h, short, r := newHistory(), newHistory(), newReplica()
+	h := newHistory()
+	short := newHistory()
+	r := newReplica()
 	h.many(2, 20)
 	short.many(2, 20)
 	short.purge(12)
@@ -274,7 +297,9 @@ func TestAPurgedNodeIsPassedOverForOneThatStillHasTheLog(t *testing.T) {
 }
 
 func TestASourceNodeThatLagsIsLeftForOneThatIsAhead(t *testing.T) {
-	h, stale, r := newHistory(), newHistory(), newReplica()
+	h := newHistory()
+	stale := newHistory()
+	r := newReplica()
 	h.many(2, 5)
 	stale.many(2, 5)
 	l := follow(t, r, "", serve(t, stale, nil).address(), serve(t, h, nil).address())

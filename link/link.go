@@ -33,7 +33,8 @@ type Options struct {
 	Replicas  map[uint64]Replica
 	// Active says whether the cluster is a standby, or waits to become one.
 	Active func() bool
-	// Readable says why the standby's nodes, or some, cannot read an entry; nil is for entries that anybody can.
+	// Readable says why the standby's nodes, or some, cannot read an entry; nil is for entries that
+	// anybody can.
 	Readable func(entry []byte) error
 	// Level is the feature level that all members of the standby read; nil is for 0.
 	Level func() uint64
@@ -54,8 +55,8 @@ type Options struct {
 	Compress bool
 }
 
-// Link is a standby node's side: it follows the source in every group that it is to read for, and tells the source how
-// far the standby is.
+// Link is a standby node's side: it follows the source in every group that it is to read for, and
+// tells the source how far the standby is.
 type Link struct {
 	o         Options
 	shared    *shared
@@ -101,7 +102,8 @@ func New(o Options) *Link {
 		o.Level = func() uint64 { return 0 }
 	}
 	if o.Failover == nil {
-		o.Failover, o.Heard = func(string) []byte { return nil }, func(string, []byte) {}
+		o.Failover = func(string) []byte { return nil }
+		o.Heard = func(string, []byte) {}
 	}
 	if o.Alert == nil {
 		o.Alert = func() *wire.Alert { return nil }
@@ -134,7 +136,14 @@ func (l *Link) Add(group uint64, r Replica) {
 		return
 	}
 	all := l.all()
-	f := &follower{group: group, replica: r, shared: l.shared, at: len(all) % len(l.o.Addresses), state: Idle, logger: l.o.Logger.With("group", group)}
+	f := &follower{
+		group:   group,
+		replica: r,
+		shared:  l.shared,
+		at:      len(all) % len(l.o.Addresses),
+		state:   Idle,
+		logger:  l.o.Logger.With("group", group),
+	}
 	l.followers.Store(new(append(slices.Clip(all), f)))
 	if l.interrupt != nil {
 		l.interrupt()
@@ -176,7 +185,8 @@ func (l *Link) runUntilReaddressed(ctx context.Context) {
 // Close ends the connections that no exchange uses.
 func (l *Link) Close() { l.shared.client.http.CloseIdleConnections() }
 
-// beats tells one source node, again and again, how far the standby is, and learns how far the source is.
+// beats tells one source node, again and again, how far the standby is, and learns how far the
+// source is.
 func (l *Link) beats(ctx context.Context, i int) {
 	for ctx.Err() == nil {
 		pause := beatInterval
@@ -247,7 +257,8 @@ func (l *Link) beat(outer context.Context, i int) error {
 		Alert: a.Alert,
 	}
 	if first.Source != "" && a.Cluster != first.Source {
-		n.Error, n.Refused = "this node belongs to cluster "+a.Cluster, true
+		n.Error = "this node belongs to cluster " + a.Cluster
+		n.Refused = true
 		l.tell(i)
 		return nil
 	}
@@ -337,8 +348,8 @@ func (l *Link) Followers() []Follower {
 	return list
 }
 
-// unattached says what a group waits for that does not know yet whose it is, as this node sees it. Its leader attaches it, once a
-// source node has told that who it is.
+// unattached says what a group waits for that does not know yet whose it is, as this node sees it.
+// Its leader attaches it, once a source node has told that who it is.
 func (l *Link) unattached(leads bool) string {
 	if l.o.Cluster() == "" {
 		return "this node does not know its own cluster's id yet"

@@ -74,15 +74,18 @@ func (p *pipeline) flush(ctx context.Context, a *answer) error {
 		return nil
 	}
 	held := p.held
-	p.unapplied, p.bytes = append(p.unapplied, portion{p.last.Index, p.heldBytes}), p.bytes+p.heldBytes
-	p.held, p.heldBytes = nil, 0
+	p.unapplied = append(p.unapplied, portion{p.last.Index, p.heldBytes})
+	p.bytes += p.heldBytes
+	p.held = nil
+	p.heldBytes = 0
 	p.received.Store(p.last.Index)
 	if err := p.follower.replica.Replay(held); err != nil {
 		return fmt.Errorf("forwarding entries to the Raft group's leader: %w", err)
 	}
 	needed := p.last.Index - min(p.last.Index, windowItems/2)
 	for len(p.unapplied) > 0 && (p.unapplied[0].last <= needed || p.bytes > windowBytes/2) {
-		needed, p.bytes = max(needed, p.unapplied[0].last), p.bytes-p.unapplied[0].bytes
+		needed = max(needed, p.unapplied[0].last)
+		p.bytes -= p.unapplied[0].bytes
 		p.unapplied = p.unapplied[1:]
 	}
 	return p.follower.settle(ctx, a, needed)

@@ -25,9 +25,15 @@ func (conflicting) Fence(context.Context, wire.Fence) (wire.FenceAnswer, error) 
 
 func linkWithToken(t *testing.T, token string, addresses ...string) *Link {
 	return New(Options{
-		Addresses: addresses, TokenFile: tokenFile(t, token), Name: func() string { return "reader" }, Cluster: func() string { return standbyID },
-		Groups: []uint64{1}, Replicas: map[uint64]Replica{1: newReplica()}, Active: func() bool { return true }, Logger: discard(),
-		Alert: func() *wire.Alert { return &wire.Alert{ID: "of the standby"} },
+		Addresses: addresses,
+		TokenFile: tokenFile(t, token),
+		Name:      func() string { return "reader" },
+		Cluster:   func() string { return standbyID },
+		Groups:    []uint64{1},
+		Replicas:  map[uint64]Replica{1: newReplica()},
+		Active:    func() bool { return true },
+		Logger:    discard(),
+		Alert:     func() *wire.Alert { return &wire.Alert{ID: "of the standby"} },
 	})
 }
 
@@ -55,11 +61,13 @@ func TestTheProbeAcceptsOnlyATokenThatMayFence(t *testing.T) {
 func TestBeatsCarryAlertsBothWaysAndRefusalsAreNoted(t *testing.T) {
 	n := primaryWithTokens(t)
 	server := n.Config.Handler.(*source.Server)
-	reader, stranger := linkWithToken(t, "read", n.address()), linkWithToken(t, "wrong", n.address())
+	reader := linkWithToken(t, "read", n.address())
+	stranger := linkWithToken(t, "wrong", n.address())
 	if err := reader.beat(t.Context(), 0); err != nil {
 		t.Fatal(err)
 	}
-	if c, s := server.Contacts(), reader.Sources()[0]; len(c.Alerts) != 1 || c.Refused != "" || s.Alert == nil || s.Alert.ID != "of the primary" || s.Refused {
+	if c, s := server.Contacts(), reader.Sources()[0]; len(c.Alerts) != 1 || c.Refused != "" ||
+		s.Alert == nil || s.Alert.ID != "of the primary" || s.Refused {
 		t.Errorf("after a beat: %+v and %+v", c, s)
 	}
 	_, _ = reader.ProbeFence(t.Context()), stranger.beat(t.Context(), 0)

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// ErrRefused is what an error wraps that does not pass: the cluster has not, or no longer, what it is asked for.
+// ErrRefused is what an error wraps that does not pass: the cluster has not, or no longer, what it
+// is asked for.
 var ErrRefused = errors.New("the primary refuses")
 
 // Cuts are where a former source was cut, and how many bytes came over the link to tell that.
@@ -19,9 +20,9 @@ type Cuts struct {
 	Bytes int64
 }
 
-// AskCuts asks each node of the cluster that was promoted in the place of the cluster former where that was cut. Each that
-// answers keeps its log from there on for the reader. Errors: no node told, with why; ErrRefused where all that answered
-// have refused.
+// AskCuts asks each node of the cluster that was promoted in the place of the cluster former where
+// that was cut. Each that answers keeps its log from there on for the reader. Errors: no node told,
+// with why; ErrRefused where all that answered have refused.
 func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err error) {
 	c := newClient(o.Host, o.TokenFile, o.TLS, nil)
 	defer c.http.CloseIdleConnections()

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// promotedNode is a node of a cluster that was promoted in the place of another; refuses, if it is set, is why it tells nothing.
+// promotedNode is a node of a cluster that was promoted in the place of another; refuses, if it is
+// set, is why it tells nothing.
 func promotedNode(t *testing.T, refuses error) *sourceNode {
 	t.Helper()
 	log := newHistory()

@@ -303,14 +303,21 @@ func followReading(t *testing.T, r *replica, token string, readable func([]byte)
 // followWith is follow with further options.
 func followWith(t *testing.T, r *replica, o Options) *Link {
 	t.Helper()
-	o.Name, o.Cluster = func() string { return "reader" }, func() string { return standbyID }
+	o.Name = func() string { return "reader" }
+	o.Cluster = func() string { return standbyID }
 	o.Groups, o.Replicas, o.Logger = []uint64{1}, map[uint64]Replica{1: r}, discard()
 	o.Active = func() bool { return r.Standing().Role == Standby }
 	l := New(o)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); l.Run(ctx) }()
-	t.Cleanup(func() { cancel(); <-done })
+	go func() {
+		defer close(done)
+		l.Run(ctx)
+	}()
+	t.Cleanup(func() {
+		cancel()
+		<-done
+	})
 	return l
 }
 

@@ -33,7 +33,8 @@ type SeedOptions struct {
 	TokenFile string
 	TLS       *tls.Config   // nil is plain
 	Host      platform.Host // has the network and the token file; the zero value is the operating system
-	// Reader is the name by which the standby will read; the source keeps its log under it from before the snapshot on.
+	// Reader is the name by which the standby will read; the source keeps its log under it from before
+	// the snapshot on.
 	Reader, Standby string
 	FS              vfs.FS // has Dir; nil is the system's
 	Dir             string // the files come here, one a group by its number
@@ -50,16 +51,17 @@ type Fetched struct {
 	Address string `json:"address"`
 }
 
-// seedTries is how often in a row a node is asked to go on before another one is asked to begin anew.
+// seedTries is how often in a row a node is asked to go on before another one is asked to begin
+// anew.
 const seedTries = 5
 
 // errSeedGone says that the source has the seed no more: it is begun anew.
 var errSeedGone = errors.New("the primary no longer has this initial snapshot")
 
-// FetchSeed downloads a snapshot of every group from one of the source's nodes, and answers what it is once every file is
-// there, on disk, and has the checksum that it was announced with. What breaks off is gone on with where it stopped, as long as the
-// source has the seed; known is the seed that an earlier call was told of (saved by save), empty for none. It tries until
-// ctx ends.
+// FetchSeed downloads a snapshot of every group from one of the source's nodes, and answers what it
+// is once every file is there, on disk, and has the checksum that it was announced with. What
+// breaks off is gone on with where it stopped, as long as the source has the seed; known is the
+// seed that an earlier call was told of (saved by save), empty for none. It tries until ctx ends.
 func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetched) error) (Fetched, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -70,7 +72,8 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	if err := durable.MakeDir(o.FS, o.Dir, 0o700); err != nil {
 		return Fetched{}, fmt.Errorf("initial snapshot: %w", err)
 	}
-	pause, at := backOffMin, max(slices.Index(o.Addresses, known.Address), 0)
+	pause := backOffMin
+	at := max(slices.Index(o.Addresses, known.Address), 0)
 	for try := 1; ; try++ {
 		err := f.from(ctx, o.Addresses[at])
 		if err == nil {
@@ -96,7 +99,8 @@ type fetch struct {
 	save   func(Fetched) error
 }
 
-// from downloads from one node, which may be another than that of the seed that is known: then it begins anew.
+// from downloads from one node, which may be another than that of the seed that is known: then it
+// begins anew.
 func (f *fetch) from(ctx context.Context, address string) error {
 	next, err := f.ask(ctx, address)
 	if err != nil {
@@ -188,13 +192,14 @@ func (f *fetch) file(ctx context.Context, address string, x wire.SeedFile, progr
 		}
 	}
 	if have != x.Bytes || hex.EncodeToString(sum.Sum(nil)) != x.SHA256 {
-		return errors.Join(fmt.Errorf("%w: the file's checksum is wrong, so it is downloaded again", wire.ErrDamaged), f.o.FS.Remove(f.path(x)))
+		return errors.Join(fmt.Errorf("%w: the file's checksum is wrong, so it is downloaded again", wire.ErrDamaged),
+			f.o.FS.Remove(f.path(x)))
 	}
 	return f.sync(out, x)
 }
 
-// sync makes a file outlast a power cut. One that it fails for has to go: the rest of the download would be added to
-// what can be read, and yet is not on the disk.
+// sync makes a file outlast a power cut. One that it fails for has to go: the rest of the download
+// would be added to what can be read, and yet is not on the disk.
 func (f *fetch) sync(out vfs.File, x wire.SeedFile) error {
 	if err := out.Sync(); err != nil {
 		return errors.Join(err, f.o.FS.Remove(f.path(x)))

@@ -86,7 +86,10 @@ func fetchFrom(t *testing.T, s *seedServer, dir string, known Fetched) (Fetched,
 	var saved []Fetched
 	f, err := FetchSeed(ctx, SeedOptions{
 		Addresses: []string{strings.TrimPrefix(h.URL, "http://")}, Reader: "reader", Dir: dir, Logger: discard(),
-	}, known, func(f Fetched) error { saved = append(saved, f); return nil })
+	}, known, func(f Fetched) error {
+		saved = append(saved, f)
+		return nil
+	})
 	return f, saved, err
 }
 
@@ -205,20 +208,28 @@ func (x exporting) Export(context.Context) (*replication.Export, error) {
 	return nil, errors.New("no snapshot in this test")
 }
 
-// What a standby reads first after its seed must be in the log still: the hold is there before the snapshot is cut.
+// What a standby reads first after its seed must be in the log still: the hold is there before the
+// snapshot is cut.
 func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
 	h := newHistory()
 	h.many(2, 20)
 	held := make(chan uint64, 1)
 	var n *sourceNode
-	seeds, err := source.OpenSeeds(t.TempDir(), map[uint64]source.Exporter{1: exporting(func() { held <- n.notes.of("reader").Index })}, discard())
+	seeds, err := source.OpenSeeds(t.TempDir(), map[uint64]source.Exporter{
+		1: exporting(func() { held <- n.notes.of("reader").Index }),
+	}, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
 	n = serve(t, h, func(o *source.Options) { o.Seeds = seeds })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	go FetchSeed(ctx, SeedOptions{Addresses: []string{n.address()}, Reader: "reader", Dir: t.TempDir(), Logger: discard()}, //nolint:errcheck // there is no seed
+	go FetchSeed(ctx, SeedOptions{
+		Addresses: []string{n.address()},
+		Reader:    "reader",
+		Dir:       t.TempDir(),
+		Logger:    discard(),
+	}, //nolint:errcheck // there is no seed
 		Fetched{}, func(Fetched) error { return nil })
 	select {
 	case at := <-held:

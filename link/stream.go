@@ -61,7 +61,10 @@ func (f *follower) receive(ctx context.Context, a *answer, p *pipeline, asked ti
 
 // acknowledge reports the position whenever it advances. It returns the reason to end the stream.
 func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.Uint64, acked uint64) error {
-	ackedAt, movedAt, checkedAt, level := time.Now(), time.Now(), time.Now(), f.shared.level()
+	ackedAt := time.Now()
+	movedAt := time.Now()
+	checkedAt := time.Now()
+	level := f.shared.level()
 	for ctx.Err() == nil {
 		f.await(ctx, acked+1, watchInterval)
 		s, now := f.replica.Standing(), time.Now()

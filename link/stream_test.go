@@ -80,7 +80,10 @@ func (m *inMemory) Accept() (net.Conn, error) {
 	}
 }
 
-func (m *inMemory) Close() error   { close(m.closed); return nil }
+func (m *inMemory) Close() error {
+	close(m.closed)
+	return nil
+}
 func (m *inMemory) Addr() net.Addr { return &net.TCPAddr{} }
 
 func (m *inMemory) dial(context.Context, string, string) (net.Conn, error) {
@@ -300,7 +303,8 @@ func TestALargeSnapshotIsDownloadedOverSeveralConnectionsInOrder(t *testing.T) {
 	}))
 	defer s.Close()
 	var got bytes.Buffer
-	f, file := fetch{client: newClient(platform.Host{}, "", nil, nil)}, wire.SeedFile{Bytes: int64(len(content))}
+	f := fetch{client: newClient(platform.Host{}, "", nil, nil)}
+	file := wire.SeedFile{Bytes: int64(len(content))}
 	if _, err := f.part(t.Context(), strings.TrimPrefix(s.URL, "http://"), file, &got, 3, func(int64) {}); err != nil {
 		t.Fatal(err)
 	}

@@ -80,12 +80,16 @@ func (a *assembly) change(group uint64, how func(*Standing)) {
 	a.groups[group] = s
 }
 
-// conductors runs those of three nodes, which reach the source at the addresses, and answers the first one's.
+// conductors runs those of three nodes, which reach the source at the addresses, and answers the
+// first one's.
 func conductors(t *testing.T, a *assembly, addresses ...string) (first *Conductor) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
-	t.Cleanup(func() { cancel(); running.Wait() })
+	t.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
 	for id := 1; id <= 3; id++ {
 		c := NewConductor(member{a, id}, New(Options{Addresses: addresses, Logger: discard()}), discard())
 		running.Go(func() { c.Run(ctx) })
@@ -132,7 +136,8 @@ func TestASwitchPromotesOnlyWithEveryFence(t *testing.T) {
 	}
 }
 
-// A switch that does not come about is recorded as cancelled before the source hears of it: there are never two primaries.
+// A switch that does not come about is recorded as cancelled before the source hears of it: there
+// are never two primaries.
 func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	a := newAssembly()
 	ctx, cancel := context.WithCancel(bounded(t))
@@ -178,7 +183,8 @@ func TestASwitchIsGivenUpWhereNoSourceNodeAnswers(t *testing.T) {
 	begun := time.Now()
 	c.now = func() time.Time { return begun.Add(50 * time.Since(begun)) }
 	err := c.Switchover(bounded(t), time.Second)
-	if !errors.Is(err, ErrCancelled) || !strings.Contains(err.Error(), "promote this standby") || !strings.Contains(err.Error(), "no answer from") {
+	if !errors.Is(err, ErrCancelled) || !strings.Contains(err.Error(), "promote this standby") ||
+		!strings.Contains(err.Error(), "no answer from") {
 		t.Errorf("answered %v", err)
 	}
 	if first := (member{a, 1}).Standing(0); !first.Cancelled || first.Role != Standby {
@@ -199,7 +205,8 @@ func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 		}
 	})
 	s.refuses = 2
-	if err := conductors(t, a, s.address()).Switchover(ctx, time.Second); !errors.Is(err, ErrCancelled) || !strings.Contains(err.Error(), "no majority") {
+	if err := conductors(t, a, s.address()).Switchover(ctx, time.Second); !errors.Is(err, ErrCancelled) ||
+		!strings.Contains(err.Error(), "no majority") {
 		t.Errorf("answered %v", err)
 	}
 	select {
@@ -209,7 +216,8 @@ func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 	}
 }
 
-// A second switch is asked for, and given up too, before the source could be told that the first one is cancelled. Only one is on record.
+// A second switch is asked for, and given up too, before the source could be told that the first
+// one is cancelled. Only one is on record.
 func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T) {
 	a := newAssembly()
 	asked, taken := make(chan string, 100), make(chan string, 100)
@@ -230,7 +238,11 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 		ids[i] = <-asked
 		giveUp()
 		if i == 1 {
-			eventually(t, "the source is asked to take the first one back", func() bool { s.mu.Lock(); defer s.mu.Unlock(); return len(s.drains) > 3 })
+			eventually(t, "the source is asked to take the first one back", func() bool {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				return len(s.drains) > 3
+			})
 			if first := (member{a, 1}).Standing(0); !first.Cancelled || first.Switch != ids[0] {
 				t.Errorf("the first one's record went before the source was told: %+v", first)
 			}
@@ -256,7 +268,8 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 	}
 }
 
-// Nothing has to be recorded of a switch of which the source has never said anything; that an earlier one was cancelled stays on record.
+// Nothing has to be recorded of a switch of which the source has never said anything; that an
+// earlier one was cancelled stays on record.
 func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *testing.T) {
 	a := newAssembly()
 	a.change(0, func(s *Standing) { s.Switch, s.Cancelled = "before", true })
@@ -265,7 +278,8 @@ func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *test
 	c := NewConductor(member{a, 1}, New(Options{Addresses: []string{s.address()}, Logger: discard()}), discard())
 	begun := time.Now()
 	c.now = func() time.Time { return begun.Add(50 * time.Since(begun)) }
-	if err := c.Switchover(bounded(t), time.Second); err == nil || errors.Is(err, ErrCancelled) || !strings.Contains(err.Error(), "promote this standby") {
+	if err := c.Switchover(bounded(t), time.Second); err == nil || errors.Is(err, ErrCancelled) ||
+		!strings.Contains(err.Error(), "promote this standby") {
 		t.Errorf("answered %v", err)
 	}
 	if first := (member{a, 1}).Standing(0); first.Switch != "before" || !first.Cancelled {
@@ -311,7 +325,8 @@ func TestTheFenceIsDeliveredUntilTheFormerSourceTakesIt(t *testing.T) {
 	}
 }
 
-// Whose standby it is is known once a source node has said so; each group is attached by its leader.
+// Whose standby it is is known once a source node has said so; each group is attached by its
+// leader.
 func TestAStandbyIsAttachedOnceTheSourceHasSaidWhoItIs(t *testing.T) {
 	a := newAssembly()
 	for g := range a.groups {

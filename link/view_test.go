@@ -56,7 +56,8 @@ func TestASilentSourceIsNoSourceThatHasNothingNew(t *testing.T) {
 	}
 }
 
-// caughtUp is how many seconds after the clock's origin nothing beyond the position was committed, by the view.
+// caughtUp is how many seconds after the clock's origin nothing beyond the position was committed,
+// by the view.
 func caughtUp(v *view, position uint64) float64 {
 	return v.lag(1, position).CaughtUp.Sub(time.Unix(1_000_000, 0)).Seconds()
 }

@@ -16,11 +16,12 @@ import (
 
 const heartbeatTicks = 2
 
-// ErrUnregistered is Submit's answer while the node may not speak in the group: its clients are to be closed.
+// ErrUnregistered is Submit's answer while the node may not speak in the group: its clients are to
+// be closed.
 var ErrUnregistered = errors.New("node cannot write to the Raft group: it has no quorum, is starting, or is a standby")
 
-// ErrReadOnly is what Submit's error wraps while the disk is full or no file can be opened: nothing is taken until the
-// log goes on.
+// ErrReadOnly is what Submit's error wraps while the disk is full or no file can be opened: nothing
+// is taken until the log goes on.
 var ErrReadOnly = errors.New("node is read-only")
 
 // Options configure a Node.
@@ -41,17 +42,19 @@ type Options struct {
 	Codec    Codec
 	Observer Observer
 
-	// Standby: while nothing was ever applied here but local facts, the groups are standbys that wait to be attached to
-	// their source. Seeded: the machines hold a source's snapshot, and wait for the same; a log that is empty begins after
-	// it. Neither counts once a machine was attached or promoted.
+	// Standby: while nothing was ever applied here but local facts, the groups are standbys that wait
+	// to be attached to their source. Seeded: the machines hold a source's snapshot, and wait for the
+	// same; a log that is empty begins after it. Neither counts once a machine was attached or
+	// promoted.
 	Standby, Seeded bool
 	// SeededGroups is how many of the groups the snapshot had, if others were added since; 0 is all.
 	SeededGroups int
-	// Known says whether a node has been part of this cluster's life before, beyond what registrations tell: a standby's nodes do not
-	// register. May be nil; safe from any goroutine.
+	// Known says whether a node has been part of this cluster's life before, beyond what registrations
+	// tell: a standby's nodes do not register. May be nil; safe from any goroutine.
 	Known func(node uint64) bool
 
-	// ClusterID answers the cluster's UUID, "" while none is known (a cluster that is forming). Safe from any goroutine.
+	// ClusterID answers the cluster's UUID, "" while none is known (a cluster that is forming). Safe
+	// from any goroutine.
 	ClusterID func() string
 
 	// Memory reports whether a data group has the memory class: an entry counts once it is written,
@@ -64,9 +67,10 @@ type Options struct {
 	// them. May be nil. Safe from any goroutine.
 	Placed func() bool
 
-	// Image copies the machines' states, as of their newest checkpoints or newer, to a folder that is not there yet. For the time that
-	// a standby follows, images of states that it has reached are kept in ImageDir, with what of the log belongs to them: should it be
-	// promoted, this node can be wound back to where it was cut. nil: none are kept. Fenced says whether this cluster is behind a
+	// Image copies the machines' states, as of their newest checkpoints or newer, to a folder that is
+	// not there yet. For the time that a standby follows, images of states that it has reached are
+	// kept in ImageDir, with what of the log belongs to them: should it be promoted, this node can be
+	// wound back to where it was cut. nil: none are kept. Fenced says whether this cluster is behind a
 	// fence for good: then they are kept although the standby asks no more; nil is for never.
 	Image    func(dir string) error
 	ImageDir string
@@ -79,28 +83,32 @@ type Options struct {
 	// each other. Nil means never. Safe from any goroutine.
 	Detours func() bool
 
-	// PeerAddr overrides the address of a peer where it answers one (tests put a proxy between); may be nil. Safe from
-	// any goroutine.
+	// PeerAddr overrides the address of a peer where it answers one (tests put a proxy between); may
+	// be nil. Safe from any goroutine.
 	PeerAddr func(id uint64) string
 
-	// Answer answers what other nodes Ask this one; nil leaves them without an answer. Called from goroutines of their own,
-	// some at once; question is Answer's to keep.
+	// Answer answers what other nodes Ask this one; nil leaves them without an answer. Called from
+	// goroutines of their own, some at once; question is Answer's to keep.
 	Answer func(peer uint64, question []byte) []byte
 	// Summary returns a few bytes about a group's state, which nodes without a replica get from
 	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
 	// goroutine after each run of entries, and must not change the bytes later. May be nil.
 	Summary func(group uint64) (summary []byte, changed bool)
 
-	TickInterval     time.Duration // 100 ms
-	ElectionTicks    int           // 15
-	SegmentBytes     int64         // 64 MiB
-	LogBytesMax      int64         // over this, what little is live in the oldest segments is moved out of the log; 128 MiB
-	FollowerLagBytes int64         // log kept for a slow follower before it gets a snapshot; after that as much as it was sent and eight times this; 256 MiB
+	TickInterval  time.Duration // 100 ms
+	ElectionTicks int           // 15
+	SegmentBytes  int64         // 64 MiB
+	LogBytesMax   int64         // over this, what little is live in the oldest segments is moved out of the log; 128 MiB
+	// log kept for a slow follower before it gets a snapshot; after that as much as it was sent and
+	// eight times this; 256 MiB
+	FollowerLagBytes int64
 	HoldSilence      time.Duration // a standby that is silent for longer is no longer waited for by the log; 1 h
-	HoldDiskPercent  int           // nothing is held for a standby, and FollowerLagBytes for a follower, while the volume is as full; 80, and 100 for always
-	CheckpointBytes  int64         // log bytes between checkpoints; 64 MiB
-	ImageInterval    time.Duration // between images, unless much is written; 30 s
-	DiskSilence      time.Duration // a log's disk that neither answers nor fails for so long ends the process; 1 min
+	// nothing is held for a standby, and FollowerLagBytes for a follower, while the volume is as full;
+	// 80, and 100 for always
+	HoldDiskPercent int
+	CheckpointBytes int64         // log bytes between checkpoints; 64 MiB
+	ImageInterval   time.Duration // between images, unless much is written; 30 s
+	DiskSilence     time.Duration // a log's disk that neither answers nor fails for so long ends the process; 1 min
 
 	Logger *slog.Logger
 	// Fatal ends the process; it is called once for a failed fsync and the like.
@@ -134,7 +142,8 @@ type Status struct {
 	// reported them, and empty before that.
 	Remote     bool       `json:"remote,omitempty"`
 	Durability Durability `json:"durability,omitzero"`
-	// CommitLatency is how long the newest of this node's batches took until it was applied here; 0 where none was yet.
+	// CommitLatency is how long the newest of this node's batches took until it was applied here; 0
+	// where none was yet.
 	CommitLatency time.Duration `json:"commit_latency"`
 }
 
@@ -206,7 +215,8 @@ func (o *Options) Validate() error {
 	if len(o.Peers) > 1 && o.Listen == "" {
 		fault("replication: no peer address to listen on, but there are peers")
 	}
-	if c := o.Codec; c.AppendHeader == nil || c.AppendBatch == nil || c.NodeUp == nil || c.NodeDown == nil || c.LeaderUp == nil || c.Tick == nil || c.Hash == nil {
+	if c := o.Codec; c.AppendHeader == nil || c.AppendBatch == nil || c.NodeUp == nil ||
+		c.NodeDown == nil || c.LeaderUp == nil || c.Tick == nil || c.Hash == nil {
 		fault("replication: the codec is incomplete")
 	}
 	return errors.Join(faults...)

@@ -94,7 +94,8 @@ func (a *applier) put(w work) {
 	}
 }
 
-// holding says whether responses of the log must pass through the queue, behind an install that is under way.
+// holding says whether responses of the log must pass through the queue, behind an install that is
+// under way.
 func (a *applier) holding() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -154,7 +155,10 @@ func (a *applier) contained(f func()) {
 	if a.failed != nil {
 		return
 	}
-	if err := panics.Try(a.logger, panics.Apply, func() error { f(); return nil }); err != nil {
+	if err := panics.Try(a.logger, panics.Apply, func() error {
+		f()
+		return nil
+	}); err != nil {
 		index, _ := a.machine.Applied()
 		a.failed = fmt.Errorf("after entry %d: %w", index, err)
 	}
@@ -209,7 +213,8 @@ func (a *applier) do(w *work, r *report) {
 }
 
 func (a *applier) install(w *work, r *report) {
-	index, term := w.install.GetIndex(), w.install.GetTerm()
+	index := w.install.GetIndex()
+	term := w.install.GetTerm()
 	if a.feed.feeder != nil {
 		a.machine.Round() // Install drops the effects that wait
 		a.feed.resume()
@@ -222,7 +227,8 @@ func (a *applier) install(w *work, r *report) {
 		a.failed = fmt.Errorf("install the snapshot at %d: %w", index, err)
 		return
 	}
-	r.installed, r.conf = w.install, w.conf
+	r.installed = w.install
+	r.conf = w.conf
 }
 
 func (a *applier) apply(w *work, r *report) {
@@ -255,7 +261,9 @@ func (r *report) count(term uint64, size int) {
 		return
 	}
 	if term != r.leadTerm {
-		r.leadTerm, r.entries, r.bytes = term, 0, 0
+		r.leadTerm = term
+		r.entries = 0
+		r.bytes = 0
 	}
 	r.entries++
 	r.bytes += size

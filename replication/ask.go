@@ -15,8 +15,9 @@ const (
 	answerBytesMax = 32 << 20 // of one answer; a longer one is not sent
 )
 
-// Ask puts a question to a peer's Options.Answer and waits for what it says. Questions and answers mean nothing to
-// replication, change nothing in any group and are lost with a connection. Errors: the peer is not connected or hangs up, or ctx ended.
+// Ask puts a question to a peer's Options.Answer and waits for what it says. Questions and answers
+// mean nothing to replication, change nothing in any group and are lost with a connection. Errors:
+// the peer is not connected or hangs up, or ctx ended.
 func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
 	answers := make(chan []byte, 1)
 	n.mu.Lock()

@@ -88,7 +88,8 @@ func (s *backlogs) gather(index uint64) {
 		b := s.of(node)
 		e := fedEntry{index: index}
 		e.effects, e.bodies = s.feeder.Effects(node, b.subscribed)
-		b.entries, b.bytes = append(b.entries, e), b.bytes+fedEntryBytes+len(e.effects)
+		b.entries = append(b.entries, e)
+		b.bytes = b.bytes + fedEntryBytes + len(e.effects)
 		for b.bytes > backlogBytesMax {
 			b.trim(b.entries[0].index)
 		}
@@ -102,7 +103,8 @@ func (b *backlog) trim(index uint64) {
 		b.bytes -= fedEntryBytes + len(e.effects)
 	}
 	clear(b.entries[:n])
-	b.entries, b.since = b.entries[n:], max(b.since, index)
+	b.entries = b.entries[n:]
+	b.since = max(b.since, index)
 }
 
 // after returns the position of the first entry after index.
@@ -167,7 +169,10 @@ func (s *backlogs) push(node uint64, b *backlog, always bool) {
 		for size := 0; n < len(rest) && size < feedBytes && !f.lost; n++ {
 			size += len(rest[n].effects) + len(rest[n].bodies)
 		}
-		f.from, f.to, f.entries, rest = b.sent, applied, rest[:n], rest[n:]
+		f.from = b.sent
+		f.to = applied
+		f.entries = rest[:n]
+		rest = rest[n:]
 		if n > 0 && len(rest) > 0 {
 			f.to = f.entries[n-1].index
 		}

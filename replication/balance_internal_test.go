@@ -50,7 +50,9 @@ func TestTheLeadersOfRemoteGroupsCountInTheBalance(t *testing.T) {
 		{Leader: 2, Voters: []uint64{2}, Remote: true}, {Leader: 3, Voters: []uint64{3}, Remote: true},
 	} {
 		g, _ := bare(1)
-		g.id, g.log, g.status = uint64(id), emptyLog{}, s
+		g.id = uint64(id)
+		g.log = emptyLog{}
+		g.status = s
 		g.hasReplica.Store(!s.Remote)
 		n.addGroups(g)
 	}

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
-// BenchmarkSubmit is the path from Submit through the real log to Apply on a cluster of one, 256 bytes a command.
+// BenchmarkSubmit is the path from Submit through the real log to Apply on a cluster of one, 256
+// bytes a command.
 func BenchmarkSubmit(b *testing.B) {
 	m := options(b, 1)
 	m.opts.TickInterval = 0

@@ -38,7 +38,8 @@ func (w *bulkWindow) full() bool { return w.unapplied >= bulkFloorBytes+int(w.re
 // applied records an applied batch and the bulk in it.
 func (w *bulkWindow) applied(now time.Time, bytes, bulk int) {
 	w.unapplied -= bulk
-	w.recent, w.at = w.recentAt(now)+float64(bytes), now
+	w.recent = w.recentAt(now) + float64(bytes)
+	w.at = now
 }
 
 func (w *bulkWindow) recentAt(now time.Time) float64 {

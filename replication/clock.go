@@ -23,7 +23,8 @@ type stampClock struct {
 // observe makes sure that no stamp below stampMillis will be made.
 func (c *stampClock) observe(stampMillis int64, mono time.Duration) {
 	if stampMillis > 0 { // stamps are rounded up, so this is the earliest time that gives stampMillis
-		c.offset, c.known = max(c.offset, stampMillis*1000-999-mono.Microseconds()), true
+		c.offset = max(c.offset, stampMillis*1000-999-mono.Microseconds())
+		c.known = true
 	}
 }
 
@@ -32,7 +33,8 @@ func (c *stampClock) slew(a agreement, mono time.Duration) {
 	if a.known && c.offset > a.latest {
 		c.offset = max(a.latest, c.offset-(mono-c.at).Microseconds()/slewDivisor)
 	}
-	c.agreed, c.at = a, mono
+	c.agreed = a
+	c.at = mono
 }
 
 // target returns the offset after a step to the time that a majority's clocks have reached.
@@ -53,7 +55,8 @@ func (c *stampClock) stamp(mono time.Duration) (stampMillis int64, step time.Dur
 	if c.known {
 		step = micros(to - c.offset)
 	}
-	c.offset, c.known = to, true
+	c.offset = to
+	c.known = true
 	return (to + mono.Microseconds() + 999) / 1000, step
 }
 

@@ -128,9 +128,12 @@ func (c *clocks) agree(voters []uint64) agreement {
 		return a
 	}
 	slices.Sort(votes)
-	a.known, a.earliest, a.latest = true, votes[len(votes)-quorum], votes[quorum-1]
+	a.known = true
+	a.earliest = votes[len(votes)-quorum]
+	a.latest = votes[quorum-1]
 	if a.own > a.earliest && a.own-a.earliest <= nearMicros { // the peers' readings are merely late
-		a.earliest, a.latest = a.own, max(a.latest, a.own)
+		a.earliest = a.own
+		a.latest = max(a.latest, a.own)
 	}
 	return a
 }
@@ -155,8 +158,8 @@ func (n *Node) Clocks() map[uint64]Clock {
 	return all
 }
 
-// EstimateClock records the wall clock of a peer whose release does not send it. The estimate counts
-// for 90 seconds, or until the peer hangs up.
+// EstimateClock records the wall clock of a peer whose release does not send it. The estimate
+// counts for 90 seconds, or until the peer hangs up.
 func (n *Node) EstimateClock(peer uint64, now time.Time) {
 	n.clocks.record(peer, now.UnixMicro(), now.UnixMicro(), true)
 }

@@ -18,8 +18,8 @@ const (
 	answerMax = 10 * time.Second
 )
 
-// AddMember adds a node as a learner, in every group. Repeating it does nothing. It fails for an id that is a member at
-// another address, and when ctx ends.
+// AddMember adds a node as a learner, in every group. Repeating it does nothing. It fails for an id
+// that is a member at another address, and when ctx ends.
 func (n *Node) AddMember(ctx context.Context, id uint64, address string) error {
 	return n.changeAll(ctx, request{verb: verbAdd, node: id, address: address})
 }
@@ -215,8 +215,9 @@ func (n *Node) fresh() bool {
 	return true
 }
 
-// admit judges a peer by the membership. A voter that has registered before, or is known otherwise, and comes back without data would vote
-// against what it has promised; it has to come back as another node.
+// admit judges a peer by the membership. A voter that has registered before, or is known otherwise,
+// and comes back without data would vote against what it has promised; it has to come back as
+// another node.
 func (n *Node) admit(h transport.Hello) error {
 	select { // a node that starts would take whoever comes first for one that invites it
 	case <-n.opened:
@@ -229,7 +230,8 @@ func (n *Node) admit(h transport.Hello) error {
 		known = known || len(m.ids()) > 0
 		voter = voter || m.voter(h.From)
 	}
-	member, introduced := n.memberLocked(h.From), n.introduced[h.From]
+	member := n.memberLocked(h.From)
+	introduced := n.introduced[h.From]
 	n.mu.Unlock()
 	if !known || introduced { // a joiner answers whoever invites it
 		n.net.SetPeer(h.From, h.Address)
@@ -268,8 +270,8 @@ func (n *Node) wasRegistered(id uint64) bool {
 	return false
 }
 
-// HandOver moves the leadership of every group that this node leads to the follower that is furthest. It returns when others
-// lead, or when two elections' time has passed.
+// HandOver moves the leadership of every group that this node leads to the follower that is
+// furthest. It returns when others lead, or when two elections' time has passed.
 func (n *Node) HandOver(ctx context.Context) {
 	ask := event{kind: eventCall, call: (*Group).giveWay}
 	for _, g := range n.all() {
@@ -292,7 +294,9 @@ func (n *Node) HandOver(ctx context.Context) {
 // balance hands one group over if this node leads more than its share: the one that its own clients
 // have lately used least. Remote groups count too, or two nodes would each take the other for idle.
 func (n *Node) balance() {
-	loads, mine, sent := map[uint64]int{}, []*Group{}, map[*Group]int64{}
+	loads := map[uint64]int{}
+	mine := []*Group{}
+	sent := map[*Group]int64{}
 	voters, groups := map[uint64]bool{}, n.all()
 	for _, g := range groups {
 		s := g.Status()
@@ -312,16 +316,17 @@ func (n *Node) balance() {
 	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
 
-// transferTargets are the followers that leadership can be handed to: voters that were heard of three heartbeats ago
-// at the latest. Until one that has died would have answered, an election's time, the group takes no proposal.
+// transferTargets are the followers that leadership can be handed to: voters that were heard of
+// three heartbeats ago at the latest. Until one that has died would have answered, an election's
+// time, the group takes no proposal.
 func (g *Group) transferTargets() []progress {
 	return slices.DeleteFunc(g.followers(), func(p progress) bool {
 		return !p.voter || g.env.silence(p.node) > 3*heartbeatTicks*g.env.opts.TickInterval
 	})
 }
 
-// giveWay hands leadership to the transfer target whose log reaches furthest, unless there is none or a transfer is
-// under way.
+// giveWay hands leadership to the transfer target whose log reaches furthest, unless there is none
+// or a transfer is under way.
 func (g *Group) giveWay() {
 	if g.lead == nil || g.raw.BasicStatus().LeadTransferee != 0 {
 		return
@@ -337,8 +342,8 @@ func (g *Group) giveWay() {
 	}
 }
 
-// handTo hands leadership to the transfer target that leads least and follows closely; not while a follower is sent a
-// snapshot, whose stream would end with the leadership.
+// handTo hands leadership to the transfer target that leads least and follows closely; not while a
+// follower is sent a snapshot, whose stream would end with the leadership.
 func (g *Group) handTo(loads map[uint64]int) {
 	if g.lead == nil || len(g.snapshots.retained) > 0 {
 		return

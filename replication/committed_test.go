@@ -18,15 +18,22 @@ func led(t *testing.T, ms map[uint64]*member) (leader uint64) {
 	for _, m := range ms {
 		<-m.reg
 	}
-	eventually(t, "one leads", func() bool { leader = leaderOf(ms); return leader != 0 })
+	eventually(t, "one leads", func() bool {
+		leader = leaderOf(ms)
+		return leader != 0
+	})
 	return leader
 }
 
-// A follower whose disk stands still applies nothing. What the others have committed since it can tell all the same.
+// A follower whose disk stands still applies nothing. What the others have committed since it can
+// tell all the same.
 func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
 	var stalled atomic.Uint64 // the node whose disk stands still
 	goes := make(chan struct{})
-	resume := sync.OnceFunc(func() { stalled.Store(0); close(goes) })
+	resume := sync.OnceFunc(func() {
+		stalled.Store(0)
+		close(goes)
+	})
 	ms := cluster(t, 3, func(m *member) {
 		m.opts.TickInterval = 50 * time.Millisecond // a busy machine makes no elections of it
 		m.opts.SegmentBytes = 1 << 20               // in memory

@@ -16,8 +16,9 @@ const confVersion = 1
 // confMax bounds each list of a blob read from a peer or from disk.
 const confMax = 1024
 
-// membership is a group's members: raft's own record, their peer addresses, and the ids that were removed, so that a
-// leader can end a removed node's registration. It is what the machine keeps, opaque to it, as Conf.
+// membership is a group's members: raft's own record, their peer addresses, and the ids that were
+// removed, so that a leader can end a removed node's registration. It is what the machine keeps,
+// opaque to it, as Conf.
 type membership struct {
 	raft      *pb.ConfState
 	addresses map[uint64]string
@@ -57,7 +58,8 @@ func (m membership) learner(id uint64) bool {
 }
 func (m membership) member(id uint64) bool { return slices.Contains(m.ids(), id) }
 
-// changed is the membership after a change that gave raft state cs; address is the added node's, or empty.
+// changed is the membership after a change that gave raft state cs; address is the added node's, or
+// empty.
 func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membership {
 	next := membership{raft: cs, addresses: maps.Clone(m.addresses), removed: slices.Clone(m.removed)}
 	if next.addresses == nil {
@@ -86,7 +88,9 @@ func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membershi
 // encode writes the blob: version, five id lists of raft's, auto-leave, addresses, removed ids.
 func (m membership) encode() []byte {
 	b := []byte{confVersion}
-	for _, ids := range [][]uint64{m.raft.GetVoters(), m.raft.GetLearners(), m.raft.GetVotersOutgoing(), m.raft.GetLearnersNext(), m.removed} {
+	for _, ids := range [][]uint64{
+		m.raft.GetVoters(), m.raft.GetLearners(), m.raft.GetVotersOutgoing(), m.raft.GetLearnersNext(), m.removed,
+	} {
 		b = binary.AppendUvarint(b, uint64(len(ids)))
 		for _, id := range ids {
 			b = binary.AppendUvarint(b, id)
@@ -105,7 +109,8 @@ func (m membership) encode() []byte {
 	return b
 }
 
-// MembershipFormat answers the format of a membership as Machine.Conf has it, and the newest that this code reads.
+// MembershipFormat answers the format of a membership as Machine.Conf has it, and the newest that
+// this code reads.
 func MembershipFormat(conf []byte) (written, reads uint64) {
 	if len(conf) > 0 {
 		written = uint64(conf[0])

@@ -28,7 +28,8 @@ func faultyFS(on *atomic.Bool, kind errorfs.OpKind, err error) vfs.FS {
 func TestFullDiskTurnsTheNodeReadOnlyUntilThereIsRoom(t *testing.T) {
 	var full atomic.Bool
 	m := options(t, 1)
-	m.opts.FS, m.opts.SegmentBytes = faultyFS(&full, errorfs.OpCreate, syscall.ENOSPC), 64<<10
+	m.opts.FS = faultyFS(&full, errorfs.OpCreate, syscall.ENOSPC)
+	m.opts.SegmentBytes = 64 << 10
 	m.start()
 	defer m.stop()
 	<-m.reg
@@ -57,8 +58,8 @@ func TestFullDiskTurnsTheNodeReadOnlyUntilThereIsRoom(t *testing.T) {
 	eventually(t, "goes on", func() bool { return m.machine.Count() == accepted+10 })
 }
 
-// More is submitted at once than may be unapplied, so that some wait for room in the window when the disk is found full: which it is
-// only once all are submitted.
+// More is submitted at once than may be unapplied, so that some wait for room in the window when
+// the disk is found full: which it is only once all are submitted.
 func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T) {
 	const submits = 100
 	var full atomic.Bool
@@ -85,7 +86,10 @@ func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T)
 			answers <- group.Submit(commands, 1)
 		}()
 	}
-	eventually(t, "read-only", func() bool { is, _ := m.node.ReadOnly(); return is })
+	eventually(t, "read-only", func() bool {
+		is, _ := m.node.ReadOnly()
+		return is
+	})
 	if len(answers) == submits {
 		t.Error("no submit waits")
 	}
@@ -109,7 +113,8 @@ func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T)
 func TestFullDiskGivesLeadershipUp(t *testing.T) {
 	var full [4]atomic.Bool
 	ms := cluster(t, 3, func(m *member) {
-		m.opts.FS, m.opts.SegmentBytes = faultyFS(&full[m.opts.NodeID], errorfs.OpCreate, syscall.ENOSPC), 64<<10
+		m.opts.FS = faultyFS(&full[m.opts.NodeID], errorfs.OpCreate, syscall.ENOSPC)
+		m.opts.SegmentBytes = 64 << 10
 	})
 	for _, m := range ms {
 		<-m.reg
@@ -122,7 +127,10 @@ func TestFullDiskGivesLeadershipUp(t *testing.T) {
 		return now != 0 && now != leader
 	})
 	full[leader].Store(false)
-	eventually(t, "writable again", func() bool { is, _ := ms[leader].node.ReadOnly(); return !is })
+	eventually(t, "writable again", func() bool {
+		is, _ := ms[leader].node.ReadOnly()
+		return !is
+	})
 }
 
 func TestFailedSyncIsFatal(t *testing.T) {

@@ -37,7 +37,8 @@ func (p *diskWatchdog) beat(full bool) (ticks uint64) {
 // beat checks the log's disk once per tick. A paused process gets no ticks, so a pause does not
 // count against the disk.
 func (n *Node) beat() {
-	t, before := uint64(n.opts.ElectionTicks), n.diskWatchdog.ticks.Load()
+	t := uint64(n.opts.ElectionTicks)
+	before := n.diskWatchdog.ticks.Load()
 	now := n.diskWatchdog.beat(n.full.Load() != nil)
 	lasted := time.Duration(max(now, before)) * n.opts.TickInterval
 	switch {
@@ -55,7 +56,8 @@ func (n *Node) beat() {
 // resume elsewhere. It then requests a new registration, which ends the old one on the other nodes
 // and completes when the disk takes writes again.
 func (g *Group) tickDisk() {
-	waited, cause := g.env.diskWatchdog.ticks.Load(), "has not responded"
+	waited := g.env.diskWatchdog.ticks.Load()
+	cause := "has not responded"
 	if full := g.env.diskWatchdog.fullTicks.Load(); full > 0 {
 		waited = full
 		cause = "has taken no writes"

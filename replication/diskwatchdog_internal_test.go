@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// TestADiskThatSaysWhatItWaitsForIsGivenTime: a full one answers once there is room, however long that takes.
+// TestADiskThatSaysWhatItWaitsForIsGivenTime: a full one answers once there is room, however long
+// that takes.
 func TestADiskThatSaysWhatItWaitsForIsGivenTime(t *testing.T) {
 	var fatal error
 	o := Options{NodeID: 1, Dir: "somewhere", Fatal: func(err error) { fatal = err }}

@@ -43,19 +43,24 @@ func (g *Group) logEnd() logEnd {
 }
 
 func (g *Group) sendLogEnd(to uint64, asks bool) {
-	end, flags := g.logEnd(), bit(g.doubt != nil)*endDoubtful|bit(g.lead != nil)*endLeads|bit(asks)*endAsks
+	end := g.logEnd()
+	flags := bit(g.doubt != nil)*endDoubtful | bit(g.lead != nil)*endLeads | bit(asks)*endAsks
 	out, term := []byte{frameLogEnd}, g.term
 	if g.doubt != nil {
 		term = g.doubt.term
 	}
-	for _, n := range []uint64{term, end.term, end.index, flags | bit(g.members.member(g.env.self) && !g.members.learner(g.env.self))*endVotes} {
+	for _, n := range []uint64{
+		term, end.term, end.index, flags | bit(g.members.member(g.env.self) && !g.members.learner(g.env.self))*endVotes,
+	} {
 		out = binary.AppendUvarint(out, n)
 	}
 	g.sendRemote(to, true, out)
 }
 
 func (g *Group) receiveLogEnd(from uint64, r *reader) error {
-	term, end, flags := r.uvarint(), logEnd{r.uvarint(), r.uvarint()}, r.uvarint()
+	term := r.uvarint()
+	end := logEnd{r.uvarint(), r.uvarint()}
+	flags := r.uvarint()
 	if err := r.end(); err != nil {
 		return err
 	}
@@ -96,7 +101,8 @@ func (g *Group) suspect(node uint64) {
 		g.logger.Error("the hosts of a majority have restarted without a clean stop: the group waits for all its replicas, and may have lost its last 100 ms", "nodes", g.suspects)
 	}
 	if g.lostEntries() {
-		g.lostAt, g.lostTerm = g.env.opts.Wall(), g.term
+		g.lostAt = g.env.opts.Wall()
+		g.lostTerm = g.term
 	}
 }
 
@@ -191,8 +197,8 @@ func (g *Group) endTerm(node uint64) {
 	}
 }
 
-// outlivedLoss discards a learner's replica that has entries which all voters have lost, and reports
-// whether that explains the fault.
+// outlivedLoss discards a learner's replica that has entries which all voters have lost, and
+// reports whether that explains the fault.
 func (g *Group) outlivedLoss(f Fault) bool {
 	if f.Kind != FaultDiverged || g.syncing.recorded == markSynced || !g.members.learner(g.env.self) {
 		return false

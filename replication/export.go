@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Export is a snapshot of a group for a standby that begins with it, and where in the group's log it stands: entry Index
-// of Term, the rolling hash up to it, and the state's stamp (Unix ms) and fingerprint there.
+// Export is a snapshot of a group for a standby that begins with it, and where in the group's log
+// it stands: entry Index of Term, the rolling hash up to it, and the state's stamp (Unix ms) and
+// fingerprint there.
 type Export struct {
 	Snapshot
 	Hash        uint64
@@ -32,8 +33,9 @@ func (e *Export) Close() error {
 	return e.Snapshot.Close()
 }
 
-// Export cuts a snapshot of what this node has applied. It must be closed: the log keeps all that it has until then. The
-// entries that follow are kept for longer by a Hold made before. Errors: the group or the node has stopped, or ctx ended.
+// Export cuts a snapshot of what this node has applied. It must be closed: the log keeps all that
+// it has until then. The entries that follow are kept for longer by a Hold made before. Errors: the
+// group or the node has stopped, or ctx ended.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{unpin: g.env.pin(g.id, 0)}
 	done := make(chan error, 1)
@@ -87,8 +89,8 @@ func (e *Export) cut(m Machine, snapshots *openSnapshots) (err error) {
 	return nil
 }
 
-// FirstMembership is the membership (a Machine's Conf) of a group that begins with one member, which listens for its
-// peers at address.
+// FirstMembership is the membership (a Machine's Conf) of a group that begins with one member,
+// which listens for its peers at address.
 func FirstMembership(id uint64, address string) []byte {
 	m := membership{
 		raft:      &pb.ConfState{Voters: []uint64{id}, AutoLeave: new(false)},

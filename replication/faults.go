@@ -119,7 +119,8 @@ func (n *Node) Faults() (list []Fault) {
 		switch refusal, byPeer := n.wires.Refusal(id); {
 		case refusal == "":
 		case !strings.Contains(refusal, lostData):
-			f.Kind, f.Detail = FaultRefused, refusal
+			f.Kind = FaultRefused
+			f.Detail = refusal
 		case !byPeer:
 			f.Kind = FaultEmptied
 		case n.fresh():

@@ -77,7 +77,8 @@ func (f *feed) end() {
 // queueFeed passes a frame to the apply goroutine, or drops it if too many wait. The next frame
 // then shows a gap, and the leader repeats the effects. It is safe from any goroutine.
 func (g *Group) queueFeed(frame *feedFrame, payloadBytes int) {
-	f, size := &g.apply.feed, int64(feedFrameBytes+payloadBytes+fedEntryBytes*len(frame.entries))
+	f := &g.apply.feed
+	size := int64(feedFrameBytes + payloadBytes + fedEntryBytes*len(frame.entries))
 	if f.queued.Load() >= queuedFeedBytesMax {
 		return
 	}
@@ -95,7 +96,8 @@ func (f *feed) take(frame *feedFrame) error {
 	}
 	gap := frame.from > cursor
 	if frame.lost && frame.from != cursor { // it answers an earlier request
-		frame.lost, gap = false, true
+		frame.lost = false
+		gap = true
 	}
 	if !gap && !frame.lost && frame.to > cursor {
 		for _, e := range frame.entries {
@@ -172,7 +174,10 @@ func (g *Group) beginFeed(index uint64) {
 
 func (g *Group) endFeed() {
 	if g.apply.feed.feeder != nil {
-		g.apply.put(work{feed: func() error { g.apply.feed.end(); return nil }})
+		g.apply.put(work{feed: func() error {
+			g.apply.feed.end()
+			return nil
+		}})
 	}
 }
 
@@ -231,7 +236,9 @@ type feedFrame struct {
 // encode returns the frame's head, and the entries' bytes without a copy.
 func (f *feedFrame) encode() (payload []byte, rest [][]byte) {
 	payload = append(make([]byte, 0, 48+12*len(f.entries)), frameFeed)
-	for _, n := range []uint64{f.from, f.to, f.index, f.yours.incarnation, f.yours.nonce, f.yours.seq, bit(f.lost), uint64(len(f.entries))} {
+	for _, n := range []uint64{
+		f.from, f.to, f.index, f.yours.incarnation, f.yours.nonce, f.yours.seq, bit(f.lost), uint64(len(f.entries)),
+	} {
 		payload = binary.AppendUvarint(payload, n)
 	}
 	for _, e := range f.entries {
@@ -248,10 +255,12 @@ func (f *feedFrame) encode() (payload []byte, rest [][]byte) {
 // decodeFeedFrame returns a frame whose entries point into the reader's bytes.
 func decodeFeedFrame(r *reader, self uint64) (*feedFrame, error) {
 	f := &feedFrame{from: r.uvarint(), to: r.uvarint(), index: r.uvarint()}
-	f.yours, f.lost = registered{self, r.uvarint(), r.uvarint(), r.uvarint()}, r.uvarint() != 0
+	f.yours = registered{self, r.uvarint(), r.uvarint(), r.uvarint()}
+	f.lost = r.uvarint() != 0
 	var sizes [][2]uint64
 	for n := r.count(uint64(len(r.b)) / 3); n > 0; n-- {
-		f.entries, sizes = append(f.entries, fedEntry{index: r.uvarint()}), append(sizes, [2]uint64{r.uvarint(), r.uvarint()})
+		f.entries = append(f.entries, fedEntry{index: r.uvarint()})
+		sizes = append(sizes, [2]uint64{r.uvarint(), r.uvarint()})
 	}
 	for i, size := range sizes {
 		f.entries[i].effects, f.entries[i].bodies = r.next(size[0]), r.next(size[1])

@@ -78,21 +78,37 @@ func TestLogIsKeptForAFollowerFromItsSnapshotUntilItHasCaughtUpOrIsGivenUp(t *te
 			g.write(goal+2, retentionLags*lag-1)
 			return goal
 		}, goal},
-		{"it will never catch up", func(g *Group) uint64 { g.write(goal, retentionLags*lag+1); return goal - 1 }, none},
+		{"it will never catch up", func(g *Group) uint64 {
+			g.write(goal, retentionLags*lag+1)
+			return goal - 1
+		}, none},
 		{"it is as far behind, after a snapshot that was as long", func(g *Group) uint64 {
 			g.snapshots.retained[2].sent.Add(1)
 			g.write(goal, retentionLags*lag+1)
 			return goal - 1
 		}, goal - 1},
-		{"it takes its time", func(g *Group) uint64 { g.ticks += retentionElections * elections; return 7 }, index},
-		{"it has made no progress for long", func(g *Group) uint64 { g.ticks += retentionElections*elections + 1; return 7 }, none},
-		{"it has made progress after long", func(g *Group) uint64 { g.ticks += retentionElections*elections + 1; return index + 1 }, index + 1},
+		{"it takes its time", func(g *Group) uint64 {
+			g.ticks += retentionElections * elections
+			return 7
+		}, index},
+		{"it has made no progress for long", func(g *Group) uint64 {
+			g.ticks += retentionElections*elections + 1
+			return 7
+		}, none},
+		{"it has made progress after long", func(g *Group) uint64 {
+			g.ticks += retentionElections*elections + 1
+			return index + 1
+		}, index + 1},
 		{"the volume is too full, and not because of it", func(g *Group) uint64 {
 			g.env.pressed = func() bool { return true }
 			g.write(goal, lag)
 			return 7
 		}, index},
-		{"the volume is too full", func(g *Group) uint64 { g.env.pressed = func() bool { return true }; g.write(goal, lag+1); return 7 }, none},
+		{"the volume is too full", func(g *Group) uint64 {
+			g.env.pressed = func() bool { return true }
+			g.write(goal, lag+1)
+			return 7
+		}, none},
 	} {
 		g, kept := sending(lag, elections, index)
 		kept.match, g.commit = 7, goal
@@ -126,9 +142,18 @@ func TestStreamOfASnapshotIsGivenUpWithTheLogBehindIt(t *testing.T) {
 			g.write(index+1, (100+retentionLags)*lag)
 		}, true},
 		{"it stands still", func(g *Group, _ *retention) { g.ticks += retentionElections*elections + 1 }, false},
-		{"it moves", func(g *Group, kept *retention) { g.ticks += retentionElections*elections + 1; kept.sent.Add(1) }, true},
-		{"the volume is too full", func(g *Group, _ *retention) { g.env.pressed = func() bool { return true }; g.write(index+1, lag+1) }, false},
-		{"this node leads no more", func(g *Group, _ *retention) { g.lead = &leadership{}; g.stopLeading() }, false},
+		{"it moves", func(g *Group, kept *retention) {
+			g.ticks += retentionElections*elections + 1
+			kept.sent.Add(1)
+		}, true},
+		{"the volume is too full", func(g *Group, _ *retention) {
+			g.env.pressed = func() bool { return true }
+			g.write(index+1, lag+1)
+		}, false},
+		{"this node leads no more", func(g *Group, _ *retention) {
+			g.lead = &leadership{}
+			g.stopLeading()
+		}, false},
 	} {
 		g, kept := sending(lag, elections, index)
 		stopped := false
@@ -146,7 +171,10 @@ func TestNoLogIsKeptForAFollowerThatGotNoSnapshotOrIsGone(t *testing.T) {
 	for what, happens := range map[string]func(g *Group, kept *retention){
 		"the stream failed":        func(g *Group, kept *retention) { g.sent(2, kept, false) },
 		"it is no longer a member": func(g *Group, _ *retention) { g.reviewRetained([]progress{{node: 3, match: 7}}) },
-		"another node leads":       func(g *Group, _ *retention) { g.lead = &leadership{}; g.stopLeading() },
+		"another node leads": func(g *Group, _ *retention) {
+			g.lead = &leadership{}
+			g.stopLeading()
+		},
 	} {
 		g, kept := sending(1000, 10, index)
 		happens(g, kept)

@@ -19,10 +19,12 @@ func TestAMembershipLooksAsItsFormatSays(t *testing.T) {
 		},
 		addresses: map[uint64]string{1: "a:1", 300: "b:2"}, removed: []uint64{5},
 	}
-	golden.Check(t, "testdata/membership.golden", fmt.Sprintf("%d membership %x\n%d none %x\n", confVersion, m.encode(), confVersion, membership{}.encode()))
+	golden.Check(t, "testdata/membership.golden", fmt.Sprintf("%d membership %x\n%d none %x\n",
+		confVersion, m.encode(), confVersion, membership{}.encode()))
 }
 
-// What nodes say to each other, under the number in the transport's hello. The kinds of frame are the transport's.
+// What nodes say to each other, under the number in the transport's hello. The kinds of frame are
+// the transport's.
 func TestFramesBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	say := func(kind transport.Kind, b []byte) { fmt.Fprintf(&now, "%d kind %d %x\n", transport.Version, kind, b) }

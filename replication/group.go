@@ -15,14 +15,15 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// standApartTicks is how far apart the voters stand for election when a leader has hung up, or none is there yet.
+// standApartTicks is how far apart the voters stand for election when a leader has hung up, or none
+// is there yet.
 const standApartTicks = 3
 
 // inflightBytes of entries may be under way to a follower that does not answer.
 const inflightBytes = 64 << 20
 
-// Group is one raft group as this node takes part in it. Its fields belong to the group's goroutine (turn), but for
-// those that say otherwise.
+// Group is one raft group as this node takes part in it. Its fields belong to the group's goroutine
+// (turn), but for those that say otherwise.
 type Group struct {
 	id      uint64
 	env     *env
@@ -58,8 +59,8 @@ type Group struct {
 	proposed [][]byte
 	flight   []batch // sealed and unapplied, ascending and without gaps
 	last     report  // the newest
-	// blank: the group has nothing on this node's disk yet. It does not register then, for a peer that meets a voter that has
-	// registered and has no data takes it for one that has lost them (admit).
+	// blank: the group has nothing on this node's disk yet. It does not register then, for a peer that
+	// meets a voter that has registered and has no data takes it for one that has lost them (admit).
 	blank   bool
 	err     error  // why the group stopped
 	standby bool   // the group originates nothing
@@ -111,7 +112,8 @@ func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, 
 		in:     newInbox(), apply: newApplier(m),
 	}
 	g.submits = newSubmitter(g.in.signal, e.mono)
-	g.apply.stored, g.apply.logger = g.stored, g.logger
+	g.apply.stored = g.stored
+	g.apply.logger = g.logger
 	g.apply.report = func(r *report) { g.in.put(event{kind: eventReport, report: r}) }
 	g.apply.watch = g.watching
 	if f := e.opts.Summary; f != nil {
@@ -155,11 +157,13 @@ func (g *Group) startRaft() error {
 	applied, _ := g.machine.Applied()
 	last, err := g.log.LastIndex()
 	if err != nil || last < applied {
-		return fmt.Errorf("the log ends at entry %d, the state at %d: the data directory is incomplete; replace this node or restore a backup (%w)", last, applied, errOrDamage(err))
+		return fmt.Errorf("the log ends at entry %d, the state at %d: the data directory is incomplete; replace this node or restore a backup (%w)",
+			last, applied, errOrDamage(err))
 	}
 	g.blank = last <= firstIndex
 	g.clock.observe(g.machine.Stamp(), g.env.mono())
-	g.last.index, g.changedAt = applied, applied
+	g.last.index = applied
+	g.changedAt = applied
 	g.setMembers(members)
 	g.tickClock()
 	g.apply.survey(&g.last)
@@ -207,9 +211,10 @@ func (g *Group) config(applied uint64) *raft.Config {
 	}
 }
 
-// Submit hands n encoded commands to the group. They are copied, and applied exactly once and in the order of Submit
-// calls while the node stays registered. It blocks while too much of the node is under way. Errors: ErrUnregistered,
-// or why the group takes nothing (it stopped, the disk is full). Safe from any goroutine.
+// Submit hands n encoded commands to the group. They are copied, and applied exactly once and in
+// the order of Submit calls while the node stays registered. It blocks while too much of the node
+// is under way. Errors: ErrUnregistered, or why the group takes nothing (it stopped, the disk is
+// full). Safe from any goroutine.
 func (g *Group) Submit(commands []byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -217,8 +222,9 @@ func (g *Group) Submit(commands []byte, n int) error {
 	return g.submits.submit(commands, n, false)
 }
 
-// SubmitLater is Submit for commands that nobody waits for (acknowledgements): they may be held back for some
-// milliseconds, to share an entry with what comes. Their place in the order of Submit calls is theirs all the same.
+// SubmitLater is Submit for commands that nobody waits for (acknowledgements): they may be held
+// back for some milliseconds, to share an entry with what comes. Their place in the order of Submit
+// calls is theirs all the same.
 func (g *Group) SubmitLater(commands []byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -226,8 +232,8 @@ func (g *Group) SubmitLater(commands []byte, n int) error {
 	return g.submits.submit(commands, n, true)
 }
 
-// SubmitJoined is SubmitLater for long commands that are all pieces, one behind the other. They are a batch of their own, and where this node
-// leads they are copied only once.
+// SubmitJoined is SubmitLater for long commands that are all pieces, one behind the other. They are
+// a batch of their own, and where this node leads they are copied only once.
 func (g *Group) SubmitJoined(pieces [][]byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -235,9 +241,10 @@ func (g *Group) SubmitJoined(pieces [][]byte, n int) error {
 	return g.submits.submitJoined(pieces, n)
 }
 
-// Control sends idempotent commands to the group's leader, as this node knows it, to be proposed once. No promise is made:
-// without a leader they are dropped, as they are by one that has just lost its office. Whoever needs them repeats them until
-// the machine shows their effect (Insist). Safe from any goroutine.
+// Control sends idempotent commands to the group's leader, as this node knows it, to be proposed
+// once. No promise is made: without a leader they are dropped, as they are by one that has just
+// lost its office. Whoever needs them repeats them until the machine shows their effect (Insist).
+// Safe from any goroutine.
 func (g *Group) Control(commands []byte) error {
 	commands = slices.Clone(commands)
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.sendControl(commands) }})
@@ -257,13 +264,14 @@ func (g *Group) sendForward(f forward) {
 	}
 }
 
-// ReadEntry is size bytes at offset of an entry's data, from memory or the log's file, checked. The caller must not
-// change them. Safe from any goroutine.
+// ReadEntry is size bytes at offset of an entry's data, from memory or the log's file, checked. The
+// caller must not change them. Safe from any goroutine.
 func (g *Group) ReadEntry(index uint64, offset, size int) ([]byte, error) {
 	return g.log.Bytes(index, offset, size)
 }
 
-// Checksum is the CRC32C of an entry's data, where the log happens to know it. Safe from any goroutine.
+// Checksum is the CRC32C of an entry's data, where the log happens to know it. Safe from any
+// goroutine.
 func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	if l, ok := g.log.(*log.Group); ok {
 		return l.Checksum(index, term)
@@ -352,7 +360,8 @@ func (g *Group) handle(e *event) {
 	}
 }
 
-// step hands a peer's message to raft. What raft refuses (a message from no member) is none of our business.
+// step hands a peer's message to raft. What raft refuses (a message from no member) is none of our
+// business.
 func (g *Group) step(from uint64, m *pb.Message) {
 	if g.remote() && g.refusesEntries(from, m) || g.doubt != nil && g.doubts(from, m) {
 		return
@@ -370,7 +379,8 @@ func (g *Group) step(from uint64, m *pb.Message) {
 			g.withdraw(f)
 			return
 		}
-		g.contact, g.clock.live = 0, true
+		g.contact = 0
+		g.clock.live = true
 	case pb.MsgReadIndex:
 		if !g.knowsCommitted() {
 			return // it is asked again
@@ -416,8 +426,9 @@ func (g *Group) tick() {
 	}
 }
 
-// peerGone: a leader whose process has died is not waited for. This node forgets it, so that it may vote for another at
-// once, and stands itself. If the leader is alive after all, the others that still hear it refuse.
+// peerGone: a leader whose process has died is not waited for. This node forgets it, so that it may
+// vote for another at once, and stands itself. If the leader is alive after all, the others that
+// still hear it refuse.
 func (g *Group) peerGone(peer uint64) {
 	if peer != g.leader || g.role != raft.StateFollower {
 		return
@@ -427,8 +438,8 @@ func (g *Group) peerGone(peer uint64) {
 	}
 }
 
-// stand readies this node to stand for election without waiting for the time-out: the voters but gone one after the
-// other, so that votes are not split.
+// stand readies this node to stand for election without waiting for the time-out: the voters but
+// gone one after the other, so that votes are not split.
 func (g *Group) stand(gone uint64) {
 	if g.standAt != 0 || !g.members.voter(g.env.self) {
 		return
@@ -484,19 +495,25 @@ func (g *Group) ready(rd raft.Ready) {
 
 // follow takes over role, leader and term.
 func (g *Group) follow(rd raft.Ready) {
-	term, leader, role := g.term, g.leader, g.role
+	term := g.term
+	leader := g.leader
+	role := g.role
 	if !raft.IsEmptyHardState(rd.HardState) {
 		term = rd.HardState.GetTerm()
 		g.commit = rd.HardState.GetCommit()
 	}
 	if rd.SoftState != nil {
-		leader, role = rd.SoftState.Lead, rd.SoftState.RaftState
+		leader = rd.SoftState.Lead
+		role = rd.SoftState.RaftState
 	}
 	if term == g.term && leader == g.leader && role == g.role {
 		return
 	}
-	changed, former := leader != g.leader || term != g.term, g.leader
-	g.term, g.leader, g.role = term, leader, role
+	changed := leader != g.leader || term != g.term
+	former := g.leader
+	g.term = term
+	g.leader = leader
+	g.role = role
 	if g.target.term < term {
 		g.target = target{}
 	}
@@ -517,7 +534,8 @@ func (g *Group) follow(rd raft.Ready) {
 	case leader != 0:
 		g.logger.Info("leader changed", "leader", leader, "term", term)
 	case former != 0:
-		g.logger.Debug("leader lost", "former", former, "term", term) // an election is under way; that it took too long is told by unregister
+		// an election is under way; that it took too long is told by unregister
+		g.logger.Debug("leader lost", "former", former, "term", term)
 	}
 	if f := g.env.opts.Observer.Leader; f != nil {
 		f(g.id, leader, term)

@@ -2,7 +2,8 @@ package replication
 
 import "bytes"
 
-// A long batch becomes an entry where it lies: it is copied once, behind room for the heads that the leader puts in front of it.
+// A long batch becomes an entry where it lies: it is copied once, behind room for the heads that
+// the leader puts in front of it.
 
 const (
 	headroom = 2 * batchHeadBytes

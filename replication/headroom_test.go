@@ -58,8 +58,14 @@ func TestLongBatchesWaitForCompanyButNotForLong(t *testing.T) {
 		"another":            {join, 0},
 		"what may wait too":  {func(s *submitter) { _ = s.submit([]byte{2}, 1, true) }, 0},
 		"what is waited for": {func(s *submitter) { _ = s.submit([]byte{2}, 1, false) }, 2},
-		"that and another":   {func(s *submitter) { _ = s.submit([]byte{2}, 1, false); join(s) }, 3},
-		"time":               {func(*submitter) { time.Sleep(laterDelay); synctest.Wait() }, 1},
+		"that and another": {func(s *submitter) {
+			_ = s.submit([]byte{2}, 1, false)
+			join(s)
+		}, 3},
+		"time": {func(*submitter) {
+			time.Sleep(laterDelay)
+			synctest.Wait()
+		}, 1},
 		"many others": {func(s *submitter) {
 			for range joinedHeld {
 				join(s)

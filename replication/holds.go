@@ -25,8 +25,8 @@ const (
 	holdsBytes     = 1 << 20 // of the file
 	holdsSaveEvery = 10 * time.Second
 	holdsTellEvery = 2 * time.Second // each standby's place in a group, to the other nodes
-	// holdGrace is how long a hold that was remembered lasts at least after a restart: the standby may have been kept
-	// from asking by the very restart.
+	// holdGrace is how long a hold that was remembered lasts at least after a restart: the standby may
+	// have been kept from asking by the very restart.
 	holdGrace = time.Minute
 	// holdForgotten is for how long after its end a hold is shown: its standby is gone for good.
 	holdForgotten = 7 * 24 * time.Hour
@@ -53,7 +53,8 @@ type Hold struct {
 	Held      int64             `json:"held_bytes"`     // of log that holds entries it has not
 	Left      int64             `json:"left_bytes"`     // that the log may still grow by; -1 if that cannot be told
 	Level     uint64            `json:"level"`          // the feature level that all of the standby's members read
-	// Holding is false once the standby was silent for too long or the disk too full: nothing is kept for it any more.
+	// Holding is false once the standby was silent for too long or the disk too full: nothing is kept
+	// for it any more.
 	Holding bool   `json:"holding"`
 	Reason  string `json:"reason,omitempty"` // why not
 }
@@ -129,8 +130,8 @@ func (h *holds) load() error {
 	return nil
 }
 
-// save writes the holds if they have changed, at most every holdsSaveEvery unless it is the last time. Those of standbys that are gone for
-// good it forgets.
+// save writes the holds if they have changed, at most every holdsSaveEvery unless it is the last
+// time. Those of standbys that are gone for good it forgets.
 func (h *holds) save(last bool) error {
 	h.mu.Lock()
 	for name, x := range h.list {
@@ -158,8 +159,8 @@ func (h *holds) save(last bool) error {
 	return nil
 }
 
-// note takes a standby's word how far it is in a group, and what its members read. It says whether the other nodes are to
-// be told: now and then.
+// note takes a standby's word how far it is in a group, and what its members read. It says whether
+// the other nodes are to be told: now and then.
 func (h *holds) note(name string, level, group, after uint64) (tell bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -214,7 +215,8 @@ func (h *holds) reserveLocked(name string, level uint64, after map[uint64]uint64
 	return x
 }
 
-// reached is, by group, how far all the standbys are that the log is kept for; false where there is none.
+// reached is, by group, how far all the standbys are that the log is kept for; false where there is
+// none.
 func (h *holds) reached(groups []uint64) (at map[uint64]uint64, some bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -263,8 +265,8 @@ func (h *holds) level(name string) uint64 {
 	return 0
 }
 
-// needs says whether a standby, which is not silent for too long, still has to read an entry up to last of the group;
-// and there is room for that.
+// needs says whether a standby, which is not silent for too long, still has to read an entry up to
+// last of the group; and there is room for that.
 func (h *holds) needs(group, last uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -298,7 +300,9 @@ func (h *holds) look() {
 	if !h.looked.IsZero() && now.Sub(h.looked) < time.Second {
 		return
 	}
-	h.looked, h.full, h.left = now, "", -1
+	h.looked = now
+	h.full = ""
+	h.left = -1
 	u, err := h.usage()
 	if err != nil || u.UsedBytes+u.AvailBytes == 0 {
 		return // not known is not full
@@ -332,13 +336,17 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 		}
 		r := Hold{Name: name, Positions: maps.Clone(x.After), Level: x.Level, Silent: h.now().Sub(x.Seen).Seconds(), State: HoldReserved}
 		r.Holding = h.lasts(x)
-		r.Reason, r.Left = x.loosened, h.left
+		r.Reason = x.loosened
+		r.Left = h.left
 		if h.stretched && r.Holding {
 			r.State = HoldExtended
 		}
 		if group, ok := x.missingFrom(firsts); ok {
-			r.State, r.Holding = HoldLost, false
-			r.Reason = strings.TrimPrefix(fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new initial snapshot", x.loosened, group), "; ")
+			r.State = HoldLost
+			r.Holding = false
+			r.Reason = strings.TrimPrefix(
+				fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new initial snapshot",
+					x.loosened, group), "; ")
 		}
 		r.Held = heldBytes(segments, x.After)
 		list = append(list, r)
@@ -369,17 +377,18 @@ func heldBytes(segments []log.SegmentInfo, after map[uint64]uint64) (sum int64) 
 	return sum
 }
 
-// Hold notes that the standby called name, whose members all read level, has every entry of the group up to after, and is
-// alive: this node keeps what follows in its log, as far as HoldSilence and HoldDiskPercent allow, also across restarts. The place may be lower than
-// before: a standby may have been made anew. The other nodes are told every few seconds. Safe from any goroutine.
+// Hold notes that the standby called name, whose members all read level, has every entry of the
+// group up to after, and is alive: this node keeps what follows in its log, as far as HoldSilence
+// and HoldDiskPercent allow, also across restarts. The place may be lower than before: a standby
+// may have been made anew. The other nodes are told every few seconds. Safe from any goroutine.
 func (n *Node) Hold(name string, level, group, after uint64) {
 	if n.holds.note(name, level, group, after) {
 		n.tellCovered(name, group, after)
 	}
 }
 
-// Reserve is Hold for a standby that is expected and has not read yet, or for a reader that is none, in all groups at once and on this
-// node only: its members are taken to read level.
+// Reserve is Hold for a standby that is expected and has not read yet, or for a reader that is
+// none, in all groups at once and on this node only: its members are taken to read level.
 func (n *Node) Reserve(name string, level uint64, after map[uint64]uint64) {
 	n.holds.reserve(name, level, after)
 }

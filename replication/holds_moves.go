@@ -29,7 +29,8 @@ func (h *holds) added(group uint64) {
 	defer h.mu.Unlock()
 	for _, x := range h.list {
 		if _, known := x.After[group]; !known {
-			x.After[group], h.dirty = firstIndex, true
+			x.After[group] = firstIndex
+			h.dirty = true
 		}
 	}
 }
@@ -52,7 +53,8 @@ func (h *holds) observe(groups []uint64, firsts map[uint64]uint64) {
 				if x.Earlier == nil {
 					x.Earlier = map[uint64]bool{}
 				}
-				x.Earlier[g], h.dirty = true, true
+				x.Earlier[g] = true
+				h.dirty = true
 			case !isMissing && x.Earlier[g]:
 				delete(x.Earlier, g)
 				h.dirty = true
@@ -194,7 +196,8 @@ func (n *Node) retainedBy(ctx context.Context, s Status) map[uint64]retained {
 		asking.Go(func() {
 			defer panics.Recover(n.logger, panics.Link, nil)
 			var r retained
-			if answer, err := n.relay(ctx, id, relayed{verb: relayRetention, group: group}, relayTimeout); err == nil && json.Unmarshal(answer.b, &r) == nil {
+			if answer, err := n.relay(ctx, id, relayed{verb: relayRetention, group: group}, relayTimeout); err == nil &&
+				json.Unmarshal(answer.b, &r) == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				logs[id] = r
@@ -217,7 +220,10 @@ func positionsIn(logs map[uint64]retained) map[string]uint64 {
 
 // mayRetire decides MayRetire from the logs of the replicas that have answered.
 func mayRetire(logs map[uint64]retained, voters []uint64, node uint64, counts func(reader string) bool) error {
-	staying := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool { _, answered := logs[id]; return id == node || !answered })
+	staying := slices.DeleteFunc(slices.Clone(voters), func(id uint64) bool {
+		_, answered := logs[id]
+		return id == node || !answered
+	})
 	if len(staying) == 0 {
 		return fmt.Errorf("none of the replicas that remain without node %d is reachable", node)
 	}

@@ -24,7 +24,12 @@ type holdsRig struct {
 }
 
 func newHoldsRig(t *testing.T) *holdsRig {
-	r := &holdsRig{t: t, fs: vfs.NewMem(), clock: time.Unix(1_700_000_000, 0), disk: vfs.DiskUsage{TotalBytes: 1100, UsedBytes: 100, AvailBytes: 900}}
+	r := &holdsRig{
+		t:     t,
+		fs:    vfs.NewMem(),
+		clock: time.Unix(1_700_000_000, 0),
+		disk:  vfs.DiskUsage{TotalBytes: 1100, UsedBytes: 100, AvailBytes: 900},
+	}
 	r.open()
 	return r
 }
@@ -122,7 +127,8 @@ func TestAHoldsStates(t *testing.T) {
 	if h := r.one(101); h.State != HoldExtended {
 		t.Errorf("the next entry is the log's first: %+v", h)
 	}
-	if h := r.one(102); h.State != HoldLost || h.Holding || !strings.Contains(h.Reason, "group 1 were removed from the log: it needs a new initial snapshot") {
+	if h := r.one(102); h.State != HoldLost || h.Holding ||
+		!strings.Contains(h.Reason, "group 1 were removed from the log: it needs a new initial snapshot") {
 		t.Errorf("the next entry is gone: %+v", h)
 	}
 }

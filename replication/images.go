@@ -17,15 +17,17 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Should a standby be promoted, it cuts this node's log at a place that it had reached, or beyond. An image is a state of all
-// groups on disk, apart from the one that goes on. At most two are kept: the newest that every standby has reached, which
-// lies at or before any cut, and a newer one that will take its place once they have reached it too.
+// Should a standby be promoted, it cuts this node's log at a place that it had reached, or beyond.
+// An image is a state of all groups on disk, apart from the one that goes on. At most two are kept:
+// the newest that every standby has reached, which lies at or before any cut, and a newer one that
+// will take its place once they have reached it too.
 //
-// The first image is of the state that is on disk when a standby comes. A checkpoint then would carry the only state that is
-// at or before its place beyond it, and the source may be lost before the standby comes to that.
+// The first image is of the state that is on disk when a standby comes. A checkpoint then would
+// carry the only state that is at or before its place beyond it, and the source may be lost before
+// the standby comes to that.
 //
-// A segment that the state of now needs no more may hold content that an image's state has. It is kept until every image
-// was begun after that was found.
+// A segment that the state of now needs no more may hold content that an image's state has. It is
+// kept until every image was begun after that was found.
 
 const (
 	imagesMax    = 2
@@ -58,8 +60,8 @@ type images struct {
 	dir   string // "" keeps none
 	list  []image
 	begun uint64 // the number of the newest that was begun
-	// spentAt has the segments that the current state does not need any more. An image that was begun before a segment
-	// was spent may need it, a later one does not.
+	// spentAt has the segments that the current state does not need any more. An image that was begun
+	// before a segment was spent may need it, a later one does not.
 	spentAt map[uint64]spentSegment
 	tried   time.Duration
 	written uint64 // bytes of log, when the newest was made
@@ -96,7 +98,8 @@ func (x *images) load() error {
 		if !is {
 			continue
 		}
-		if i, err := x.read(x.fs.PathJoin(x.dir, name)); err == nil && strconv.FormatUint(i.Number, 10) == number && slices.Contains(names, number) {
+		if i, err := x.read(x.fs.PathJoin(x.dir, name)); err == nil &&
+			strconv.FormatUint(i.Number, 10) == number && slices.Contains(names, number) {
 			x.list = append(x.list, i)
 			whole[number], whole[name] = true, true
 			x.begun = max(x.begun, i.Number)
@@ -132,7 +135,8 @@ func (x *images) keep(i image) error {
 	return nil
 }
 
-// drop removes the oldest image. Its record goes first, for good: a cut must not bring back one whose files are gone.
+// drop removes the oldest image. Its record goes first, for good: a cut must not bring back one
+// whose files are gone.
 func (x *images) drop() error {
 	i := x.list[0]
 	x.list = slices.Delete(x.list, 0, 1)
@@ -141,7 +145,10 @@ func (x *images) drop() error {
 }
 
 // spent says whether the current state is known not to need a segment.
-func (x *images) spent(segment uint64) bool { _, ok := x.spentAt[segment]; return ok }
+func (x *images) spent(segment uint64) bool {
+	_, ok := x.spentAt[segment]
+	return ok
+}
 
 func (x *images) spend(s log.SegmentInfo) {
 	if len(x.list) > 0 {
@@ -159,8 +166,9 @@ func (x *images) spentBytes() (sum int64) {
 	return sum
 }
 
-// need says whether an image needs a spent segment: content that was live in it when the image was begun, or entries after the
-// image's state. One that was begun later needs neither, since a segment is spent only once a checkpoint is beyond it.
+// need says whether an image needs a spent segment: content that was live in it when the image was
+// begun, or entries after the image's state. One that was begun later needs neither, since a
+// segment is spent only once a checkpoint is beyond it.
 func (x *images) need(segment uint64) bool {
 	return slices.ContainsFunc(x.list, func(i image) bool { return i.Number <= x.spentAt[segment].begun })
 }
@@ -189,7 +197,8 @@ func (x *images) plan(f following) (drop int, more bool) {
 	return drop, n < imagesMax && newest
 }
 
-// image sees to it that there is an image of a state that every standby has reached. written are the bytes that the log has written.
+// image sees to it that there is an image of a state that every standby has reached. written are
+// the bytes that the log has written.
 func (k *keeper) image(ctx context.Context, written uint64) {
 	x, n := k.n.images, k.n
 	if x.dir == "" {
@@ -206,7 +215,8 @@ func (k *keeper) image(ctx context.Context, written uint64) {
 	if !more || x.tried != 0 && early {
 		return
 	}
-	x.tried, x.written = n.mono(), written
+	x.tried = n.mono()
+	x.written = written
 	n.warn("cannot create a rewind image: after a failover this node may need an initial snapshot", k.makeImage(ctx))
 }
 
@@ -218,12 +228,14 @@ func (n *Node) warn(what string, err error) {
 
 var errBusyCheckpoint = errors.New("no checkpoint reached the applied index")
 
-// makeImage makes the next image: the first of the state that is on disk, another of one at or after what is applied now.
+// makeImage makes the next image: the first of the state that is on disk, another of one at or
+// after what is applied now.
 func (k *keeper) makeImage(ctx context.Context) error {
 	x, n := k.n.images, k.n
 	x.begun++
 	if len(x.list) > 0 {
-		k.since, k.sinceBytes = x.tried, x.written
+		k.since = x.tried
+		k.sinceBytes = x.written
 		if err := n.checkpointNow(ctx); err != nil {
 			return err
 		}

@@ -64,8 +64,8 @@ func (r *imagesRig) files() []string {
 
 func at(index uint64) map[uint64]uint64 { return map[uint64]uint64{1: index} }
 
-// TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore: the older goes only when the newer is reached, and a third is not made
-// meanwhile.
+// TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore: the older goes only when the newer
+// is reached, and a third is not made meanwhile.
 func TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore(t *testing.T) {
 	r := newImagesRig(t)
 	for _, c := range []struct {
@@ -106,7 +106,8 @@ func TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore(t *testing.T) 
 	}
 }
 
-// TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed: content that was live in it when the image was begun must be readable.
+// TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed: content that was live in it when
+// the image was begun must be readable.
 func TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed(t *testing.T) {
 	r := newImagesRig(t)
 	s := log.SegmentInfo{ID: 7, Bytes: 100, Groups: []log.GroupRange{{Group: 1, First: 2, Last: 9}}}

@@ -6,7 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// peerBytesMax bounds what peers' messages may take in a group's inbox; raft copes with the loss of what is over.
+// peerBytesMax bounds what peers' messages may take in a group's inbox; raft copes with the loss of
+// what is over.
 const peerBytesMax = 128 << 20
 
 type eventKind uint8
@@ -35,7 +36,8 @@ type event struct {
 	call    func(*Group)
 }
 
-// inbox is a queue that any goroutine fills and one empties: a slice that is swapped under a mutex, and one wake-up.
+// inbox is a queue that any goroutine fills and one empties: a slice that is swapped under a mutex,
+// and one wake-up.
 type inbox struct {
 	mu        sync.Mutex
 	events    []event
@@ -65,8 +67,8 @@ func (in *inbox) put(e event) {
 	in.signal()
 }
 
-// tick counts a tick. A goroutine that was held up gets one for all that it missed: time that it could not use must not
-// look like a leader's silence.
+// tick counts a tick. A goroutine that was held up gets one for all that it missed: time that it
+// could not use must not look like a leader's silence.
 func (in *inbox) tick() {
 	in.mu.Lock()
 	in.ticks = 1
@@ -79,6 +81,8 @@ func (in *inbox) take(spare []event) (events []event, ticks int) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	events, ticks = in.events, in.ticks
-	in.events, in.ticks, in.peerBytes = spare[:0], 0, 0
+	in.events = spare[:0]
+	in.ticks = 0
+	in.peerBytes = 0
 	return events, ticks
 }

@@ -14,12 +14,14 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// GroupLog is what a group needs of the node's log; *log.Group carries it out, and simtest has one in memory.
+// GroupLog is what a group needs of the node's log; *log.Group carries it out, and simtest has one
+// in memory.
 type GroupLog interface {
 	raft.Storage
 	SetConfState(*raftpb.ConfState)
 	SetSnapshot(func() (*raftpb.Snapshot, error))
-	// Append makes w visible at once and never blocks; done runs in call order, with w.Sync once it is on disk.
+	// Append makes w visible at once and never blocks; done runs in call order, with w.Sync once it is
+	// on disk.
 	Append(w log.Write, done func())
 	TruncateTo(index, term uint64)
 	Bytes(index uint64, offset, size int) ([]byte, error)
@@ -27,12 +29,14 @@ type GroupLog interface {
 
 var _ GroupLog = (*log.Group)(nil)
 
-// Network is what a node needs of the transport; *transport.Transport carries it out, and simtest has one with faults.
+// Network is what a node needs of the transport; *transport.Transport carries it out, and simtest
+// has one with faults.
 type Network interface {
-	// Send queues a frame for a peer. It never blocks; false means that the frame was dropped. A frame that was queued
-	// may still be lost.
+	// Send queues a frame for a peer. It never blocks; false means that the frame was dropped. A frame
+	// that was queued may still be lost.
 	Send(to uint64, f transport.Frame) bool
-	// Stream sends a snapshot: header, then what body writes. It returns when the receiver has it on disk.
+	// Stream sends a snapshot: header, then what body writes. It returns when the receiver has it on
+	// disk.
 	Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error
 	// SetPeer says where a peer listens; RemovePeer forgets it.
 	SetPeer(id uint64, address string)

@@ -262,7 +262,8 @@ func (g *Group) propose(data []byte) error {
 func (g *Group) complete(entries []*pb.Entry) {
 	for _, e := range entries {
 		if len(g.proposed) > 0 && e.GetType() == pb.EntryNormal && len(e.Data) == len(dataToCome) {
-			e.Data, g.proposed = g.proposed[0], g.proposed[1:]
+			e.Data = g.proposed[0]
+			g.proposed = g.proposed[1:]
 		}
 	}
 	if len(g.proposed) > 0 {

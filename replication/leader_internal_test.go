@@ -20,8 +20,16 @@ func elected(t *testing.T) *Group {
 	conf := &pb.ConfState{Voters: []uint64{1}, Learners: []uint64{2}, AutoLeave: new(false)}
 	err := disk.ApplySnapshot(&pb.Snapshot{Metadata: &pb.SnapshotMetadata{ConfState: conf, Index: new(uint64(1)), Term: new(uint64(1))}})
 	if err == nil {
-		g.raw, err = raft.NewRawNode(&raft.Config{ID: 1, ElectionTick: 10, HeartbeatTick: 1, Storage: disk, Applied: 1, MaxSizePerMsg: 1 << 20,
-			MaxInflightMsgs: 256, Logger: raftLogger{to: g.logger}})
+		g.raw, err = raft.NewRawNode(&raft.Config{
+			ID:              1,
+			ElectionTick:    10,
+			HeartbeatTick:   1,
+			Storage:         disk,
+			Applied:         1,
+			MaxSizePerMsg:   1 << 20,
+			MaxInflightMsgs: 256,
+			Logger:          raftLogger{to: g.logger},
+		})
 	}
 	if err == nil {
 		err = g.raw.Campaign()
@@ -47,7 +55,13 @@ func TestALearnerIsPromotedOnlyOnceItFollows(t *testing.T) {
 		t.Errorf("a learner that nothing was heard of: %v, want %v", err, errCatchingUp)
 	}
 	last := g.raw.Status().Progress[1].Match
-	if err := g.raw.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: new(g.term), Index: new(last)}); err != nil {
+	if err := g.raw.Step(&pb.Message{
+		Type:  pb.MsgAppResp.Enum(),
+		From:  new(uint64(2)),
+		To:    new(uint64(1)),
+		Term:  new(g.term),
+		Index: new(last),
+	}); err != nil {
 		t.Fatal(err)
 	}
 	if err := g.admissible(promote); err != nil {
@@ -94,10 +108,15 @@ func TestASnapshotThatIsCutTooLateIsLetGoOf(t *testing.T) {
 
 type closer bool
 
-func (c *closer) Close() error { *c = true; return nil }
+func (c *closer) Close() error {
+	*c = true
+	return nil
+}
 
 func TestSnapshotsAreStagedOneAtATime(t *testing.T) {
-	s, first, second := snapshots{}, new(closer), new(closer)
+	s := snapshots{}
+	first := new(closer)
+	second := new(closer)
 	if !s.begin(first) {
 		t.Fatal("the first was refused")
 	}
@@ -129,7 +148,8 @@ func TestANodeRegistersWhereItIsAMemberOfNoStandby(t *testing.T) {
 
 func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
 	g, _ := leading()
-	small, big := arrival{2, forward{commands: make([]byte, entryBytes-100)}}, arrival{2, forward{commands: make([]byte, entryBytesMax)}}
+	small := arrival{2, forward{commands: make([]byte, entryBytes-100)}}
+	big := arrival{2, forward{commands: make([]byte, entryBytesMax)}}
 	for _, c := range []struct {
 		pending []arrival
 		want    int
@@ -218,7 +238,10 @@ func TestBehindMuchAsMuchGathers(t *testing.T) {
 	} {
 		g := elected(t)
 		l := g.lead
-		l.entries, l.entriesBytes, l.bytes, l.control = c.entries, c.flying, c.pending, nil
+		l.entries = c.entries
+		l.entriesBytes = c.flying
+		l.bytes = c.pending
+		l.control = nil
 		for commands := range slices.Chunk(make([]byte, c.pending), batchBytes) {
 			l.pending = append(l.pending, arrival{2, forward{commands: commands}})
 		}
@@ -232,7 +255,10 @@ func TestALeaderThatIsAloneLeavesTheGatheringToItsLog(t *testing.T) {
 	g := elected(t)
 	g.setMembers(firstMembership(map[uint64]string{1: "a:1"}))
 	l := g.lead
-	l.entries, l.entriesBytes, l.bytes, l.control = 1, busyBytes, 1, nil
+	l.entries = 1
+	l.entriesBytes = busyBytes
+	l.bytes = 1
+	l.control = nil
 	l.pending = []arrival{{1, forward{commands: []byte{0}}}}
 	if g.pack(); l.bytes != 0 {
 		t.Errorf("%d bytes wait", l.bytes)

@@ -86,7 +86,8 @@ type chunk struct {
 
 // lendExport cuts a snapshot for another node, and appends its id and description to out.
 func (n *Node) lendExport(ctx context.Context, g *Group, out []byte) ([]byte, error) {
-	x, id := &lentExport{chunks: make(chan chunk)}, nonce()
+	x := &lentExport{chunks: make(chan chunk)}
+	id := nonce()
 	x.ctx, x.stop = context.WithCancel(n.ctx)
 	n.relays.mu.Lock()
 	n.relays.exports[id] = x

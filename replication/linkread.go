@@ -42,9 +42,11 @@ type LinkRead struct {
 	Entries    []LinkEntry
 }
 
-// ReadLink reads the entries after a place of the group's log, up to what this node has applied: at least one if there is
-// any, and no more than bytesMax bytes otherwise. The place is (index, term, hash), hash being the rolling hash there. What was
-// applied before the group was promoted is another cluster's log and counts as purged; the promotion's own entry is the first. Safe from any goroutine.
+// ReadLink reads the entries after a place of the group's log, up to what this node has applied: at
+// least one if there is any, and no more than bytesMax bytes otherwise. The place is (index, term,
+// hash), hash being the rolling hash there. What was applied before the group was promoted is
+// another cluster's log and counts as purged; the promotion's own entry is the first. Safe from any
+// goroutine.
 //
 // Errors: the log cannot be read (damage, the node is stopping).
 func (g *Group) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, error) {
@@ -109,8 +111,9 @@ func (g *Group) readAfter(r *LinkRead, index, term, hash uint64, bytesMax int) (
 	return nil
 }
 
-// BeforePromotion is the place in a promoted group's log before the promotion's entry: what a reader has to be at to begin with that.
-// Errors: the group was never promoted; raft.ErrCompacted, the log does not reach back to it any more.
+// BeforePromotion is the place in a promoted group's log before the promotion's entry: what a
+// reader has to be at to begin with that. Errors: the group was never promoted; raft.ErrCompacted,
+// the log does not reach back to it any more.
 func (g *Group) BeforePromotion() (index, term, hash uint64, err error) {
 	_, _, since := g.machine.Standing()
 	if since == 0 {
@@ -144,7 +147,8 @@ const (
 	printsMax    = 1024
 )
 
-// hashes remembers the rolling hash at some places of a group's log, and the state's fingerprint at some.
+// hashes remembers the rolling hash at some places of a group's log, and the state's fingerprint at
+// some.
 type hashes struct {
 	mu     sync.Mutex
 	marks  []hashMark // ascending
@@ -218,8 +222,9 @@ func (h *hashes) nearest(g *Group, index uint64) hashMark {
 	return hashMark{at, hash}
 }
 
-// at is the rolling hash at a place up to what is applied: the one of the next place that is remembered, less what lies
-// between. A place that is far from all others takes reading the log between, once.
+// at is the rolling hash at a place up to what is applied: the one of the next place that is
+// remembered, less what lies between. A place that is far from all others takes reading the log
+// between, once.
 func (h *hashes) at(g *Group, index uint64) (uint64, error) {
 	m := h.nearest(g, index)
 	for m.index > index {

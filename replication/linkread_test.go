@@ -223,12 +223,14 @@ func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
 	})
 }
 
-// TestTheLogIsKeptForAStandby: what a standby has not read stays, although nothing else needs it, until the standby is
-// forgotten.
+// TestTheLogIsKeptForAStandby: what a standby has not read stays, although nothing else needs it,
+// until the standby is forgotten.
 func TestTheLogIsKeptForAStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
-		m.opts.SegmentBytes, m.opts.CheckpointBytes, m.opts.LogBytesMax = 64<<10, 16<<10, 64<<10
+		m.opts.SegmentBytes = 64 << 10
+		m.opts.CheckpointBytes = 16 << 10
+		m.opts.LogBytesMax = 64 << 10
 		m.start()
 		defer m.stop()
 		<-m.reg
@@ -266,8 +268,8 @@ func TestTheLogIsKeptForAStandby(t *testing.T) {
 	})
 }
 
-// TestTheLogIsKeptForAnImage: content that was live when an image was begun stays although nothing else needs it, until a newer
-// image has taken its place.
+// TestTheLogIsKeptForAnImage: content that was live when an image was begun stays although nothing
+// else needs it, until a newer image has taken its place.
 func TestTheLogIsKeptForAnImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -276,7 +278,10 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 		m.opts.ImageDir = filepath.Join(t.TempDir(), "images")
 		m.opts.Image = func(dir string) error { return os.MkdirAll(dir, 0o755) }
 		var rounds atomic.Int64
-		m.opts.Fenced = func() bool { rounds.Add(1); return false }
+		m.opts.Fenced = func() bool {
+			rounds.Add(1)
+			return false
+		}
 		m.start()
 		defer m.stop()
 		<-m.reg
@@ -314,8 +319,9 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 	})
 }
 
-// TestTheFirstImageIsOfAStateThatTheNewStandbyHas: a checkpoint for the image would leave no state at or before the standby's place, and
-// a source that is lost before the standby comes to the image could not be wound back.
+// TestTheFirstImageIsOfAStateThatTheNewStandbyHas: a checkpoint for the image would leave no state
+// at or before the standby's place, and a source that is lost before the standby comes to the image
+// could not be wound back.
 func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -327,7 +333,10 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 			return os.MkdirAll(dir, 0o755)
 		}
 		begin := make(chan struct{})
-		m.opts.Fenced = func() bool { <-begin; return false } // nothing is kept before this is answered
+		m.opts.Fenced = func() bool {
+			<-begin
+			return false
+		} // nothing is kept before this is answered
 		m.start()
 		defer m.stop()
 		<-m.reg
@@ -386,7 +395,9 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 	ms[1].node.Hold("another", 7, 0, 5) // one node hears of it, all hold
 	for _, m := range ms {
 		eventually(t, "every node holds", func() bool {
-			return slices.ContainsFunc(m.node.Holds(), func(h replication.Hold) bool { return h.Name == "another" && h.Level == 7 && h.Positions[0] == 5 })
+			return slices.ContainsFunc(m.node.Holds(), func(h replication.Hold) bool {
+				return h.Name == "another" && h.Level == 7 && h.Positions[0] == 5
+			})
 		})
 	}
 }
@@ -418,8 +429,8 @@ func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
 	}
 }
 
-// TestASourceRestoredFromABackupIsNotFollowed: its log was rewound and has grown again, to the same index in the same term,
-// but it is another log.
+// TestASourceRestoredFromABackupIsNotFollowed: its log was rewound and has grown again, to the same
+// index in the same term, but it is another log.
 func TestASourceRestoredFromABackupIsNotFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)

@@ -177,9 +177,23 @@ func (r *LinkRead) encode(out []byte) []byte {
 }
 
 func decodeLinkRead(r *reader) (LinkRead, error) {
-	x := LinkRead{Status: ReadStatus(r.uvarint()), Applied: r.uvarint(), Stamp: int64(r.uvarint()), First: r.uvarint(), Term: r.uvarint(), Hash: r.uvarint()}
+	x := LinkRead{
+		Status:  ReadStatus(r.uvarint()),
+		Applied: r.uvarint(),
+		Stamp:   int64(r.uvarint()),
+		First:   r.uvarint(),
+		Term:    r.uvarint(),
+		Hash:    r.uvarint(),
+	}
 	for range r.count(uint64(len(r.b))) {
-		e := LinkEntry{Index: r.uvarint(), Term: r.uvarint(), Hash: r.uvarint(), Fingerprint: r.uvarint(), Printed: r.uvarint() != 0, Own: r.uvarint() != 0}
+		e := LinkEntry{
+			Index:       r.uvarint(),
+			Term:        r.uvarint(),
+			Hash:        r.uvarint(),
+			Fingerprint: r.uvarint(),
+			Printed:     r.uvarint() != 0,
+			Own:         r.uvarint() != 0,
+		}
 		if data := r.bytes(); !e.Own {
 			e.Data = data
 		}

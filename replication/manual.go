@@ -8,15 +8,17 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// Manual is a node without goroutines, log files or sockets: it moves only when told to, so that a simulation decides
-// on every interleaving. It is made for simtest, of the very parts that a Node is made of.
+// Manual is a node without goroutines, log files or sockets: it moves only when told to, so that a
+// simulation decides on every interleaving. It is made for simtest, of the very parts that a Node
+// is made of.
 type Manual struct {
 	node *Node
 	now  func() time.Duration
 }
 
-// StartManual brings a node up over logs, a network and a monotonic clock that are handed in. What a node does beside its groups, which is
-// to send snapshots, is handed to spawn, to be run when that will. Nothing of it may be called from more than one goroutine.
+// StartManual brings a node up over logs, a network and a monotonic clock that are handed in. What
+// a node does beside its groups, which is to send snapshots, is handed to spawn, to be run when
+// that will. Nothing of it may be called from more than one goroutine.
 func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func() time.Duration, spawn func(func())) (*Manual, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -100,7 +102,8 @@ func (m *Manual) Truncate(group uint64) {
 	}
 }
 
-// Change asks a group for a membership change, if this node leads it; answer is called once, sooner or later.
+// Change asks a group for a membership change, if this node leads it; answer is called once, sooner
+// or later.
 func (m *Manual) Change(group uint64, verb Verb, node uint64, address string, answer func(error)) {
 	g := m.node.Group(group)
 	g.change(request{verb: uint64(verb), node: node, address: address}, func(err error, _ bool) { answer(err) })

@@ -37,7 +37,8 @@ type waiter struct {
 	answer func(err error, retry bool)
 }
 
-// change asks this node, as the group's leader, for a change; it is carried out or refused in its own time.
+// change asks this node, as the group's leader, for a change; it is carried out or refused in its
+// own time.
 func (g *Group) change(q request, answer func(err error, retry bool)) {
 	if g.err != nil {
 		answer(g.err, false)
@@ -161,7 +162,8 @@ func (g *Group) checkWaiters() {
 	g.waiters = kept
 }
 
-// tickWaiters proposes again what raft let fall (it takes one change at a time) and gives up what takes too long.
+// tickWaiters proposes again what raft let fall (it takes one change at a time) and gives up what
+// takes too long.
 func (g *Group) tickWaiters() {
 	if len(g.waiters) == 0 {
 		return

@@ -56,7 +56,10 @@ func TestMemberJoinsByASnapshotIsPromotedAndRemoved(t *testing.T) {
 	if got := one.group().Status().Voters; !slices.Equal(got, []uint64{1}) {
 		t.Errorf("voters after the removal: %v", got)
 	}
-	eventually(t, "the removed node's registration ended", func() bool { _, nonce, _ := one.machine.Incarnation(2); return nonce == 0 })
+	eventually(t, "the removed node's registration ended", func() bool {
+		_, nonce, _ := one.machine.Incarnation(2)
+		return nonce == 0
+	})
 	one.mustSubmit(1_000_100, 1_000_200)
 	eventually(t, "goes on alone", func() bool { return one.machine.Count() == 300 })
 }
@@ -116,7 +119,9 @@ func behind(t *testing.T) (down, up *member) {
 	t.Helper()
 	ms := cluster(t, 3, func(m *member) {
 		m.machine.Keep = false
-		m.opts.SegmentBytes, m.opts.FollowerLagBytes, m.opts.CheckpointBytes = 64<<10, 128<<10, 64<<10
+		m.opts.SegmentBytes = 64 << 10
+		m.opts.FollowerLagBytes = 128 << 10
+		m.opts.CheckpointBytes = 64 << 10
 	})
 	for _, m := range ms {
 		<-m.reg
@@ -232,7 +237,8 @@ func TestLogIsGivenBackWhenNothingInItIsLive(t *testing.T) {
 	}
 }
 
-// observed is a machine that has something happen when the log's keeper looks what is live, and counts the checkpoints it asks for.
+// observed is a machine that has something happen when the log's keeper looks what is live, and
+// counts the checkpoints it asks for.
 type observed struct {
 	*simtest.Machine
 	looked      func(references int)
@@ -297,7 +303,9 @@ func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 
 func TestSurvivorsAreMovedOutWhenTheLogIsOverItsBounds(t *testing.T) {
 	m := options(t, 1)
-	m.opts.SegmentBytes, m.opts.CheckpointBytes, m.opts.LogBytesMax = 64<<10, 64<<10, 256<<10
+	m.opts.SegmentBytes = 64 << 10
+	m.opts.CheckpointBytes = 64 << 10
+	m.opts.LogBytesMax = 256 << 10
 	m.start()
 	defer m.stop()
 	<-m.reg
@@ -367,7 +375,10 @@ func TestSilentNodeIsDeclaredDown(t *testing.T) {
 	leader := leaderOf(ms)
 	gone := leader%3 + 1
 	ms[gone].stop()
-	eventually(t, "declared down", func() bool { _, nonce, _ := ms[leader].machine.Incarnation(gone); return nonce == 0 })
+	eventually(t, "declared down", func() bool {
+		_, nonce, _ := ms[leader].machine.Incarnation(gone)
+		return nonce == 0
+	})
 }
 
 func TestNodeWithoutALeaderClosesItsClients(t *testing.T) {

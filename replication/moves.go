@@ -48,7 +48,8 @@ func (n *Node) AddReplica(ctx context.Context, group uint64) error {
 	if g == nil {
 		return fmt.Errorf("there is no group %d", group)
 	}
-	self, last := n.opts.NodeID, error(errCatchingUp)
+	self := n.opts.NodeID
+	last := error(errCatchingUp)
 	for {
 		s := g.Status()
 		member := slices.Contains(s.Voters, self) || slices.Contains(s.Learners, self)
@@ -75,8 +76,8 @@ func (n *Node) AddReplica(ctx context.Context, group uint64) error {
 	}
 }
 
-// SwapVoters makes the learner in a voter and the voter out a learner, in one joint change. It waits
-// until in has caught up, and until a majority of the new voters is reachable.
+// SwapVoters makes the learner in a voter and the voter out a learner, in one joint change. It
+// waits until in has caught up, and until a majority of the new voters is reachable.
 func (n *Node) SwapVoters(ctx context.Context, group, in, out uint64) error {
 	if g := n.Group(group); g != nil && slices.Equal(g.Status().Voters, []uint64{out}) {
 		// A sole voter can hand the leadership over only after the promotion.
@@ -141,7 +142,9 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 	case rest == 0:
 		return fmt.Errorf("node %d is the group's last voter", node)
 	case reachable <= rest/2:
-		return notYet{fmt.Errorf("without node %d, only %d of %d voters would be reachable: start the other nodes first", node, reachable, rest)}
+		return notYet{
+			fmt.Errorf("without node %d, only %d of %d voters would be reachable: start the other nodes first", node, reachable, rest),
+		}
 	case node == g.env.self: // the others might never learn that the change is committed
 		g.giveWay()
 		return errLeaving

@@ -67,8 +67,8 @@ type Node struct {
 
 type pinned struct{ group, index uint64 }
 
-// Start opens the log, brings the groups up from it and begins to take part. Errors: options that make no sense, a
-// data folder in use or damaged, an address that cannot be listened on.
+// Start opens the log, brings the groups up from it and begins to take part. Errors: options that
+// make no sense, a data folder in use or damaged, an address that cannot be listened on.
 func Start(o Options) (*Node, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -109,7 +109,8 @@ func newNode(o Options) *Node {
 		introduced: map[uint64]bool{}, asked: map[uint64]asking{}, answering: make(chan struct{}, asksMax),
 	}
 	n.opened = make(chan struct{})
-	n.marks.opts, n.marks.groups = &n.opts, map[uint64]syncMark{}
+	n.marks.opts = &n.opts
+	n.marks.groups = map[uint64]syncMark{}
 	n.relays = relays{slots: make(chan struct{}, relaysMax), exports: map[uint64]*lentExport{}}
 	n.groups.Store(&groupTable{})
 	n.cluster.Store(&clusterMembers{})
@@ -133,7 +134,8 @@ func (n *Node) open() error {
 	if err != nil {
 		return err
 	}
-	n.net, n.wires = t, t
+	n.net = t
+	n.wires = t
 	if err := n.openGroups(n.env(), func(id uint64) GroupLog { return n.log.Group(id) }); err != nil {
 		return err
 	}
@@ -197,7 +199,8 @@ func (n *Node) run() {
 	n.wait.Go(func() { (&keeper{n: n}).run(n.ctx) })
 }
 
-// guard turns a broken invariant in a group into the end of the process: its state is not to be trusted any more.
+// guard turns a broken invariant in a group into the end of the process: its state is not to be
+// trusted any more.
 func (n *Node) guard(g *Group, run func(<-chan struct{})) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -224,8 +227,8 @@ func (n *Node) tick() {
 	}
 }
 
-// ReadOnly says whether the log has to wait, and why: the disk is full, or no file can be opened. Leadership is given
-// up then, and nothing is written until the log goes on.
+// ReadOnly says whether the log has to wait, and why: the disk is full, or no file can be opened.
+// Leadership is given up then, and nothing is written until the log goes on.
 func (n *Node) ReadOnly() (bool, string) {
 	if s := n.full.Load(); s != nil {
 		return true, *s
@@ -239,7 +242,8 @@ func (n *Node) Stats() log.Stats { return n.log.Stats() }
 // LogReads returns the number of reads from the log's files so far.
 func (n *Node) LogReads() uint64 { return n.log.Reads() }
 
-// Stop moves leadership away, makes a checkpoint and stops. ctx bounds the first two; stopping itself is always done.
+// Stop moves leadership away, makes a checkpoint and stops. ctx bounds the first two; stopping
+// itself is always done.
 func (n *Node) Stop(ctx context.Context) error {
 	n.HandOver(ctx)
 	if n.faults.own().Kind == 0 {
@@ -314,8 +318,8 @@ func (n *Node) pin(group, index uint64) (release func()) {
 	}
 }
 
-// Pin keeps the group's entries from index on readable by ReadEntry until release is called, for readers that come to
-// them later. What is gone already is not brought back.
+// Pin keeps the group's entries from index on readable by ReadEntry until release is called, for
+// readers that come to them later. What is gone already is not brought back.
 func (n *Node) Pin(group, index uint64) (release func()) { return n.pin(group, index) }
 
 func (n *Node) pinned(group, last uint64) bool {

@@ -258,8 +258,8 @@ func (l *logBuffer) has(text string) bool {
 	return strings.Contains(l.b.String(), text)
 }
 
-// halfOpen is a way to a node that takes the small connection of raft's heartbeats and votes, and the big one, by which
-// entries come, once it is told.
+// halfOpen is a way to a node that takes the small connection of raft's heartbeats and votes, and
+// the big one, by which entries come, once it is told.
 type halfOpen struct {
 	net.Listener
 	small, big atomic.Bool
@@ -284,7 +284,8 @@ func newHalfOpen(t *testing.T, to string) *halfOpen {
 	return h
 }
 
-// roleAt is where a connection says what it is for: behind the magic, a frame's prefix and the version.
+// roleAt is where a connection says what it is for: behind the magic, a frame's prefix and the
+// version.
 const roleAt, roleBulk = 8 + 17 + 1, 0
 
 func (h *halfOpen) carry(near net.Conn, to string) {
@@ -301,12 +302,15 @@ func (h *halfOpen) carry(near net.Conn, to string) {
 	if _, err := far.Write(head); err != nil {
 		return
 	}
-	go func() { _, _ = io.Copy(far, near); _ = far.Close() }()
+	go func() {
+		_, _ = io.Copy(far, near)
+		_ = far.Close()
+	}()
 	_, _ = io.Copy(near, far)
 }
 
-// A first member whose leader does not reach it yet with entries has no data. If it registered all the same, it would look
-// like a voter that has lost them, and be refused for good.
+// A first member whose leader does not reach it yet with entries has no data. If it registered all
+// the same, it would look like a voter that has lost them, and be refused for good.
 func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 	var way *halfOpen
 	ms := cluster(t, 3, func(m *member) {

@@ -84,7 +84,10 @@ func (s stopScene) delaySnapshots() {
 var stopScenes = map[string]func(*testing.T, stopScene) func(){
 	"taken for a follower": func(t *testing.T, s stopScene) func() {
 		s.delaySnapshots()
-		node, ctx, address, added := s.node, within(t), joiner(t, 2).opts.Listen, make(chan error, 1)
+		node := s.node
+		ctx := within(t)
+		address := joiner(t, 2).opts.Listen
+		added := make(chan error, 1)
 		go func() { added <- node.AddMember(ctx, 2, address) }() // the snapshot may delay the response
 		return func() { <-added }
 	},
@@ -102,7 +105,10 @@ var stopScenes = map[string]func(*testing.T, stopScene) func(){
 	"exported and being read": func(t *testing.T, s stopScene) func() {
 		s.counts.endless = true
 		e, done := s.export(), make(chan error, 1)
-		go func() { _, err := e.WriteTo(io.Discard); done <- err }()
+		go func() {
+			_, err := e.WriteTo(io.Discard)
+			done <- err
+		}()
 		eventually(t, "the export is read", func() bool { return s.counts.writing.Load() > 0 })
 		return func() {
 			if <-done == nil {

@@ -28,7 +28,10 @@ type slowInstall struct {
 	meanwhile func()
 }
 
-func (m slowInstall) Install(_, _ uint64) error      { m.meanwhile(); return nil }
+func (m slowInstall) Install(_, _ uint64) error {
+	m.meanwhile()
+	return nil
+}
 func (slowInstall) Round()                           {}
 func (slowInstall) Applied() (index, term uint64)    { return 90, 1 }
 func (slowInstall) Standing() (bool, uint64, uint64) { return false, 0, 0 }
@@ -41,8 +44,9 @@ func storedResponse(n uint64) []*pb.Message {
 	return []*pb.Message{{Type: pb.MsgStorageAppendResp.Enum(), To: new(uint64(1)), Index: new(n)}}
 }
 
-// installing is a group whose apply goroutine has something left to do, with response 9. Behind that it has handed its log a snapshot,
-// whose response is 1, and three more writes with responses 2 to 4.
+// installing is a group whose apply goroutine has something left to do, with response 9. Behind
+// that it has handed its log a snapshot, whose response is 1, and three more writes with responses
+// 2 to 4.
 func installing() (*Group, *lateLog) {
 	g, _ := bare(1)
 	l := &lateLog{}
@@ -58,14 +62,16 @@ func installing() (*Group, *lateLog) {
 			Responses: storedResponse(1 + n),
 		}
 		if n == 0 {
-			m.Entries, m.Snapshot = nil, &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(90)), Term: new(uint64(1))}}
+			m.Entries = nil
+			m.Snapshot = &pb.Snapshot{Metadata: &pb.SnapshotMetadata{Index: new(uint64(90)), Term: new(uint64(1))}}
 		}
 		g.storageAppend(m)
 	}
 	return g, l
 }
 
-// inOrder is what has come to the group's goroutine: responses by their numbers, and 0 for what it installed.
+// inOrder is what has come to the group's goroutine: responses by their numbers, and 0 for what it
+// installed.
 func inOrder(g *Group) (out []uint64) {
 	events, _ := g.in.take(nil)
 	for _, e := range events {
@@ -82,7 +88,8 @@ func inOrder(g *Group) (out []uint64) {
 func TestResponsesOfTheLogDoNotOvertakeAnInstallation(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		// How many writes come to the disk before the installation begins, while it goes on, and while its response is handed over.
+		// How many writes come to the disk before the installation begins, while it goes on, and while
+		// its response is handed over.
 		ahead, meanwhile, told int
 	}{
 		{"all are there before", 3, 0, 0},

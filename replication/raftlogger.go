@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// raftLogger hands raft's warnings and errors on and drops what it says below: it has a line per overtaken storage
-// response, per vote and per dropped proposal.
+// raftLogger hands raft's warnings and errors on and drops what it says below: it has a line per
+// overtaken storage response, per vote and per dropped proposal.
 type raftLogger struct{ to *slog.Logger }
 
 var _ raft.Logger = raftLogger{}

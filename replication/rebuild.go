@@ -111,8 +111,13 @@ func (g *Group) rebuilt() {
 		return
 	}
 	leader, term := g.leader, g.term
-	g.rebuilding, g.leader, g.role, g.standAt, g.proposed = false, 0, 0, 0, nil
-	g.appended, g.acked = appended{bytes: g.appended.bytes}, lastAck{}
+	g.rebuilding = false
+	g.leader = 0
+	g.role = 0
+	g.standAt = 0
+	g.proposed = nil
+	g.appended = appended{bytes: g.appended.bytes}
+	g.acked = lastAck{}
 	g.snapshots.release()
 	if err := g.startRaft(); err != nil {
 		g.fail(err)

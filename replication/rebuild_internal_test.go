@@ -24,7 +24,9 @@ func TestUncommittedEntriesOfADiscardedReplicaRetainNoSegment(t *testing.T) {
 	}
 	defer l.Close()
 	g, _ := bare(1)
-	g.log, g.machine, g.status.Remote = l.Group(g.id), discardedAt{index: 2}, true
+	g.log = l.Group(g.id)
+	g.machine = discardedAt{index: 2}
+	g.status.Remote = true
 	n := &Node{log: l}
 	n.groups.Store(&groupTable{})
 	n.addGroups(g)

@@ -14,8 +14,8 @@ import (
 const (
 	checkpointEvery = 30 * time.Second
 	reclaimTicks    = 2 // between two looks at the log: a fast disk fills several segments in a second
-	// sampleParts is how finely, in parts of FollowerLagBytes, it is remembered where in the log an entry lies, and sampleShare how
-	// finely in parts of how far back that is.
+	// sampleParts is how finely, in parts of FollowerLagBytes, it is remembered where in the log an
+	// entry lies, and sampleShare how finely in parts of how far back that is.
 	sampleParts = 256
 	sampleShare = 64
 	samplesMax  = 4 * sampleParts
@@ -23,7 +23,8 @@ const (
 
 var errStoppedGroup = errors.New("the group has stopped")
 
-// appended remembers how many bytes of log lie after an entry, roughly, so that a lag in bytes can be told in entries.
+// appended remembers how many bytes of log lie after an entry, roughly, so that a lag in bytes can
+// be told in entries.
 type appended struct {
 	bytes   int64
 	samples []sample // ascending
@@ -74,7 +75,8 @@ func (a *appended) after(index uint64) int64 {
 	return a.bytes
 }
 
-// behind is the newest entry with at least this many bytes after it; 0 if the log, as far as remembered, is shorter.
+// behind is the newest entry with at least this many bytes after it; 0 if the log, as far as
+// remembered, is shorter.
 func (a *appended) behind(bytes int64) uint64 {
 	for i := len(a.samples) - 1; i >= 0; i-- {
 		if a.bytes-a.samples[i].bytes >= bytes {
@@ -84,13 +86,14 @@ func (a *appended) behind(bytes int64) uint64 {
 	return 0
 }
 
-// needless is the newest entry that neither a restart nor a follower needs from the log. Slow followers hold at most
-// FollowerLagBytes, but after a snapshot (retention); a follower itself keeps a quarter of that, for when it leads,
-// and the log that the leader keeps for a follower with a snapshot (notice).
+// needless is the newest entry that neither a restart nor a follower needs from the log. Slow
+// followers hold at most FollowerLagBytes, but after a snapshot (retention); a follower itself
+// keeps a quarter of that, for when it leads, and the log that the leader keeps for a follower with
+// a snapshot (notice).
 func (g *Group) needless() uint64 { return g.needlessBefore(0) }
 
-// needlessBefore is needless for entries that after bytes of the node's log, of all groups, follow: the entries of a
-// group that is quiet must not hold what other groups append for ever.
+// needlessBefore is needless for entries that after bytes of the node's log, of all groups, follow:
+// the entries of a group that is quiet must not hold what other groups append for ever.
 func (g *Group) needlessBefore(after int64) uint64 {
 	durable, _ := g.machine.Durable()
 	limit := min(durable, g.snapshots.floor(), g.noticedFloor())
@@ -138,7 +141,8 @@ func (k *keeper) round(ctx context.Context) {
 	k.image(ctx, stats.Bytes) // before a checkpoint, which may go beyond what a new standby has
 	grown := stats.Bytes - k.sinceBytes
 	if grown >= uint64(k.n.opts.CheckpointBytes) || grown > 0 && k.n.mono()-k.since > checkpointEvery {
-		k.since, k.sinceBytes = k.n.mono(), stats.Bytes
+		k.since = k.n.mono()
+		k.sinceBytes = stats.Bytes
 		k.n.checkpoint(ctx)
 	}
 	k.reclaim(ctx)
@@ -151,8 +155,8 @@ func (k *keeper) round(ctx context.Context) {
 	}
 }
 
-// reclaim drops sealed segments from the oldest on, until one is still needed. Those that only an image needs are dropped once
-// it is gone.
+// reclaim drops sealed segments from the oldest on, until one is still needed. Those that only an
+// image needs are dropped once it is gone.
 func (k *keeper) reclaim(ctx context.Context) {
 	held, kept := false, 0
 	defer func() { k.n.holds.stretch(held) }()
@@ -204,7 +208,8 @@ func (n *Node) segments() []log.SegmentInfo {
 	return list
 }
 
-// empty says whether nothing live is left in the first of the segments, moving the survivors out where that is worth it.
+// empty says whether nothing live is left in the first of the segments, moving the survivors out
+// where that is worth it.
 func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	oldest, ok := k.n.live(ctx, segments[0])
 	if !ok || oldest.references == 0 {
@@ -225,15 +230,17 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	if !worthEvacuating(uses, extent, k.n.opts.LogBytesMax) {
 		return false
 	}
-	k.n.logger.Info("moving live messages out of a log segment", "segment", segments[0].ID, "messages", oldest.references, "bytes", oldest.live)
+	k.n.logger.Info("moving live messages out of a log segment", "segment", segments[0].ID,
+		"messages", oldest.references, "bytes", oldest.live)
 	return k.n.evacuate(ctx, segments[0])
 }
 
-// recentMax is how many segments a log may have that holds less than one could: each restart begins another.
+// recentMax is how many segments a log may have that holds less than one could: each restart begins
+// another.
 const recentMax = 6
 
-// recent says whether the log holds less than one segment could. It is kept from its beginning on then, over a few
-// restarts and while the volume has room: a new standby can follow without a seed.
+// recent says whether the log holds less than one segment could. It is kept from its beginning on
+// then, over a few restarts and while the volume has room: a new standby can follow without a seed.
 func (n *Node) recent(segments []log.SegmentInfo) bool {
 	bytes := int64(0)
 	for _, s := range segments {

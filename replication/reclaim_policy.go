@@ -1,7 +1,8 @@
 package replication
 
 const (
-	// sparseShare: less than this part of a segment, and its survivors cost less to move out than the file does.
+	// sparseShare: less than this part of a segment, and its survivors cost less to move out than the
+	// file does.
 	sparseShare = 8
 	// liveFactor times what is live, beside what is allowed anyway, is how large the log may be.
 	liveFactor = 2
@@ -17,9 +18,9 @@ type usage struct {
 	entries    uint64
 }
 
-// worthEvacuating says whether what is live in the first, the oldest, of the segments is to be moved out of a log of
-// extent bytes, of which most are allowed in any case. Moving costs a read, a write and Pebble's compactions, so it
-// has to be worth it:
+// worthEvacuating says whether what is live in the first, the oldest, of the segments is to be
+// moved out of a log of extent bytes, of which most are allowed in any case. Moving costs a read, a
+// write and Pebble's compactions, so it has to be worth it:
 //
 //   - The log may be larger by what is live in it, and as much again: a long queue lies best where it is. Beyond that, what is live in
 //     the oldest segment stands before more that could be given back.

@@ -19,7 +19,8 @@ func TestSoloMembershipKeepsOneVoterAndEndsTheOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	slices.Sort(got.removed)
-	if !slices.Equal(got.ids(), []uint64{2}) || !got.voter(2) || got.addresses[2] != "d:1" || !slices.Equal(got.removed, []uint64{1, 3, 4, 5}) {
+	if !slices.Equal(got.ids(), []uint64{2}) || !got.voter(2) || got.addresses[2] != "d:1" ||
+		!slices.Equal(got.removed, []uint64{1, 3, 4, 5}) {
 		t.Errorf("got voters %v, addresses %v, removed %v", got.raft.GetVoters(), got.addresses, got.removed)
 	}
 }

@@ -36,13 +36,15 @@ func nonce() uint64 {
 	return binary.LittleEndian.Uint64(b[:]) | 1
 }
 
-// tickRegistration asks again for a registration that has not come, and gives up one whose group has had no leader for
-// 2T: clients are closed and what they sent is dropped here, so that none of it is applied long after they were told.
-// (What is on its way to a leader already may still be applied; its sender was never told that it was.)
+// tickRegistration asks again for a registration that has not come, and gives up one whose group
+// has had no leader for 2T: clients are closed and what they sent is dropped here, so that none of
+// it is applied long after they were told. (What is on its way to a leader already may still be
+// applied; its sender was never told that it was.)
 func (g *Group) tickRegistration() {
 	t := g.env.opts.ElectionTicks
 	if g.contact > 2*t && g.me.incarnation != 0 {
-		g.unregister(fmt.Sprintf("group %d has had no leader for %v: this node cannot reach a quorum", g.id, 2*g.env.electionTime()), ErrUnregistered)
+		g.unregister(fmt.Sprintf("group %d has had no leader for %v: this node cannot reach a quorum", g.id, 2*g.env.electionTime()),
+			ErrUnregistered)
 	}
 	if g.me.incarnation == 0 && g.ticks-g.me.askedAt >= uint64(t) {
 		g.askRegistration()
@@ -62,7 +64,8 @@ func (g *Group) askRegistration() {
 		g.me.nonce = nonce()
 	}
 	g.me.asked = true
-	g.me.askedAt, g.me.askedDown = g.ticks, g.me.down
+	g.me.askedAt = g.ticks
+	g.me.askedDown = g.me.down
 	g.sendControl(g.env.opts.Codec.NodeUp(g.env.self, g.me.nonce))
 }
 
@@ -85,7 +88,8 @@ func (g *Group) registration(index, term uint64, me registered) {
 	switch {
 	case me.nonce == g.me.nonce && g.me.incarnation == 0:
 		g.me.incarnation = me.incarnation
-		g.flight, g.me.fedAt = nil, g.ticks
+		g.flight = nil
+		g.me.fedAt = g.ticks
 		if g.remote() {
 			g.beginFeed(index)
 		}
@@ -149,7 +153,8 @@ func (g *Group) unregister(reason string, err error) {
 	}
 }
 
-// expected takes a leader's word: from now on the node's batches go to it, from this sequence number on.
+// expected takes a leader's word: from now on the node's batches go to it, from this sequence
+// number on.
 func (g *Group) expected(from uint64, e expectation) {
 	if e.term < g.term || e.term < g.target.term {
 		return
@@ -157,7 +162,8 @@ func (g *Group) expected(from uint64, e expectation) {
 	g.target = target{leader: from, term: e.term, incarnation: e.incarnation, next: e.seq}
 }
 
-// peerUp: what was under way on the old connection may be lost. Frames are re-sent here and never on a time-out.
+// peerUp: what was under way on the old connection may be lost. Frames are re-sent here and never
+// on a time-out.
 func (g *Group) peerUp(peer uint64) {
 	if g.leader == 0 && g.role != raft.StateLeader {
 		g.stand(0)
@@ -175,7 +181,8 @@ func (g *Group) peerUp(peer uint64) {
 	}
 }
 
-// pump seals what is open while few batches are in flight, sends what the leader does not have yet, and packs.
+// pump seals what is open while few batches are in flight, sends what the leader does not have yet,
+// and packs.
 func (g *Group) pump() {
 	g.taken = g.submits.take(g.taken[:0])
 	g.flight = append(g.flight, g.taken...)

@@ -32,7 +32,13 @@ const (
 )
 
 func (g *Group) sendRemote(to uint64, urgent bool, payload []byte, rest ...[]byte) bool {
-	return g.env.network.Send(to, transport.Frame{Kind: transport.Retained, Group: g.id | remoteFlag, Urgent: urgent, Payload: payload, Rest: rest})
+	return g.env.network.Send(to, transport.Frame{
+		Kind:    transport.Retained,
+		Group:   g.id | remoteFlag,
+		Urgent:  urgent,
+		Payload: payload,
+		Rest:    rest,
+	})
 }
 
 // receiveRemote takes a frame with remoteFlag. It is safe from any goroutine.
@@ -48,7 +54,10 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 	case frameFeedRequest:
 		q, err := decodeFeedRequest(&r)
 		if err == nil {
-			g.apply.put(work{feed: func() error { g.apply.backlogs.serve(from, q); return nil }})
+			g.apply.put(work{feed: func() error {
+				g.apply.backlogs.serve(from, q)
+				return nil
+			}})
 		}
 		return err
 	case frameFeed:
@@ -114,7 +123,14 @@ func (g *Group) sendBulletins(to func(node uint64) bool) {
 		if members == nil {
 			members = g.members.encode()
 		}
-		b := bulletin{term: g.term, index: g.last.index, print: g.last.print, position: g.last.position, standby: g.standby, summary: g.last.summary}
+		b := bulletin{
+			term:     g.term,
+			index:    g.last.index,
+			print:    g.last.print,
+			position: g.last.position,
+			standby:  g.standby,
+			summary:  g.last.summary,
+		}
 		b.yours, _ = g.last.node(id)
 		g.sendRemote(id, true, b.encode(members))
 	}
@@ -151,7 +167,8 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 		}
 		return
 	}
-	g.bulletin, g.standby = b, b.standby
+	g.bulletin = b
+	g.standby = b.standby
 	g.newest.Store(b)
 	if b.yours.nonce != 0 && !g.wanted { // of an earlier process, whose sessions a new registration ends
 		g.use()
@@ -172,13 +189,21 @@ func (g *Group) hearOf(leader, term uint64) {
 }
 
 // refusesEntries answers a leader's entries while this node has discarded its replica, and reports
-// whether it did. The log continues after a state that the node no longer has, so it needs a snapshot.
+// whether it did. The log continues after a state that the node no longer has, so it needs a
+// snapshot.
 func (g *Group) refusesEntries(from uint64, m *pb.Message) bool {
 	if m.GetType() != pb.MsgApp || g.last.index == 0 || m.GetTerm() < g.term {
 		return false
 	}
 	g.hearOf(from, m.GetTerm())
-	g.sendRaft(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(g.env.self), To: new(from), Term: m.Term, Index: m.Index, Reject: new(true)})
+	g.sendRaft(&pb.Message{
+		Type:   pb.MsgAppResp.Enum(),
+		From:   new(g.env.self),
+		To:     new(from),
+		Term:   m.Term,
+		Index:  m.Index,
+		Reject: new(true),
+	})
 	return true
 }
 
@@ -216,8 +241,8 @@ func (g *Group) Seen() uint64 {
 	return index
 }
 
-// Use makes this node register in the group from now on, even without a replica. Observer.Registered
-// follows. Safe from any goroutine.
+// Use makes this node register in the group from now on, even without a replica.
+// Observer.Registered follows. Safe from any goroutine.
 func (g *Group) Use() { g.in.put(event{kind: eventCall, call: (*Group).use}) }
 
 func (g *Group) use() {

@@ -12,27 +12,29 @@ import (
 )
 
 const (
-	// retentionLags bounds, in FollowerLagBytes, how much more log a leader keeps for a follower that it has sent a
-	// snapshot than it has sent of the snapshot. The factor is large, for an installation takes its time and another
-	// one would take as much. The bytes sent count, for a follower that takes a long snapshot in faster than clients
-	// write takes in faster, too, what was written meanwhile.
+	// retentionLags bounds, in FollowerLagBytes, how much more log a leader keeps for a follower that
+	// it has sent a snapshot than it has sent of the snapshot. The factor is large, for an
+	// installation takes its time and another one would take as much. The bytes sent count, for a
+	// follower that takes a long snapshot in faster than clients write takes in faster, too, what was
+	// written meanwhile.
 	retentionLags = 8
-	// retentionElections is for how many election times a follower may be without progress before its log is not kept
-	// any longer: the follower has died or hangs. It is five minutes by default, for a follower that installs makes
-	// no progress.
+	// retentionElections is for how many election times a follower may be without progress before its
+	// log is not kept any longer: the follower has died or hangs. It is five minutes by default, for a
+	// follower that installs makes no progress.
 	retentionElections = 200
-	// pauseElections is for how many election times at most no snapshot is cut after a follower was given up.
+	// pauseElections is for how many election times at most no snapshot is cut after a follower was
+	// given up.
 	pauseElections = 40
 	// noticeTicks are between two notices of a leader's to the others.
 	noticeTicks = 10
-	// noticeElections is for how many election times after a leader's last notice the log is kept: another leader is
-	// found in that time, which sends the same notice.
+	// noticeElections is for how many election times after a leader's last notice the log is kept:
+	// another leader is found in that time, which sends the same notice.
 	noticeElections = 4
 )
 
-// retention is the log that a leader keeps for a follower to which it has sent, or sends, a snapshot: if that log
-// were cut before the follower has caught up, the follower would need another snapshot, and under steady load one
-// after the other.
+// retention is the log that a leader keeps for a follower to which it has sent, or sends, a
+// snapshot: if that log were cut before the follower has caught up, the follower would need another
+// snapshot, and under steady load one after the other.
 type retention struct {
 	index   uint64       // of the snapshot
 	sent    atomic.Int64 // bytes of the snapshot
@@ -69,12 +71,15 @@ func (g *Group) sent(to uint64, r *retention, arrived bool) {
 	case !arrived:
 		delete(g.snapshots.retained, to)
 	default:
-		r.sending, r.goal, r.tick = false, g.commit, g.ticks
+		r.sending = false
+		r.goal = g.commit
+		r.tick = g.ticks
 		g.announceRetained()
 	}
 }
 
-// reviewRetained lets go of the log of followers that have caught up, are gone, or are not waited for any longer.
+// reviewRetained lets go of the log of followers that have caught up, are gone, or are not waited
+// for any longer.
 func (g *Group) reviewRetained(followers []progress) {
 	match := make(map[uint64]uint64, len(followers))
 	for _, p := range followers {
@@ -103,13 +108,16 @@ func (g *Group) reviewRetained(followers []progress) {
 // look takes note of a follower's progress.
 func (r *retention) look(match, tick uint64) {
 	if sent := r.sent.Load(); match > r.match || sent > r.seen {
-		r.match, r.seen, r.tick = max(r.match, match), sent, tick
+		r.match = max(r.match, match)
+		r.seen = sent
+		r.tick = tick
 	}
 }
 
 // tooMuch says why a follower is not waited for any longer; "" while it is.
 func (g *Group) tooMuch(r *retention) string {
-	lag, elections := g.env.opts.FollowerLagBytes, uint64(g.env.opts.ElectionTicks)
+	lag := g.env.opts.FollowerLagBytes
+	elections := uint64(g.env.opts.ElectionTicks)
 	switch {
 	case g.ticks-r.tick > retentionElections*elections:
 		return fmt.Sprintf("it has made no progress for %d election timeouts", retentionElections)
@@ -121,8 +129,9 @@ func (g *Group) tooMuch(r *retention) string {
 	return ""
 }
 
-// pause has no snapshot cut for a while after one that was for nothing: for as long as that one took, lest more than
-// half of the time goes into snapshots, but for one election time at least and pauseElections at most.
+// pause has no snapshot cut for a while after one that was for nothing: for as long as that one
+// took, lest more than half of the time goes into snapshots, but for one election time at least and
+// pauseElections at most.
 func (g *Group) pause(took uint64) {
 	t := uint64(g.env.opts.ElectionTicks)
 	g.snapshots.paused = max(g.snapshots.paused, g.ticks+min(max(took, t), pauseElections*t))
@@ -156,8 +165,9 @@ func (c counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// notice is what a leader tells the others of a log that it keeps for a follower. They keep that log too: should one
-// of them lead while the follower installs its snapshot, the follower goes on from there.
+// notice is what a leader tells the others of a log that it keeps for a follower. They keep that
+// log too: should one of them lead while the follower installs its snapshot, the follower goes on
+// from there.
 type notice struct {
 	term uint64
 	to   uint64 // the follower
@@ -213,8 +223,8 @@ func (g *Group) freshNotices() map[uint64]notice {
 	return g.snapshots.notices
 }
 
-// noticedFloor is the entry before the first that is kept on a leader's notice; the highest number if none is, or
-// there is no room.
+// noticedFloor is the entry before the first that is kept on a leader's notice; the highest number
+// if none is, or there is no room.
 func (g *Group) noticedFloor() uint64 {
 	low := ^uint64(0)
 	for _, n := range g.freshNotices() {
@@ -234,7 +244,9 @@ func (g *Group) inheritRetained() {
 		}
 		r := g.retain(id, n.from)
 		r.sent.Store(n.sent)
-		r.sending, r.seen, r.goal = false, n.sent, g.commit
+		r.sending = false
+		r.seen = n.sent
+		r.goal = g.commit
 	}
 	g.snapshots.notices = nil
 }

@@ -48,7 +48,9 @@ func TestTheLogThatALeaderKeepsForAFollowerIsKeptByItsSuccessor(t *testing.T) {
 		t.Fatal(err)
 	}
 	successor, _ := bare(3)
-	successor.env.opts.FollowerLagBytes, successor.ticks, successor.commit = lag, 300, 100
+	successor.env.opts.FollowerLagBytes = lag
+	successor.ticks = 300
+	successor.commit = 100
 	successor.takeNotice(l)
 	successor.takeNotice(notice{term: 5, to: 3, from: 7}) // it has the log that was kept for itself
 	successor.inheritRetained()

@@ -43,7 +43,8 @@ func (s *sink) batches(t *testing.T) []uint64 {
 	t.Helper()
 	var out []uint64
 	for _, f := range s.sent {
-		if fw, err := decodeForward(slices.Concat(f.Payload, slices.Concat(f.Rest...))); err == nil && f.Kind == transport.Batch && fw.incarnation != 0 {
+		if fw, err := decodeForward(slices.Concat(f.Payload, slices.Concat(f.Rest...))); err == nil &&
+			f.Kind == transport.Batch && fw.incarnation != 0 {
 			out = append(out, fw.seq)
 		}
 	}
@@ -54,20 +55,34 @@ func (s *sink) batches(t *testing.T) []uint64 {
 // bare is a group that is nothing but its routing: no raft, no log.
 func bare(self uint64) (*Group, *sink) {
 	net := &sink{}
-	o := &Options{NodeID: self, Groups: []uint64{0, 1}, ElectionTicks: 15, TickInterval: 100 * time.Millisecond, Wall: time.Now, Codec: Codec{
-		AppendHeader: func(b []byte, _ int64) []byte { return append(b, 'h') },
-		AppendBatch: func(b []byte, node, incarnation, seq uint64, commands []byte) []byte {
-			return append(append(b, byte(node), byte(incarnation), byte(seq)), commands...)
+	o := &Options{
+		NodeID:        self,
+		Groups:        []uint64{0, 1},
+		ElectionTicks: 15,
+		TickInterval:  100 * time.Millisecond,
+		Wall:          time.Now,
+		Codec: Codec{
+			AppendHeader: func(b []byte, _ int64) []byte { return append(b, 'h') },
+			AppendBatch: func(b []byte, node, incarnation, seq uint64, commands []byte) []byte {
+				return append(append(b, byte(node), byte(incarnation), byte(seq)), commands...)
+			},
+			LeaderUp: func(_, _ uint64) []byte { return []byte("up") },
+			NodeUp:   func(_, _ uint64) []byte { return []byte("me") },
+			NodeDown: func(node, _ uint64) []byte { return []byte{'-', byte(node)} },
+			Tick:     func() []byte { return []byte("t") },
 		},
-		LeaderUp: func(_, _ uint64) []byte { return []byte("up") },
-		NodeUp:   func(_, _ uint64) []byte { return []byte("me") },
-		NodeDown: func(node, _ uint64) []byte { return []byte{'-', byte(node)} },
-		Tick:     func() []byte { return []byte("t") },
-	}}
+	}
 	e := &env{
-		self: self, opts: o, network: net, logger: slog.New(slog.DiscardHandler),
-		mono: func() time.Duration { return 0 }, heard: func(uint64) time.Duration { return 0 },
-		peers: func(uint64, membership) {}, readOnly: func() error { return nil }, pressed: func() bool { return false }, diskWatchdog: new(diskWatchdog),
+		self:         self,
+		opts:         o,
+		network:      net,
+		logger:       slog.New(slog.DiscardHandler),
+		mono:         func() time.Duration { return 0 },
+		heard:        func(uint64) time.Duration { return 0 },
+		peers:        func(uint64, membership) {},
+		readOnly:     func() error { return nil },
+		pressed:      func() bool { return false },
+		diskWatchdog: new(diskWatchdog),
 	}
 	e.cluster = new(atomic.Pointer[clusterMembers])
 	e.cluster.Store(&clusterMembers{})
@@ -80,7 +95,8 @@ func bare(self uint64) (*Group, *sink) {
 	return g, net
 }
 
-// leading makes a bare group the ready leader of term 5, with node 2 registered as incarnation 7, its last batch 3.
+// leading makes a bare group the ready leader of term 5, with node 2 registered as incarnation 7,
+// its last batch 3.
 func leading() (*Group, *sink) {
 	g, net := bare(1)
 	g.term, g.leader = 5, 1
@@ -176,7 +192,8 @@ func TestWordThatCouldNotBeSentIsSentLater(t *testing.T) {
 	}
 }
 
-// follower makes a bare group node 2, registered as incarnation 7, that has sent batches 1 to n to leader 1 in term 5.
+// follower makes a bare group node 2, registered as incarnation 7, that has sent batches 1 to n to
+// leader 1 in term 5.
 func follower(t *testing.T, n int) (*Group, *sink) {
 	g, net := bare(2)
 	g.term, g.leader = 5, 1
@@ -229,7 +246,9 @@ func TestBatchesAreSentAgainOnANewConnectionAndNeverOnATimeOut(t *testing.T) {
 func TestBatchesWaitForTheWordOfANewLeader(t *testing.T) {
 	g, net := follower(t, 2)
 	net.batches(t)
-	g.term, g.leader, g.target = 6, 3, target{}
+	g.term = 6
+	g.leader = 3
+	g.target = target{}
 	g.pump()
 	if got := net.batches(t); got != nil {
 		t.Fatalf("sent to a leader that is not ready: %v", got)
@@ -577,7 +596,11 @@ func TestSnapshotFromBeforeALearnerWasAddedIsCutAnew(t *testing.T) {
 		t.Fatalf("a good cut is not used: %v", err)
 	}
 	g.snapshots.prepared = c
-	g.setMembers(g.members.changed(&pb.ConfState{Voters: []uint64{1, 2, 3}, Learners: []uint64{4}, AutoLeave: new(false)}, &pb.ConfChangeV2{}))
+	g.setMembers(g.members.changed(&pb.ConfState{
+		Voters:    []uint64{1, 2, 3},
+		Learners:  []uint64{4},
+		AutoLeave: new(false),
+	}, &pb.ConfChangeV2{}))
 	if _, err := g.snapshot(); !errors.Is(err, raft.ErrSnapshotTemporarilyUnavailable) {
 		t.Errorf("an old cut: %v", err)
 	}
@@ -613,8 +636,8 @@ func TestInboxBoundsWhatPeersSend(t *testing.T) {
 	}
 }
 
-// A node that starts listens before it has read who its members are. Whoever came then would be let in, and its word for its own
-// address taken over the one that is configured.
+// A node that starts listens before it has read who its members are. Whoever came then would be let
+// in, and its word for its own address taken over the one that is configured.
 func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{NodeID: 1}

@@ -27,7 +27,8 @@ func (c *cut) close() {
 	c.unpin()
 }
 
-// snapshots are a group's snapshots: as a leader those cut and streamed, as a follower the one staged.
+// snapshots are a group's snapshots: as a leader those cut and streamed, as a follower the one
+// staged.
 type snapshots struct {
 	cutting  bool
 	prepared *cut
@@ -49,8 +50,9 @@ var (
 	errDeposed = errors.New("the group is in term")
 )
 
-// snapshot is raft's Storage.Snapshot: it tells of a prepared cut or has one made. A cut from before the latest
-// membership change is made anew, for raft refuses one that does not know its receiver.
+// snapshot is raft's Storage.Snapshot: it tells of a prepared cut or has one made. A cut from
+// before the latest membership change is made anew, for raft refuses one that does not know its
+// receiver.
 func (g *Group) snapshot() (*pb.Snapshot, error) {
 	s := &g.snapshots
 	c := s.prepared
@@ -110,10 +112,11 @@ func (g *Group) wasCut(snap Snapshot, err error, unpin func()) {
 	g.snapshots.prepared = c
 }
 
-// stream sends the snapshot of a MsgSnap beside raft. Raft is always told how it ended: without, the follower would be
-// waited for for ever.
+// stream sends the snapshot of a MsgSnap beside raft. Raft is always told how it ended: without,
+// the follower would be waited for for ever.
 func (g *Group) stream(m *pb.Message) {
-	to, index := m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex()
+	to := m.GetTo()
+	index := m.GetSnapshot().GetMetadata().GetIndex()
 	c := g.snapshots.handedAt(index)
 	header, err := proto.Marshal(m)
 	if c == nil || err != nil {
@@ -152,7 +155,8 @@ func (s *snapshots) handedAt(index uint64) *cut {
 	return nil
 }
 
-// floor is the lowest entry that a follower that gets a snapshot, or has just got one, will ask for next, less one; all if there is none.
+// floor is the lowest entry that a follower that gets a snapshot, or has just got one, will ask for
+// next, less one; all if there is none.
 func (s *snapshots) floor() uint64 {
 	low := ^uint64(0)
 	for _, r := range s.retained {
@@ -167,14 +171,16 @@ func (s *snapshots) floor() uint64 {
 	return low
 }
 
-// drop lets go of all snapshots, and of the log behind them: a follower takes none of a leader that was deposed.
+// drop lets go of all snapshots, and of the log behind them: a follower takes none of a leader that
+// was deposed.
 func (s *snapshots) drop() {
 	for _, r := range s.retained {
 		if r.sending {
 			r.stop()
 		}
 	}
-	s.retained, s.paused = nil, 0
+	s.retained = nil
+	s.paused = 0
 	if s.prepared != nil {
 		s.prepared.close()
 		s.prepared = nil
@@ -185,9 +191,11 @@ func (s *snapshots) drop() {
 	s.handed = nil
 }
 
-// tickSnapshots drops cuts that raft has not asked for in a while, for they hold files, and looks after who was sent one.
+// tickSnapshots drops cuts that raft has not asked for in a while, for they hold files, and looks
+// after who was sent one.
 func (g *Group) tickSnapshots() {
-	s, old := &g.snapshots, uint64(10*g.env.opts.ElectionTicks)
+	s := &g.snapshots
+	old := uint64(10 * g.env.opts.ElectionTicks)
 	if len(s.retained) > 0 {
 		g.reviewRetained(g.followers())
 		if g.ticks%noticeTicks == 0 {
@@ -204,9 +212,10 @@ func (g *Group) tickSnapshots() {
 	}
 }
 
-// receiveSnapshot stages a snapshot that a leader streams and hands its MsgSnap to raft. It runs on the stream's
-// goroutine. The answer is nil once the snapshot is kept on disk; raft decides whether it is installed. One that is still being read ends
-// when another one comes: its leader has begun anew or was followed by another one, which may be known here before its end is.
+// receiveSnapshot stages a snapshot that a leader streams and hands its MsgSnap to raft. It runs on
+// the stream's goroutine. The answer is nil once the snapshot is kept on disk; raft decides whether
+// it is installed. One that is still being read ends when another one comes: its leader has begun
+// anew or was followed by another one, which may be known here before its end is.
 func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte, r io.ReadCloser) error {
 	m := new(pb.Message)
 	if err := proto.Unmarshal(header, m); err != nil || m.GetType() != pb.MsgSnap || m.GetFrom() != from || m.GetTo() != g.env.self {
@@ -228,14 +237,16 @@ func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte,
 		return err
 	}
 	s.staging.Lock()
-	s.staged, s.conf, s.incoming = index, conf, nil
+	s.staged = index
+	s.conf = conf
+	s.incoming = nil
 	s.staging.Unlock()
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.stepSnapshot(from, m) }})
 	return nil
 }
 
-// begin takes the place of the one that receives a snapshot. While it is taken this answers false, and who has it is interrupted if it
-// still reads.
+// begin takes the place of the one that receives a snapshot. While it is taken this answers false,
+// and who has it is interrupted if it still reads.
 func (s *snapshots) begin(r io.Closer) bool {
 	s.staging.Lock()
 	defer s.staging.Unlock()
@@ -245,7 +256,9 @@ func (s *snapshots) begin(r io.Closer) bool {
 		}
 		return false
 	}
-	s.busy, s.accepted, s.incoming = true, false, r
+	s.busy = true
+	s.accepted = false
+	s.incoming = r
 	return true
 }
 
@@ -281,7 +294,10 @@ func (s *snapshots) stagedConf(index uint64) []byte {
 func (s *snapshots) release() {
 	s.staging.Lock()
 	defer s.staging.Unlock()
-	s.busy, s.staged, s.conf, s.incoming = false, 0, nil, nil
+	s.busy = false
+	s.staged = 0
+	s.conf = nil
+	s.incoming = nil
 }
 
 // installed: the machine is now the snapshot's. The effects between the two states never happened
@@ -294,7 +310,8 @@ func (g *Group) installed(r *report) {
 		return
 	}
 	g.setMembers(m)
-	g.changedAt, g.bulletin = r.installed.GetIndex(), nil
+	g.changedAt = r.installed.GetIndex()
+	g.bulletin = nil
 	g.logger.Info("a snapshot was installed", "index", r.installed.GetIndex())
 	if g.me.incarnation != 0 && m.learner(g.env.self) && !g.system() && g.apply.feed.feeder != nil {
 		g.requestFeed(true)

@@ -11,7 +11,11 @@ func TestAStallIsReportedOnceAndOnlyWithoutProgress(t *testing.T) {
 		hasWork       bool
 		changes       int
 	}{
-		"idle": {1000, false, 0}, "busy": {1, true, 0}, "4 s an entry": {40, true, 0}, "6 s an entry": {60, true, 1}, "stuck": {1000, true, 1},
+		"idle":         {1000, false, 0},
+		"busy":         {1, true, 0},
+		"4 s an entry": {40, true, 0},
+		"6 s an entry": {60, true, 1},
+		"stuck":        {1000, true, 1},
 	} {
 		var s stall
 		changes, was := 0, false

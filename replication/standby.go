@@ -164,7 +164,9 @@ func (g *Group) standing(r *report) {
 	case g.standby:
 		g.unregister(reasonStandby, ErrUnregistered)
 		if l := g.lead; l != nil {
-			l.control, l.pending, l.bytes = nil, nil, 0
+			l.control = nil
+			l.pending = nil
+			l.bytes = 0
 			clear(l.nodes)
 		}
 	default:

@@ -9,8 +9,9 @@ import (
 // standbyNameMax bounds a standby's name in a frame.
 const standbyNameMax = 256
 
-// Covered tells every node of the cluster, by Observer.Covered, that the standby called name has the group's entries
-// up to index for good. A word may be lost, so that it is to be said again now and then. Safe from any goroutine.
+// Covered tells every node of the cluster, by Observer.Covered, that the standby called name has
+// the group's entries up to index for good. A word may be lost, so that it is to be said again now
+// and then. Safe from any goroutine.
 func (n *Node) Covered(name string, group, index uint64) {
 	n.covered(name, group, index)
 	n.tellCovered(name, group, index)

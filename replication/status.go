@@ -22,7 +22,9 @@ func (g *Group) ApplyTime() time.Duration { return time.Duration(g.apply.spent.L
 func (g *Group) Status() Status {
 	g.statusLock.Lock()
 	s := g.status
-	s.Voters, s.Learners, s.Removed = slices.Clone(s.Voters), slices.Clone(s.Learners), slices.Clone(s.Removed)
+	s.Voters = slices.Clone(s.Voters)
+	s.Learners = slices.Clone(s.Learners)
+	s.Removed = slices.Clone(s.Removed)
 	g.statusLock.Unlock()
 	s.FirstIndex, _ = g.log.FirstIndex()
 	s.LastIndex, _ = g.log.LastIndex()
@@ -44,15 +46,23 @@ func (g *Group) publish() {
 	g.statusLock.Lock()
 	defer g.statusLock.Unlock()
 	s := &g.status
-	s.Group, s.Leader, s.Term = g.id, g.leader, g.term
+	s.Group = g.id
+	s.Leader = g.leader
+	s.Term = g.term
 	s.Commit = g.commit
-	s.Applied, s.Fingerprint = g.last.index, g.last.print
-	s.Standby, s.Position = g.standby, g.last.position
+	s.Applied = g.last.index
+	s.Fingerprint = g.last.print
+	s.Standby = g.standby
+	s.Position = g.last.position
 	s.Remote, s.Role = g.remote() && !g.system(), g.roleName()
 	s.Durability = Durability{Memory: g.syncing.unsynced, Doubtful: g.doubt != nil, LostAt: g.lostAt}
 	m := g.members
 	if b := g.bulletin; s.Remote && b != nil {
-		m, s.Commit, s.Applied, s.Fingerprint, s.Position = b.members, b.index, b.index, b.print, b.position
+		m = b.members
+		s.Commit = b.index
+		s.Applied = b.index
+		s.Fingerprint = b.print
+		s.Position = b.position
 	}
 	s.Voters, s.Learners, s.Removed, s.Addresses = m.raft.GetVoters(), m.raft.GetLearners(), m.removed, m.addresses
 	if next := m.raft.GetLearnersNext(); len(next) > 0 { // a voter that a joint change demotes stays a member
@@ -98,7 +108,8 @@ func (g *Group) followers() []progress {
 	return ps
 }
 
-// seen says whether a node has ever registered, as far as this node has applied. Safe from any goroutine.
+// seen says whether a node has ever registered, as far as this node has applied. Safe from any
+// goroutine.
 func (g *Group) seen(node uint64) bool {
 	g.statusLock.Lock()
 	defer g.statusLock.Unlock()

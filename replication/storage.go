@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// firstIndex and firstTerm are where every first member's state begins: the membership itself, written by each alike.
+// firstIndex and firstTerm are where every first member's state begins: the membership itself,
+// written by each alike.
 const firstIndex, firstTerm = 1, 1
 
 var errDamage = errors.New("entries are missing")
@@ -25,7 +26,8 @@ func errOrDamage(err error) error {
 	return errDamage
 }
 
-// storage is the log as raft sees it at boot: what is applied was committed, whatever the lazily written commit says.
+// storage is the log as raft sees it at boot: what is applied was committed, whatever the lazily
+// written commit says.
 type storage struct {
 	GroupLog
 	applied uint64
@@ -42,8 +44,8 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return hard, conf, nil
 }
 
-// bootstrap writes the first membership where there is no data yet. Every first member does the same, so no entry is
-// needed; a crash between the two writes is made good at the next start.
+// bootstrap writes the first membership where there is no data yet. Every first member does the
+// same, so no entry is needed; a crash between the two writes is made good at the next start.
 func (g *Group) bootstrap(founding bool) error {
 	o := g.env.opts
 	applied, _ := g.machine.Applied()
@@ -74,7 +76,8 @@ func (g *Group) beginAfter(index uint64) error {
 	return nil
 }
 
-// finishInstall installs a snapshot that the log decided on but the machine had not taken over before a crash.
+// finishInstall installs a snapshot that the log decided on but the machine had not taken over
+// before a crash.
 func (g *Group) finishInstall() error {
 	first, err := g.log.FirstIndex()
 	if err != nil {
@@ -98,7 +101,8 @@ func (g *Group) finishInstall() error {
 // storageAppend gives the log what raft wants on disk, and the responses that wait for it.
 func (g *Group) storageAppend(m *pb.Message) {
 	w := log.Write{Entries: m.GetEntries()}
-	// A commit index alone is not written: it comes back by itself, and on a follower it would cost a sync each.
+	// A commit index alone is not written: it comes back by itself, and on a follower it would cost a
+	// sync each.
 	if hard := g.hardState(m); hard != nil || len(w.Entries) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
 		w.Sync = hard != nil || !g.syncing.unsynced || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, changesMembers)
 		if m.Term != nil {
@@ -106,7 +110,8 @@ func (g *Group) storageAppend(m *pb.Message) {
 		}
 	}
 	g.appended.add(m.GetEntries(), g.env.opts.FollowerLagBytes)
-	responses, snap := g.acked.withoutRepeats(m.GetResponses(), g.ticks), m.GetSnapshot()
+	responses := g.acked.withoutRepeats(m.GetResponses(), g.ticks)
+	snap := m.GetSnapshot()
 	if raft.IsEmptySnap(snap) {
 		if w.Sync || len(w.Entries)+len(responses) > 0 {
 			g.env.diskWatchdog.asked.Add(1)
@@ -129,7 +134,8 @@ func (g *Group) storageAppend(m *pb.Message) {
 
 func changesMembers(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 
-// hardState takes note of a term or vote that differs from what the log has, and answers it; nil if neither does.
+// hardState takes note of a term or vote that differs from what the log has, and answers it; nil if
+// neither does.
 func (g *Group) hardState(m *pb.Message) *pb.HardState {
 	if m.Term == nil || m.GetTerm() == g.hard.GetTerm() && m.GetVote() == g.hard.GetVote() {
 		return nil
@@ -138,8 +144,9 @@ func (g *Group) hardState(m *pb.Message) *pb.HardState {
 	return g.hard
 }
 
-// logged runs on the log's goroutine. Raft's own responses wait behind an install, for it wants them in order. What goes to peers need not: the
-// snapshot is decided and on disk, and while its installation takes its time this node may be one that a majority needs.
+// logged runs on the log's goroutine. Raft's own responses wait behind an install, for it wants
+// them in order. What goes to peers need not: the snapshot is decided and on disk, and while its
+// installation takes its time this node may be one that a majority needs.
 func (g *Group) logged(responses []*pb.Message) {
 	g.env.diskWatchdog.answered.Add(1)
 	if g.apply.holding() {
@@ -178,8 +185,8 @@ func (g *Group) toPeers(responses []*pb.Message) (own []*pb.Message) {
 	return own
 }
 
-// storageApply hands committed entries to the apply goroutine. Membership changes take effect in raft here already:
-// they are committed, and raft must not see a later entry first.
+// storageApply hands committed entries to the apply goroutine. Membership changes take effect in
+// raft here already: they are committed, and raft must not see a later entry first.
 func (g *Group) storageApply(m *pb.Message) {
 	var confs [][]byte
 	for _, e := range m.GetEntries() {
@@ -238,7 +245,8 @@ func (g *Group) sendRaft(m *pb.Message) bool {
 	return g.env.network.Send(m.GetTo(), f)
 }
 
-// urgent messages have a connection of their own past bulk data, lest a full pipe looks like a dead node.
+// urgent messages have a connection of their own past bulk data, lest a full pipe looks like a dead
+// node.
 func urgent(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow,

@@ -162,7 +162,9 @@ func (s *submitter) arm() {
 	s.later = time.AfterFunc(laterDelay, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.armed, s.held, s.urgent = false, false, s.openN > 0
+		s.armed = false
+		s.held = false
+		s.urgent = s.openN > 0
 		s.rouse()
 	})
 }
@@ -186,14 +188,19 @@ func (s *submitter) due() bool { return len(s.sealed) > 0 && !s.held }
 func (s *submitter) seal() {
 	s.seq++
 	b := batch{seq: s.seq, commands: s.open, n: s.openN, bulk: s.openBulk, sealed: time.Now()}
-	s.open, s.openN, s.openBulk, s.urgent, s.held = nil, 0, 0, false, false
+	s.open = nil
+	s.openN = 0
+	s.openBulk = 0
+	s.urgent = false
+	s.held = false
 	switch n := len(s.free); {
 	case len(b.commands) >= inPlaceBytes && cap(b.commands) <= bufferBytes && s.leads.Load():
 		// Copy it into its entry now, while it is in the CPU cache, and reuse the cached buffer.
 		s.open = b.commands[:0]
 		b.roomy, b.commands = withHeadroom(b.commands)
 	case n > 0:
-		s.open, s.free = s.free[n-1], s.free[:n-1]
+		s.open = s.free[n-1]
+		s.free = s.free[:n-1]
 	case len(b.commands) > batchBytes/2: // under load the next batch will be as large
 		s.open = make([]byte, 0, batchBytes+batchBytes/2)
 	}
@@ -248,15 +255,26 @@ func (s *submitter) applied(done []batch) {
 func (s *submitter) register(incarnation, seq uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.err, s.incarnation, s.seq = nil, incarnation, seq
+	s.err = nil
+	s.incarnation = incarnation
+	s.seq = seq
 }
 
 // close drops all batches, and makes Submit fail with err until the next register.
 func (s *submitter) close(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.err, s.incarnation, s.losses = err, 0, s.losses+1
-	s.open, s.openN, s.urgent, s.sealed, s.flying, s.bytes, s.free = nil, 0, false, nil, 0, 0, nil
-	s.openBulk, s.bulk = 0, bulkWindow{}
+	s.err = err
+	s.incarnation = 0
+	s.losses++
+	s.open = nil
+	s.openN = 0
+	s.urgent = false
+	s.sealed = nil
+	s.flying = 0
+	s.bytes = 0
+	s.free = nil
+	s.openBulk = 0
+	s.bulk = bulkWindow{}
 	s.room.Broadcast()
 }

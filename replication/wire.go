@@ -8,7 +8,8 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// The payloads of the frames between nodes. Numbers are varints, strings and commands have their length in front.
+// The payloads of the frames between nodes. Numbers are varints, strings and commands have their
+// length in front.
 
 // errFrame says that a peer sent a payload that makes no sense; its connection is closed.
 var errFrame = errors.New("malformed frame from a peer")
@@ -129,8 +130,9 @@ func decodeNumbered(b []byte) (numbered, error) {
 	return numbered{r.uvarint(), append([]byte(nil), r.bytes()...)}, r.end()
 }
 
-// encodeAppend is a raft MsgApp in pieces: the message without its entries, their heads, and their data as it is, which
-// is not copied: a leader sends the same entries to every follower. Frames of this form have Kind transport.Append.
+// encodeAppend is a raft MsgApp in pieces: the message without its entries, their heads, and their
+// data as it is, which is not copied: a leader sends the same entries to every follower. Frames of
+// this form have Kind transport.Append.
 func encodeAppend(m *pb.Message) (payload []byte, rest [][]byte, err error) {
 	bare, err := proto.Marshal(&pb.Message{
 		Type: m.Type, To: m.To, From: m.From, Term: m.Term, LogTerm: m.LogTerm, Index: m.Index, Commit: m.Commit,
@@ -153,7 +155,8 @@ func encodeAppend(m *pb.Message) (payload []byte, rest [][]byte, err error) {
 	return payload, rest, nil
 }
 
-// decodeAppend reads what encodeAppend wrote. Entries' data is copied out of b, each into memory of its own.
+// decodeAppend reads what encodeAppend wrote. Entries' data is copied out of b, each into memory of
+// its own.
 func decodeAppend(b []byte) (*pb.Message, error) {
 	r := reader{b: b}
 	m := new(pb.Message)
@@ -199,7 +202,8 @@ type reader struct {
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
 	if n <= 0 {
-		r.failed, r.b = true, nil
+		r.failed = true
+		r.b = nil
 		return 0
 	}
 	r.b = r.b[n:]
@@ -220,7 +224,8 @@ func (r *reader) bytes() []byte { return r.next(r.uvarint()) }
 
 func (r *reader) next(n uint64) []byte {
 	if n > uint64(len(r.b)) {
-		r.failed, r.b = true, nil
+		r.failed = true
+		r.b = nil
 		return nil
 	}
 	v := r.b[:n:n]
@@ -232,7 +237,8 @@ func (r *reader) next(n uint64) []byte {
 func (r *reader) count(limit uint64) uint64 {
 	n := r.uvarint()
 	if n > limit {
-		r.failed, r.b = true, nil
+		r.failed = true
+		r.b = nil
 		return 0
 	}
 	return n

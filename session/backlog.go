@@ -37,8 +37,9 @@ func (p *pause) await(e Endpoint) {
 	}
 }
 
-// Pause pauses and resumes sessions as the core.EffectBacklog among a round's effects say, and takes
-// those out. It is called from the group's apply goroutine, ahead of anything that holds effects back.
+// Pause pauses and resumes sessions as the core.EffectBacklog among a round's effects say, and
+// takes those out. It is called from the group's apply goroutine, ahead of anything that holds
+// effects back.
 func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	first := 0
 	for first < len(fx.List) && fx.List[first].Kind != core.EffectBacklog {

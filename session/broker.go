@@ -242,10 +242,19 @@ type attempt struct {
 // New returns a Broker. A group accepts sessions once Registered is called for it.
 func New(o Options) *Broker {
 	b := &Broker{node: o.Node, home: o.VhostHome, access: o.Access, topics: o.IsTopic, denied: o.DeniedTo, usage: newUsage(&o)}
-	b.level, b.trace, b.log, b.reports, b.pull = o.Level, o.Trace, o.Logger, o.Reports, o.Pull
-	b.exchangeType, b.heldFrom, b.reach, b.fragments = o.ExchangeType, o.HeldFrom, o.Enter, o.Fragments
+	b.level = o.Level
+	b.trace = o.Trace
+	b.log = o.Logger
+	b.reports = o.Reports
+	b.pull = o.Pull
+	b.exchangeType = o.ExchangeType
+	b.heldFrom = o.HeldFrom
+	b.reach = o.Enter
+	b.fragments = o.Fragments
 	b.awaitVhost = o.AwaitVhost
-	b.admit, b.bounds.expiry, b.bounds.sessions = o.Admit, o.ExpiryMax, o.SessionsMax
+	b.admit = o.Admit
+	b.bounds.expiry = o.ExpiryMax
+	b.bounds.sessions = o.SessionsMax
 	if b.topics == nil {
 		b.topics = func(string, string) bool { return true }
 	}
@@ -264,9 +273,18 @@ func New(o Options) *Broker {
 	}
 	b.newGroup = func(id uint64, s Submitter, c Contents) *group {
 		g := &group{
-			node: o.Node, submitter: s, contents: c, published: o.Published, withheld: o.Withheld, log: o.Logger, reason: "node is starting",
-			attaching: map[uint64]*attempt{}, sessions: map[uint64]*Session{}, closing: map[uint64]chan *Error{}, asking: map[uint64]chan Event{},
-			read: func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
+			node:      o.Node,
+			submitter: s,
+			contents:  c,
+			published: o.Published,
+			withheld:  o.Withheld,
+			log:       o.Logger,
+			reason:    "node is starting",
+			attaching: map[uint64]*attempt{},
+			sessions:  map[uint64]*Session{},
+			closing:   map[uint64]chan *Error{},
+			asking:    map[uint64]chan Event{},
+			read:      func(stream, offset uint64, since int64) Reader { return o.Read(id, stream, offset, since) },
 		}
 		g.fetcher, _ = c.(Fetcher)
 		g.readAhead = &b.readAhead
@@ -326,9 +344,24 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
 		return nil, err
 	}
-	s := &Session{group: g, endpoint: e, user: a.User, vhost: a.Vhost, connection: a.Connection, home: home, homeOf: b.home, denied: b.denied, trace: b.trace, level: b.level, reports: b.reports}
+	s := &Session{
+		group:      g,
+		endpoint:   e,
+		user:       a.User,
+		vhost:      a.Vhost,
+		connection: a.Connection,
+		home:       home,
+		homeOf:     b.home,
+		denied:     b.denied,
+		trace:      b.trace,
+		level:      b.level,
+		reports:    b.reports,
+	}
 	if home.Fragments != "" {
-		s.fragments, s.pinned, s.topologyWait, s.pull = b.fragments, a.Group != 0, a.TopologyWait, b.pull
+		s.fragments = b.fragments
+		s.pinned = a.Group != 0
+		s.topologyWait = a.TopologyWait
+		s.pull = b.pull
 	}
 	s.links = a.Client != nil && a.Client.Links
 	if a.Lease != nil {
@@ -394,7 +427,8 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	cmd := entry.Attach{Vhost: a.Vhost, VhostID: s.home.ID, User: a.User, Connection: a.Connection}
 	r, err := Request{Dedup: DedupOff}, error(nil)
 	if a.Part != nil {
-		r.Key, r.Expiry = a.Part.Key, a.Part.Expiry
+		r.Key = a.Part.Key
+		r.Expiry = a.Part.Expiry
 	} else {
 		policy, unknown := b.policyOf(a)
 		if unknown != nil {
@@ -412,7 +446,9 @@ func (b *Broker) ask(a Attach, s *Session) (entry.Attach, error) {
 	s.dedup = newRecogniser(&r)
 	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
 	cmd.Key, cmd.Process, cmd.Expiry, cmd.Expect = r.Key, r.Incarnation, r.Expiry, entry.Expect(r.Expect)
-	cmd.KeepInFlight, cmd.KeepOnClose, cmd.SessionsMax = r.KeepInFlight, r.KeepOnClose, b.bounds.sessions
+	cmd.KeepInFlight = r.KeepInFlight
+	cmd.KeepOnClose = r.KeepOnClose
+	cmd.SessionsMax = b.bounds.sessions
 	cmd.Address = rand.Text()
 	return cmd, nil
 }
@@ -543,7 +579,8 @@ func (b *Broker) Unregistered(id uint64, reason string) {
 	refusal := &Error{Code: core.CodeConnectionForced, Text: reason}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.registered, g.reason = false, reason
+	g.registered = false
+	g.reason = reason
 	for _, s := range g.sessions {
 		s.closed(refusal)
 	}
@@ -691,9 +728,12 @@ func (g *group) attached(e core.Attached) {
 	}
 	delete(g.attaching, e.Attempt)
 	s := try.session
-	s.id, s.epoch = e.Session, e.Epoch
-	s.grant.State, s.grant.Address = e.State, e.Address
-	s.grant.InFlight, s.grant.Released = e.InFlight, e.Released
+	s.id = e.Session
+	s.epoch = e.Epoch
+	s.grant.State = e.State
+	s.grant.Address = e.Address
+	s.grant.InFlight = e.InFlight
+	s.grant.Released = e.Released
 	g.sessions[e.Session] = try.session
 	try.answer <- nil
 }

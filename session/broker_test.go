@@ -42,7 +42,10 @@ func (f *fakeGroup) Submit(b []byte, n int) error {
 	return nil
 }
 
-func (f *fakeGroup) SubmitLater(b []byte, n int) error { f.later++; return f.Submit(b, n) }
+func (f *fakeGroup) SubmitLater(b []byte, n int) error {
+	f.later++
+	return f.Submit(b, n)
+}
 
 func (f *fakeGroup) last() entry.Command {
 	f.mu.Lock()
@@ -156,11 +159,13 @@ func TestAttachRefusals(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	var refusal *Error
-	if _, err := b.Attach(t.Context(), Attach{Vhost: "nope"}, nil); !errors.As(err, &refusal) || refusal.Code != core.CodeNotAllowed || refusal.Text != "vhost nope not found" {
+	if _, err := b.Attach(t.Context(), Attach{Vhost: "nope"}, nil); !errors.As(err, &refusal) ||
+		refusal.Code != core.CodeNotAllowed || refusal.Text != "vhost nope not found" {
 		t.Fatalf("got %v", err)
 	}
 	b.Unregistered(1, "no leader")
-	if _, err := b.Attach(t.Context(), Attach{Vhost: "/"}, nil); !errors.As(err, &refusal) || refusal.Code != core.CodeConnectionForced || refusal.Text != "no leader" {
+	if _, err := b.Attach(t.Context(), Attach{Vhost: "/"}, nil); !errors.As(err, &refusal) ||
+		refusal.Code != core.CodeConnectionForced || refusal.Text != "no leader" {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -175,7 +180,8 @@ func TestEventsComeInOrderToTheirSession(t *testing.T) {
 		one.events, two.events = nil, nil
 		var list []Event
 		for i := range uint64(10) {
-			list = append(list, Event{Kind: core.EffectDelivered, Session: 1 + i%2, Tag: i}, Event{Kind: core.EffectDelivered, Session: 99, Tag: i})
+			list = append(list, Event{Kind: core.EffectDelivered, Session: 1 + i%2, Tag: i},
+				Event{Kind: core.EffectDelivered, Session: 99, Tag: i})
 		}
 		b.Dispatch(1, &core.Effects{List: list})
 		for i, e := range one.events {
@@ -241,7 +247,9 @@ func TestDetachedEventClosesAfterWhatCameBefore(t *testing.T) {
 	e := &fakeEndpoint{}
 	attach(t, b, f, e, 1)
 	b.Dispatch(1, &core.Effects{List: []Event{
-		{Kind: core.EffectDelivered, Session: 1}, {Kind: core.EffectDetached, Session: 1, Text: "session taken over"}, {Kind: core.EffectDelivered, Session: 1},
+		{Kind: core.EffectDelivered, Session: 1},
+		{Kind: core.EffectDetached, Session: 1, Text: "session taken over"},
+		{Kind: core.EffectDelivered, Session: 1},
 	}})
 	if len(e.events) != 1 || e.closed == nil || e.closed.Text != "session taken over" {
 		t.Fatalf("%d events, closed %v", len(e.events), e.closed)
@@ -252,7 +260,14 @@ func TestCommandsCarryTheirAttachment(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	s := attach(t, b, f, &fakeEndpoint{}, 9)
-	rec := message.Record{Form: message.FormAMQP091, Exchange: []byte("x"), RoutingKey: []byte("k"), Properties: []byte{0, 0}, BodySize: 4, Body: []byte("body")}
+	rec := message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte("x"),
+		RoutingKey: []byte("k"),
+		Properties: []byte{0, 0},
+		BodySize:   4,
+		Body:       []byte("body"),
+	}
 	s.Do(&entry.Qos{Ref: entry.Ref{Channel: 2}, Prefetch: 5})
 	s.Publish(3, true, false, &rec)
 	s.Settle(4, entry.Released, true, 0, 17)
@@ -265,7 +280,8 @@ func TestCommandsCarryTheirAttachment(t *testing.T) {
 	}
 	var back message.Record
 	p := got[1].(*entry.Publish)
-	if err := message.ParseRecord(p.Record, &back); err != nil || p.Channel != 3 || !p.Mandatory || string(back.Body) != "body" || string(back.RoutingKey) != "k" {
+	if err := message.ParseRecord(p.Record, &back); err != nil || p.Channel != 3 || !p.Mandatory ||
+		string(back.Body) != "body" || string(back.RoutingKey) != "k" {
 		t.Fatalf("%+v %+v %v", p, back, err)
 	}
 	if x := got[2].(*entry.Settle); x.Channel != 4 || x.Outcome != entry.Released || !x.Multiple || x.Last != 17 {
@@ -285,7 +301,8 @@ func TestAClientIsToldThatTheGroupTakesNothing(t *testing.T) {
 	f.err = errors.New("the disk is full")
 	s.Do(&entry.Qos{})
 	_ = s.Flush()
-	if e.closed == nil || e.closed.Code != core.CodeConnectionForced || e.closed.Text != "node cannot accept commands for the vhost: the disk is full" {
+	if e.closed == nil || e.closed.Code != core.CodeConnectionForced ||
+		e.closed.Text != "node cannot accept commands for the vhost: the disk is full" {
 		t.Fatalf("closed with %v", e.closed)
 	}
 	e.closed = nil
@@ -343,7 +360,11 @@ func TestPublishAllocatesNothing(t *testing.T) {
 	f := discard{}
 	s := &Session{group: &group{submitter: f}}
 	rec := message.Record{Form: message.FormAMQP091, RoutingKey: []byte("k"), Properties: []byte{0, 0}, BodySize: 4, Body: []byte("body")}
-	if n := testing.AllocsPerRun(1000, func() { s.Publish(1, false, false, &rec); s.Settle(1, entry.Accepted, false, 1, 1); _ = s.Flush() }); n > 0 {
+	if n := testing.AllocsPerRun(1000, func() {
+		s.Publish(1, false, false, &rec)
+		s.Settle(1, entry.Accepted, false, 1, 1)
+		_ = s.Flush()
+	}); n > 0 {
 		t.Fatalf("%v allocations per message", n)
 	}
 }

@@ -34,7 +34,9 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 		s.grant.Identified = level >= entry.LevelGuards
 	}
 	if s.grant.Identified {
-		x.ClientID, x.Sole, x.Parent = ClientDigest(a.ClientID), a.Client.Sole, a.Client.Parent
+		x.ClientID = ClientDigest(a.ClientID)
+		x.Sole = a.Client.Sole
+		x.Parent = a.Client.Parent
 	}
 	return x
 }

@@ -104,7 +104,8 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 	if a.bytes > sessionAheadBytes-fetchBytes {
 		s.dropAhead()
 	}
-	batch, reserved := a.batch(c, int(min(fetchBytes, nodeAheadBytes-g.readAhead.Load()))), int64(0)
+	batch := a.batch(c, int(min(fetchBytes, nodeAheadBytes-g.readAhead.Load())))
+	reserved := int64(0)
 	for _, x := range batch[1:] {
 		reserved += int64(x.Size)
 	}
@@ -183,7 +184,8 @@ func (s *Session) dropAhead() {
 		again = append(again, message.Part{Loc: loc, Size: uint32(len(x.data))})
 	}
 	slices.SortFunc(again, func(x, y message.Part) int { return cmp.Compare(x.Loc, y.Loc) })
-	a.expected, a.fetched = append(again, a.expected...), nil
+	a.expected = append(again, a.expected...)
+	a.fetched = nil
 	s.countAhead(-a.bytes)
 }
 

@@ -49,7 +49,8 @@ func remoteSession(r *remoteContents, ahead *atomic.Int64) *Session {
 
 func wantContent(t *testing.T, s *Session, e *Event) {
 	t.Helper()
-	if record, parts, err := s.Content(e); err != nil || len(record) != int(e.Size) || record[0] != byte(e.Loc) || len(parts) != len(e.Parts) {
+	if record, parts, err := s.Content(e); err != nil || len(record) != int(e.Size) ||
+		record[0] != byte(e.Loc) || len(parts) != len(e.Parts) {
 		t.Fatalf("message %d has %d bytes and %d parts: %v", e.Loc, len(record), len(parts), err)
 	}
 }

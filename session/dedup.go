@@ -9,14 +9,16 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The headers by which a client says how to recognise a publish that it sends again. They are addressed to the broker and
-// taken out: an application that publishes what it received, headers and all, must not have its retry swallowed.
+// The headers by which a client says how to recognise a publish that it sends again. They are
+// addressed to the broker and taken out: an application that publishes what it received, headers
+// and all, must not have its retry swallowed.
 const (
 	headerDedupID   = "x-dedup-id"
 	annotationDedup = "x-opt-dedup-id" // of AMQP 1.0
 	headerPublisher = "x-pub-name"
 	headerSequence  = "x-pub-seq"
-	// headerQueue names the queue that a message of another broker goes to, whose exchange and key it keeps. Only administrators may.
+	// headerQueue names the queue that a message of another broker goes to, whose exchange and key it
+	// keeps. Only administrators may.
 	headerQueue = "x-pub-queue"
 )
 
@@ -53,16 +55,22 @@ func newRecogniser(r *Request) *recogniser {
 	return d
 }
 
-// recognise moves what a publish is known by out of its record, to id, publisher and sequence. wrong is a text for the client
-// about a value that is none, "" for nothing.
+// recognise moves what a publish is known by out of its record, to id, publisher and sequence.
+// wrong is a text for the client about a value that is none, "" for nothing.
 func (d *recogniser) recognise(rec *message.Record) (wrong string) {
-	d.id, d.publisher, d.sequence, d.numbered, d.queue, d.wrong = d.id[:0], d.publisher[:0], 0, false, d.queue[:0], ""
+	d.id = d.id[:0]
+	d.publisher = d.publisher[:0]
+	d.sequence = 0
+	d.numbered = false
+	d.queue = d.queue[:0]
+	d.wrong = ""
 	if !message.HasAny(rec.Properties, message.PropHeaders|message.PropMessageID) {
 		return ""
 	}
 	if d.mentioned(rec.Properties) {
 		if cut := message.CutHeaders(rec.Properties, d.scratch, d.take); len(cut) != len(rec.Properties) {
-			rec.Properties, d.scratch = cut, cut
+			rec.Properties = cut
+			d.scratch = cut
 			if d.bridge {
 				rec.Properties = withoutEmptyHeaders(cut)
 			}
@@ -118,7 +126,8 @@ func (d *recogniser) take(key, value []byte) bool {
 		if !ok {
 			d.fail("%s must be a whole number from 1 to 9223372036854775807", headerSequence)
 		}
-		d.sequence, d.numbered = n, true
+		d.sequence = n
+		d.numbered = true
 		return true
 	}
 	if string(key) == headerQueue {
@@ -148,7 +157,8 @@ func (d *recogniser) fail(format string, args ...any) {
 	}
 }
 
-// positive is a whole number above 0, or the text of one, as libraries that have no integers send it.
+// positive is a whole number above 0, or the text of one, as libraries that have no integers send
+// it.
 func positive(value any) (uint64, bool) {
 	n, _ := message.Integer(value)
 	if text, ok := value.(string); ok {

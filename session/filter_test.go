@@ -40,7 +40,8 @@ func TestAReaderWithAFilterGetsWhatMatches(t *testing.T) {
 		{message.Table{{Key: argumentFilter, Value: "none"}}, "[]"},
 	} {
 		for limit := 1; limit < 6; limit++ {
-			r, got := filter(&someMessages{values: values}, message.AppendTable(nil, x.arguments)), []uint64{}
+			r := filter(&someMessages{values: values}, message.AppendTable(nil, x.arguments))
+			got := []uint64{}
 			for {
 				list, err := r.Next(limit)
 				if err != nil || len(list) > limit {

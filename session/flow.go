@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 )
 
-// blockedBytesMax bounds what all endpoints of a node keep back together while publishers have to wait, in bytes.
+// blockedBytesMax bounds what all endpoints of a node keep back together while publishers have to
+// wait, in bytes.
 const blockedBytesMax = 64 << 20
 
-// Flow tells the endpoints of a node whether publishers have to wait, all of them or those of some vhosts. An endpoint that
-// is handed a publish meanwhile keeps it back, unconfirmed, and tells its client as its protocol can; everything that makes
-// room goes on. Safe from any goroutine; the zero value lets everybody publish.
+// Flow tells the endpoints of a node whether publishers have to wait, all of them or those of some
+// vhosts. An endpoint that is handed a publish meanwhile keeps it back, unconfirmed, and tells its
+// client as its protocol can; everything that makes room goes on. Safe from any goroutine; the zero
+// value lets everybody publish.
 type Flow struct {
 	waits    atomic.Pointer[waits] // nil: nobody waits
 	blocked  atomic.Int64          // bytes that endpoints keep back
@@ -26,7 +28,8 @@ type waits struct {
 	alarms map[string]string // likewise, for alarms on the nodes of its group
 }
 
-// Blocked says whether the publishers of a vhost have to wait, and why ("low on disk", in RabbitMQ's words).
+// Blocked says whether the publishers of a vhost have to wait, and why ("low on disk", in
+// RabbitMQ's words).
 func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
 	w := f.waits.Load()
 	switch {
@@ -60,8 +63,8 @@ func (f *Flow) Vhosts() int {
 // SetAll makes the publishers of every vhost wait for a reason, or with "" no longer for that one.
 func (f *Flow) SetAll(reason string) { f.change(func(w *waits) { w.all = reason }) }
 
-// SetVhosts makes the publishers of these vhosts wait, by vhost why, and those of no others. The map is the Flow's from
-// then on.
+// SetVhosts makes the publishers of these vhosts wait, by vhost why, and those of no others. The
+// map is the Flow's from then on.
 func (f *Flow) SetVhosts(reasons map[string]string) { f.change(func(w *waits) { w.vhosts = reasons }) }
 
 // SetAlarmed is SetVhosts for the vhosts whose replicas are on nodes with alarms. Vhosts does not
@@ -91,7 +94,8 @@ func (f *Flow) change(set func(*waits)) {
 	}
 }
 
-// Watch has changed called after every change, until stop. It must not block, nor call Watch or stop.
+// Watch has changed called after every change, until stop. It must not block, nor call Watch or
+// stop.
 func (f *Flow) Watch(changed func()) (stop func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,8 +110,8 @@ func (f *Flow) Watch(changed func()) (stop func()) {
 	}
 }
 
-// KeepBack counts bytes that an endpoint keeps back (or, below 0, does not any more), and says whether there is room for more
-// of all endpoints together.
+// KeepBack counts bytes that an endpoint keeps back (or, below 0, does not any more), and says
+// whether there is room for more of all endpoints together.
 func (f *Flow) KeepBack(bytes int) (room bool) { return f.blocked.Add(int64(bytes)) < blockedBytesMax }
 
 // Flow is what the endpoints of this broker's clients heed.

@@ -22,7 +22,9 @@ func TestAFragmentIsTheSameAndInItsPlaceWhoeverJoinsIt(t *testing.T) {
 		if joins {
 			s.group.submitter = fakeJoiner{f}
 		}
-		want := []entry.Command{&entry.ChannelOpen{Ref: s.ref(1)}, &entry.Fragment{Ref: s.ref(1), Piece: []byte("abc")}, &entry.ChannelOpen{Ref: s.ref(2)}}
+		want := []entry.Command{
+			&entry.ChannelOpen{Ref: s.ref(1)}, &entry.Fragment{Ref: s.ref(1), Piece: []byte("abc")}, &entry.ChannelOpen{Ref: s.ref(2)},
+		}
 		s.Do(&entry.ChannelOpen{Ref: s.ref(1)})
 		s.FragmentOf(1, [][]byte{[]byte("a"), nil, []byte("bc")})
 		s.Do(&entry.ChannelOpen{Ref: s.ref(2)})

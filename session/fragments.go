@@ -78,10 +78,14 @@ func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 		clientID = ClientDigest(a.ClientID)
 	}
 	var refusal *Error
-	all, sessions := s.fragments.Use(ctx, s.fragmented(), clientID), 0
+	all := s.fragments.Use(ctx, s.fragmented(), clientID)
+	sessions := 0
 	for group, use := range all {
 		if sessions += use.Sessions; group != s.home.Group && use.Connections > 0 && (use.Sole || a.Client.Sole) {
-			refusal = &Error{Code: core.CodePreconditionFailed, Text: "another connection to vhost '" + s.vhost + "' has this client id: close it, or use another id"}
+			refusal = &Error{
+				Code: core.CodePreconditionFailed,
+				Text: "another connection to vhost '" + s.vhost + "' has this client id: close it, or use another id",
+			}
 		}
 	}
 	fresh := s.grant.State == core.StateNew
@@ -157,7 +161,8 @@ func (s *Session) changeFragments(cmd entry.Addressed) error {
 	reply, noWait := replyTopology(cmd)
 	if reply.Ref = s.ref(channelOf(cmd)); !noWait && reply.Name != "" {
 		q, _ := s.fragments.Queue(ctx, v, reply.Name)
-		reply.Messages, reply.Consumers = uint32(q.Ready), uint32(q.Consumers)
+		reply.Messages = uint32(q.Ready)
+		reply.Consumers = uint32(q.Consumers)
 	}
 	switch {
 	case probe.Active && probe.Tag > version:
@@ -199,11 +204,14 @@ func replyTopology(cmd entry.Addressed) (reply *entry.TopologyReply, noWait bool
 	reply = &entry.TopologyReply{Command: cmd.Kind()}
 	switch x := cmd.(type) {
 	case *entry.QueueDeclare:
-		reply.Name, noWait = x.Name, x.NoWait
+		reply.Name = x.Name
+		noWait = x.NoWait
 	case *entry.QueueDelete:
-		reply.Name, noWait = x.Name, x.NoWait
+		reply.Name = x.Name
+		noWait = x.NoWait
 	case *entry.QueuePurge:
-		reply.Name, noWait = x.Name, x.NoWait
+		reply.Name = x.Name
+		noWait = x.NoWait
 	case *entry.QueuePause:
 		reply.Name = x.Name
 	case *entry.ExchangeDeclare:
@@ -237,7 +245,12 @@ func (b *Broker) RequestTopology(ctx context.Context, v Fragmented, user string,
 	}
 	return g.request(ctx, len(commands), func(first uint64) error {
 		for i, cmd := range commands {
-			x := entry.TopologyRequest{Request: first + uint64(i), VhostID: v.ID, User: user, Command: appendBar(ctx, entry.Append(nil, cmd))}
+			x := entry.TopologyRequest{
+				Request: first + uint64(i),
+				VhostID: v.ID,
+				User:    user,
+				Command: appendBar(ctx, entry.Append(nil, cmd)),
+			}
 			if err := g.submitter.Submit(entry.Append(nil, &x), 1); err != nil {
 				return err
 			}
@@ -249,7 +262,8 @@ func (b *Broker) RequestTopology(ctx context.Context, v Fragmented, user string,
 // request returns the answers to n requests, which send numbers from first on. The numbers are
 // random, because a request of this node's previous process may still be waiting in the machine.
 func (g *group) request(ctx context.Context, n int, send func(first uint64) error) ([]Event, error) {
-	first, answer := rand.Uint64()>>1, make(chan Event, n)
+	first := rand.Uint64() >> 1
+	answer := make(chan Event, n)
 	g.mu.Lock()
 	for i := range uint64(n) {
 		g.asking[first+i] = answer

@@ -11,12 +11,13 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// The guard is the one authorization layer: every command of every endpoint passes it on its way into the log. What it
-// does not let through becomes an entry.Refuse in the command's place, so that the machine fails the channel there and
-// what was pipelined behind it is dead.
+// The guard is the one authorization layer: every command of every endpoint passes it on its way
+// into the log. What it does not let through becomes an entry.Refuse in the command's place, so
+// that the machine fails the channel there and what was pipelined behind it is dead.
 
-// replyTo begins the names of the queues that endpoints make for direct replies, which need no permission. They are
-// exclusive, and a client cannot make one by itself: who declares such a name is told whether it is there.
+// replyTo begins the names of the queues that endpoints make for direct replies, which need no
+// permission. They are exclusive, and a client cannot make one by itself: who declares such a name
+// is told whether it is there.
 const replyTo = "amq.rabbitmq.reply-to."
 
 // channelOf is the channel that a command is for.
@@ -27,8 +28,9 @@ func channelOf(cmd entry.Addressed) uint16 {
 	return 0
 }
 
-// checkAccess returns "", or why the user may not issue a command. Validate has normalised its names.
-// Only the machine knows which queues hold reports, so an entry.Bar may be encoded for that part.
+// checkAccess returns "", or why the user may not issue a command. Validate has normalised its
+// names. Only the machine knows which queues hold reports, so an entry.Bar may be encoded for that
+// part.
 func (s *Session) checkAccess(cmd entry.Addressed) string {
 	s.barBefore(cmd)
 	a := s.access
@@ -85,8 +87,8 @@ func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 	return ""
 }
 
-// authorizeDeclare checks the permissions for a declare. If the named arguments forward messages, the
-// user must be allowed to read them from the object and to publish them to their destination.
+// authorizeDeclare checks the permissions for a declare. If the named arguments forward messages,
+// the user must be allowed to read them from the object and to publish them to their destination.
 func (s *Session) authorizeDeclare(kind, name string, passive bool, arguments []byte, exchangeArgument, keyArgument string) string {
 	if passive {
 		return s.access.May(auth.Any, kind, name)
@@ -127,10 +129,12 @@ func (s *Session) administers() bool {
 	return s.access == nil || s.access.Tagged("administrator")
 }
 
-// Impersonates says whether the user may publish messages whose user-id is another's, by RabbitMQ's tag for it.
+// Impersonates says whether the user may publish messages whose user-id is another's, by RabbitMQ's
+// tag for it.
 func (s *Session) Impersonates() bool { return s.access != nil && s.access.Tagged("impersonator") }
 
-// Forbids says why the user may not publish a message, "" where that is allowed: for endpoints that refuse it alone.
+// Forbids says why the user may not publish a message, "" where that is allowed: for endpoints that
+// refuse it alone.
 func (s *Session) Forbids(rec *message.Record) string {
 	if s.access == nil {
 		return ""
@@ -142,8 +146,8 @@ func (s *Session) Forbids(rec *message.Record) string {
 	return text
 }
 
-// Announces says whether an exchange is one by which the broker tells clients of sessions and nodes. Nobody else publishes
-// to it.
+// Announces says whether an exchange is one by which the broker tells clients of sessions and
+// nodes. Nobody else publishes to it.
 func Announces[T ~string | ~[]byte](exchange T) bool {
 	return core.Builtin(exchange).Announces()
 }

@@ -36,8 +36,8 @@ func table(key, value string) []byte {
 	return message.AppendTable(nil, message.Table{{Key: key, Value: value}})
 }
 
-// TestEveryCommandNeedsItsPermission is the table of permissions: with the ones named a command passes, without any one
-// of them it does not.
+// TestEveryCommandNeedsItsPermission is the table of permissions: with the ones named a command
+// passes, without any one of them it does not.
 func TestEveryCommandNeedsItsPermission(t *testing.T) {
 	ref := entry.Ref{Channel: 3}
 	binding := entry.Binding{Ref: ref, Destination: "dst", Source: "src"}
@@ -92,7 +92,12 @@ func TestEveryCommandNeedsItsPermission(t *testing.T) {
 }
 
 func TestAPassiveDeclareNeedsAnyPermission(t *testing.T) {
-	for p, want := range map[core.PermissionInfo]bool{{Configure: "q"}: true, {Write: "q"}: true, {Read: "q"}: true, {Read: "other"}: false} {
+	for p, want := range map[core.PermissionInfo]bool{
+		{Configure: "q"}: true,
+		{Write: "q"}:     true,
+		{Read: "q"}:      true,
+		{Read: "other"}:  false,
+	} {
 		s, f, _, _ := guarded(t, p)
 		s.Do(&entry.QueueDeclare{Name: "q", Passive: true})
 		_ = s.Flush()

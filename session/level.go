@@ -10,8 +10,8 @@ import (
 // levelLook is the time between looks whether a feature level has been raised.
 const levelLook = 50 * time.Millisecond
 
-// awaitLevel waits until a group has the feature level that an endpoint's commands need. Where it is not raised
-// soon, the client is told why.
+// awaitLevel waits until a group has the feature level that an endpoint's commands need. Where it
+// is not raised soon, the client is told why.
 func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
 	if level == 0 || b.level == nil {
 		return nil

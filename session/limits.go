@@ -80,7 +80,10 @@ type share struct {
 func (s *Session) takeConnection(u *usage) *Error {
 	limit := s.access.Limits().Connections
 	if !u.add(s, used{limit, -1}, used{connections: 1}) {
-		return &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("connection refused for user '%s': user connection limit (%d) is reached", s.user, limit)}
+		return &Error{
+			Code: core.CodeNotAllowed,
+			Text: fmt.Sprintf("connection refused for user '%s': user connection limit (%d) is reached", s.user, limit),
+		}
 	}
 	s.share.usage = u
 	return nil

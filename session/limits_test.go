@@ -75,7 +75,8 @@ func TestAPanicWhileAttachingCountsNoConnection(t *testing.T) {
 	g.submitter = nil
 	defer func() {
 		if recover() == nil || len(b.usage.byPrincipal) != 0 || len(g.attaching) != 0 {
-			t.Errorf("want a panic that leaves nothing, got the usage %+v and %d attempts", b.usage.byPrincipal["local:u"], len(g.attaching))
+			t.Errorf("want a panic that leaves nothing, got the usage %+v and %d attempts",
+				b.usage.byPrincipal["local:u"], len(g.attaching))
 		}
 	}()
 	_, _ = b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{})

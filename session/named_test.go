@@ -32,25 +32,53 @@ func asked(t *testing.T, b *Broker, f *fakeGroup, e Endpoint, p message.Table, a
 	return a.s, cmd, a.err
 }
 
-var attachedEvent = Event{Kind: core.EffectAttached, Session: 11, Epoch: 3, State: core.StateResumed, Name: "ADDRESS", Messages: 4, Count: 2}
+var attachedEvent = Event{
+	Kind:     core.EffectAttached,
+	Session:  11,
+	Epoch:    3,
+	State:    core.StateResumed,
+	Name:     "ADDRESS",
+	Messages: 4,
+	Count:    2,
+}
 
 func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
 	b.bounds.expiry, b.bounds.sessions = 100, 9
 	s, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("x-session-id", "k", "x-session-expiry", "5000", "x-session-incarnation", "i",
-		"x-session-inflight", "keep", "x-session-on-close", "keep", "x-session-expect", "resume", "x-session-numbers", "true"), attachedEvent)
+		"x-session-inflight", "keep", "x-session-on-close", "keep", "x-session-expect", "resume", "x-session-numbers", "true"),
+		attachedEvent)
 	if err != nil {
 		t.Fatal(err)
 	}
 	address := cmd.Address
 	cmd.Request, cmd.Address = 0, ""
-	want := entry.Attach{Vhost: "/", User: "u", Connection: "c", Key: "k", Process: "i", Expiry: 100, Expect: entry.ExpectResume, KeepInFlight: true,
-		KeepOnClose: true, SessionsMax: 9}
+	want := entry.Attach{
+		Vhost:        "/",
+		User:         "u",
+		Connection:   "c",
+		Key:          "k",
+		Process:      "i",
+		Expiry:       100,
+		Expect:       entry.ExpectResume,
+		KeepInFlight: true,
+		KeepOnClose:  true,
+		SessionsMax:  9,
+	}
 	if *cmd != want || len(address) < 20 {
 		t.Errorf("asked %+v, address %q", cmd, address)
 	}
-	granted := Grant{Named: true, State: core.StateResumed, Expiry: 100, KeepInFlight: true, KeepNumbers: true, Address: "ADDRESS", InFlight: 4, Released: 2}
+	granted := Grant{
+		Named:        true,
+		State:        core.StateResumed,
+		Expiry:       100,
+		KeepInFlight: true,
+		KeepNumbers:  true,
+		Address:      "ADDRESS",
+		InFlight:     4,
+		Released:     2,
+	}
 	if s.Grant() != granted {
 		t.Errorf("granted %+v", s.Grant())
 	}
@@ -59,7 +87,8 @@ func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
 func TestAPlainAttachAsksForNothing(t *testing.T) {
 	f := &fakeGroup{}
 	s, cmd, err := asked(t, newBroker(f), f, &fakeEndpoint{}, properties("product", "x"), Event{Kind: core.EffectAttached, Session: 11})
-	if err != nil || *cmd != (entry.Attach{Request: cmd.Request, Vhost: "/", User: "u", Connection: "c"}) || s.Grant() != (Grant{}) || s.dedup != nil {
+	if err != nil || *cmd != (entry.Attach{Request: cmd.Request, Vhost: "/", User: "u", Connection: "c"}) ||
+		s.Grant() != (Grant{}) || s.dedup != nil {
 		t.Errorf("asked %+v, granted %+v, %v", cmd, s.Grant(), err)
 	}
 }
@@ -120,7 +149,9 @@ func TestAnAnswerToACloseCountsOnceAndAfterATakeoverOnly(t *testing.T) {
 	if _, told := f.last().(*entry.Answered); told {
 		t.Error("told without a takeover")
 	}
-	b.Dispatch(1, &core.Effects{List: []Event{{Kind: core.EffectDetached, Command: entry.KindAttach, Session: 11, Epoch: 3, Text: "session taken over"}}})
+	b.Dispatch(1, &core.Effects{
+		List: []Event{{Kind: core.EffectDetached, Command: entry.KindAttach, Session: 11, Epoch: 3, Text: "session taken over"}},
+	})
 	if e.closed == nil || e.closed.Code != core.CodeConnectionForced || e.closed.Text != "session taken over" {
 		t.Fatalf("closed %+v", e.closed)
 	}
@@ -148,7 +179,8 @@ func TestPublishesOfANamedSessionSayWhatTheyAreKnownBy(t *testing.T) {
 	if err := message.ParseRecord(x.Record, &rec); err != nil {
 		t.Fatal(err)
 	}
-	if string(x.DedupID) != "i" || string(x.Publisher) != "p" || x.Sequence != 7 || string(rec.Properties) != string(recorded(properties("a", "b"), "").Properties) {
+	if string(x.DedupID) != "i" || string(x.Publisher) != "p" || x.Sequence != 7 ||
+		string(rec.Properties) != string(recorded(properties("a", "b"), "").Properties) {
 		t.Errorf("published %+v, properties %q", x, rec.Properties)
 	}
 	s.Publish(1, false, false, recorded(properties("x-pub-seq", "none"), ""))
@@ -198,7 +230,12 @@ func TestAPartOfAConnectionHasASessionOfItsOwn(t *testing.T) {
 	b.bounds.expiry = 100
 	got := make(chan *Session, 1)
 	go func() {
-		s, _ := b.Attach(t.Context(), Attach{Vhost: "/", User: "u", Properties: properties("x-session-id", "another"), Part: &Part{Key: "link", Expiry: 1000}}, &fakeEndpoint{})
+		s, _ := b.Attach(t.Context(), Attach{
+			Vhost:      "/",
+			User:       "u",
+			Properties: properties("x-session-id", "another"),
+			Part:       &Part{Key: "link", Expiry: 1000},
+		}, &fakeEndpoint{})
 		got <- s
 	}()
 	<-f.arrived

@@ -16,7 +16,8 @@ type reading struct {
 	cleared   auth.Revision                   // of the permissions under which no consumer was revoked
 }
 
-// consumer is one basic.consume or link. A later one with the same channel and tag is another value.
+// consumer is one basic.consume or link. A later one with the same channel and tag is another
+// value.
 type consumer struct {
 	channel    uint16
 	tag, queue string

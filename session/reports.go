@@ -52,7 +52,10 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 		local = "" // the local user of that name lends no tag
 	}
 	if why := s.reports.Forbidden(local, s.vhost, name); why != "" {
-		return &Error{Code: core.CodeAccessRefused, Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why}
+		return &Error{
+			Code: core.CodeAccessRefused,
+			Text: "read access to exchange '" + name + "' in vhost '" + s.vhost + "' refused for user '" + s.user + "': " + why,
+		}
 	}
 	return nil
 }
@@ -131,7 +134,8 @@ func (b *Broker) EvictListeners(group uint64, listeners []core.Listener) {
 	if g == nil {
 		return
 	}
-	checked, evicted := map[uint64]core.ReportSet{}, map[core.Listener]bool{}
+	checked := map[uint64]core.ReportSet{}
+	evicted := map[core.Listener]bool{}
 	for _, l := range listeners {
 		g.mu.Lock()
 		s := g.sessions[l.Session]
@@ -169,7 +173,13 @@ type tapped struct {
 func (t tapped) Next(limit int) ([]message.Numbered, error) {
 	list, err := t.Reader.Next(limit)
 	if s := t.session; len(list) > 0 && s.reports != nil {
-		s.reports.StreamRead(s.home.Group, core.Tap{Vhost: s.vhost, User: s.user, Connection: s.connection, Channel: t.channel, Queue: t.queue}, list)
+		s.reports.StreamRead(s.home.Group, core.Tap{
+			Vhost:      s.vhost,
+			User:       s.user,
+			Connection: s.connection,
+			Channel:    t.channel,
+			Queue:      t.queue,
+		}, list)
 	}
 	return list, err
 }

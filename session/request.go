@@ -114,7 +114,8 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	}
 	what, limit := keyID, SessionIDMax
 	if !own {
-		what, limit = "the connection name (which a policy uses as the session id)", connectionNameMax
+		what = "the connection name (which a policy uses as the session id)"
+		limit = connectionNameMax
 	}
 	if err := printable(what, id, 1, limit); err != nil {
 		return Request{}, err
@@ -270,7 +271,9 @@ func (r *Request) read(w wishes, name string) error {
 		}
 		*choice.to = at
 	}
-	r.KeepInFlight, r.KeepOnClose, r.KeepNumbers = keepInFlight == 1, keepOnClose == 1, numbers == 1
+	r.KeepInFlight = keepInFlight == 1
+	r.KeepOnClose = keepOnClose == 1
+	r.KeepNumbers = numbers == 1
 	r.Expect, r.Dedup = Expect(expect), Dedup(dedup)
 	if scope == 1 {
 		if err := printable("connection_name (for x-session-scope)", name, 1, connectionNameMax); err != nil {
@@ -303,7 +306,8 @@ func (r *Request) readFree(w wishes) error {
 func printable(what, text string, minimum, limit int) error {
 	switch {
 	case len(text) < minimum:
-		return fmt.Errorf("%s is empty: it needs %d to %d printable bytes; omit it to connect without a named session", what, minimum, limit)
+		return fmt.Errorf("%s is empty: it needs %d to %d printable bytes; omit it to connect without a named session",
+			what, minimum, limit)
 	case len(text) > limit:
 		return fmt.Errorf("%s has %d bytes, at most %d are allowed", what, len(text), limit)
 	}

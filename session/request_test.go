@@ -33,14 +33,16 @@ func TestRequestReadsWhatClientsSay(t *testing.T) {
 			want:       Request{Key: "a", Expiry: 60},
 		},
 		"all as text": {
-			properties: properties("x-session-id", "a", "x-session-expiry", "90", "x-session-incarnation", "i", "x-session-inflight", "keep",
+			properties: properties("x-session-id", "a", "x-session-expiry", "90",
+				"x-session-incarnation", "i", "x-session-inflight", "keep",
 				"x-session-on-close", "keep", "x-session-expect", "resume", "x-session-dedup", "message-id", "x-session-numbers", "true"),
 			want: Request{Key: "a", Expiry: 90, Incarnation: "i", KeepInFlight: true, KeepOnClose: true, KeepNumbers: true,
 				Expect: ExpectResume, Dedup: DedupMessageID},
 		},
 		"integers and booleans where a library has them": {
-			properties: properties("x-session-id", int64(7), "x-session-expiry", int32(90), "x-session-numbers", true, "x-session-incarnation", uint8(3)),
-			want:       Request{Key: "7", Expiry: 90, KeepNumbers: true, Incarnation: "3"},
+			properties: properties("x-session-id", int64(7), "x-session-expiry", int32(90),
+				"x-session-numbers", true, "x-session-incarnation", uint8(3)),
+			want: Request{Key: "7", Expiry: 90, KeepNumbers: true, Incarnation: "3"},
 		},
 		"byte arrays are text": {
 			properties: properties("x-session-id", []byte("a"), "x-session-expect", []byte("new")),
@@ -133,22 +135,37 @@ func TestRequestRefusesBadValuesWithAClearText(t *testing.T) {
 		properties message.Table
 		text       string
 	}{
-		"no bytes":            {properties("x-session-id", ""), "x-session-id is empty: it needs 1 to 128 printable bytes; omit it to connect without a named session"},
-		"129 bytes":           {properties("x-session-id", strings.Repeat("i", 129)), "x-session-id has 129 bytes, at most 128 are allowed"},
-		"64 KiB":              {properties("x-session-id", strings.Repeat("i", 64<<10)), "x-session-id has 65536 bytes, at most 128 are allowed"},
-		"binary":              {properties("x-session-id", "a\x00b"), "x-session-id has byte 0x00 at offset 1: only printable text is allowed"},
-		"not UTF-8":           {properties("x-session-id", "a\xffb"), "x-session-id has byte 0xff at offset 1: only printable text is allowed"},
-		"a table":             {properties("x-session-id", message.Table{}), "x-session-id must be text, an integer or a boolean"},
-		"a float":             {properties("x-session-id", "a", "x-session-expiry", 1.5), "x-session-expiry must be text, an integer or a boolean"},
-		"an empty suffix":     {properties("connection_name", "a;session="), "x-session-id is empty: it needs 1 to 128 printable bytes; omit it to connect without a named session"},
-		"a negative expiry":   {properties("x-session-id", "a", "x-session-expiry", int32(-1)), `x-session-expiry is "-1", but must be a number of seconds`},
-		"an expiry in words":  {properties("x-session-id", "a", "x-session-expiry", "1 minute"), `x-session-expiry is "1 minute", but must be a number of seconds`},
-		"no expiry":           {properties("x-session-id", "a", "x-session-expiry", ""), `x-session-expiry is "", but must be a number of seconds`},
-		"another inflight":    {properties("x-session-id", "a", "x-session-inflight", "kept"), `x-session-inflight is "kept", but must be one of redeliver, keep`},
-		"another expectation": {properties("x-session-id", "a", "x-session-expect", strings.Repeat("x", 99)), `x-session-expect is "` + strings.Repeat("x", 32) + `"..., but must be one of any, resume, new`},
-		"another dedup":       {properties("x-session-id", "a", "x-session-dedup", true), `x-session-dedup is "true", but must be one of header, off, message-id`},
-		"scope without name":  {properties("x-session-id", "a", "x-session-scope", "connection-name"), "connection_name (for x-session-scope) is empty: it needs 1 to 255 printable bytes; omit it to connect without a named session"},
-		"a long incarnation":  {properties("x-session-id", "a", "x-session-incarnation", strings.Repeat("x", 129)), "x-session-incarnation has 129 bytes, at most 128 are allowed"},
+		"no bytes": {properties("x-session-id", ""),
+			"x-session-id is empty: it needs 1 to 128 printable bytes; omit it to connect without a named session"},
+		"129 bytes": {properties("x-session-id", strings.Repeat("i", 129)),
+			"x-session-id has 129 bytes, at most 128 are allowed"},
+		"64 KiB": {properties("x-session-id", strings.Repeat("i", 64<<10)),
+			"x-session-id has 65536 bytes, at most 128 are allowed"},
+		"binary": {properties("x-session-id", "a\x00b"),
+			"x-session-id has byte 0x00 at offset 1: only printable text is allowed"},
+		"not UTF-8": {properties("x-session-id", "a\xffb"),
+			"x-session-id has byte 0xff at offset 1: only printable text is allowed"},
+		"a table": {properties("x-session-id", message.Table{}), "x-session-id must be text, an integer or a boolean"},
+		"a float": {properties("x-session-id", "a", "x-session-expiry", 1.5),
+			"x-session-expiry must be text, an integer or a boolean"},
+		"an empty suffix": {properties("connection_name", "a;session="),
+			"x-session-id is empty: it needs 1 to 128 printable bytes; omit it to connect without a named session"},
+		"a negative expiry": {properties("x-session-id", "a", "x-session-expiry", int32(-1)),
+			`x-session-expiry is "-1", but must be a number of seconds`},
+		"an expiry in words": {properties("x-session-id", "a", "x-session-expiry", "1 minute"),
+			`x-session-expiry is "1 minute", but must be a number of seconds`},
+		"no expiry": {properties("x-session-id", "a", "x-session-expiry", ""),
+			`x-session-expiry is "", but must be a number of seconds`},
+		"another inflight": {properties("x-session-id", "a", "x-session-inflight", "kept"),
+			`x-session-inflight is "kept", but must be one of redeliver, keep`},
+		"another expectation": {properties("x-session-id", "a", "x-session-expect", strings.Repeat("x", 99)),
+			`x-session-expect is "` + strings.Repeat("x", 32) + `"..., but must be one of any, resume, new`},
+		"another dedup": {properties("x-session-id", "a", "x-session-dedup", true),
+			`x-session-dedup is "true", but must be one of header, off, message-id`},
+		"scope without name": {properties("x-session-id", "a", "x-session-scope", "connection-name"),
+			"connection_name (for x-session-scope) is empty: it needs 1 to 255 printable bytes; omit it to connect without a named session"},
+		"a long incarnation": {properties("x-session-id", "a", "x-session-incarnation", strings.Repeat("x", 129)),
+			"x-session-incarnation has 129 bytes, at most 128 are allowed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got, err := ParseRequest(c.properties, "", NoPolicy); err == nil || err.Error() != c.text {
@@ -170,7 +187,8 @@ func TestRequestTakesAContainerID(t *testing.T) {
 func TestRequestRefusesANameThatIsTooLongForAPolicy(t *testing.T) {
 	policy := core.SessionPolicy{Session: "connection-name", Expiry: -1}
 	got, err := ParseRequest(properties("connection_name", strings.Repeat("x", 256)), "", policy)
-	if want := "the connection name (which a policy uses as the session id) has 256 bytes, at most 255 are allowed"; err == nil || err.Error() != want {
+	if want := "the connection name (which a policy uses as the session id) has 256 bytes, at most 255 are allowed"; err == nil ||
+		err.Error() != want {
 		t.Fatalf("got %+v, %v", got, err)
 	}
 }

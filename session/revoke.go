@@ -150,7 +150,8 @@ func (g *group) expel(s *Session, why *Error) {
 	go g.submitter.Submit(detach, 1) //nolint:errcheck // unregistered: ended with the node
 }
 
-// closed tells the endpoint that the attachment is over, unless it knows. The caller holds group.mu.
+// closed tells the endpoint that the attachment is over, unless it knows. The caller holds
+// group.mu.
 func (s *Session) closed(why *Error) {
 	s.pause.set(false)
 	s.release()

@@ -15,8 +15,9 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// backend stands for a login backend, whose work may be expensive. It fails the test if it is called
-// with a lock held that the apply goroutine needs. The tests use it from one goroutine at a time.
+// backend stands for a login backend, whose work may be expensive. It fails the test if it is
+// called with a lock held that the apply goroutine needs. The tests use it from one goroutine at a
+// time.
 type backend struct {
 	t        *testing.T
 	broker   *Broker
@@ -99,7 +100,12 @@ func (x *backend) connect(links bool, expires time.Time) (*Session, *auth.Lease,
 	var s *Session
 	go func() {
 		var err error
-		if s, err = x.broker.Attach(x.t.Context(), Attach{Vhost: "/", User: "u", Lease: lease, Client: &Client{Links: links}}, e); err != nil {
+		if s, err = x.broker.Attach(x.t.Context(), Attach{
+			Vhost:  "/",
+			User:   "u",
+			Lease:  lease,
+			Client: &Client{Links: links},
+		}, e); err != nil {
 			x.t.Error(err)
 		}
 	}()
@@ -125,11 +131,23 @@ func TestChangesOfRightsAreCheckedOutsideTheLocks(t *testing.T) {
 		verdicts int
 		closes   bool
 	}{
-		"nothing":            {func(x *backend, _ *auth.Lease) { x.broker.Reauthorize() }, 0, false},
-		"another user":       {func(x *backend, _ *auth.Lease) { allow(x.broker, 2, nil); x.broker.Reauthorize() }, 0, false},
-		"equal rules":        {func(x *backend, _ *auth.Lease) { x.next = x.identity("q"); x.broker.Reauthorize() }, 3, false},
-		"stricter rules":     {func(x *backend, _ *auth.Lease) { x.next = x.identity("q1"); x.broker.Reauthorize() }, 3, true},
-		"a withdrawn key":    {func(x *backend, _ *auth.Lease) { x.ended = errors.New("withdrawn"); x.broker.Reauthorize() }, 0, true},
+		"nothing": {func(x *backend, _ *auth.Lease) { x.broker.Reauthorize() }, 0, false},
+		"another user": {func(x *backend, _ *auth.Lease) {
+			allow(x.broker, 2, nil)
+			x.broker.Reauthorize()
+		}, 0, false},
+		"equal rules": {func(x *backend, _ *auth.Lease) {
+			x.next = x.identity("q")
+			x.broker.Reauthorize()
+		}, 3, false},
+		"stricter rules": {func(x *backend, _ *auth.Lease) {
+			x.next = x.identity("q1")
+			x.broker.Reauthorize()
+		}, 3, true},
+		"a withdrawn key": {func(x *backend, _ *auth.Lease) {
+			x.ended = errors.New("withdrawn")
+			x.broker.Reauthorize()
+		}, 0, true},
 		"a refresh":          {func(x *backend, l *auth.Lease) { _ = l.Renew(x.identity("q")) }, 3, false},
 		"a stricter refresh": {func(x *backend, l *auth.Lease) { _ = l.Renew(x.identity("q1")) }, 3, true},
 		"the expiry":         {func(*backend, *auth.Lease) { time.Sleep(2 * time.Hour) }, 0, true},
@@ -229,7 +247,9 @@ func (l *countingLock) Lock()   { l.read = 0 }
 func (l *countingLock) Unlock() { l.longest = max(l.longest, l.read) }
 
 func TestALockIsHeldForOneSliceAtATime(t *testing.T) {
-	values, lock, visited := map[int]int{}, &countingLock{}, map[int]int{}
+	values := map[int]int{}
+	lock := &countingLock{}
+	visited := map[int]int{}
 	const n = 10*lockSlice + 1
 	for i := range n {
 		values[i] = i

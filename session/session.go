@@ -67,7 +67,8 @@ type Session struct {
 	lastTold   string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
 	level      func(group uint64) (uint64, string)          // nil means the newest feature level
-	cut        bool                                         // the endpoint is closed, but the state machine does not know yet; guarded by group.mu
+	// the endpoint is closed, but the state machine does not know yet; guarded by group.mu
+	cut bool
 
 	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
 	pinned       bool      // Attach.Group was set
@@ -161,13 +162,17 @@ func (s *Session) Publish(channel uint16, mandatory, fragmented bool, rec *messa
 		return
 	}
 	var x entry.Publish // set field by field: a literal would be built and then copied
-	x.Ref, x.Mandatory, x.Fragmented = s.ref(channel), mandatory, fragmented
+	x.Ref = s.ref(channel)
+	x.Mandatory = mandatory
+	x.Fragmented = fragmented
 	if s.dedup != nil {
 		if wrong := s.dedup.recognise(rec); wrong != "" {
 			s.refuse(channel, entry.KindPublish, core.CodePreconditionFailed, wrong)
 			return
 		}
-		x.DedupID, x.Publisher, x.Sequence = s.dedup.id, s.dedup.publisher, s.dedup.sequence
+		x.DedupID = s.dedup.id
+		x.Publisher = s.dedup.publisher
+		x.Sequence = s.dedup.sequence
 		if x.Queue = s.dedup.queue; len(x.Queue) > 0 && !s.administers() {
 			s.refuse(channel, entry.KindPublish, core.CodeAccessRefused, headerQueue+" is for administrators")
 			return
@@ -240,7 +245,8 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	}
 	s.buf = entry.AppendFragmentHead(s.buf, s.ref(channel), size)
 	if j, ok := s.group.submitter.(Joiner); ok {
-		s.n, s.later = s.n+1, false
+		s.n++
+		s.later = false
 		s.err = s.handOn(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
 		return
 	}

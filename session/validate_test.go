@@ -30,10 +30,16 @@ func TestLineEndsInANameDoNotBypassPermissions(t *testing.T) {
 		core.TopicPermissionInfo{User: "u", Vhost: "/", Exchange: "amq.topic", Write: `^mine\.`, Read: `^mine\.`})
 	for _, secret := range []string{"\nsecret", "\rsecret", "sec\r\nret"} {
 		cmds := []entry.Addressed{
-			&entry.QueueDeclare{Name: secret}, &entry.QueueDelete{Name: secret}, &entry.ExchangeDeclare{Name: secret}, &entry.ExchangeDelete{Name: secret},
+			&entry.QueueDeclare{Name: secret}, &entry.QueueDelete{Name: secret},
+			&entry.ExchangeDeclare{Name: secret}, &entry.ExchangeDelete{Name: secret},
 		}
-		for _, b := range []entry.Binding{{Source: secret, Destination: "d"}, {Source: "s", Destination: secret}, {Source: "amq.topic\n", Destination: "d", Key: "#"}} {
-			cmds = append(cmds, &entry.QueueBind{Binding: b}, &entry.QueueUnbind{Binding: b}, &entry.ExchangeBind{Binding: b}, &entry.ExchangeUnbind{Binding: b})
+		for _, b := range []entry.Binding{
+			{Source: secret, Destination: "d"},
+			{Source: "s", Destination: secret},
+			{Source: "amq.topic\n", Destination: "d", Key: "#"},
+		} {
+			cmds = append(cmds, &entry.QueueBind{Binding: b}, &entry.QueueUnbind{Binding: b},
+				&entry.ExchangeBind{Binding: b}, &entry.ExchangeUnbind{Binding: b})
 		}
 		for _, cmd := range cmds {
 			if got := submitted(t, s, f, cmd); !refusedWith(got, core.CodeAccessRefused) {
@@ -46,7 +52,9 @@ func TestLineEndsInANameDoNotBypassPermissions(t *testing.T) {
 func TestUnreadableNamesAreRefusedBeforePermissionsAreChecked(t *testing.T) {
 	s, f, _, _ := guarded(t, core.PermissionInfo{})
 	for _, name := range []string{"a\x00b", "bell\a", "\xff\xfe", "tab\t", "csi\u009b", strings.Repeat("n", 256)} {
-		for _, cmd := range []entry.Addressed{&entry.QueueDeclare{Name: name}, &entry.ExchangeDeclare{Name: name}, &entry.Consume{Queue: "q", Tag: name}} {
+		for _, cmd := range []entry.Addressed{
+			&entry.QueueDeclare{Name: name}, &entry.ExchangeDeclare{Name: name}, &entry.Consume{Queue: "q", Tag: name},
+		} {
 			if got := submitted(t, s, f, cmd); !refusedWith(got, core.CodePreconditionFailed) {
 				t.Errorf("%T %q: the log has %+v", cmd, name, got)
 			}
@@ -64,7 +72,9 @@ func (r oldReplica) View(f func(*core.Machine)) { f(r.machine) }
 
 func replicaWithQueue(t *testing.T, name string) oldReplica {
 	t.Helper()
-	m, index, ref := core.New(1), uint64(0), entry.Ref{Channel: 1}
+	m := core.New(1)
+	index := uint64(0)
+	ref := entry.Ref{Channel: 1}
 	apply := func(node uint64, cmd entry.Command) {
 		var incarnation, seq uint64
 		if node != 0 {
@@ -73,7 +83,8 @@ func replicaWithQueue(t *testing.T, name string) oldReplica {
 		}
 		index++
 		var fx core.Effects
-		if err := m.Apply(index, entry.AppendBatch(entry.AppendHeader(nil, 1), node, incarnation, seq, entry.Append(nil, cmd)), &fx); err != nil {
+		if err := m.Apply(index, entry.AppendBatch(entry.AppendHeader(nil, 1), node, incarnation, seq, entry.Append(nil, cmd)),
+			&fx); err != nil {
 			t.Fatal(err)
 		}
 		for _, e := range fx.List {

@@ -8,13 +8,17 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// FuzzProperties makes properties of any sections: a client of AMQP 0-9-1 can read them, and one of 1.0 gets the bare message
-// as it was.
+// FuzzProperties makes properties of any sections: a client of AMQP 0-9-1 can read them, and one of
+// 1.0 gets the bare message as it was.
 func FuzzProperties(f *testing.F) {
-	f.Add(sections(amqp10.SectionHeader, amqp10.List{true, uint8(7), uint32(60000)}, amqp10.SectionMessageAnnotations, symbols("x-mine", amqp10.Array{int32(1)}, "x-cc", amqp10.List{"a"}),
+	f.Add(sections(amqp10.SectionHeader, amqp10.List{true, uint8(7), uint32(60000)}, amqp10.SectionMessageAnnotations,
+		symbols("x-mine", amqp10.Array{int32(1)}, "x-cc", amqp10.List{"a"}),
 		amqp10.SectionProperties, amqp10.List{amqp10.UUID{15: 1}, amqp10.Binary("guest"), "to", "subject", "/queues/a%20b", uint64(12)}))
-	f.Add(sections(amqp10.SectionApplicationProperties, texted("u8", uint8(1), "u16", uint16(1), "u32", uint32(1), "i8", int8(1), "f", float32(1), "n", nil, "b", true, "s", amqp10.Binary("\xff"))))
-	f.Add(sections(amqp10.SectionMessageAnnotations, symbols("x-a", amqp10.Array{amqp10.Described{Descriptor: uint64(1)}}, "x-b", amqp10.Array{nil})))
+	f.Add(sections(amqp10.SectionApplicationProperties,
+		texted("u8", uint8(1), "u16", uint16(1), "u32", uint32(1), "i8", int8(1),
+			"f", float32(1), "n", nil, "b", true, "s", amqp10.Binary("\xff"))))
+	f.Add(sections(amqp10.SectionMessageAnnotations,
+		symbols("x-a", amqp10.Array{amqp10.Described{Descriptor: uint64(1)}}, "x-b", amqp10.Array{nil})))
 	for deep, n := (amqp10.List{}), 0; n < 35; n++ {
 		f.Add(sections(amqp10.SectionApplicationProperties, texted("deep", deep)))
 		deep = amqp10.List{deep}
@@ -22,7 +26,8 @@ func FuzzProperties(f *testing.F) {
 	f.Add(sections(amqp10.SectionApplicationProperties, texted("many", make(amqp10.List, 70000))))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var h amqp10.Head
-		if whole := append(slices.Clone(b), sections(amqp10.SectionData, amqp10.Binary(""))...); amqp10.ParseHead(whole, &h) != nil || amqp10.ParseSections(b, &h) != nil {
+		if whole := append(slices.Clone(b), sections(amqp10.SectionData, amqp10.Binary(""))...); amqp10.ParseHead(whole, &h) != nil ||
+			amqp10.ParseSections(b, &h) != nil {
 			return
 		}
 		for _, form := range []message.Form{message.FormData, message.FormSections} {
@@ -44,22 +49,44 @@ func FuzzProperties(f *testing.F) {
 
 // FuzzSections makes sections of any properties: a client of AMQP 1.0 can read them.
 func FuzzSections(f *testing.F) {
-	p := message.Properties{Set: message.PropHeaders | message.PropMessageID | message.PropType | message.PropTimestamp | message.PropExpiration, MessageID: "urn:uuid:0", Type: "t",
-		Headers: message.AppendTable(nil, message.Table{{Key: "a", Value: int64(1)}, {Key: "x-b", Value: []any{"c", message.Table{}}}, {Key: "CC", Value: []any{"k"}}})}
+	p := message.Properties{
+		Set:       message.PropHeaders | message.PropMessageID | message.PropType | message.PropTimestamp | message.PropExpiration,
+		MessageID: "urn:uuid:0",
+		Type:      "t",
+		Headers: message.AppendTable(nil, message.Table{
+			{Key: "a", Value: int64(1)},
+			{Key: "x-b", Value: []any{"c", message.Table{}}},
+			{Key: "CC", Value: []any{"k"}},
+		}),
+	}
 	f.Add(message.AppendProperties(nil, &p), "x", "k")
-	p = message.Properties{Set: message.PropMessageID | message.PropAppID | message.PropContentType, MessageID: "\xff", AppID: "\xfe", ContentType: "\xfd"}
+	p = message.Properties{
+		Set:         message.PropMessageID | message.PropAppID | message.PropContentType,
+		MessageID:   "\xff",
+		AppID:       "\xfe",
+		ContentType: "\xfd",
+	}
 	f.Add(message.AppendProperties(nil, &p), "\xff", "\xff")
-	f.Add(message.AppendProperties(nil, &message.Properties{Set: message.PropHeaders, Headers: message.AppendTable(nil, message.Table{{Key: "\xff", Value: int8(1)}, {Key: "x-\xff", Value: nil}})}), "", "")
+	f.Add(message.AppendProperties(nil, &message.Properties{
+		Set:     message.PropHeaders,
+		Headers: message.AppendTable(nil, message.Table{{Key: "\xff", Value: int8(1)}, {Key: "x-\xff", Value: nil}}),
+	}), "", "")
 	f.Fuzz(func(t *testing.T, list []byte, exchange, key string) {
 		if message.CheckProperties(list) != nil {
 			return
 		}
-		checkConversion(t, readable(t, &message.Record{Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(key), Properties: list}))
+		checkConversion(t, readable(t, &message.Record{
+			Form:       message.FormAMQP091,
+			Exchange:   []byte(exchange),
+			RoutingKey: []byte(key),
+			Properties: list,
+		}))
 	})
 }
 
 func FuzzBody(f *testing.F) {
-	f.Add(sections(amqp10.SectionMessageAnnotations, symbols(string(keyType), "t"), amqp10.SectionData, amqp10.Binary("a"), amqp10.SectionData, amqp10.Binary("b")))
+	f.Add(sections(amqp10.SectionMessageAnnotations, symbols(string(keyType), "t"), amqp10.SectionData,
+		amqp10.Binary("a"), amqp10.SectionData, amqp10.Binary("b")))
 	f.Add(sections(amqp10.SectionValue, "a", amqp10.SectionFooter, amqp10.Map{}))
 	f.Fuzz(checkConversion)
 }
@@ -86,7 +113,8 @@ func checkConversion(t *testing.T, b []byte) {
 	}
 }
 
-// readable is what stands ahead of a record's body for a client of AMQP 1.0, and looks whether it can read that.
+// readable is what stands ahead of a record's body for a client of AMQP 1.0, and looks whether it
+// can read that.
 func readable(t *testing.T, r *message.Record) []byte {
 	t.Helper()
 	b := Sections(nil, r, nil, Delivery{})

@@ -29,8 +29,8 @@ const (
 	TypeSections = "amqp-1.0"
 )
 
-// Properties appends the property list of AMQP 0-9-1 for a message of AMQP 1.0. An error names the field that is wrong; it is
-// amqp10.ErrMalformed unless the field is well-formed.
+// Properties appends the property list of AMQP 0-9-1 for a message of AMQP 1.0. An error names the
+// field that is wrong; it is amqp10.ErrMalformed unless the field is well-formed.
 func Properties(dst []byte, h *amqp10.Head, form message.Form) ([]byte, error) {
 	if h.Properties == nil && h.ApplicationProperties == nil && h.MessageAnnotations == nil && form == message.FormData {
 		if list, ok := plain(dst, h.Header); ok {
@@ -62,7 +62,8 @@ func Properties(dst []byte, h *amqp10.Head, form message.Form) ([]byte, error) {
 	return message.AppendProperties(dst, &p), nil
 }
 
-// plain is the list of a message with nothing but a header, which most have that a program sends to another of its own.
+// plain is the list of a message with nothing but a header, which most have that a program sends to
+// another of its own.
 func plain(dst, header []byte) (_ []byte, ok bool) {
 	f := amqp10.FieldsOf(header)
 	mode := byte(1)
@@ -76,8 +77,8 @@ func plain(dst, header []byte) (_ []byte, ok bool) {
 	return append(binary.BigEndian.AppendUint16(dst, uint16(message.PropDeliveryMode|message.PropPriority)), mode, priority), true
 }
 
-// priorityOf reads the priority of a header. Clients leave out the one that the specification has for those that say none, and
-// mean it: of messages from 0 to 9 it has its place in the middle.
+// priorityOf reads the priority of a header. Clients leave out the one that the specification has
+// for those that say none, and mean it: of messages from 0 to 9 it has its place in the middle.
 func priorityOf(field []byte) uint8 {
 	if priority, ok := amqp10.Unsigned(field); ok {
 		return uint8(priority)
@@ -88,7 +89,8 @@ func priorityOf(field []byte) uint8 {
 // readHeader reads durable, priority and ttl.
 func readHeader(header []byte, p *message.Properties) {
 	f := amqp10.FieldsOf(header)
-	p.Set, p.DeliveryMode = message.PropDeliveryMode|message.PropPriority, 1
+	p.Set = message.PropDeliveryMode | message.PropPriority
+	p.DeliveryMode = 1
 	if amqp10.True(f.Next()) {
 		p.DeliveryMode = 2
 	}
@@ -101,9 +103,15 @@ func readHeader(header []byte, p *message.Properties) {
 // put sets a text property, unless it is too long for one.
 func put(p *message.Properties, which message.Property, text string) bool {
 	to := map[message.Property]*string{
-		message.PropContentType: &p.ContentType, message.PropContentEncoding: &p.ContentEncoding, message.PropCorrelationID: &p.CorrelationID,
-		message.PropReplyTo: &p.ReplyTo, message.PropExpiration: &p.Expiration, message.PropMessageID: &p.MessageID,
-		message.PropType: &p.Type, message.PropUserID: &p.UserID, message.PropAppID: &p.AppID,
+		message.PropContentType:     &p.ContentType,
+		message.PropContentEncoding: &p.ContentEncoding,
+		message.PropCorrelationID:   &p.CorrelationID,
+		message.PropReplyTo:         &p.ReplyTo,
+		message.PropExpiration:      &p.Expiration,
+		message.PropMessageID:       &p.MessageID,
+		message.PropType:            &p.Type,
+		message.PropUserID:          &p.UserID,
+		message.PropAppID:           &p.AppID,
 	}[which]
 	if len(text) > shortMax {
 		return false
@@ -168,7 +176,8 @@ func textOf(value any) (string, bool) {
 	return amqp10.Text(value)
 }
 
-// identify sets an id: a number as digits, a UUID as its URN. Octets and long texts become a header.
+// identify sets an id: a number as digits, a UUID as its URN. Octets and long texts become a
+// header.
 func identify(headers message.Table, p *message.Properties, which message.Property, header string, id any) message.Table {
 	text := ""
 	switch x := id.(type) {

@@ -21,8 +21,8 @@ type Delivery struct {
 	Remarks []byte
 }
 
-// Sections appends all that stands ahead of a record's body for a client of AMQP 1.0. core.Render has been called for r; parts
-// are the pieces of the body ahead of r.Body.
+// Sections appends all that stands ahead of a record's body for a client of AMQP 1.0. core.Render
+// has been called for r; parts are the pieces of the body ahead of r.Body.
 func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte {
 	x, _ := message.ParseHandling(r.Properties) // the endpoint that took it in has checked it
 	dst = header(dst, &x, d)
@@ -87,11 +87,13 @@ func mayHaveHistory(headers []byte) bool {
 		bytes.Contains(headers, []byte(headerAcquired))
 }
 
-// ofBroker are the headers by which the broker tells of a message's past, but for its deaths. A delay below 0 is over.
+// ofBroker are the headers by which the broker tells of a message's past, but for its deaths. A
+// delay below 0 is over.
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
-		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerAcquired || f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
+		if f.Key == headerDelay && delay < 0 || f.Key == headerCount || f.Key == headerAcquired ||
+			f.Key == message.HeaderOffset || strings.HasPrefix(f.Key, "x-first-death-") || strings.HasPrefix(f.Key, "x-last-death-") {
 			told = append(told, f)
 		}
 	}
@@ -179,7 +181,8 @@ func areSections(parts [][]byte, last []byte) bool {
 	return b.Take(last) == nil && b.Whole() == nil
 }
 
-// foreign appends the sections of a message that was published over AMQP 0-9-1, up to the octets of its body.
+// foreign appends the sections of a message that was published over AMQP 0-9-1, up to the octets of
+// its body.
 func foreign(dst []byte, r *message.Record, parts [][]byte) []byte {
 	p, _ := message.ParseProperties(r.Properties)
 	headers, _ := message.ParseTable(p.Headers)

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// textMax is the longest text of a 0-9-1 table that is a string to clients of 1.0; longer ones are octets.
+// textMax is the longest text of a 0-9-1 table that is a string to clients of 1.0; longer ones are
+// octets.
 const textMax = 4096
 
 // shortMax is the longest short string of 0-9-1, keys of a table among them.
@@ -125,7 +126,8 @@ func addTo091(t message.Table, p amqp10.Pair) message.Table {
 	return append(t, message.Field{Key: key, Value: value})
 }
 
-// milliTime is a time of AMQP 0-9-1, which has seconds, in milliseconds; the last one there is for what clients put there that is none.
+// milliTime is a time of AMQP 0-9-1, which has seconds, in milliseconds; the last one there is for
+// what clients put there that is none.
 func milliTime(x message.Timestamp) amqp10.Timestamp {
 	return amqp10.Timestamp(min(x, math.MaxInt64/1000) * 1000)
 }

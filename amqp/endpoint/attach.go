@@ -31,7 +31,9 @@ func (c *Conn) Certified() bool { return c.opts.Certified != nil && c.certificat
 // returned at once. The time spent does not count towards the handshake timeout, because many
 // clients may log in together. Only the reading goroutine may call it.
 func (c *Conn) Login(with sasl.Credentials) (string, error) {
-	name, err, begun := "", errLogin, time.Now()
+	name := ""
+	err := errLogin
+	begun := time.Now()
 	if with.External {
 		name, err = c.opts.Certified(c.certificate(), c.nc.RemoteAddr())
 	} else if c.opts.Identify != nil && with.Mechanism != "" {
@@ -65,7 +67,8 @@ func (c *Conn) Refresh(secret string) error {
 }
 
 func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoint) (Session, error) {
-	a.Connection, a.Lease = c.name, c.lease
+	a.Connection = c.name
+	a.Lease = c.lease
 	s, err := c.opts.Attach(ctx, a, e)
 	if errors.Is(err, context.DeadlineExceeded) {
 		const cause = "its Raft leader does not respond, or it is busy with a large deletion; retry or connect to another node"
@@ -98,8 +101,11 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	c.attached = true
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.session, c.info = s, about
-	c.info.User, c.info.Vhost, c.info.Mechanism = a.User, a.Vhost, c.mechanism
+	c.session = s
+	c.info = about
+	c.info.User = a.User
+	c.info.Vhost = a.Vhost
+	c.info.Mechanism = c.mechanism
 	if placed, ok := s.(interface{ Group() uint64 }); ok { // the released interface cannot grow
 		c.info.Group = placed.Group()
 	}

@@ -21,9 +21,15 @@ func (s *noting) note(what string) { s.log = append(s.log, what) }
 func (s *noting) Do(cmd entry.Addressed)                      { s.note(fmt.Sprintf("%T", cmd)) }
 func (s *noting) Publish(uint16, bool, bool, *message.Record) { s.note("publish") }
 func (s *noting) Fragment(uint16, []byte)                     { s.note("fragment") }
-func (s *noting) Flush() error                                { s.note("flush"); return nil }
-func (s *noting) FlushLater() error                           { s.note("later"); return nil }
-func (s *noting) End()                                        { s.note("end") }
+func (s *noting) Flush() error {
+	s.note("flush")
+	return nil
+}
+func (s *noting) FlushLater() error {
+	s.note("later")
+	return nil
+}
+func (s *noting) End() { s.note("end") }
 func (s *noting) Settle(c uint16, o entry.Outcome, all bool, a, b uint64) {
 	s.note(fmt.Sprint(c, " ", o, " ", all, " ", a, "-", b))
 }

@@ -16,12 +16,14 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Protocol is what a Conn speaks with its client: two machines without a socket, a clock or goroutines.
+// Protocol is what a Conn speaks with its client: two machines without a socket, a clock or
+// goroutines.
 type Protocol struct {
 	Name     string // for listings
 	Receiver Receiver
 	Sender   Sender
-	// Close makes the notice that tells the client that its connection is closed, and why. Safe from any goroutine.
+	// Close makes the notice that tells the client that its connection is closed, and why. Safe from
+	// any goroutine.
 	Close func(*session.Error) any
 }
 
@@ -29,17 +31,19 @@ type Protocol struct {
 type Receiver interface {
 	// Start opens the handshake, behind the client's protocol header.
 	Start()
-	// FrameSize answers how many octets the frame at the start of b takes, 0 while that is not known, and how many
-	// one may take at most.
+	// FrameSize answers how many octets the frame at the start of b takes, 0 while that is not known,
+	// and how many one may take at most.
 	FrameSize(b []byte) (octets, limit int)
-	// Input takes the frames at the start of b, and answers how many octets they were. The rest is an incomplete frame.
+	// Input takes the frames at the start of b, and answers how many octets they were. The rest is an
+	// incomplete frame.
 	Input(b []byte) (taken int)
-	// Flush hands on the commands of what was taken. It may block where the broker has too much under way; an error
-	// means that the session is gone.
+	// Flush hands on the commands of what was taken. It may block where the broker has too much under
+	// way; an error means that the session is gone.
 	Flush() error
 	// FlowChanged is called when publishers have to wait, or need not any more (Options.Flow).
 	FlowChanged()
-	// Full says that nothing more is to be read until FlowChanged, or what Conn.Call was given, has made room.
+	// Full says that nothing more is to be read until FlowChanged, or what Conn.Call was given, has
+	// made room.
 	Full() bool
 	// Finished says that nothing more is to be read at all: the closes are exchanged.
 	Finished() bool
@@ -47,14 +51,15 @@ type Receiver interface {
 	Leave()
 }
 
-// Sender is the machine that writes what the client is sent, to Conn.Write. It belongs to the writing goroutine.
+// Sender is the machine that writes what the client is sent, to Conn.Write. It belongs to the
+// writing goroutine.
 type Sender interface {
 	// Send writes what an Outbox held, in order.
 	Send(events []session.Event, notices []Notice) error
 	// Heartbeat writes a sign of life.
 	Heartbeat() error
-	// Report tells the machine of deliveries that were written: where they are many, or of all. It answers whether
-	// some are left.
+	// Report tells the machine of deliveries that were written: where they are many, or of all. It
+	// answers whether some are left.
 	Report(all bool) (left bool)
 	// Rest lets go of buffers: there was nothing to send for a while.
 	Rest()
@@ -76,8 +81,8 @@ type Status struct {
 	owed  uint64 // the reader's
 }
 
-// Owes says how many octets of a body the client has announced and the receiver has not seen. It is for the reading goroutine, and
-// counts until the next read.
+// Owes says how many octets of a body the client has announced and the receiver has not seen. It is
+// for the reading goroutine, and counts until the next read.
 func (c *Status) Owes(octets uint64) { c.owed = octets }
 
 // Conn drives one connection: the only part with a socket, a clock or goroutines.
@@ -125,8 +130,8 @@ type Conn struct {
 
 var _ session.Endpoint = (*Conn)(nil)
 
-// NewConn makes the endpoint of a connection that was accepted at since and whose protocol header has been read.
-// speak makes what it speaks; opts must have their defaults.
+// NewConn makes the endpoint of a connection that was accepted at since and whose protocol header
+// has been read. speak makes what it speaks; opts must have their defaults.
 func NewConn(nc net.Conn, since time.Time, opts *Options, speak func(*Conn, *Options) Protocol) *Conn {
 	c := &Conn{
 		opts: opts, nc: nc, name: addressOf(nc.RemoteAddr()) + " -> " + addressOf(nc.LocalAddr()),
@@ -149,8 +154,8 @@ func addressOf(a net.Addr) string {
 	return a.String()
 }
 
-// Serve carries the connection out; it returns when the socket is closed and the session is left. It calls opened once
-// the client is attached.
+// Serve carries the connection out; it returns when the socket is closed and the session is left.
+// It calls opened once the client is attached.
 func (c *Conn) Serve(opened func()) {
 	c.opened = opened
 	defer c.nc.Close() //nolint:errcheck // nothing is left to lose
@@ -190,7 +195,8 @@ func (c *Conn) end() {
 	})
 }
 
-// expire ends the connection soon: a close is under way, and the client may be too slow for it or gone.
+// expire ends the connection soon: a close is under way, and the client may be too slow for it or
+// gone.
 func (c *Conn) expire() {
 	c.expiring.Do(func() { time.AfterFunc(c.opts.CloseTimeout, func() { c.contained(c.end) }) })
 }
@@ -235,8 +241,9 @@ func (c *Conn) Closed(e *session.Error) {
 // Ending says that the connection is closed, or about to be.
 func (c *Conn) Ending() bool { return c.status.Closing.Load() }
 
-// Close closes the connection by force and says why. A client that is not attached yet sees its socket closed: some
-// take a close at that point for a refusal of their password and never come back (bunny 2).
+// Close closes the connection by force and says why. A client that is not attached yet sees its
+// socket closed: some take a close at that point for a refusal of their password and never come
+// back (bunny 2).
 func (c *Conn) Close(text string) {
 	if c.Session() == nil {
 		c.end()

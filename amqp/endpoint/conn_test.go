@@ -17,9 +17,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// A protocol in which each octet is a frame. The client sends 'a' to log in and attach, 'q' to close, and anything
-// else as a sign of life; it is sent 'S' at the start, 'H' as a heartbeat, 'e' for an event, and other notices as
-// they are, of which "Q" closes.
+// A protocol in which each octet is a frame. The client sends 'a' to log in and attach, 'q' to
+// close, and anything else as a sign of life; it is sent 'S' at the start, 'H' as a heartbeat, 'e'
+// for an event, and other notices as they are, of which "Q" closes.
 type toyReceiver struct {
 	c       *Conn
 	flows   int
@@ -78,7 +78,10 @@ func (s *toySender) Send(events []session.Event, notices []Notice) error {
 	return err
 }
 
-func (s *toySender) Heartbeat() error     { _, err := s.c.Write([]byte("H")); return err }
+func (s *toySender) Heartbeat() error {
+	_, err := s.c.Write([]byte("H"))
+	return err
+}
 func (s *toySender) Report(all bool) bool { return s.reports.Tell(all, s.c.Session()) }
 func (s *toySender) Rest()                {}
 func (s *toySender) Closed() bool         { return s.closed }
@@ -271,7 +274,10 @@ func TestTheReaderIsCalledAlsoWhileItReadsNothing(t *testing.T) {
 			x.recv.full = full
 			x.send(".")
 			sent := false
-			go func() { _, _ = x.nc.Write([]byte(".")); sent = true }()
+			go func() {
+				_, _ = x.nc.Write([]byte("."))
+				sent = true
+			}()
 			synctest.Wait()
 			if sent == full {
 				t.Errorf("full %v: it was read: %v", full, sent)
@@ -280,7 +286,10 @@ func TestTheReaderIsCalledAlsoWhileItReadsNothing(t *testing.T) {
 			x.conn.Call(func() { called++ })
 			x.opts.Flow.SetAll("low on disk")
 			synctest.Wait()
-			x.conn.Call(func() { called++; x.recv.full = false })
+			x.conn.Call(func() {
+				called++
+				x.recv.full = false
+			})
 			synctest.Wait()
 			if called != 2 || x.recv.flows < 2 || !sent {
 				t.Errorf("full %v: called %d times, the flow's %d; read on: %v", full, called, x.recv.flows, sent)
@@ -348,8 +357,8 @@ func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
 	})
 }
 
-// A writer that has something due all the while would spin until then: time stands still for it here, and the test
-// does not end.
+// A writer that has something due all the while would spin until then: time stands still for it
+// here, and the test does not end.
 func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Minute, time.Second })
@@ -372,11 +381,25 @@ func TestAClientThatGoesWithoutAWordIsLoggedAndNoOther(t *testing.T) {
 		goes func(x *toy)
 		want string // in the one line; "" for none
 	}{
-		"silent":         {func(x *toy) { x.send("a") }, cut},
-		"broken":         {func(x *toy) { x.send("a"); _ = x.nc.Close() }, gone},
-		"orderly":        {func(x *toy) { x.send("aq"); _ = x.nc.Close() }, ""},
-		"never attached": {func(x *toy) { x.send("."); _ = x.nc.Close() }, ""},
-		"sent away":      {func(x *toy) { x.send("a"); x.conn.Close("x"); synctest.Wait(); _ = x.nc.Close() }, ""},
+		"silent": {func(x *toy) { x.send("a") }, cut},
+		"broken": {func(x *toy) {
+			x.send("a")
+			_ = x.nc.Close()
+		}, gone},
+		"orderly": {func(x *toy) {
+			x.send("aq")
+			_ = x.nc.Close()
+		}, ""},
+		"never attached": {func(x *toy) {
+			x.send(".")
+			_ = x.nc.Close()
+		}, ""},
+		"sent away": {func(x *toy) {
+			x.send("a")
+			x.conn.Close("x")
+			synctest.Wait()
+			_ = x.nc.Close()
+		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -15,8 +15,9 @@ const (
 	smallReadsMax = 16
 )
 
-// buffers are those that no connection needs for now, by size. One that waits for its client and has nothing in hand gives its own
-// back, so that an idle connection has none, and busy ones share few.
+// buffers are those that no connection needs for now, by size. One that waits for its client and
+// has nothing in hand gives its own back, so that an idle connection has none, and busy ones share
+// few.
 var buffers [4]sync.Pool // of *[]byte
 
 var bufferSizes = [len(buffers)]int{readBytesMin, 4 * readBytesMin, readBytesMax, readBytesBulk}
@@ -69,7 +70,9 @@ func (b *inbuf) change(next *[]byte) {
 // idle is called while nothing comes: without octets in hand there is no need for a buffer.
 func (b *inbuf) idle() {
 	if b.from != nil && b.start == b.end {
-		b.start, b.end, b.brimful = 0, 0, false
+		b.start = 0
+		b.end = 0
+		b.brimful = false
 		b.change(nil)
 	}
 }
@@ -88,9 +91,9 @@ func (b *inbuf) filled(n int) {
 
 func (b *inbuf) taken(n int) { b.start += n }
 
-// arrange makes room: by moving what is left to the front, and by a bigger buffer when the frame at hand, or what
-// comes at once, does not fit. frame is how many octets the frame at hand takes, 0 while that is not known, and
-// frameMax the most that one does.
+// arrange makes room: by moving what is left to the front, and by a bigger buffer when the frame at
+// hand, or what comes at once, does not fit. frame is how many octets the frame at hand takes, 0
+// while that is not known, and frameMax the most that one does.
 func (b *inbuf) arrange(frame, frameMax int) {
 	left := b.octets()
 	if len(left) == 0 && !b.brimful {

@@ -69,7 +69,8 @@ func (c *Conn) Info() Info {
 	return x
 }
 
-// noteBroken notes why the writer cannot go on: the client is gone, unless the connection is being closed anyway.
+// noteBroken notes why the writer cannot go on: the client is gone, unless the connection is being
+// closed anyway.
 func (c *Conn) noteBroken(err error) {
 	if c.Ending() {
 		return
@@ -79,7 +80,8 @@ func (c *Conn) noteBroken(err error) {
 	c.broken = err
 }
 
-// noteLoss logs that a client went without closing its connection; err is the reader's, whose it is to call.
+// noteLoss logs that a client went without closing its connection; err is the reader's, whose it is
+// to call.
 func (c *Conn) noteLoss(err error) {
 	c.mu.Lock()
 	broken, log := c.broken, c.log.With("user", c.info.User)

@@ -36,7 +36,8 @@ type Session interface {
 	Impersonates() bool
 	// Forbids says why the user may not publish a message, "" where that is allowed.
 	Forbids(rec *message.Record) string
-	// PublishKnown is Publish for a message by whose id it is known if it is sent again; first says that it is not.
+	// PublishKnown is Publish for a message by whose id it is known if it is sent again; first says
+	// that it is not.
 	PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool)
 	// Attachment names it in the machine.
 	Attachment() entry.Ref
@@ -85,9 +86,9 @@ type Queue struct {
 type Options struct {
 	// Attach attaches a connection to a session. Refusals are *session.Error.
 	Attach func(context.Context, session.Attach, session.Endpoint) (Session, error)
-	// Authenticate checks a login from peer and answers the user's name. An error that is a *session.Error says that
-	// nobody can be judged now; the client is told that when it opens a vhost, since a close before would look like a
-	// wrong password.
+	// Authenticate checks a login from peer and answers the user's name. An error that is a
+	// *session.Error says that nobody can be judged now; the client is told that when it opens a
+	// vhost, since a close before would look like a wrong password.
 	Authenticate func(user, password string, peer net.Addr) (name string, err error)
 	// Identify replaces Authenticate if it is set. It also admits external users, and an empty user
 	// name. Errors are as Authenticate's.
@@ -95,13 +96,13 @@ type Options struct {
 	// Refresh checks the new secret of a connected user, and renews the lease, which is nil for a
 	// local user. Its error is for the client. A nil Refresh accepts every secret.
 	Refresh func(user string, lease *auth.Lease, secret string, peer net.Addr) error
-	// Certified logs a client in by its certificate, which was found good; errors are as Authenticate's. Without it
-	// EXTERNAL is not offered.
+	// Certified logs a client in by its certificate, which was found good; errors are as
+	// Authenticate's. Without it EXTERNAL is not offered.
 	Certified func(cert *x509.Certificate, peer net.Addr) (name string, err error)
 
-	// Occupied answers nil where a queue may be declared at once. Else the queue is another connection's, and it
-	// answers what comes back once the queue is free, or that connection known to be there, or ctx has ended. May be
-	// nil.
+	// Occupied answers nil where a queue may be declared at once. Else the queue is another
+	// connection's, and it answers what comes back once the queue is free, or that connection known to
+	// be there, or ctx has ended. May be nil.
 	Occupied func(vhost, queue string) (wait func(ctx context.Context))
 
 	// Look tells clients of queues, exchanges and bindings.
@@ -128,9 +129,11 @@ type Options struct {
 	Announce func(vhost, queue string, properties, body []byte)
 	// Watcher may be nil.
 	Watcher Watcher
-	// Delivered hears of traced messages once they are written; nil where nothing is traced. It must not block.
+	// Delivered hears of traced messages once they are written; nil where nothing is traced. It must
+	// not block.
 	Delivered func(Delivery)
-	// Context answers the traceparent of a delivery, for messages that have none of their publisher's; nil where they get none.
+	// Context answers the traceparent of a delivery, for messages that have none of their publisher's;
+	// nil where they get none.
 	Context func(*core.Step) string
 	// TraceID reads the id of a trace in core.Step.Trace, for the log; may be nil.
 	TraceID func(string) string

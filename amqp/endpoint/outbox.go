@@ -62,7 +62,8 @@ func (o *Outbox) signal() {
 func (o *Outbox) rest() bool {
 	o.mu.Lock()
 	if len(o.events)+len(o.notices) == 0 {
-		o.events, o.notices = nil, nil
+		o.events = nil
+		o.notices = nil
 	}
 	o.mu.Unlock()
 	o.resting.Store(true)
@@ -140,7 +141,8 @@ func (o *Outbox) Take(events []session.Event, notices []Notice) (_ []session.Eve
 	defer o.mu.Unlock()
 	o.events, events = events, o.events
 	o.notices, notices = notices, o.notices
-	o.records, o.answers = 0, 0
+	o.records = 0
+	o.answers = 0
 	o.drained.Broadcast()
 	return events, notices, o.last || o.closed
 }
@@ -174,7 +176,8 @@ func (o *Outbox) await() {
 func (o *Outbox) close() {
 	o.mu.Lock()
 	o.closed = true
-	o.events, o.notices = nil, nil
+	o.events = nil
+	o.notices = nil
 	o.drained.Broadcast()
 	o.mu.Unlock()
 	o.signal()

@@ -33,7 +33,10 @@ func TestAClientIsNotReadWhileItTakesNoAnswers(t *testing.T) {
 		o.await() // deliveries do not count
 		o.Push([]session.Event{event(core.EffectReturned, answersBytes+1)})
 		read := false
-		go func() { o.await(); read = true }()
+		go func() {
+			o.await()
+			read = true
+		}()
 		synctest.Wait()
 		if read {
 			t.Error("it is read although its answers wait")

@@ -17,21 +17,23 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// streamTags is where the delivery tags of what streams deliver begin. The machine knows nothing of these deliveries: its own tags stay
-// below, and a client can tell numbers apart up to 2^53.
+// streamTags is where the delivery tags of what streams deliver begin. The machine knows nothing of
+// these deliveries: its own tags stay below, and a client can tell numbers apart up to 2^53.
 const streamTags = 3 << 51
 
 // OfStream says whether a delivery is a stream's.
 func OfStream(tag uint64) bool { return tag >= streamTags }
 
-// Tags of streams are never used twice in a session, which may have had other connections: each begins with the time, as the machine has it. A
-// channel would have to send tagsMilli messages each millisecond to come to those of the next.
+// Tags of streams are never used twice in a session, which may have had other connections: each
+// begins with the time, as the machine has it. A channel would have to send tagsMilli messages each
+// millisecond to come to those of the next.
 const tagsMilli = 1 << 11
 
 func tagsFrom(stamp uint64) uint64 { return streamTags + stamp%(1<<40)*tagsMilli }
 
-// Readers are a connection's consumers of streams. They get from this node's files what their credit allows, and settle with nobody else.
-// Settle belongs to the reading goroutine, Report to both, all else to the writing one. Nil has none.
+// Readers are a connection's consumers of streams. They get from this node's files what their
+// credit allows, and settle with nobody else. Settle belongs to the reading goroutine, Report to
+// both, all else to the writing one. Nil has none.
 type Readers struct {
 	wake func()
 	log  *slog.Logger // may be nil
@@ -53,10 +55,11 @@ type readerKey struct {
 	name    string
 }
 
-// Taker is the protocol's end of a reader whose client grants credit apart from settling, as in AMQP 1.0.
+// Taker is the protocol's end of a reader whose client grants credit apart from settling, as in
+// AMQP 1.0.
 type Taker interface {
-	// Room is how many messages the client takes now. It has to be 0 until all that the reader has answered before is sent: their
-	// records last no longer.
+	// Room is how many messages the client takes now. It has to be 0 until all that the reader has
+	// answered before is sent: their records last no longer.
 	Room() int
 	// Dry says that there is room, and nothing to fill it with.
 	Dry()
@@ -113,13 +116,23 @@ type lent struct {
 // Any says whether the connection has had a reader.
 func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 
-// Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the channel was sent so far; to may be nil.
+// Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the
+// channel was sent so far; to may be nil.
 func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	c := e.Reading()
 	if r.End(c.Channel, c.Consumer); c.Ended {
 		return
 	}
-	x := &reader{from: s.Read(e), to: to, noAck: c.NoAck, channel: c.Channel, name: c.Consumer, credit: c.Credit, next: c.Offset, told: c.Offset}
+	x := &reader{
+		from:    s.Read(e),
+		to:      to,
+		noAck:   c.NoAck,
+		channel: c.Channel,
+		name:    c.Consumer,
+		credit:  c.Credit,
+		next:    c.Offset,
+		told:    c.Offset,
+	}
 	x.stream = c.Queue
 	if r.lineage != nil {
 		if l, known := r.lineage(c.Stream); known {
@@ -158,7 +171,8 @@ func (r *Readers) remove(x *reader) {
 	r.mu.Unlock()
 }
 
-// Sent takes note of a queue's delivery: a client that settles up to a tag means what came before it, wherever it is from.
+// Sent takes note of a queue's delivery: a client that settles up to a tag means what came before
+// it, wherever it is from.
 func (r *Readers) Sent(channel uint16, tag uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -179,7 +193,8 @@ func (r *Readers) Forget(channel uint16) {
 	}
 }
 
-// Report tells the machine how far the readers have come, and answers whether there is something to tell. now says that it may be told.
+// Report tells the machine how far the readers have come, and answers whether there is something to
+// tell. now says that it may be told.
 func (r *Readers) Report(now bool, s Session) (some bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -209,12 +224,14 @@ func (r *Readers) noteMoved(x *reader) {
 	}
 }
 
-// settledUpTo is the offset of the reader's first message that is not settled, or of the one that comes next. r.mu is held.
+// settledUpTo is the offset of the reader's first message that is not settled, or of the one that
+// comes next. r.mu is held.
 func (r *Readers) settledUpTo(x *reader) uint64 {
 	if x.batches.Len() == 0 {
 		return x.next
 	}
-	b, c := x.batches.Front().Value.(*batch), r.channels[x.channel]
+	b := x.batches.Front().Value.(*batch)
+	c := r.channels[x.channel]
 	at := c.find(b.first)
 	for c.lent[at].to != b {
 		at++
@@ -225,8 +242,9 @@ func (r *Readers) settledUpTo(x *reader) uint64 {
 // turnMessages is how many messages a reader gets in its turn.
 const turnMessages = 1000
 
-// Next answers what one reader is to be sent now, and whether there is more to do. The events are valid until the next call. An error is the reader's
-// whose name and channel come with it: it gets nothing more.
+// Next answers what one reader is to be sent now, and whether there is more to do. The events are
+// valid until the next call. An error is the reader's whose name and channel come with it: it gets
+// nothing more.
 func (r *Readers) Next() (events []session.Event, more bool, failed *session.Event, err error) {
 	for range r.turns.len() {
 		x := r.turns.take()
@@ -248,11 +266,20 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		}
 		if err != nil {
 			r.remove(x)
-			return nil, true, &session.Event{Kind: core.EffectConsumerCancelled, Channel: x.channel, Name: x.name, Code: core.CodeInternalError}, err
+			return nil, true, &session.Event{
+				Kind:    core.EffectConsumerCancelled,
+				Channel: x.channel,
+				Name:    x.name,
+				Code:    core.CodeInternalError,
+			}, err
 		}
 		if len(list) == 0 {
 			x.waits.Store(true)
-			if x.from.Await(func() { x.waits.Store(false); r.turns.add(x); r.wake() }) {
+			if x.from.Await(func() {
+				x.waits.Store(false)
+				r.turns.add(x)
+				r.wake()
+			}) {
 				x.dry()
 				continue
 			}
@@ -264,8 +291,16 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 		last := r.channelOf(x).tag
 		r.events = slices.Grow(r.events[:0], len(list))
 		for i := range list {
-			e := session.Event{Kind: core.EffectDelivered, Channel: x.channel, Name: x.name, NoAck: x.noAck, Tag: last - uint64(len(list)-1-i)}
-			e.Number, e.Size, e.Record = list[i].Offset, uint32(len(list[i].Record)), list[i].Record
+			e := session.Event{
+				Kind:    core.EffectDelivered,
+				Channel: x.channel,
+				Name:    x.name,
+				NoAck:   x.noAck,
+				Tag:     last - uint64(len(list)-1-i),
+			}
+			e.Number = list[i].Offset
+			e.Size = uint32(len(list[i].Record))
+			e.Record = list[i].Record
 			r.events = append(r.events, e)
 		}
 		if x.lineage != nil {
@@ -337,8 +372,10 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	x.credit -= len(list)
 }
 
-// Settle settles a delivery, or with multiple all up to it, 0 being the last. It answers whether the tag is a stream's, and that of the queue's delivery up to
-// which the client means those as well, 0 for none. In a named session a tag may be of an earlier connection: that was settled with it.
+// Settle settles a delivery, or with multiple all up to it, 0 being the last. It answers whether
+// the tag is a stream's, and that of the queue's delivery up to which the client means those as
+// well, 0 for none. In a named session a tag may be of an earlier connection: that was settled with
+// it.
 func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

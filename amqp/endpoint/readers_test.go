@@ -30,8 +30,11 @@ func (s *toyStream) Next(limit int) (list []message.Numbered, err error) {
 	return list, nil
 }
 
-func (s *toyStream) Await(wake func()) bool { s.wake = wake; return s.next == s.end }
-func (s *toyStream) Close() error           { return nil }
+func (s *toyStream) Await(wake func()) bool {
+	s.wake = wake
+	return s.next == s.end
+}
+func (s *toyStream) Close() error { return nil }
 
 type streamSession struct {
 	toySession
@@ -196,7 +199,13 @@ func TestTheMachineHearsOfTheFirstMessageThatIsNotSettled(t *testing.T) {
 func TestATagOfAnEarlierConnectionIsSettledAndNeverUsedAgain(t *testing.T) {
 	begin := func(stamp uint64) *Readers {
 		r := &Readers{wake: func() {}}
-		r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a", Count: 2000, Incarnation: stamp}, &streamSession{stream: &toyStream{end: 2000}}, 0, nil)
+		r.Change(&session.Event{
+			Kind:        core.EffectReading,
+			Channel:     1,
+			Name:        "a",
+			Count:       2000,
+			Incarnation: stamp,
+		}, &streamSession{stream: &toyStream{end: 2000}}, 0, nil)
 		return r
 	}
 	const stamp = 1_800_000_000_000
@@ -254,7 +263,8 @@ func TestAReaderThatOnlyTheBrokersLimitStopsIsReported(t *testing.T) {
 	r := &Readers{wake: func() {}, log: tally.Recording(slog.New(slog.DiscardHandler))}
 	reading(r, "with a prefetch", 3, &toyStream{end: 100})
 	sends(t, r, 3)
-	to, e := &roomyTaker{room: 10}, &session.Event{Kind: core.EffectReading, Channel: 2, Name: "c", Text: "s", Count: 3}
+	to := &roomyTaker{room: 10}
+	e := &session.Event{Kind: core.EffectReading, Channel: 2, Name: "c", Text: "s", Count: 3}
 	r.Change(e, &streamSession{stream: &toyStream{end: 100}}, 0, to)
 	if events, _, _, _ := r.Next(); len(events) != 3 {
 		t.Fatalf("%d messages are sent, want 3", len(events))

@@ -2,16 +2,18 @@ package endpoint
 
 import "github.com/understudy-mq/understudy/session"
 
-// Bounds of what a channel's deliveries may come to before the machine hears that they were written.
+// Bounds of what a channel's deliveries may come to before the machine hears that they were
+// written.
 const (
 	reportCount = 500
-	// reportCountSettled is for those that their client settles, which tells the machine as much, and mostly sooner.
+	// reportCountSettled is for those that their client settles, which tells the machine as much, and
+	// mostly sooner.
 	reportCountSettled = 1500
 	reportBytes        = 1 << 20
 )
 
-// Reports counts the deliveries of a session that the machine wants to hear of when they have reached the socket, and
-// tells it of many at once. It belongs to the writing goroutine.
+// Reports counts the deliveries of a session that the machine wants to hear of when they have
+// reached the socket, and tells it of many at once. It belongs to the writing goroutine.
 type Reports struct {
 	channels []unreported // by number
 	some     []uint16     // channels that have some
@@ -30,7 +32,8 @@ func (r *Reports) Add(e *session.Event) {
 	}
 	x := &r.channels[e.Channel]
 	if x.count == 0 {
-		r.some, x.limit = append(r.some, e.Channel), reportCountSettled
+		r.some = append(r.some, e.Channel)
+		x.limit = reportCountSettled
 	}
 	if e.NoAck || !e.Windowed {
 		x.limit = reportCount
@@ -47,8 +50,9 @@ func (r *Reports) Drop(channel uint16) {
 	}
 }
 
-// Tell tells the machine of channels with many deliveries, or with all of every channel, and answers whether some are
-// left. Where the session is gone there is nobody to tell, and the endpoint hears of it (session.Endpoint.Closed).
+// Tell tells the machine of channels with many deliveries, or with all of every channel, and
+// answers whether some are left. Where the session is gone there is nobody to tell, and the
+// endpoint hears of it (session.Endpoint.Closed).
 func (r *Reports) Tell(all bool, s Session) (left bool) {
 	kept := r.some[:0]
 	gone := false

@@ -5,9 +5,10 @@ import (
 	"time"
 )
 
-// A login or a refresh may carry a token of 64 KiB, which takes about 200 kB until it is checked. If
-// thousands of connections read theirs at once, allocating and collecting that memory would stall
-// every other client for seconds. So only a few do, and the other tokens wait in their sockets.
+// A login or a refresh may carry a token of 64 KiB, which takes about 200 kB until it is checked.
+// If thousands of connections read theirs at once, allocating and collecting that memory would
+// stall every other client for seconds. So only a few do, and the other tokens wait in their
+// sockets.
 const (
 	secretsAtOnce = 8
 	// secretHold is the time after which a connection no longer counts, so that neither a client

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Opener is what every protocol's receiver needs done outside of itself until its client is attached; *Conn does it.
+// Opener is what every protocol's receiver needs done outside of itself until its client is
+// attached; *Conn does it.
 type Opener interface {
 	Certified() bool
 	Login(sasl.Credentials) (name string, err error)
@@ -53,8 +54,9 @@ func (c *Conn) ReadFrom(r io.Reader) (int64, error) {
 	return n, err
 }
 
-// Heartbeats sets what was agreed, before the client can know of it: it is cut after two times silence of which
-// nothing came of it, and is sent something at least twice in each beat. 0 is for never.
+// Heartbeats sets what was agreed, before the client can know of it: it is cut after two times
+// silence of which nothing came of it, and is sent something at least twice in each beat. 0 is for
+// never.
 func (c *Conn) Heartbeats(silence, beat time.Duration) {
 	c.silence.Store(int64(silence))
 	c.beat.Store(int64(beat))
@@ -69,8 +71,8 @@ func (c *Conn) Announce(queue string, properties, body []byte) {
 	c.opts.Announce(vhost, queue, properties, body)
 }
 
-// Call has the reading goroutine call f soon, be it behind Receiver.Leave. It never blocks, and is safe from the
-// connection's goroutines.
+// Call has the reading goroutine call f soon, be it behind Receiver.Leave. It never blocks, and is
+// safe from the connection's goroutines.
 func (c *Conn) Call(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,8 +80,8 @@ func (c *Conn) Call(f func()) {
 	c.interrupt()
 }
 
-// Await has wait called beside the reading goroutine, which goes on, and then called by that once wait has come back.
-// The context of wait ends after a time, and at stop.
+// Await has wait called beside the reading goroutine, which goes on, and then called by that once
+// wait has come back. The context of wait ends after a time, and at stop.
 func (c *Conn) Await(limit time.Duration, wait func(context.Context), then func()) (stop func()) {
 	ctx, stop := context.WithTimeout(context.Background(), limit)
 	c.waits.Go(func() {

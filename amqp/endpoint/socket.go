@@ -10,8 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket reads from a client. Of a bare TCP connection it borrows a buffer when something has come, not before: most connections of
-// most brokers are idle. TLS wants to know beforehand where to put what will come.
+// socket reads from a client. Of a bare TCP connection it borrows a buffer when something has come,
+// not before: most connections of most brokers are idle. TLS wants to know beforehand where to put
+// what will come.
 type socket struct {
 	net.Conn
 	inbuf
@@ -25,7 +26,8 @@ func (s *socket) open(nc net.Conn) {
 	s.Conn = nc
 	if tcp, ok := nc.(*net.TCPConn); ok {
 		if raw, err := tcp.SyscallConn(); err == nil {
-			s.raw, s.try = raw, s.attempt
+			s.raw = raw
+			s.try = s.attempt
 		}
 	}
 }

@@ -19,7 +19,9 @@ type Delivery struct {
 
 // Describe fills in what is told of the message.
 func (d *Delivery) Describe(r *message.Record) {
-	d.Exchange, d.RoutingKey, d.BodySize = string(r.Exchange), string(r.RoutingKey), r.BodySize
+	d.Exchange = string(r.Exchange)
+	d.RoutingKey = string(r.RoutingKey)
+	d.BodySize = r.BodySize
 	if message.HasAny(r.Properties, message.PropMessageID) {
 		if p, err := message.ParseProperties(r.Properties); err == nil {
 			d.ID = strings.Clone(p.MessageID)
@@ -27,7 +29,8 @@ func (d *Delivery) Describe(r *message.Record) {
 	}
 }
 
-// Traced tells of the traced messages among those that a Sender writes (Options.Delivered). It belongs to the writing goroutine.
+// Traced tells of the traced messages among those that a Sender writes (Options.Delivered). It
+// belongs to the writing goroutine.
 type Traced struct {
 	tell    func(Delivery)
 	context func(*core.Step) string
@@ -59,7 +62,8 @@ const HeaderTrace = "traceparent"
 
 // Context is what a message that has no such header is to say, "" for nothing.
 func (t *Traced) Context(e *session.Event, r *message.Record) string {
-	if t.context == nil || e.Extra == nil || e.Extra.Step == nil || message.HasAny(r.Properties, message.PropHeaders) && message.Header(r.Properties, HeaderTrace) != nil {
+	if t.context == nil || e.Extra == nil || e.Extra.Step == nil ||
+		message.HasAny(r.Properties, message.PropHeaders) && message.Header(r.Properties, HeaderTrace) != nil {
 		return ""
 	}
 	return t.context(e.Extra.Step)

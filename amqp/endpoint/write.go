@@ -15,8 +15,9 @@ const (
 	restAfter = 1500 * time.Millisecond
 )
 
-// write sends what the outbox holds, heartbeats, and reports. It ends when the connection is over, or when there is nothing to do for a
-// while: whoever has something for it then begins it anew (Outbox.signal), the clock included. An idle connection has no writer.
+// write sends what the outbox holds, heartbeats, and reports. It ends when the connection is over,
+// or when there is nothing to do for a while: whoever has something for it then begins it anew
+// (Outbox.signal), the clock included. An idle connection has no writer.
 func (c *Conn) write() {
 	if c.writeTurns() {
 		return
@@ -104,7 +105,8 @@ func (c *Conn) turn(events []session.Event, notices []Notice) error {
 	return nil
 }
 
-// rest has the writer called when something is due unasked, and answers whether it may go until then.
+// rest has the writer called when something is due unasked, and answers whether it may go until
+// then.
 func (c *Conn) rest() bool {
 	clock := &c.clock
 	idle := clock.ended || clock.now.Sub(clock.busy) >= restAfter
@@ -154,7 +156,11 @@ type pace struct {
 	calls time.Time   // when it does, or did last
 }
 
-func (p *pace) sent(now time.Time) { p.now, p.busy, p.wrote = now, now, now }
+func (p *pace) sent(now time.Time) {
+	p.now = now
+	p.busy = now
+	p.wrote = now
+}
 
 func (p *pace) heartbeatDue(interval time.Duration) bool {
 	return interval > 0 && p.now.Sub(p.wrote) >= interval/2
@@ -184,8 +190,8 @@ func (p *pace) due(interval time.Duration) time.Time {
 	return next
 }
 
-// call has the writer called at a time, or earlier: a timer that is set is left alone, since most of what it is set for is put off again
-// and again. Zero is for never.
+// call has the writer called at a time, or earlier: a timer that is set is left alone, since most
+// of what it is set for is put off again and again. Zero is for never.
 func (p *pace) call(at time.Time, out *Outbox) {
 	set := p.now.Before(p.calls)
 	switch {
@@ -202,7 +208,8 @@ func (p *pace) call(at time.Time, out *Outbox) {
 // WriteBytes is how much a Sender encodes before it writes it out, within one wake.
 const WriteBytes = 256 << 10
 
-// WriteOut writes what a Sender has encoded, unless writing has failed before, and answers the buffer for what comes next.
+// WriteOut writes what a Sender has encoded, unless writing has failed before, and answers the
+// buffer for what comes next.
 func WriteOut(w io.Writer, buf []byte, failed error) ([]byte, error) {
 	if len(buf) > 0 && failed == nil {
 		_, failed = w.Write(buf)

@@ -21,12 +21,14 @@ const (
 
 // Options bound a Listener. Zero values stand for no limit and no log.
 type Options struct {
-	// Open is how many connections there are, and Max how many the process's limit of open files leaves room for.
+	// Open is how many connections there are, and Max how many the process's limit of open files
+	// leaves room for.
 	Open, Max func() int
 	Logger    *slog.Logger
 }
 
-// Listener is a net.Listener whose Accept goes on after errors, and closes connections for which there is no room.
+// Listener is a net.Listener whose Accept goes on after errors, and closes connections for which
+// there is no room.
 type Listener struct {
 	net.Listener
 	o       Options
@@ -64,8 +66,9 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// wait lets some time pass after an error of Accept's: which of them last nobody can tell (accept(2) passes on errors of the
-// network and of a firewall, too). It answers false if the listener is closed meanwhile.
+// wait lets some time pass after an error of Accept's: which of them last nobody can tell
+// (accept(2) passes on errors of the network and of a firewall, too). It answers false if the
+// listener is closed meanwhile.
 func (l *Listener) wait(err error) bool {
 	if before, tell := l.failed.tell(time.Now()); tell {
 		l.o.Logger.Warn("cannot accept a connection; retrying", "error", err, "failures_before", before)
@@ -88,7 +91,8 @@ func (l *Listener) full() bool {
 		return false
 	}
 	if before, tell := l.crowded.tell(time.Now()); tell {
-		log := l.o.Logger.With("connections_max", limit, "open_files_max", FilesMax(), "refused_before", before, "remedy", limits.Connections.Remedy)
+		log := l.o.Logger.With("connections_max", limit, "open_files_max", FilesMax(),
+			"refused_before", before, "remedy", limits.Connections.Remedy)
 		limits.Connections.Report(log, fmt.Sprintf("the port %s, with %d connections", l.Addr(), limit))
 	}
 	return true
@@ -112,12 +116,14 @@ func (t *acceptError) tell(now time.Time) (before int, tell bool) {
 		t.unsaid++
 		return 0, false
 	}
-	before, t.told, t.unsaid = t.unsaid, now, 0
+	before = t.unsaid
+	t.told = now
+	t.unsaid = 0
 	return before, true
 }
 
-// FilesMax is how many files and sockets the process may have open: its soft limit, which the Go runtime raises to the hard
-// one at the start. 0 if the system does not tell.
+// FilesMax is how many files and sockets the process may have open: its soft limit, which the Go
+// runtime raises to the hard one at the start. 0 if the system does not tell.
 func FilesMax() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {

@@ -34,7 +34,10 @@ func (p *port) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *port) Close() error   { close(p.closed); return nil }
+func (p *port) Close() error {
+	close(p.closed)
+	return nil
+}
 func (p *port) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 7} }
 
 func TestNoErrorButAClosedListenerEndsAccept(t *testing.T) {
@@ -44,7 +47,9 @@ func TestNoErrorButAClosedListenerEndsAccept(t *testing.T) {
 		l := New(p, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		ours, theirs := net.Pipe()
 		defer ours.Close()
-		for _, e := range []error{syscall.ENOMEM, syscall.ENOBUFS, syscall.EPERM, syscall.ENETDOWN, syscall.EMFILE, errors.New("a firewall's")} {
+		for _, e := range []error{
+			syscall.ENOMEM, syscall.ENOBUFS, syscall.EPERM, syscall.ENETDOWN, syscall.EMFILE, errors.New("a firewall's"),
+		} {
 			p.come <- e
 		}
 		p.come <- theirs
@@ -75,7 +80,11 @@ func TestAConnectionForWhichThereIsNoRoomIsClosedAndTheLogNamesTheLimit(t *testi
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		p, open := newPort(), 2
-		l := New(p, Options{Open: func() int { return open }, Max: func() int { return 2 }, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		l := New(p, Options{
+			Open:   func() int { return open },
+			Max:    func() int { return 2 },
+			Logger: slog.New(slog.NewTextHandler(&log, nil)),
+		})
 		accepted := make(chan net.Conn)
 		go func() {
 			nc, _ := l.Accept()
@@ -88,7 +97,8 @@ func TestAConnectionForWhichThereIsNoRoomIsClosedAndTheLogNamesTheLimit(t *testi
 				t.Errorf("one too many hears %v, want its end", err)
 			}
 		}
-		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "LimitNOFILE") || !strings.Contains(log.String(), "connections_max=2") {
+		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "LimitNOFILE") ||
+			!strings.Contains(log.String(), "connections_max=2") {
 			t.Errorf("the log has not one line with limit and remedy:\n%s", log.String())
 		}
 		open = 1
@@ -112,7 +122,9 @@ func TestTheRuntimeHasRaisedTheSoftLimitOfOpenFiles(t *testing.T) {
 
 func TestAServersConnectionsAreCounted(t *testing.T) {
 	var c Count
-	for _, s := range []http.ConnState{http.StateNew, http.StateNew, http.StateNew, http.StateActive, http.StateIdle, http.StateClosed, http.StateHijacked} {
+	for _, s := range []http.ConnState{
+		http.StateNew, http.StateNew, http.StateNew, http.StateActive, http.StateIdle, http.StateClosed, http.StateHijacked,
+	} {
 		c.Note(nil, s)
 	}
 	if c.Open() != 1 {

@@ -17,8 +17,8 @@ const (
 	Anonymous = "ANONYMOUS"
 )
 
-// Mechanisms is what a server offers, in the form of connection.start: separated by spaces. EXTERNAL is for clients whose
-// certificate says who they are.
+// Mechanisms is what a server offers, in the form of connection.start: separated by spaces.
+// EXTERNAL is for clients whose certificate says who they are.
 func Mechanisms(certified bool) string {
 	if certified {
 		return Plain + " " + AMQPlain + " " + Anonymous + " " + External
@@ -39,8 +39,9 @@ type Credentials struct {
 	Mechanism      string
 }
 
-// Parse reads the initial response of a mechanism; certified is as for Mechanisms. The response of EXTERNAL is of no
-// interest: clients put all kinds of things there, and RabbitMQ does not look. Errors: ErrMechanism, ErrResponse.
+// Parse reads the initial response of a mechanism; certified is as for Mechanisms. The response of
+// EXTERNAL is of no interest: clients put all kinds of things there, and RabbitMQ does not look.
+// Errors: ErrMechanism, ErrResponse.
 func Parse(mechanism string, response []byte, certified bool) (Credentials, error) {
 	switch mechanism {
 	case External:
@@ -82,9 +83,11 @@ func amqplain(b []byte) (Credentials, error) {
 		s, isText := f.Value.(string)
 		switch f.Key {
 		case "LOGIN":
-			c.User, user = s, isText
+			c.User = s
+			user = isText
 		case "PASSWORD":
-			c.Password, password = s, isText
+			c.Password = s
+			password = isText
 		}
 	}
 	if !user || !password {

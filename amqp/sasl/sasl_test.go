@@ -15,7 +15,8 @@ func TestResponsesAreRead(t *testing.T) {
 		{"PLAIN", "\x00guest\x00secret", "guest", "secret"},
 		{"PLAIN", "guest\x00guest\x00secret", "guest", "secret"},
 		{"PLAIN", "\x00\x00", "", ""},
-		{"AMQPLAIN", table(message.Field{Key: "LOGIN", Value: "guest"}, message.Field{Key: "PASSWORD", Value: "secret"}), "guest", "secret"},
+		{"AMQPLAIN", table(message.Field{Key: "LOGIN", Value: "guest"}, message.Field{Key: "PASSWORD", Value: "secret"}),
+			"guest", "secret"},
 	} {
 		got, err := Parse(c.mechanism, []byte(c.response), false)
 		if err != nil || got != (Credentials{User: c.user, Password: c.password, Mechanism: c.mechanism}) {
@@ -36,7 +37,8 @@ func TestMalformedResponsesAreRefused(t *testing.T) {
 		{"51 another's identity", "PLAIN", "root\x00guest\x00guest", ErrResponse},
 		{"52 no keys", "AMQPLAIN", "", ErrResponse},
 		{"52 no password", "AMQPLAIN", table(message.Field{Key: "LOGIN", Value: "guest"}), ErrResponse},
-		{"52 login that is no string", "AMQPLAIN", table(message.Field{Key: "LOGIN", Value: int32(1)}, message.Field{Key: "PASSWORD", Value: "x"}), ErrResponse},
+		{"52 login that is no string", "AMQPLAIN",
+			table(message.Field{Key: "LOGIN", Value: int32(1)}, message.Field{Key: "PASSWORD", Value: "x"}), ErrResponse},
 		{"52 no table", "AMQPLAIN", "\x05LOGINS\xff\xff\xff\xff", ErrResponse},
 		{"53 not offered", "EXTERNAL", "", ErrMechanism},
 		{"53 names are exact", "plain", "\x00guest\x00guest", ErrMechanism},
@@ -53,7 +55,8 @@ func TestExternalIsForClientsWithACertificate(t *testing.T) {
 			t.Errorf("response %q: %+v, %v", response, got, err)
 		}
 	}
-	if with, without := Mechanisms(true), Mechanisms(false); with != "PLAIN AMQPLAIN ANONYMOUS EXTERNAL" || without != "PLAIN AMQPLAIN ANONYMOUS" {
+	if with, without := Mechanisms(true), Mechanisms(false); with != "PLAIN AMQPLAIN ANONYMOUS EXTERNAL" ||
+		without != "PLAIN AMQPLAIN ANONYMOUS" {
 		t.Errorf("offered %q with a certificate, %q without", with, without)
 	}
 }
@@ -77,7 +80,9 @@ func FuzzParse(f *testing.F) {
 		if err != nil || c.External {
 			return
 		}
-		encoded := map[string]string{AMQPlain: table(message.Field{Key: "LOGIN", Value: c.User}, message.Field{Key: "PASSWORD", Value: c.Password})}
+		encoded := map[string]string{
+			AMQPlain: table(message.Field{Key: "LOGIN", Value: c.User}, message.Field{Key: "PASSWORD", Value: c.Password}),
+		}
 		if !strings.Contains(c.User+c.Password, "\x00") {
 			encoded[Plain] = "\x00" + c.User + "\x00" + c.Password
 		}

@@ -10,11 +10,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// A queue that is bound to one of the broker's own exchanges is told at once how things stand, and of changes as they come:
-// amq.session has the keys hosts, generation and session (this one tells of the session that bound it); amq.failover, and
-// amq.qpid with the key cluster, tell of hosts in the way of Qpid.
+// A queue that is bound to one of the broker's own exchanges is told at once how things stand, and
+// of changes as they come: amq.session has the keys hosts, generation and session (this one tells
+// of the session that bound it); amq.failover, and amq.qpid with the key cluster, tell of hosts in
+// the way of Qpid.
 
-// AnnounceHosts is the message about the cluster's nodes that queues bound to an exchange of those are sent.
+// AnnounceHosts is the message about the cluster's nodes that queues bound to an exchange of those
+// are sent.
 func AnnounceHosts(exchange string, hosts []string) (key string, properties, body []byte) {
 	key = "hosts"
 	headers := message.Table{{Key: "x-session-hosts", Value: joinHosts(hosts)}}
@@ -48,7 +50,8 @@ func announcement(headers message.Table) []byte {
 	})
 }
 
-// bindAnnouncements binds a queue to an exchange of the broker's, and notes what it is to be told once that is done.
+// bindAnnouncements binds a queue to an exchange of the broker's, and notes what it is to be told
+// once that is done.
 func (r *receiver) bindAnnouncements(ch *channel, m *wire.QueueBind) *fault {
 	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
 		return fault

@@ -35,8 +35,9 @@ const (
 
 func (w purpose) ofName() bool { return w == wantName || w == wantNameQuietly }
 
-// answers is where the receiver notes what answers are to be made of, and learns the names of queues that the machine
-// chose: re-declared without a name, a named session's queue has the name that it had.
+// answers is where the receiver notes what answers are to be made of, and learns the names of
+// queues that the machine chose: re-declared without a name, a named session's queue has the name
+// that it had.
 type answers struct {
 	mu       sync.Mutex
 	expected map[uint16][]wanted
@@ -49,7 +50,9 @@ func (a *answers) expect(channel uint16, w wanted) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.expected == nil {
-		a.expected, a.names, a.learners = map[uint16][]wanted{}, map[uint16]string{}, map[uint16]func(){}
+		a.expected = map[uint16][]wanted{}
+		a.names = map[uint16]string{}
+		a.learners = map[uint16]func(){}
 	}
 	a.expected[channel] = append(a.expected[channel], w)
 }
@@ -62,7 +65,8 @@ func (a *answers) take(channel uint16, name string) (w wanted, ok bool) {
 	if len(list) == 0 {
 		return wanted{}, false
 	}
-	w, a.expected[channel] = list[0], list[1:]
+	w = list[0]
+	a.expected[channel] = list[1:]
 	if w.purpose.ofName() {
 		a.names[channel] = name
 		a.learnt(channel)
@@ -70,8 +74,9 @@ func (a *answers) take(channel uint16, name string) (w wanted, ok bool) {
 	return w, true
 }
 
-// name answers the name of the queue that the channel declared last without one, "" if it never will be known. While
-// the machine has not said it, ok is false, and learner is called when that may have changed. It must not block.
+// name answers the name of the queue that the channel declared last without one, "" if it never
+// will be known. While the machine has not said it, ok is false, and learner is called when that
+// may have changed. It must not block.
 func (a *answers) name(channel uint16, learner func()) (name string, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -89,8 +94,8 @@ func (a *answers) learnt(channel uint16) {
 	}
 }
 
-// drop forgets what was expected on a channel that is shut, or on which the machine has refused something: no answer
-// comes any more.
+// drop forgets what was expected on a channel that is shut, or on which the machine has refused
+// something: no answer comes any more.
 func (a *answers) drop(channel uint16) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -107,7 +107,8 @@ func TestTheEndOfAnAlarmEndsNoWait(t *testing.T) {
 }
 
 func TestAClientThatClosesDoesNotWaitUnlessItPublishedMeanwhile(t *testing.T) {
-	channelClose, connectionClose := frame(1, &wire.ChannelClose{}), frame(0, &wire.ConnectionClose{})
+	channelClose := frame(1, &wire.ChannelClose{})
+	connectionClose := frame(0, &wire.ConnectionClose{})
 	for _, c := range []struct {
 		name    string
 		between []byte
@@ -222,7 +223,8 @@ func TestOtherChannelsAreServedWhileADeclarationWaits(t *testing.T) {
 	})
 }
 
-// Whatever a channel waits for with its declaration, the connection is read: also where much comes behind it.
+// Whatever a channel waits for with its declaration, the connection is read: also where much comes
+// behind it.
 func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 	much := bytes.Repeat(published(1, strings.Repeat("x", 100_000)), blockedBytesMax/100_000+1)
 	for name, c := range map[string]struct {
@@ -298,12 +300,16 @@ func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *test
 	})
 }
 
-// However a connection ends, its waits do: Serve comes back, and synctest finds goroutines that are left.
+// However a connection ends, its waits do: Serve comes back, and synctest finds goroutines that are
+// left.
 func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.T) {
 	for name, end := range map[string]func(*peer){
 		"the client is gone": func(p *peer) { _ = p.nc.Close() },
 		"the client closes":  func(p *peer) { p.send(frame(0, &wire.ConnectionClose{})) },
-		"the broker closes":  func(p *peer) { p.conn.Close("drain"); p.send(frame(0, &wire.ConnectionCloseOk{})) },
+		"the broker closes": func(p *peer) {
+			p.conn.Close("drain")
+			p.send(frame(0, &wire.ConnectionCloseOk{}))
+		},
 		"the client's fault": func(p *peer) { p.send(frame(7, &wire.BasicCancel{}), frame(0, &wire.ConnectionCloseOk{})) },
 		"its channels closed": func(p *peer) {
 			p.send(frame(1, &wire.ChannelClose{}), frame(2, &wire.ChannelClose{}))
@@ -313,7 +319,10 @@ func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var flow session.Flow
-				p := connect(t, func(o *endpoint.Options) { o.Flow = &flow; vacating(make(chan struct{}))(o) })
+				p := connect(t, func(o *endpoint.Options) {
+					o.Flow = &flow
+					vacating(make(chan struct{}))(o)
+				})
 				p.open(0)
 				p.send(frame(2, &wire.ChannelOpen{}))
 				began := time.Now()
@@ -339,7 +348,11 @@ func TestChannelsThatAreClosedWhileTheyWaitLeaveNothingBehind(t *testing.T) {
 		waiting := 0
 		p := connect(t, func(o *endpoint.Options) {
 			o.Occupied = func(string, string) func(context.Context) {
-				return func(ctx context.Context) { waiting++; <-ctx.Done(); waiting-- }
+				return func(ctx context.Context) {
+					waiting++
+					<-ctx.Done()
+					waiting--
+				}
 			}
 		})
 		p.open(0)
@@ -379,7 +392,11 @@ func TestServeComesBackOnceNoWaitIsLeft(t *testing.T) {
 		over := false
 		p := connect(t, func(o *endpoint.Options) {
 			o.Occupied = func(string, string) func(context.Context) {
-				return func(ctx context.Context) { <-ctx.Done(); time.Sleep(time.Second); over = true }
+				return func(ctx context.Context) {
+					<-ctx.Done()
+					time.Sleep(time.Second)
+					over = true
+				}
 			}
 		})
 		p.open(0)

@@ -6,17 +6,18 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// blockedBytesMax is how much one connection may send, in bytes of frames, that has to wait before it is not read any
-// more: what a client publishes until it has heard that publishers have to wait. One that goes on regardless stops
-// itself.
+// blockedBytesMax is how much one connection may send, in bytes of frames, that has to wait before
+// it is not read any more: what a client publishes until it has heard that publishers have to wait.
+// One that goes on regardless stops itself.
 const blockedBytesMax = 1 << 20
 
 // blocked is what a connection keeps back: frames of channels that have to wait, in their order.
 //
-// While publishers have to wait a channel does from its first publish on, but for acknowledgements outside of a
-// transaction: they go ahead, for they make room, and nothing that a client can see depends on their place. A channel
-// whose declaration waits for its queue waits with all that comes behind it, and so does one with a command for a
-// queue whose name the machine has not said yet. Other channels are not touched.
+// While publishers have to wait a channel does from its first publish on, but for acknowledgements
+// outside of a transaction: they go ahead, for they make room, and nothing that a client can see
+// depends on their place. A channel whose declaration waits for its queue waits with all that comes
+// behind it, and so does one with a command for a queue whose name the machine has not said yet.
+// Other channels are not touched.
 type blocked struct {
 	channels []*channel // that wait
 	bytes    int
@@ -35,15 +36,16 @@ type waiting struct {
 	published bool   // behind the method
 }
 
-// hurry ends the wait of a client that closes: what becomes of its queue is of no interest any more, unless it has
-// published what is to follow the declaration.
+// hurry ends the wait of a client that closes: what becomes of its queue is of no interest any
+// more, unless it has published what is to follow the declaration.
 func (w *waiting) hurry() {
 	if w != nil && !w.published {
 		w.end()
 	}
 }
 
-// end has a declaration resume at once. What waits for a name goes on waiting: the machine will say it.
+// end has a declaration resume at once. What waits for a name goes on waiting: the machine will say
+// it.
 func (w *waiting) end() {
 	if w != nil && w.stop != nil {
 		w.stop()
@@ -86,8 +88,9 @@ func settles(id wire.ID) bool {
 	return id == wire.IDBasicAck || id == wire.IDBasicNack || id == wire.IDBasicReject
 }
 
-// awaits has a declaration wait, and its channel with it, if the queue is another connection's of which it is not
-// known whether it lives: a client that comes back at once would take a refusal for the last word.
+// awaits has a declaration wait, and its channel with it, if the queue is another connection's of
+// which it is not known whether it lives: a client that comes back at once would take a refusal for
+// the last word.
 func (r *receiver) awaits(ch *channel, m *wire.QueueDeclare) bool {
 	if ch.waited {
 		ch.waited = false
@@ -108,8 +111,9 @@ func (r *receiver) awaits(ch *channel, m *wire.QueueDeclare) bool {
 	return true
 }
 
-// awaitsName has a method wait, and its channel with it, that leaves out its queue's name where only the machine
-// knows it: a named session's queue that is declared without a name may be there already, under the name that it had.
+// awaitsName has a method wait, and its channel with it, that leaves out its queue's name where
+// only the machine knows it: a named session's queue that is declared without a name may be there
+// already, under the name that it had.
 func (r *receiver) awaitsName(ch *channel, m wire.Method) bool {
 	if !ch.unnamed || !r.grant.Named {
 		return false
@@ -127,7 +131,8 @@ func (r *receiver) awaitsName(ch *channel, m wire.Method) bool {
 		return true
 	}
 	if name != "" {
-		ch.lastQueue, ch.unnamed = name, false
+		ch.lastQueue = name
+		ch.unnamed = false
 	}
 	return false
 }
@@ -183,7 +188,8 @@ func (r *receiver) FlowChanged() {
 	r.closeLate()
 }
 
-// resume is called when a channel's method has waited long enough: it is taken now, whatever comes of it.
+// resume is called when a channel's method has waited long enough: it is taken now, whatever comes
+// of it.
 func (r *receiver) resume(ch *channel) {
 	r.release(ch)
 	r.closeLate()
@@ -222,7 +228,8 @@ func (r *receiver) letGo(ch *channel) {
 	r.blocked.channels = slices.DeleteFunc(r.blocked.channels, func(x *channel) bool { return x == ch })
 	r.blocked.bytes -= len(ch.blocked)
 	r.blocked.allFull = !r.opts.Flow.KeepBack(-len(ch.blocked))
-	ch.blocked, ch.waits = nil, nil
+	ch.blocked = nil
+	ch.waits = nil
 }
 
 // Leave forgets all that is kept back: the connection is over.

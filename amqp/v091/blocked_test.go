@@ -92,7 +92,8 @@ func TestAClientThatAnnouncedNothingIsHeldBackAndNotTold(t *testing.T) {
 
 func TestAcknowledgementsGoAheadOfPublishesThatAreHeldBack(t *testing.T) {
 	g := alarmed(t, 1, 2)
-	g.in(published(1, "a"), frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(1, &wire.BasicReject{DeliveryTag: 2}), frame(1, &wire.BasicNack{DeliveryTag: 3}))
+	g.in(published(1, "a"), frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(1, &wire.BasicReject{DeliveryTag: 2}),
+		frame(1, &wire.BasicNack{DeliveryTag: 3}))
 	if got := g.commands(); contains(got, "Settle") != 3 || len(got) != 3 {
 		t.Errorf("on the channel of the publish: %q, want three settlements", got)
 	}

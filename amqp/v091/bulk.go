@@ -2,8 +2,9 @@ package v091
 
 import "github.com/understudy-mq/understudy/amqp/v091/wire"
 
-// bulk hands the big frames of a big body at the start of b on as one fragment, from where they lie, and answers how many octets they were.
-// The frame that ends a body, and any that something may be wrong with, is left to go the way of all frames.
+// bulk hands the big frames of a big body at the start of b on as one fragment, from where they
+// lie, and answers how many octets they were. The frame that ends a body, and any that something
+// may be wrong with, is left to go the way of all frames.
 func (r *receiver) bulk(number uint16, b []byte) (n int) {
 	if r.phase != running || int(number) >= len(r.channels) {
 		return 0
@@ -25,11 +26,14 @@ func (r *receiver) bulk(number uint16, b []byte) (n int) {
 			break
 		}
 		r.received(a, uint64(len(f.Payload)))
-		pieces, n, room = append(pieces, f.Payload), n+w, room-uint64(len(f.Payload))
+		pieces = append(pieces, f.Payload)
+		n += w
+		room -= uint64(len(f.Payload))
 	}
 	if n > 0 {
 		r.session.FragmentOf(number, pieces)
-		a.fragmented, a.body = true, a.body[:0]
+		a.fragmented = true
+		a.body = a.body[:0]
 	}
 	return n
 }

@@ -20,7 +20,8 @@ type joining struct {
 }
 
 func (j *joining) Fragment(channel uint16, piece []byte) {
-	j.parts[channel], j.largest = append(j.parts[channel], piece...), max(j.largest, len(piece))
+	j.parts[channel] = append(j.parts[channel], piece...)
+	j.largest = max(j.largest, len(piece))
 }
 
 func (j *joining) FragmentOf(channel uint16, pieces [][]byte) {
@@ -61,7 +62,8 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 		}
 		g.in(read)
 		if !slices.EqualFunc(j.bodies[:], bodies[:], bytes.Equal) || j.largest > fragmentBytes || j.bulk == 0 || g.recv.content.bytes != 0 {
-			t.Errorf("seed %d: other bodies, or a fragment of %d octets, %d in bulk, %d octets still counted", seed, j.largest, j.bulk, g.recv.content.bytes)
+			t.Errorf("seed %d: other bodies, or a fragment of %d octets, %d in bulk, %d octets still counted",
+				seed, j.largest, j.bulk, g.recv.content.bytes)
 		}
 	}
 }
@@ -69,7 +71,8 @@ func TestBigBodiesAreWholeWhateverTheirFramesAndReads(t *testing.T) {
 func TestBigFramesKeepEveryBound(t *testing.T) {
 	const size = 100_000
 	begun := func(c uint16, frames int) []byte {
-		return slices.Concat(frame(c, &wire.BasicPublish{}), header(c, 6*size+1), bytes.Repeat(wire.AppendBody(nil, c, make([]byte, size)), frames))
+		return slices.Concat(frame(c, &wire.BasicPublish{}), header(c, 6*size+1),
+			bytes.Repeat(wire.AppendBody(nil, c, make([]byte, size)), frames))
 	}
 	var channels []uint16
 	var tooMany []byte

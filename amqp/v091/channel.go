@@ -49,7 +49,8 @@ func (r *receiver) refuseChannel(number uint16, f *fault) {
 	r.content.drop(&ch.content)
 	r.closeChannel(number, f)
 	r.shared.gone.add(number)
-	ch.state, ch.lastQueue = refused, ""
+	ch.state = refused
+	ch.lastQueue = ""
 }
 
 // closeChannel closes a channel in the state machine, so that the reply follows those of earlier
@@ -107,7 +108,11 @@ func (r *receiver) closedChannelFrame(f *wire.Frame) *fault {
 	ch := r.channel(f.Channel)
 	r.shared.failed.remove(f.Channel)
 	r.shared.gone.remove(f.Channel)
-	ch.state, ch.lastQueue, ch.replies, ch.transacted, ch.waited = open, "", replies{}, false, false
+	ch.state = open
+	ch.lastQueue = ""
+	ch.replies = replies{}
+	ch.transacted = false
+	ch.waited = false
 	r.shared.Channels.Add(1)
 	r.session.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: f.Channel}})
 	return nil
@@ -137,7 +142,9 @@ func (r *receiver) shut(ch *channel) {
 	r.letGo(ch)
 	r.shared.failed.remove(ch.number)
 	r.shared.gone.add(ch.number)
-	ch.state, ch.lastQueue, ch.acked = closed, "", 0
+	ch.state = closed
+	ch.lastQueue = ""
+	ch.acked = 0
 	r.shared.answers.drop(ch.number)
 	r.shared.Channels.Add(-1)
 }
@@ -235,7 +242,8 @@ func (r *receiver) settle(ch *channel, o entry.Outcome, multiple bool, tag uint6
 			return
 		}
 	}
-	settled, delivered := uint64(1), r.shared.delivered.Load()
+	settled := uint64(1)
+	delivered := r.shared.delivered.Load()
 	switch {
 	case multiple && tag == 0:
 		settled = delivered

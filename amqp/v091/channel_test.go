@@ -18,7 +18,13 @@ func reply(channel uint16, k entry.Kind) session.Event {
 }
 
 func refused404(channel uint16) session.Event {
-	return session.Event{Kind: core.EffectRefused, Command: entry.KindQueueDeclare, Code: core.CodeNotFound, Text: "no queue 'q' in vhost '/'", Channel: channel}
+	return session.Event{
+		Kind:    core.EffectRefused,
+		Command: entry.KindQueueDeclare,
+		Code:    core.CodeNotFound,
+		Text:    "no queue 'q' in vhost '/'",
+		Channel: channel,
+	}
 }
 
 // each case feeds frames to a connection with channel 1 open.
@@ -42,19 +48,42 @@ func TestMethodsBecomeCommands(t *testing.T) {
 	}{
 		{&wire.ConfirmSelect{NoWait: true}, "ConfirmSelect Channel=1 NoWait=true"},
 		{&wire.BasicQos{PrefetchCount: 65535, Global: true}, "Qos Channel=1 Prefetch=65535 Global=true"},
-		{&wire.ExchangeDeclare{Exchange: "e", Type: "topic", Passive: true, Durable: true, AutoDelete: true, Internal: true, NoWait: true, Arguments: table},
+		{&wire.ExchangeDeclare{
+			Exchange:   "e",
+			Type:       "topic",
+			Passive:    true,
+			Durable:    true,
+			AutoDelete: true,
+			Internal:   true,
+			NoWait:     true,
+			Arguments:  table,
+		},
 			`ExchangeDeclare Channel=1 Name="e" Type="topic" Passive=true Durable=true AutoDelete=true Internal=true NoWait=true Arguments="\x01kt\x01"`},
 		{&wire.ExchangeDelete{Exchange: "e", IfUnused: true, NoWait: true}, `ExchangeDelete Channel=1 Name="e" IfUnused=true NoWait=true`},
 		{&wire.ExchangeBind{Destination: "d", Source: "s", RoutingKey: "k", NoWait: true, Arguments: table},
 			`ExchangeBind Channel=1 Destination="d" Source="s" Key="k" NoWait=true Arguments="\x01kt\x01"`},
-		{&wire.ExchangeUnbind{Destination: "d", Source: "s", RoutingKey: "k"}, `ExchangeUnbind Channel=1 Destination="d" Source="s" Key="k"`},
+		{&wire.ExchangeUnbind{
+			Destination: "d",
+			Source:      "s",
+			RoutingKey:  "k",
+		}, `ExchangeUnbind Channel=1 Destination="d" Source="s" Key="k"`},
 		{&wire.QueueDeclare{Queue: "q", Passive: true, Durable: true, Exclusive: true, AutoDelete: true, NoWait: true, Arguments: table},
 			`QueueDeclare Channel=1 Name="q" Passive=true Durable=true Exclusive=true AutoDelete=true NoWait=true Arguments="\x01kt\x01"`},
 		{&wire.QueueDeclare{}, `QueueDeclare Channel=1 Name="amq.gen-name1" Generated=true`},
 		{&wire.QueueDeclare{Passive: true}, `QueueDeclare Channel=1 Passive=true`},
-		{&wire.QueueDelete{Queue: "q", IfUnused: true, IfEmpty: true, NoWait: true}, `QueueDelete Channel=1 Name="q" IfUnused=true IfEmpty=true NoWait=true`},
+		{&wire.QueueDelete{
+			Queue:    "q",
+			IfUnused: true,
+			IfEmpty:  true,
+			NoWait:   true,
+		}, `QueueDelete Channel=1 Name="q" IfUnused=true IfEmpty=true NoWait=true`},
 		{&wire.QueuePurge{Queue: "q", NoWait: true}, `QueuePurge Channel=1 Name="q" NoWait=true`},
-		{&wire.QueueBind{Queue: "q", Exchange: "e", RoutingKey: "k", NoWait: true}, `QueueBind Channel=1 Destination="q" Source="e" Key="k" NoWait=true`},
+		{&wire.QueueBind{
+			Queue:      "q",
+			Exchange:   "e",
+			RoutingKey: "k",
+			NoWait:     true,
+		}, `QueueBind Channel=1 Destination="q" Source="e" Key="k" NoWait=true`},
 		{&wire.QueueUnbind{Queue: "q", Exchange: "e", RoutingKey: "k"}, `QueueUnbind Channel=1 Destination="q" Source="e" Key="k"`},
 		{&wire.BasicConsume{Queue: "q", ConsumerTag: "t", NoLocal: true, NoAck: true, Exclusive: true, NoWait: true},
 			`Consume Channel=1 Queue="q" Tag="t" NoLocal=true NoAck=true Exclusive=true NoWait=true`},
@@ -91,7 +120,10 @@ func TestRepliesBecomeMethods(t *testing.T) {
 		{reply(1, entry.KindQueueBind), "1 QueueBindOk"},
 		{reply(1, entry.KindQueueUnbind), "1 QueueUnbindOk"},
 		{reply(1, entry.KindRecover), "1 BasicRecoverOk"},
-		{session.Event{Kind: core.EffectReply, Command: entry.KindQueueDeclare, Channel: 1, Name: "q", Messages: 3, Consumers: 4}, `1 QueueDeclareOk Queue="q" MessageCount=3 ConsumerCount=4`},
+		{
+			session.Event{Kind: core.EffectReply, Command: entry.KindQueueDeclare, Channel: 1, Name: "q", Messages: 3, Consumers: 4},
+			`1 QueueDeclareOk Queue="q" MessageCount=3 ConsumerCount=4`,
+		},
 		{session.Event{Kind: core.EffectReply, Command: entry.KindQueueDelete, Channel: 1, Messages: 3}, "1 QueueDeleteOk MessageCount=3"},
 		{session.Event{Kind: core.EffectReply, Command: entry.KindQueuePurge, Channel: 1, Messages: 3}, "1 QueuePurgeOk MessageCount=3"},
 		{session.Event{Kind: core.EffectReply, Command: entry.KindConsume, Channel: 1, Name: "t"}, `1 BasicConsumeOk ConsumerTag="t"`},
@@ -117,31 +149,42 @@ func TestFaultsOfMethodsCloseTheConnection(t *testing.T) {
 		in   []byte
 		want string
 	}{
-		{"06 frame length of 4 GiB", []byte{1, 0, 1, 0xff, 0xff, 0xff, 0xff}, `ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,4294967295,131072}"`},
-		{"07 wrong end octet", append(raw(8, 0, nil)[:7], 0), `ReplyCode=501 ReplyText="FRAME_ERROR - type 8, all octets = <<>>: {invalid_frame_end_marker,0}"`},
+		{"06 frame length of 4 GiB", []byte{1, 0, 1, 0xff, 0xff, 0xff, 0xff},
+			`ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,4294967295,131072}"`},
+		{"07 wrong end octet", append(raw(8, 0, nil)[:7], 0),
+			`ReplyCode=501 ReplyText="FRAME_ERROR - type 8, all octets = <<>>: {invalid_frame_end_marker,0}"`},
 		{"08 unknown frame type", raw(7, 1, nil), "ReplyCode=501"},
 		{"B6 heartbeat on channel 1", raw(8, 1, nil), "ReplyCode=505"},
-		{"11 method on a channel never opened", frame(2, &wire.QueueDeclare{}), `ReplyCode=504 ReplyText="CHANNEL_ERROR - expected 'channel.open'" ClassID=50 MethodID=10`},
+		{"11 method on a channel never opened", frame(2, &wire.QueueDeclare{}),
+			`ReplyCode=504 ReplyText="CHANNEL_ERROR - expected 'channel.open'" ClassID=50 MethodID=10`},
 		{"11 content on a channel never opened", bodyOf(2, "x"), "ReplyCode=504"},
 		{"11 close-ok on a channel never opened", frame(2, &wire.ChannelCloseOk{}), "ReplyCode=504"},
-		{"12 channel above channel_max", frame(2048, &wire.ChannelOpen{}), `ReplyCode=504 ReplyText="CHANNEL_ERROR - channel number 2048 is higher than the negotiated channel_max (2047)" ClassID=20 MethodID=10`},
-		{"B14 channel.open twice", frame(1, &wire.ChannelOpen{}), `ReplyCode=504 ReplyText="CHANNEL_ERROR - second 'channel.open' seen" ClassID=20 MethodID=10`},
-		{"19 field table longer than the frame", raw(1, 1, []byte{0, 50, 0, 10, 0, 0, 1, 'q', 0, 0xff, 0xff, 0xff, 0xff}), "SYNTAX_ERROR - queue.declare: arguments are truncated"},
-		{"19 value longer than the field table", frame(1, &wire.QueueDeclare{Queue: "q", Arguments: []byte{1, 'k', 'S', 0x7f, 0xff, 0xff, 0xff}}), "ReplyCode=502"},
+		{"12 channel above channel_max", frame(2048, &wire.ChannelOpen{}),
+			`ReplyCode=504 ReplyText="CHANNEL_ERROR - channel number 2048 is higher than the negotiated channel_max (2047)" ClassID=20 MethodID=10`},
+		{"B14 channel.open twice", frame(1, &wire.ChannelOpen{}),
+			`ReplyCode=504 ReplyText="CHANNEL_ERROR - second 'channel.open' seen" ClassID=20 MethodID=10`},
+		{"19 field table longer than the frame", raw(1, 1, []byte{0, 50, 0, 10, 0, 0, 1, 'q', 0, 0xff, 0xff, 0xff, 0xff}),
+			"SYNTAX_ERROR - queue.declare: arguments are truncated"},
+		{"19 value longer than the field table",
+			frame(1, &wire.QueueDeclare{Queue: "q", Arguments: []byte{1, 'k', 'S', 0x7f, 0xff, 0xff, 0xff}}), "ReplyCode=502"},
 		{"20 table nested without end", frame(1, &wire.QueueDeclare{Queue: "q", Arguments: deep}), "ReplyCode=502"},
 		{"21 table of ever so many voids", frame(1, &wire.QueueDeclare{Queue: "q", Arguments: voids}), "ReplyCode=502"},
-		{"A18 routing key whose length wrapped", raw(1, 1, long), `ReplyCode=501 ReplyText="FRAME_ERROR - basic.publish: unexpected bytes after the last argument" ClassID=60 MethodID=40`},
-		{"unknown method", raw(1, 1, []byte{0, 99, 0, 99}), `ReplyCode=503 ReplyText="COMMAND_INVALID - unimplemented method" ClassID=99 MethodID=99`},
+		{"A18 routing key whose length wrapped", raw(1, 1, long),
+			`ReplyCode=501 ReplyText="FRAME_ERROR - basic.publish: unexpected bytes after the last argument" ClassID=60 MethodID=40`},
+		{"unknown method", raw(1, 1, []byte{0, 99, 0, 99}),
+			`ReplyCode=503 ReplyText="COMMAND_INVALID - unimplemented method" ClassID=99 MethodID=99`},
 		{"unknown method of the connection", raw(1, 0, []byte{0, 99, 0, 99}), "COMMAND_INVALID - unimplemented method"},
 		{"server's own method", frame(1, &wire.BasicDeliver{}), "COMMAND_INVALID - unimplemented method"},
 		{"connection method on a channel", frame(1, &wire.ConnectionOpen{}), "COMMAND_INVALID - unimplemented method"},
-		{"channel method on channel 0", frame(0, &wire.QueueDeclare{}), `ReplyCode=504 ReplyText="CHANNEL_ERROR - unexpected method in connection state running"`},
+		{"channel method on channel 0", frame(0, &wire.QueueDeclare{}),
+			`ReplyCode=504 ReplyText="CHANNEL_ERROR - unexpected method in connection state running"`},
 		{"channel.open on channel 0", frame(0, &wire.ChannelOpen{}), "ReplyCode=504"},
 		{"content on channel 0", bodyOf(0, "x"), "ReplyCode=505"},
 		{"method frame of nothing", raw(1, 1, nil), "ReplyCode=501"},
 		{"close-ok without a close", frame(1, &wire.ChannelCloseOk{}), "ReplyCode=503"},
 		{"connection.close-ok without a close", frame(0, &wire.ConnectionCloseOk{}), "ReplyCode=503"},
-		{"prefetch_size", frame(1, &wire.BasicQos{PrefetchSize: 9}), `ReplyCode=540 ReplyText="NOT_IMPLEMENTED - prefetch_size!=0 (9)" ClassID=60 MethodID=10`},
+		{"prefetch_size", frame(1, &wire.BasicQos{PrefetchSize: 9}),
+			`ReplyCode=540 ReplyText="NOT_IMPLEMENTED - prefetch_size!=0 (9)" ClassID=60 MethodID=10`},
 		{"immediate", frame(1, &wire.BasicPublish{Immediate: true}), `NOT_IMPLEMENTED - immediate=true`},
 		{"flow off", frame(1, &wire.ChannelFlow{}), `NOT_IMPLEMENTED - active=false`},
 		{"recover without requeue", frame(1, &wire.BasicRecover{}), `NOT_IMPLEMENTED - requeue=false`},
@@ -171,7 +214,8 @@ func TestWhatCameBeforeAFaultCounts(t *testing.T) {
 		if err := g.recv.Flush(); err != nil {
 			t.Fatal(err)
 		}
-		want(t, name, g.commands(), `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`, "Settle 1 outcome=0 multiple=false 1..1")
+		want(t, name, g.commands(), `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`,
+			"Settle 1 outcome=0 multiple=false 1..1")
 	}
 }
 
@@ -188,8 +232,10 @@ func TestMethodsThatAreAnsweredOnTheSpot(t *testing.T) {
 func TestWhatTheEndpointAnswersKeepsItsPlaceAmongTheMachinesAnswers(t *testing.T) {
 	g := opened(t, 1)
 	g.in(frame(1, &wire.ChannelFlow{Active: true}), frame(1, &wire.BasicQos{}), frame(1, &wire.AccessRequest{Realm: "/data"}))
-	want(t, "answers", g.tell(status(1), reply(1, entry.KindQos), status(1)), "1 ChannelFlowOk Active=true", "1 BasicQosOk", "1 AccessRequestOk Ticket=1")
-	g.in(frame(1, &wire.QueueDeclare{Queue: "q"}), frame(1, &wire.QueueBind{Queue: "q", Exchange: "e"}), frame(1, &wire.ChannelFlow{Active: true}))
+	want(t, "answers", g.tell(status(1), reply(1, entry.KindQos), status(1)),
+		"1 ChannelFlowOk Active=true", "1 BasicQosOk", "1 AccessRequestOk Ticket=1")
+	g.in(frame(1, &wire.QueueDeclare{Queue: "q"}), frame(1, &wire.QueueBind{Queue: "q", Exchange: "e"}),
+		frame(1, &wire.ChannelFlow{Active: true}))
 	want(t, "answers of every kind", g.tell(reply(1, entry.KindQueueDeclare), reply(1, entry.KindQueueBind), status(1)),
 		"1 QueueDeclareOk", "1 QueueBindOk", "1 ChannelFlowOk Active=true")
 	g.out.Push([]session.Event{refused404(1)}) // not sent yet
@@ -217,11 +263,13 @@ func TestEmptyQueueNameIsTheOneDeclaredLast(t *testing.T) {
 
 func TestEmptyQueueNameWithoutADeclaredQueueIsNotFound(t *testing.T) {
 	for _, m := range []wire.Method{
-		&wire.QueueBind{Exchange: "e"}, &wire.QueueUnbind{Exchange: "e"}, &wire.QueuePurge{}, &wire.QueueDelete{}, &wire.BasicGet{}, &wire.BasicConsume{},
+		&wire.QueueBind{Exchange: "e"}, &wire.QueueUnbind{Exchange: "e"}, &wire.QueuePurge{},
+		&wire.QueueDelete{}, &wire.BasicGet{}, &wire.BasicConsume{},
 	} {
 		g := opened(t, 1)
 		got := g.in(frame(1, m))
-		if len(got) != 1 || !strings.HasPrefix(got[0], `1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no previously declared queue"`) {
+		if len(got) != 1 || !strings.HasPrefix(got[0],
+			`1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no previously declared queue"`) {
 			t.Errorf("%s: %q", m.ID(), got)
 		}
 		want(t, "the channel is closed in the machine", g.commands(), "ChannelClose Channel=1 Reply=true")
@@ -231,7 +279,8 @@ func TestEmptyQueueNameWithoutADeclaredQueueIsNotFound(t *testing.T) {
 func Test22_NamesOfAnyScriptAndOpaqueRoutingKeysAreTaken(t *testing.T) {
 	g := opened(t, 1)
 	name := strings.Repeat("\U0001F430", 63) + "\r\n"
-	want(t, "frames", g.in(frame(1, &wire.QueueDeclare{Queue: name}), frame(1, &wire.QueueBind{Queue: name, Exchange: "e", RoutingKey: "\x00\xff"}),
+	want(t, "frames", g.in(frame(1, &wire.QueueDeclare{Queue: name}),
+		frame(1, &wire.QueueBind{Queue: name, Exchange: "e", RoutingKey: "\x00\xff"}),
 		publish(1, "e", "\x00\xff", "")))
 	if n := len(g.commands()); n != 3 {
 		t.Errorf("%d commands", n)
@@ -246,7 +295,13 @@ func TestRefusalOfTheMachineClosesTheChannel(t *testing.T) {
 
 func TestHardRefusalOfTheMachineClosesTheConnection(t *testing.T) {
 	g := opened(t, 1)
-	e := session.Event{Kind: core.EffectRefused, Command: entry.KindConsume, Code: core.CodeNotAllowed, Text: "attempt to reuse consumer tag 't'", Channel: 1}
+	e := session.Event{
+		Kind:    core.EffectRefused,
+		Command: entry.KindConsume,
+		Code:    core.CodeNotAllowed,
+		Text:    "attempt to reuse consumer tag 't'",
+		Channel: 1,
+	}
 	want(t, "close", g.tell(e, reply(1, entry.KindQos)),
 		`0 ConnectionClose ReplyCode=530 ReplyText="NOT_ALLOWED - attempt to reuse consumer tag 't'" ClassID=60 MethodID=20`)
 	want(t, "what follows is discarded", g.in(frame(1, &wire.QueueDeclare{Queue: "q"}), frame(0, &wire.ConnectionCloseOk{})))
@@ -260,7 +315,8 @@ func TestB12_FramesInFlightToARefusedChannelAreDiscarded(t *testing.T) {
 	g := opened(t, 1, 2)
 	g.tell(refused404(1))
 	g.in(publish(1, "", "q", "lost"), frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(1, &wire.BasicQos{PrefetchSize: 1}),
-		frame(1, &wire.ChannelFlow{}), raw(1, 1, []byte{0, 60, 0, 80}), bodyOf(1, "x"), frame(2, &wire.BasicGet{Queue: "q"}), frame(1, &wire.ChannelCloseOk{}))
+		frame(1, &wire.ChannelFlow{}), raw(1, 1, []byte{0, 60, 0, 80}), bodyOf(1, "x"),
+		frame(2, &wire.BasicGet{Queue: "q"}), frame(1, &wire.ChannelCloseOk{}))
 	want(t, "commands", g.commands(), `Get Channel=2 Queue="q"`, "ChannelClose Channel=1")
 }
 
@@ -269,7 +325,8 @@ func TestB13_ChannelIsOpenedAnewAfterCloseOk(t *testing.T) {
 	g.tell(refused404(1))
 	want(t, "frames", g.in(frame(1, &wire.ChannelCloseOk{}), frame(1, &wire.ChannelOpen{})))
 	want(t, "commands", g.commands(), "ChannelClose Channel=1", "ChannelOpen Channel=1")
-	want(t, "events of the channel before are not told", g.tell(reply(1, entry.KindQos), reply(1, entry.KindChannelOpen), reply(1, entry.KindQos)),
+	want(t, "events of the channel before are not told",
+		g.tell(reply(1, entry.KindQos), reply(1, entry.KindChannelOpen), reply(1, entry.KindQos)),
 		"1 ChannelOpenOk", "1 BasicQosOk")
 }
 
@@ -315,7 +372,8 @@ func TestARefusalOfTheEndpointComesBehindTheAnswersToWhatWasSentBefore(t *testin
 		`1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no previously declared queue" ClassID=60 MethodID=70`)
 }
 
-// The client has answered a refusal and opened the channel again, with a fault right behind, before the machine has opened it.
+// The client has answered a refusal and opened the channel again, with a fault right behind, before
+// the machine has opened it.
 func TestARefusalOnAChannelThatIsBeingOpenedAgainIsTold(t *testing.T) {
 	g := opened(t, 1)
 	g.tell(refused404(1))
@@ -350,7 +408,8 @@ func TestClosedChannelTakesOnlyAnOpen(t *testing.T) {
 
 func TestConnectionCloseEndsTheSessionBeforeItIsAnswered(t *testing.T) {
 	g := opened(t, 1)
-	got := g.in(frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(0, &wire.ConnectionClose{ReplyCode: 200}), frame(1, &wire.BasicAck{DeliveryTag: 2}))
+	got := g.in(frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(0, &wire.ConnectionClose{ReplyCode: 200}),
+		frame(1, &wire.BasicAck{DeliveryTag: 2}))
 	want(t, "answer", got, "0 ConnectionCloseOk")
 	want(t, "commands", g.commands(), "Settle 1 outcome=0 multiple=false 1..1")
 	if g.session.ended != "end" || g.recv.phase != finished {

@@ -2,7 +2,8 @@ package v091
 
 import "sync"
 
-// closes is why channels are being closed, for the answers that the machine will give: nil where the client asked for it.
+// closes is why channels are being closed, for the answers that the machine will give: nil where
+// the client asked for it.
 type closes struct {
 	mu       sync.Mutex
 	expected map[uint16][]*fault

@@ -78,12 +78,27 @@ type Options struct {
 func (o *Options) EnsureDefaults() {
 	e := o.endpoint()
 	*o = Options{
-		Attach: o.Attach, Authenticate: e.Authenticate, Certified: e.Certified, Occupied: e.Occupied, Flow: e.Flow,
-		MaxMessageBytes: e.MaxMessageBytes, AssemblyBytes: assembliesBuffered * e.MaxMessageBytes,
-		ChannelMax: cmp.Or(o.ChannelMax, channelMax), FrameMax: cmp.Or(o.FrameMax, frameMax), Heartbeat: cmp.Or(o.Heartbeat, heartbeatInterval),
-		HandshakeTimeout: e.HandshakeTimeout, CloseTimeout: e.CloseTimeout, LoginDelay: e.LoginDelay, OccupiedWait: e.OccupiedWait,
-		Product: e.Product, Version: e.Version, Platform: e.Platform,
-		ClusterName: e.ClusterName, Announce: e.Announce, Hosts: e.Hosts, Logger: e.Logger,
+		Attach:           o.Attach,
+		Authenticate:     e.Authenticate,
+		Certified:        e.Certified,
+		Occupied:         e.Occupied,
+		Flow:             e.Flow,
+		MaxMessageBytes:  e.MaxMessageBytes,
+		AssemblyBytes:    assembliesBuffered * e.MaxMessageBytes,
+		ChannelMax:       cmp.Or(o.ChannelMax, channelMax),
+		FrameMax:         cmp.Or(o.FrameMax, frameMax),
+		Heartbeat:        cmp.Or(o.Heartbeat, heartbeatInterval),
+		HandshakeTimeout: e.HandshakeTimeout,
+		CloseTimeout:     e.CloseTimeout,
+		LoginDelay:       e.LoginDelay,
+		OccupiedWait:     e.OccupiedWait,
+		Product:          e.Product,
+		Version:          e.Version,
+		Platform:         e.Platform,
+		ClusterName:      e.ClusterName,
+		Announce:         e.Announce,
+		Hosts:            e.Hosts,
+		Logger:           e.Logger,
 	}
 }
 

@@ -26,7 +26,8 @@ var defaultProposal = proposal{channelMax, frameMax, heartbeatInterval}
 // New makes what a connection speaks whose protocol header, Header or HeaderOld, has been read.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	sh := newShared(c.Status())
-	receiver, sender := newReceiver(opts, c.Log(), c, c.Outbox(), sh), newSender(opts, c.Log(), sh, c.Session, c.Announce, c)
+	receiver := newReceiver(opts, c.Log(), c, c.Outbox(), sh)
+	sender := newSender(opts, c.Log(), sh, c.Session, c.Announce, c)
 	receiver.readers, sender.readers = c.Readers(), c.Readers()
 	sender.traced = c.Traced()
 	return endpoint.Protocol{

@@ -21,7 +21,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// peer is a client of a Conn, over a connection in memory. It reads at once whatever comes, until it is told to stop.
+// peer is a client of a Conn, over a connection in memory. It reads at once whatever comes, until
+// it is told to stop.
 type peer struct {
 	t       *testing.T
 	nc      net.Conn
@@ -272,7 +273,11 @@ func TestRefusedLoginIsAnsweredAfterADelay(t *testing.T) {
 			p.taken()
 			login := startOk("guest", "wrong")
 			if malformed {
-				login = frame(0, &wire.ConnectionStartOk{ClientProperties: clientProperties(true), Mechanism: "PLAIN", Response: []byte("x")})
+				login = frame(0, &wire.ConnectionStartOk{
+					ClientProperties: clientProperties(true),
+					Mechanism:        "PLAIN",
+					Response:         []byte("x"),
+				})
 			}
 			p.send(login)
 			want(t, "at once", p.taken())
@@ -398,7 +403,10 @@ func TestBrokerClosesWithItsReason(t *testing.T) {
 }
 
 func TestClientThatHasNotOpenedIsCutWithoutAWord(t *testing.T) {
-	for name, frames := range map[string][][]byte{"before the login": nil, "after the login": {startOk("guest", "guest"), tuneOk(0, 0, 0)}} {
+	for name, frames := range map[string][][]byte{
+		"before the login": nil,
+		"after the login":  {startOk("guest", "guest"), tuneOk(0, 0, 0)},
+	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := connect(t, nil)

@@ -12,8 +12,8 @@ import (
 // selectorArguments are the names under which clients and other brokers pass a consumer's selector.
 var selectorArguments = []string{"x-selector", "selector", "x-jms-selector", "x-filter-jms-selector"}
 
-// checkConsumeArguments refuses arguments that ask for other deliveries than the consumer would get.
-// The machine checks those that depend on the queue. All others are labels, as in RabbitMQ.
+// checkConsumeArguments refuses arguments that ask for other deliveries than the consumer would
+// get. The machine checks those that depend on the queue. All others are labels, as in RabbitMQ.
 func checkConsumeArguments(m *wire.BasicConsume) *fault {
 	arguments, _ := message.ParseTable(m.Arguments) // checkTable has passed them
 	for _, f := range arguments {

@@ -93,8 +93,10 @@ func (r *receiver) beginPublish(ch *channel, args []byte) *fault {
 		return refuse(core.CodeNotImplemented, m.ID(), "immediate=true")
 	}
 	a := &ch.content
-	a.state, a.mandatory = awaitHeader, m.Mandatory
-	a.exchange, a.key = uint8(len(m.Exchange)), uint8(len(m.RoutingKey))
+	a.state = awaitHeader
+	a.mandatory = m.Mandatory
+	a.exchange = uint8(len(m.Exchange))
+	a.key = uint8(len(m.RoutingKey))
 	a.names = append(append(a.names[:0], m.Exchange...), m.RoutingKey...)
 	return nil
 }
@@ -111,7 +113,8 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 		return refuse(core.CodeSyntaxError, id, "content header: %v", err)
 	}
 	if h.Class != classBasic {
-		return refuse(core.CodeUnexpectedFrame, id, "expected content header for class %d, got one for class %d instead", classBasic, h.Class)
+		return refuse(core.CodeUnexpectedFrame, id, "expected content header for class %d, got one for class %d instead",
+			classBasic, h.Class)
 	}
 	if h.Weight != 0 {
 		return refuse(core.CodeFrameError, id, "content header with weight %d, expected 0", h.Weight)
@@ -120,7 +123,8 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 		return refuse(core.CodeSyntaxError, id, "content header: %v", err)
 	}
 	if h.BodySize > r.opts.MaxMessageBytes {
-		return refuse(core.CodePreconditionFailed, id, "message size %d is larger than configured max size %d", h.BodySize, r.opts.MaxMessageBytes)
+		return refuse(core.CodePreconditionFailed, id, "message size %d is larger than configured max size %d",
+			h.BodySize, r.opts.MaxMessageBytes)
 	}
 	if fault := r.checkProperties(h.Properties); fault != nil {
 		return fault
@@ -131,7 +135,8 @@ func (r *receiver) headerFrame(ch *channel, payload []byte) *fault {
 			return fault
 		}
 	}
-	a.state, a.size = awaitBody, h.BodySize
+	a.state = awaitBody
+	a.size = h.BodySize
 	a.names = append(a.names, h.Properties...)
 	if a.size == 0 {
 		r.finishPublish(ch, nil)
@@ -184,12 +189,14 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	}
 	r.received(a, n)
 	if a.body == nil {
-		a.body, r.content.spare = r.content.spare[:0], nil
+		a.body = r.content.spare[:0]
+		r.content.spare = nil
 	}
 	for len(piece) > 0 {
 		if len(a.body) == fragmentBytes {
 			r.session.Fragment(ch.number, a.body)
-			a.fragmented, a.body = true, a.body[:0]
+			a.fragmented = true
+			a.body = a.body[:0]
 		}
 		k := min(len(piece), fragmentBytes-len(a.body))
 		a.body = append(a.body, piece[:k]...)
@@ -199,7 +206,8 @@ func (r *receiver) gather(ch *channel, piece []byte) *fault {
 		r.finishPublish(ch, a.body)
 	} else if len(a.body) >= uncopiedFrameBytes && r.content.bytes > assembliesBuffered*r.opts.MaxMessageBytes {
 		r.session.Fragment(ch.number, a.body)
-		a.fragmented, a.body = true, nil
+		a.fragmented = true
+		a.body = nil
 	}
 	return nil
 }
@@ -215,8 +223,12 @@ func (r *receiver) finishPublish(ch *channel, body []byte) {
 	a := &ch.content
 	key := int(a.exchange) + int(a.key)
 	rec := &r.record // set field by field: a literal would be built and then copied
-	rec.Form, rec.BodySize, rec.Body = message.FormAMQP091, a.size, body
-	rec.Exchange, rec.RoutingKey, rec.Properties = a.names[:a.exchange], a.names[a.exchange:key], a.names[key:]
+	rec.Form = message.FormAMQP091
+	rec.BodySize = a.size
+	rec.Body = body
+	rec.Exchange = a.names[:a.exchange]
+	rec.RoutingKey = a.names[a.exchange:key]
+	rec.Properties = a.names[key:]
 	r.session.Publish(ch.number, a.mandatory, a.fragmented, rec)
 	*rec = message.Record{}
 	r.content.drop(a)

@@ -74,20 +74,26 @@ func TestContentFaultsCloseTheConnection(t *testing.T) {
 		in   [][]byte
 		want string
 	}{
-		{"13 body before header", [][]byte{method, bodyOf(1, "x")}, `ReplyCode=505 ReplyText="UNEXPECTED_FRAME - expected content header for class 60, got non content header frame instead" ClassID=60 MethodID=40`},
+		{"13 body before header", [][]byte{method, bodyOf(1, "x")},
+			`ReplyCode=505 ReplyText="UNEXPECTED_FRAME - expected content header for class 60, got non content header frame instead" ClassID=60 MethodID=40`},
 		{"13 body without a method", [][]byte{bodyOf(1, "x")}, `UNEXPECTED_FRAME - expected method frame, got non method frame instead`},
 		{"13 header without a method", [][]byte{header(1, 1)}, `UNEXPECTED_FRAME - expected method frame, got non method frame instead`},
-		{"13 two headers", [][]byte{method, header(1, 1), header(1, 1)}, `UNEXPECTED_FRAME - expected content body, got non content body frame instead`},
+		{"13 two headers", [][]byte{method, header(1, 1), header(1, 1)},
+			`UNEXPECTED_FRAME - expected content body, got non content body frame instead`},
 		{"13 header of another class", [][]byte{method, wire.AppendHeader(nil, 1, 50, 1, []byte{0, 0})}, "ReplyCode=505"},
 		{"13 weight", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0})}, "ReplyCode=501"},
 		{"cut header", [][]byte{method, raw(2, 1, []byte{0, 60, 0, 0})}, "ReplyCode=502"},
-		{"15 body beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xxxx")}, `ReplyCode=501 ReplyText="FRAME_ERROR - body has 4 bytes, but the content header announced 3"`},
-		{"15 second body frame beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xx"), bodyOf(1, "xx")}, "ReplyCode=501"},
+		{"15 body beyond the announced size", [][]byte{method, header(1, 3), bodyOf(1, "xxxx")},
+			`ReplyCode=501 ReplyText="FRAME_ERROR - body has 4 bytes, but the content header announced 3"`},
+		{"15 second body frame beyond the announced size",
+			[][]byte{method, header(1, 3), bodyOf(1, "xx"), bodyOf(1, "xx")}, "ReplyCode=501"},
 		{"17 empty body frames for ever", append([][]byte{method, header(1, 3)}, slicesRepeat(bodyOf(1, ""), 17)...), "ReplyCode=501"},
 		{"18 method that interrupts content, before the header", [][]byte{method, frame(1, &wire.BasicGet{Queue: "q"})}, "ReplyCode=505"},
-		{"18 method that interrupts content, in the body", [][]byte{method, header(1, 3), bodyOf(1, "x"), frame(1, &wire.BasicAck{DeliveryTag: 1})}, "ReplyCode=505"},
+		{"18 method that interrupts content, in the body",
+			[][]byte{method, header(1, 3), bodyOf(1, "x"), frame(1, &wire.BasicAck{DeliveryTag: 1})}, "ReplyCode=505"},
 		{"B17 second publish before the header", [][]byte{method, method}, "ReplyCode=505"},
-		{"19 headers table longer than the properties", [][]byte{method, wire.AppendHeader(nil, 1, 60, 1, []byte{0x20, 0, 0xff, 0xff, 0xff, 0xff})}, "ReplyCode=502"},
+		{"19 headers table longer than the properties",
+			[][]byte{method, wire.AppendHeader(nil, 1, 60, 1, []byte{0x20, 0, 0xff, 0xff, 0xff, 0xff})}, "ReplyCode=502"},
 		{"unknown property flags", [][]byte{method, wire.AppendHeader(nil, 1, 60, 1, []byte{0, 1, 0, 0})}, "ReplyCode=502"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -123,12 +129,19 @@ func TestContentFaultsThatCloseTheChannel(t *testing.T) {
 		want       string
 	}{
 		{"14 size of 2^63", 1 << 63, []byte{0, 0}, `ReplyCode=406 ReplyText="PRECONDITION_FAILED - message size 9223372036854775808 is larger than configured max size 16777216" ClassID=60 MethodID=40`},
-		{"14 one octet above max-message-bytes", 16<<20 + 1, []byte{0, 0}, "message size 16777217 is larger than configured max size 16777216"},
-		{"33 expiration that is no number", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "soon"}), "PRECONDITION_FAILED - invalid expiration 'soon'"},
-		{"33 huge expiration", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "99999999999999999999"}), "PRECONDITION_FAILED - invalid expiration"},
-		{"33 expiration of more than ten years", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "315360000001"}), "PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
-		{"33 negative expiration", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "-1"}), "PRECONDITION_FAILED - invalid expiration '-1'"},
-		{"another's user id", 1, properties(message.Properties{Set: message.PropUserID, UserID: "root"}), "PRECONDITION_FAILED - user_id property set to 'root' but authenticated user was 'guest'"},
+		{"14 one octet above max-message-bytes", 16<<20 + 1, []byte{0, 0},
+			"message size 16777217 is larger than configured max size 16777216"},
+		{"33 expiration that is no number", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "soon"}),
+			"PRECONDITION_FAILED - invalid expiration 'soon'"},
+		{"33 huge expiration", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "99999999999999999999"}),
+			"PRECONDITION_FAILED - invalid expiration"},
+		{"33 expiration of more than ten years", 1,
+			properties(message.Properties{Set: message.PropExpiration, Expiration: "315360000001"}),
+			"PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
+		{"33 negative expiration", 1, properties(message.Properties{Set: message.PropExpiration, Expiration: "-1"}),
+			"PRECONDITION_FAILED - invalid expiration '-1'"},
+		{"another's user id", 1, properties(message.Properties{Set: message.PropUserID, UserID: "root"}),
+			"PRECONDITION_FAILED - user_id property set to 'root' but authenticated user was 'guest'"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := opened(t, 1, 2)
@@ -137,7 +150,8 @@ func TestContentFaultsThatCloseTheChannel(t *testing.T) {
 			if len(got) != 1 || !strings.HasPrefix(got[0], "1 ChannelClose ") || !strings.Contains(got[0], c.want) {
 				t.Errorf("got %q, want %s", got, c.want)
 			}
-			want(t, "commands", g.commands(), "ChannelClose Channel=1 Reply=true", `Publish 2 mandatory=false fragmented=false "" "q" "\x00\x00" "other channel" of 13`)
+			want(t, "commands", g.commands(), "ChannelClose Channel=1 Reply=true",
+				`Publish 2 mandatory=false fragmented=false "" "q" "\x00\x00" "other channel" of 13`)
 		})
 	}
 }
@@ -169,7 +183,8 @@ func Test16_UnfinishedMessagesHaveABudgetOfBytesReceived(t *testing.T) {
 	g.recv.Start()
 	g.in(startOk("guest", "guest"), tuneOk(0, 0, 0), connectionOpen("/"))
 	for c := uint16(1); c <= 1000; c++ { // each announces as much as it may, and sends one octet
-		if got := g.in(frame(c, &wire.ChannelOpen{}), frame(c, &wire.BasicPublish{}), header(c, g.opts.MaxMessageBytes), bodyOf(c, "x")); len(got) > 0 && c > 1 {
+		if got := g.in(frame(c, &wire.ChannelOpen{}), frame(c, &wire.BasicPublish{}),
+			header(c, g.opts.MaxMessageBytes), bodyOf(c, "x")); len(got) > 0 && c > 1 {
 			t.Fatalf("channel %d: %q", c, got)
 		}
 	}
@@ -197,7 +212,8 @@ func TestConsecutiveAcknowledgementsAreOneSettle(t *testing.T) {
 	g := opened(t, 1, 2)
 	ack := func(c uint16, tag uint64) []byte { return frame(c, &wire.BasicAck{DeliveryTag: tag}) }
 	g.in(ack(1, 5), ack(1, 6), ack(1, 7), ack(1, 9), ack(2, 10), frame(2, &wire.BasicReject{DeliveryTag: 11}),
-		frame(2, &wire.BasicReject{DeliveryTag: 12}), ack(2, 13), frame(2, &wire.BasicAck{DeliveryTag: 20, Multiple: true}), ack(2, 0), ack(2, 1))
+		frame(2, &wire.BasicReject{DeliveryTag: 12}), ack(2, 13),
+		frame(2, &wire.BasicAck{DeliveryTag: 20, Multiple: true}), ack(2, 0), ack(2, 1))
 	want(t, "commands", g.commands(), "Settle 1 outcome=0 multiple=false 5..7", "Settle 1 outcome=0 multiple=false 9..9",
 		"Settle 2 outcome=0 multiple=false 10..10", "Settle 2 outcome=1 multiple=false 11..12", "Settle 2 outcome=0 multiple=false 13..13",
 		"Settle 2 outcome=0 multiple=true 0..20", "Settle 2 outcome=0 multiple=false 0..0", "Settle 2 outcome=0 multiple=false 1..1")
@@ -205,8 +221,10 @@ func TestConsecutiveAcknowledgementsAreOneSettle(t *testing.T) {
 
 func TestAcknowledgementsKeepTheirPlaceAmongCommands(t *testing.T) {
 	g := opened(t, 1)
-	g.in(frame(1, &wire.BasicAck{DeliveryTag: 1}), publish(1, "", "q", "x"), frame(1, &wire.BasicAck{DeliveryTag: 2}), frame(1, &wire.BasicGet{Queue: "q"}),
+	g.in(frame(1, &wire.BasicAck{DeliveryTag: 1}), publish(1, "", "q", "x"),
+		frame(1, &wire.BasicAck{DeliveryTag: 2}), frame(1, &wire.BasicGet{Queue: "q"}),
 		frame(1, &wire.BasicAck{DeliveryTag: 3}))
-	want(t, "commands", g.commands(), "Settle 1 outcome=0 multiple=false 1..1", `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`,
+	want(t, "commands", g.commands(), "Settle 1 outcome=0 multiple=false 1..1",
+		`Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "x" of 1`,
 		"Settle 1 outcome=0 multiple=false 2..2", `Get Channel=1 Queue="q"`, "Settle 1 outcome=0 multiple=false 3..3")
 }

@@ -17,8 +17,11 @@ func (s *sender) delivered(e *session.Event, c *outChannel) {
 	if !ok {
 		return
 	}
-	s.head.ConsumerTag, s.head.DeliveryTag, s.head.Redelivered = e.Name, e.Tag, e.Redelivered
-	s.head.Exchange, s.head.RoutingKey = s.record.Exchange, s.record.RoutingKey
+	s.head.ConsumerTag = e.Name
+	s.head.DeliveryTag = e.Tag
+	s.head.Redelivered = e.Redelivered
+	s.head.Exchange = s.record.Exchange
+	s.head.RoutingKey = s.record.RoutingKey
 	if !endpoint.OfStream(e.Tag) {
 		s.delivering(e, c)
 	}
@@ -61,8 +64,8 @@ func (s *sender) gotten(e *session.Event, c *outChannel) {
 	}
 }
 
-// returned sends an unroutable message back. Pending confirms of messages before it may come after it, never its own
-// before it: they are of a later event.
+// returned sends an unroutable message back. Pending confirms of messages before it may come after
+// it, never its own before it: they are of a later event.
 func (s *sender) returned(e *session.Event) {
 	parts, ok := s.content(e)
 	if !ok {
@@ -75,8 +78,9 @@ func (s *sender) returned(e *session.Event) {
 	s.body(e.Channel, parts)
 }
 
-// content reads a message into s.record. Where that fails for a channel that the client still has, the connection is
-// closed: its deliveries return to their queues, rather than be counted as under way for ever.
+// content reads a message into s.record. Where that fails for a channel that the client still has,
+// the connection is closed: its deliveries return to their queues, rather than be counted as under
+// way for ever.
 func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	if s.outgoing == nil {
 		s.outgoing = new(outgoing)
@@ -116,8 +120,8 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 // contextBytes is more than a header with a trace's context takes.
 const contextBytes = 100
 
-// propertiesMax is how long a property list may be: the client takes it in one frame, with class, weight, size of the body and maybe the
-// message's number.
+// propertiesMax is how long a property list may be: the client takes it in one frame, with class,
+// weight, size of the body and maybe the message's number.
 func (s *sender) propertiesMax() int {
 	return int(s.shared.FrameMax.Load()) - wire.FrameOverhead - 12 - (len(headerNumber) + 10)
 }
@@ -145,7 +149,8 @@ func (s *sender) pieces(channel uint16, b []byte, limit int) {
 	}
 }
 
-// uncopiedFrameBytes is the least size of a frame that is worth being a piece of its own, rather than copied.
+// uncopiedFrameBytes is the least size of a frame that is worth being a piece of its own, rather
+// than copied.
 const uncopiedFrameBytes = 32 << 10
 
 // uncopied has a big body written from where it lies, in frames of at most so many octets.
@@ -154,7 +159,8 @@ func (s *sender) uncopied(channel uint16, parts [][]byte, limit int) {
 		for piece := range slices.Chunk(b, limit) {
 			s.buf = wire.AppendAroundBody(s.buf, channel, len(piece))
 			end := len(s.buf) - 1
-			s.ahead, s.aheadEnd = append(s.ahead, s.buf[s.aheadEnd:end], piece), end
+			s.ahead = append(s.ahead, s.buf[s.aheadEnd:end], piece)
+			s.aheadEnd = end
 		}
 		s.aheadBodies += len(b)
 	}

@@ -10,17 +10,19 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Direct reply-to is RabbitMQ's: who consumes from the queue called directQueue may publish requests with that as their
-// reply-to, and gets the answers. Here it stands for an exclusive queue under a name that nobody can guess, which goes with
-// its consumer; the requests carry that name, with which others can publish to it and do nothing else. A named session's has the
-// same name on every connection, and keeps replies while the session is detached.
+// Direct reply-to is RabbitMQ's: who consumes from the queue called directQueue may publish
+// requests with that as their reply-to, and gets the answers. Here it stands for an exclusive queue
+// under a name that nobody can guess, which goes with its consumer; the requests carry that name,
+// with which others can publish to it and do nothing else. A named session's has the same name on
+// every connection, and keeps replies while the session is detached.
 
 const directQueue = "amq.rabbitmq.reply-to"
 
 // directExpiry is how long such a queue stays, in milliseconds, if its consumer never came to be.
 const directExpiry = 60_000
 
-// Bounds of the replies that wait for a named session, which may be away for a while; the oldest go first.
+// Bounds of the replies that wait for a named session, which may be away for a while; the oldest go
+// first.
 const (
 	directLength = 10_000
 	directBytes  = 16 << 20
@@ -59,7 +61,8 @@ func direct(properties []byte) bool {
 	return message.HasAny(properties, message.PropReplyTo) && bytes.Contains(properties, []byte("\x15"+directQueue))
 }
 
-// nameReplies puts the name of the channel's reply queue into a request's properties, and answers those.
+// nameReplies puts the name of the channel's reply queue into a request's properties, and answers
+// those.
 func (ch *channel) nameReplies(properties []byte) ([]byte, *fault) {
 	p, err := message.ParseProperties(properties)
 	if err != nil || p.ReplyTo != directQueue {

@@ -19,7 +19,8 @@ func TestDirectReplyToIsAQueueOfTheChannelsOwn(t *testing.T) {
 	g := opened(t, 1)
 	g.in(frame(1, &wire.BasicConsume{Queue: directQueue, ConsumerTag: "ct", NoAck: true}), request(1, directQueue), request(1, "elsewhere"))
 	got := g.commands()
-	if len(got) != 4 || !strings.Contains(got[0], `Name="amq.rabbitmq.reply-to.name1"`) || !strings.Contains(got[1], `Queue="amq.rabbitmq.reply-to.name1" Tag="ct"`) ||
+	if len(got) != 4 || !strings.Contains(got[0], `Name="amq.rabbitmq.reply-to.name1"`) ||
+		!strings.Contains(got[1], `Queue="amq.rabbitmq.reply-to.name1" Tag="ct"`) ||
 		!strings.Contains(got[2], "reply-to.name1") || !strings.Contains(got[3], "elsewhere") {
 		t.Errorf("commands:\n%s", strings.Join(got, "\n"))
 	}
@@ -35,8 +36,10 @@ func TestA23_DirectReplyToIsRefused(t *testing.T) {
 		{"twice", "406 PRECONDITION_FAILED - reply consumer already set", [][]byte{consume(true), consume(true)}},
 		{"without a consumer", "406 PRECONDITION_FAILED - fast reply consumer does not exist", [][]byte{request(1, directQueue)}},
 		{"after its cancel", "406 PRECONDITION_FAILED - fast reply consumer does not exist", [][]byte{
-			frame(1, &wire.BasicConsume{Queue: directQueue, ConsumerTag: "ct", NoAck: true}), frame(1, &wire.BasicCancel{ConsumerTag: "ct"}), request(1, directQueue)}},
-		{"bound", "403 ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue", [][]byte{frame(1, &wire.QueueBind{Queue: directQueue, Exchange: "amq.topic"})}},
+			frame(1, &wire.BasicConsume{Queue: directQueue, ConsumerTag: "ct", NoAck: true}),
+			frame(1, &wire.BasicCancel{ConsumerTag: "ct"}), request(1, directQueue)}},
+		{"bound", "403 ACCESS_REFUSED - cannot bind or unbind to a volatile (direct reply-to) queue",
+			[][]byte{frame(1, &wire.QueueBind{Queue: directQueue, Exchange: "amq.topic"})}},
 	} {
 		g := opened(t, 1)
 		got := strings.Join(g.in(c.in...), " ")
@@ -56,7 +59,8 @@ func TestDirectReplyToQueueIsAlwaysDeclared(t *testing.T) {
 func TestTransactionsAreCommands(t *testing.T) {
 	g := opened(t, 1)
 	g.in(frame(1, &wire.TxSelect{}), frame(1, &wire.TxCommit{}), frame(1, &wire.TxRollback{}))
-	if got := strings.Join(g.commands(), " "); !strings.Contains(got, "TxSelect") || !strings.Contains(got, "TxCommit") || !strings.Contains(got, "TxRollback") {
+	if got := strings.Join(g.commands(), " "); !strings.Contains(got, "TxSelect") ||
+		!strings.Contains(got, "TxCommit") || !strings.Contains(got, "TxRollback") {
 		t.Errorf("commands %s", got)
 	}
 	want(t, "answers", g.tell(reply(1, entry.KindTxSelect), reply(1, entry.KindTxCommit), reply(1, entry.KindTxRollback)),

@@ -37,7 +37,8 @@ func replyCode(c core.Code) uint16 {
 	return wire.ReplyInternalError
 }
 
-// replyText is "NAME - explanation", the form that applications match on, cut to a short string as RabbitMQ cuts it.
+// replyText is "NAME - explanation", the form that applications match on, cut to a short string as
+// RabbitMQ cuts it.
 func replyText(code core.Code, explanation string) string {
 	text := wire.ReplyName(replyCode(code)) + " - " + explanation
 	if len(text) > 255 {
@@ -84,7 +85,8 @@ func settledBy(o entry.Outcome) wire.ID {
 	return wire.IDBasicReject
 }
 
-// fault is why the endpoint itself refuses what a client sent. Soft ones end the channel, hard ones the connection.
+// fault is why the endpoint itself refuses what a client sent. Soft ones end the channel, hard ones
+// the connection.
 type fault struct {
 	code core.Code
 	text string

@@ -26,7 +26,8 @@ func seeds() [][]byte {
 	return all
 }
 
-// FuzzConnection feeds the receiver any octets, in two read bursts, and lets the machine confirm whatever it likes.
+// FuzzConnection feeds the receiver any octets, in two read bursts, and lets the machine confirm
+// whatever it likes.
 func FuzzConnection(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add(s, uint16(len(s)/2), uint8(1))
@@ -41,11 +42,13 @@ func FuzzConnection(f *testing.F) {
 		if g.recv.session != nil {
 			g.recv.Flush() //nolint:errcheck // the fake never fails
 		}
-		g.tell(reply(uint16(channel), entry.KindChannelOpen), confirmed(uint16(channel), 1), refused404(uint16(channel)), confirmed(uint16(channel), 1))
+		g.tell(reply(uint16(channel), entry.KindChannelOpen), confirmed(uint16(channel), 1),
+			refused404(uint16(channel)), confirmed(uint16(channel), 1))
 	})
 }
 
-// FuzzOpenConnection feeds frames with any payloads to an open connection: most octets are no frame at all.
+// FuzzOpenConnection feeds frames with any payloads to an open connection: most octets are no frame
+// at all.
 func FuzzOpenConnection(f *testing.F) {
 	f.Add(uint8(1), uint8(1), (&wire.BasicPublish{}).Append(nil), uint8(2), header(1, 5)[7:21], uint8(3), []byte("hello"))
 	f.Add(uint8(1), uint8(1), (&wire.QueueBind{}).Append(nil), uint8(1), (&wire.BasicGet{}).Append(nil), uint8(8), []byte{})

@@ -168,8 +168,10 @@ func shown(properties message.Table) (table []byte, omitted bool) {
 // tuneOk fixes the negotiated limits. Where the client sends 0, the broker's limit applies.
 func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	const lower, higher = "negotiated %s = %d is lower than the minimum allowed value (%d)", "negotiated %s = %d is higher than the maximum allowed value (%d)"
-	frameMax, channelMax := r.proposal.frameMax, r.proposal.channelMax
-	m.FrameMax, m.ChannelMax = cmp.Or(m.FrameMax, frameMax), cmp.Or(m.ChannelMax, channelMax)
+	frameMax := r.proposal.frameMax
+	channelMax := r.proposal.channelMax
+	m.FrameMax = cmp.Or(m.FrameMax, frameMax)
+	m.ChannelMax = cmp.Or(m.ChannelMax, channelMax)
 	switch {
 	case m.FrameMax < wire.FrameMaxMin:
 		return refuse(core.CodeNotAllowed, m.ID(), lower, "frame_max", m.FrameMax, wire.FrameMaxMin)
@@ -178,7 +180,8 @@ func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 	case m.ChannelMax > channelMax:
 		return refuse(core.CodeNotAllowed, m.ID(), higher, "channel_max", m.ChannelMax, channelMax)
 	}
-	r.frameMax, r.channelMax = m.FrameMax, m.ChannelMax
+	r.frameMax = m.FrameMax
+	r.channelMax = m.ChannelMax
 	r.shared.FrameMax.Store(m.FrameMax)
 	interval := time.Duration(m.Heartbeat) * time.Second
 	r.world.Heartbeats(interval, interval)
@@ -195,7 +198,8 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties}
 	about := endpoint.Info{Title: r.client.name, Properties: r.client.shown, ChannelMax: r.channelMax}
 	s, err := r.world.Attach(asked, about)
-	r.client.properties, r.client.shown = nil, nil
+	r.client.properties = nil
+	r.client.shown = nil
 	if err != nil {
 		f := refusal(err, m.ID())
 		if f.named {

@@ -19,7 +19,10 @@ func TestHandshakeOfAClientOpensTheConnection(t *testing.T) {
 	g := newRig(t)
 	g.recv.Start()
 	start := strings.Join(g.frames(), "\n")
-	for _, part := range []string{"ConnectionStart VersionMinor=9", `Mechanisms="PLAIN AMQPLAIN ANONYMOUS"`, `Locales="en_US"`, "authentication_failure_close", "RabbitMQ"} {
+	for _, part := range []string{
+		"ConnectionStart VersionMinor=9", `Mechanisms="PLAIN AMQPLAIN ANONYMOUS"`,
+		`Locales="en_US"`, "authentication_failure_close", "RabbitMQ",
+	} {
 		if !strings.Contains(start, part) {
 			t.Errorf("connection.start lacks %s: %s", part, start)
 		}
@@ -27,7 +30,8 @@ func TestHandshakeOfAClientOpensTheConnection(t *testing.T) {
 	want(t, "start-ok", g.in(startOk("guest", "guest")), "0 ConnectionTune ChannelMax=2047 FrameMax=131072 Heartbeat=60")
 	want(t, "tune-ok", g.in(tuneOk(100, 8192, 7)))
 	want(t, "open", g.in(connectionOpen("/")), "0 ConnectionOpenOk")
-	if g.heartbeat != 7*time.Second || g.recv.frameMax != 8192 || g.recv.channelMax != 100 || g.recv.user != "guest" || g.recv.client.name != "title" {
+	if g.heartbeat != 7*time.Second || g.recv.frameMax != 8192 || g.recv.channelMax != 100 ||
+		g.recv.user != "guest" || g.recv.client.name != "title" {
 		t.Errorf("agreed: %+v, heartbeat %v", g.recv, g.heartbeat)
 	}
 }
@@ -104,21 +108,31 @@ func TestHandshakeFaultsCloseTheConnection(t *testing.T) {
 		in   []byte
 		want string
 	}{
-		{"05 frame before tune above 64 KiB", []byte{1, 0, 0, 0, 1, 0, 1}, `ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,65537,65536}"`},
+		{"05 frame before tune above 64 KiB", []byte{1, 0, 0, 0, 1, 0, 1},
+			`ReplyCode=501 ReplyText="FRAME_ERROR - type 1, all octets = <<>>: {frame_too_large,65537,65536}"`},
 		{"06 frame length of 4 GiB", []byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff}, "ReplyCode=501"},
 		{"08 unknown frame type", raw(0, 0, nil), "ReplyCode=501"},
-		{"09 frame_max 1", slices.Concat(toTune, tuneOk(0, 1, 0)), `ReplyCode=530 ReplyText="NOT_ALLOWED - negotiated frame_max = 1 is lower than the minimum allowed value (4096)" ClassID=10 MethodID=31`},
+		{"09 frame_max 1", slices.Concat(toTune, tuneOk(0, 1, 0)),
+			`ReplyCode=530 ReplyText="NOT_ALLOWED - negotiated frame_max = 1 is lower than the minimum allowed value (4096)" ClassID=10 MethodID=31`},
 		{"09 frame_max 4095", slices.Concat(toTune, tuneOk(0, 4095, 0)), "ReplyCode=530"},
-		{"09b frame_max above the server's", slices.Concat(toTune, tuneOk(0, 131073, 0)), `NOT_ALLOWED - negotiated frame_max = 131073 is higher than the maximum allowed value (131072)`},
-		{"09b channel_max above the server's", slices.Concat(toTune, tuneOk(2048, 0, 0)), `NOT_ALLOWED - negotiated channel_max = 2048 is higher than the maximum allowed value (2047)`},
+		{"09b frame_max above the server's", slices.Concat(toTune, tuneOk(0, 131073, 0)),
+			`NOT_ALLOWED - negotiated frame_max = 131073 is higher than the maximum allowed value (131072)`},
+		{"09b channel_max above the server's", slices.Concat(toTune, tuneOk(2048, 0, 0)),
+			`NOT_ALLOWED - negotiated channel_max = 2048 is higher than the maximum allowed value (2047)`},
 		{"10 heartbeat with a payload", raw(8, 0, []byte{1}), "ReplyCode=501"},
 		{"10 heartbeat on a channel", raw(8, 1, nil), "ReplyCode=505"},
-		{"21 client properties that are no table", frame(0, &wire.ConnectionStartOk{ClientProperties: badTable, Mechanism: "PLAIN", Response: []byte("\x00a\x00b")}), "ReplyCode=502"},
-		{"53 mechanism that is not offered", frame(0, &wire.ConnectionStartOk{Mechanism: "EXTERNAL"}), `ReplyCode=503 ReplyText="COMMAND_INVALID - unknown authentication mechanism 'EXTERNAL'" ClassID=10 MethodID=11`},
-		{"53 second mechanism midway", slices.Concat(toTune, frame(0, &wire.ConnectionStartOk{Mechanism: "AMQPLAIN"})), "COMMAND_INVALID - unexpected method in connection state tuning"},
-		{"57 connection.open before login", connectionOpen("/"), `ReplyCode=503 ReplyText="COMMAND_INVALID - unexpected method in connection state starting" ClassID=10 MethodID=40`},
+		{"21 client properties that are no table",
+			frame(0, &wire.ConnectionStartOk{ClientProperties: badTable, Mechanism: "PLAIN", Response: []byte("\x00a\x00b")}),
+			"ReplyCode=502"},
+		{"53 mechanism that is not offered", frame(0, &wire.ConnectionStartOk{Mechanism: "EXTERNAL"}),
+			`ReplyCode=503 ReplyText="COMMAND_INVALID - unknown authentication mechanism 'EXTERNAL'" ClassID=10 MethodID=11`},
+		{"53 second mechanism midway", slices.Concat(toTune, frame(0, &wire.ConnectionStartOk{Mechanism: "AMQPLAIN"})),
+			"COMMAND_INVALID - unexpected method in connection state tuning"},
+		{"57 connection.open before login", connectionOpen("/"),
+			`ReplyCode=503 ReplyText="COMMAND_INVALID - unexpected method in connection state starting" ClassID=10 MethodID=40`},
 		{"57 queue.declare before login", frame(1, &wire.QueueDeclare{Queue: "q"}), "ReplyCode=503"},
-		{"57 queue.declare before open", slices.Concat(toOpen, frame(1, &wire.QueueDeclare{Queue: "q"})), "COMMAND_INVALID - unexpected method in connection state opening"},
+		{"57 queue.declare before open", slices.Concat(toOpen, frame(1, &wire.QueueDeclare{Queue: "q"})),
+			"COMMAND_INVALID - unexpected method in connection state opening"},
 		{"57 content before login", bodyOf(1, "x"), "ReplyCode=505"},
 		{"method frame of nothing", raw(1, 0, nil), "ReplyCode=501"},
 		{"cut arguments", raw(1, 0, []byte{0, 10, 0, 11, 0, 0, 0, 9}), "SYNTAX_ERROR - connection.start-ok: arguments are truncated"},
@@ -148,7 +162,11 @@ func TestFrameMaxAndChannelMaxOfZeroAreOurs(t *testing.T) {
 func TestStartOkOf8KiBIsTaken(t *testing.T) {
 	g := newRig(t)
 	properties := message.AppendTable(nil, message.Table{{Key: "session", Value: strings.Repeat("x", 8000)}})
-	want(t, "start-ok", g.in(frame(0, &wire.ConnectionStartOk{ClientProperties: properties, Mechanism: "PLAIN", Response: []byte("\x00a\x00b")})),
+	want(t, "start-ok", g.in(frame(0, &wire.ConnectionStartOk{
+		ClientProperties: properties,
+		Mechanism:        "PLAIN",
+		Response:         []byte("\x00a\x00b"),
+	})),
 		"0 ConnectionTune ChannelMax=2047 FrameMax=131072 Heartbeat=60")
 }
 
@@ -190,6 +208,7 @@ func TestExternalLogsInWhoTheCertificateNames(t *testing.T) {
 
 	g = newRig(t)
 	g.cert, g.loginErr = "nobody", errors.New("no such user")
-	want(t, "of a user that is not there", g.in(frame(0, &wire.ConnectionStartOk{ClientProperties: clientProperties(true), Mechanism: "EXTERNAL"})),
+	want(t, "of a user that is not there",
+		g.in(frame(0, &wire.ConnectionStartOk{ClientProperties: clientProperties(true), Mechanism: "EXTERNAL"})),
 		strings.Replace(refusedLogin, "%s", "EXTERNAL", 1))
 }

@@ -44,10 +44,11 @@ type world interface {
 // shared is what receiver and sender tell each other.
 type shared struct {
 	*endpoint.Status
-	// failed has a bit for each channel that the machine refused something on: set by the sender ahead of channel.close,
-	// cleared by the receiver at its answer.
+	// failed has a bit for each channel that the machine refused something on: set by the sender ahead
+	// of channel.close, cleared by the receiver at its answer.
 	failed bits
-	// gone has a bit for each channel that the client has closed: deliveries that wait for it need not be read.
+	// gone has a bit for each channel that the client has closed: deliveries that wait for it need not
+	// be read.
 	gone         bits
 	delivered    atomic.Uint64 // deliveries sent that the client is to settle
 	cancelNotify atomic.Bool   // the client declared consumer_cancel_notify
@@ -62,7 +63,8 @@ func newShared(status *endpoint.Status) *shared {
 	return &shared{Status: status}
 }
 
-// bits is a set of channels. Most clients have few, whose numbers are low: the others have their bits in a block of their own.
+// bits is a set of channels. Most clients have few, whose numbers are low: the others have their
+// bits in a block of their own.
 type bits struct {
 	low  atomic.Uint64
 	high atomic.Pointer[[channelMax/64 + 1]atomic.Uint64]
@@ -137,8 +139,8 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 	}
 }
 
-// payloadMax is the largest payload of the next frame. Frames may exceed frame_max by their own overhead, as RabbitMQ
-// allows clients that count the payload alone.
+// payloadMax is the largest payload of the next frame. Frames may exceed frame_max by their own
+// overhead, as RabbitMQ allows clients that count the payload alone.
 func (r *receiver) payloadMax() uint32 { return r.frameMax }
 
 // FrameSize says how much the frame at the start of b takes, and how much one may take.
@@ -156,8 +158,8 @@ func (r *receiver) MayHoldSecret(b []byte) bool {
 // Finished says that no more frames are taken.
 func (r *receiver) Finished() bool { return r.phase == finished }
 
-// Input takes the frames at the start of b, and answers how many octets they were. The rest is an incomplete frame.
-// Once the connection is finished all of it is taken and discarded.
+// Input takes the frames at the start of b, and answers how many octets they were. The rest is an
+// incomplete frame. Once the connection is finished all of it is taken and discarded.
 func (r *receiver) Input(b []byte) (n int) {
 	for n < len(b) && r.phase != finished {
 		if r.shared.Closing.Load() {
@@ -189,8 +191,8 @@ func (r *receiver) Input(b []byte) (n int) {
 	return n
 }
 
-// Flush hands on the commands of a read burst; it blocks where the broker has too much under way. An error means that
-// the session is gone.
+// Flush hands on the commands of a read burst; it blocks where the broker has too much under way.
+// An error means that the session is gone.
 func (r *receiver) Flush() error {
 	if r.session == nil {
 		return nil
@@ -207,7 +209,8 @@ func (r *receiver) broken(err error) {
 	r.refused(0, &fault{code: core.CodeFrameError, text: err.Error(), hard: true, broken: true})
 }
 
-// refused closes what a fault ends: the channel or the connection. What came before the fault counts.
+// refused closes what a fault ends: the channel or the connection. What came before the fault
+// counts.
 func (r *receiver) refused(channel uint16, f *fault) {
 	if !f.hard {
 		r.refuseChannel(channel, f)
@@ -241,10 +244,11 @@ func (r *receiver) frame(f *wire.Frame) *fault {
 	return r.channelFrame(f)
 }
 
-// beyond refuses a channel above channel_max, which is the highest number; RabbitMQ counts open channels, and clients know its word for
-// a client that has used them all up.
+// beyond refuses a channel above channel_max, which is the highest number; RabbitMQ counts open
+// channels, and clients know its word for a client that has used them all up.
 func (r *receiver) beyond(f *wire.Frame) *fault {
-	id, n := frameMethod(f), r.shared.Channels.Load()
+	id := frameMethod(f)
+	n := r.shared.Channels.Load()
 	if id == wire.IDChannelOpen && n >= int32(r.channelMax) {
 		return refuse(core.CodeNotAllowed, 0, "number of channels opened (%d) has reached the negotiated channel_max (%d)", n, r.channelMax)
 	}
@@ -350,8 +354,8 @@ func noMethod(f *wire.Frame) *fault {
 	return refuse(core.CodeFrameError, 0, "type %d, all octets = <<%x>>: unknown_frame", f.Type, f.Payload)
 }
 
-// decode reads a method's arguments. Cut ones are a syntax error; octets behind the last one mean that a length within
-// was wrong, which is the frame's fault.
+// decode reads a method's arguments. Cut ones are a syntax error; octets behind the last one mean
+// that a length within was wrong, which is the frame's fault.
 func decode(m wire.Method, args []byte) *fault {
 	switch err := m.Decode(args); {
 	case errors.Is(err, wire.ErrTrailing):

@@ -25,8 +25,8 @@ var plainReplies = map[entry.Kind]wire.Method{
 	entry.KindTxRollback:      &wire.TxRollbackOk{},
 }
 
-// opens says whether an event is for a channel that channel.close was sent on: the answers to the client's own open
-// and close are.
+// opens says whether an event is for a channel that channel.close was sent on: the answers to the
+// client's own open and close are.
 func opens(e *session.Event) bool {
 	return e.Kind == core.EffectReply && (e.Command == entry.KindChannelOpen || e.Command == entry.KindChannelClose) ||
 		e.Kind == core.EffectRefused && e.Code.Hard()

@@ -68,7 +68,8 @@ func (f *fakeSession) Publish(channel uint16, mandatory, fragmented bool, rec *m
 	if f.quiet {
 		return
 	}
-	f.say("Publish %d mandatory=%t fragmented=%t %q %q %q %s of %d", channel, mandatory, fragmented, rec.Exchange, rec.RoutingKey, rec.Properties, wiretest.Octets(rec.Body), rec.BodySize)
+	f.say("Publish %d mandatory=%t fragmented=%t %q %q %q %s of %d",
+		channel, mandatory, fragmented, rec.Exchange, rec.RoutingKey, rec.Properties, wiretest.Octets(rec.Body), rec.BodySize)
 }
 func (f *fakeSession) Fragment(channel uint16, piece []byte) {
 	f.say("Fragment %d %s", channel, wiretest.Octets(piece))
@@ -96,7 +97,10 @@ func (f *fakeSession) Flush() error {
 	return nil
 }
 
-func (f *fakeSession) FlushLater() error { f.later++; return nil }
+func (f *fakeSession) FlushLater() error {
+	f.later++
+	return nil
+}
 func (f *fakeSession) Progress(channel uint16, consumer string, offset uint64) {
 	if f.ended == "" { // else nobody takes notice
 		f.say("Progress %d %s %d", channel, consumer, offset)
@@ -133,8 +137,8 @@ func (f *fakeSession) leave(how string) {
 	}
 }
 
-// rig is the endpoint's two machines without a driver, the client's frames going in on one side and the machine's
-// events on the other.
+// rig is the endpoint's two machines without a driver, the client's frames going in on one side and
+// the machine's events on the other.
 type rig struct {
 	t       testing.TB
 	opts    endpoint.Options
@@ -162,7 +166,10 @@ func newRig(t testing.TB) *rig {
 	g.recv = newReceiver(&g.opts, g.opts.Logger, g, g.out, sh)
 	g.recv.readers = &endpoint.Readers{} // a connection always has them
 	names := 0
-	g.recv.random = func() string { names++; return fmt.Sprint("name", names) }
+	g.recv.random = func() string {
+		names++
+		return fmt.Sprint("name", names)
+	}
 	g.send = newSender(&g.opts, g.opts.Logger, sh, func() endpoint.Session { return g.session }, g.told, &g.wrote)
 	return g
 }
@@ -230,8 +237,8 @@ func (g *rig) resume(wait func()) []string {
 
 func (g *rig) Heartbeats(silence, _ time.Duration) { g.heartbeat = silence }
 
-// in feeds frames and answers the frames that come back at once. Channels that the endpoint refuses something on the machine closes
-// at once, too.
+// in feeds frames and answers the frames that come back at once. Channels that the endpoint refuses
+// something on the machine closes at once, too.
 func (g *rig) in(frames ...[]byte) []string {
 	g.t.Helper()
 	g.feed(frames...)

@@ -118,7 +118,10 @@ func (s *sender) write() {
 		if s.ahead = append(s.ahead, s.buf[s.aheadEnd:]); s.err == nil {
 			_, s.err = s.w.ReadFrom(&s.ahead)
 		}
-		s.buf, s.ahead, s.aheadEnd, s.aheadBodies = s.buf[:0], nil, 0, 0
+		s.buf = s.buf[:0]
+		s.ahead = nil
+		s.aheadEnd = 0
+		s.aheadBodies = 0
 	}
 	if s.buf, s.err = endpoint.WriteOut(s.w, s.buf, s.err); s.err == nil {
 		s.traced.Written()
@@ -132,7 +135,10 @@ func (s *sender) room() {
 }
 
 // Rest releases the buffer and the last message.
-func (s *sender) Rest() { s.buf, s.outgoing = nil, nil }
+func (s *sender) Rest() {
+	s.buf = nil
+	s.outgoing = nil
+}
 
 // Closed reports whether connection.close or close-ok was sent.
 func (s *sender) Closed() bool { return s.closed }

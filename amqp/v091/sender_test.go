@@ -16,13 +16,25 @@ import (
 )
 
 func record(exchange, key, body string) []byte {
-	r := message.Record{Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(key), Properties: []byte{0, 0}, BodySize: uint64(len(body))}
+	r := message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte(exchange),
+		RoutingKey: []byte(key),
+		Properties: []byte{0, 0},
+		BodySize:   uint64(len(body)),
+	}
 	return append(message.AppendRecord(nil, &r), body...)
 }
 
 func delivery(channel uint16, tag uint64, body string) session.Event {
 	r := record("ex", "key", body)
-	return session.Event{Kind: core.EffectDelivered, Channel: channel, Tag: tag, Name: "ctag", Content: core.Content{Number: tag, Record: r, Size: uint32(len(r))}}
+	return session.Event{
+		Kind:    core.EffectDelivered,
+		Channel: channel,
+		Tag:     tag,
+		Name:    "ctag",
+		Content: core.Content{Number: tag, Record: r, Size: uint32(len(r))},
+	}
 }
 
 func confirmed(channel uint16, n uint32) session.Event {
@@ -47,7 +59,8 @@ func TestDeliveryBecomesFrames(t *testing.T) {
 
 func TestEmptyBodyHasNoBodyFrame(t *testing.T) {
 	g := opened(t, 1)
-	want(t, "frames", g.tell(delivery(1, 1, "")), `1 BasicDeliver ConsumerTag="ctag" DeliveryTag=1 Exchange="ex" RoutingKey="key"`, `1 header 0 "\x00\x00"`)
+	want(t, "frames", g.tell(delivery(1, 1, "")), `1 BasicDeliver ConsumerTag="ctag" DeliveryTag=1 Exchange="ex" RoutingKey="key"`,
+		`1 header 0 "\x00\x00"`)
 }
 
 func TestASenderAtRestDoesNotKeepItsLastMessage(t *testing.T) {
@@ -69,7 +82,8 @@ func TestGetIsAnswered(t *testing.T) {
 	g := opened(t, 1)
 	e := delivery(1, 3, "x")
 	e.Kind, e.Messages = core.EffectGot, 9
-	want(t, "frames", g.tell(e), `1 BasicGetOk DeliveryTag=3 Exchange="ex" RoutingKey="key" MessageCount=9`, `1 header 1 "\x00\x00"`, `1 body "x"`)
+	want(t, "frames", g.tell(e), `1 BasicGetOk DeliveryTag=3 Exchange="ex" RoutingKey="key" MessageCount=9`,
+		`1 header 1 "\x00\x00"`, `1 body "x"`)
 }
 
 func TestB4_BodiesAreSplitAtFrameMax(t *testing.T) {
@@ -96,7 +110,8 @@ func TestFragmentedBodyIsSentWhole(t *testing.T) {
 func TestConfirmsAreCountedFromOneOnEachChannel(t *testing.T) {
 	g := opened(t, 1, 2)
 	want(t, "one", g.tell(confirmed(1, 1)), "1 BasicAck DeliveryTag=1")
-	want(t, "a run", g.tell(confirmed(1, 3), confirmed(2, 1), confirmed(1, 2)), "1 BasicAck DeliveryTag=6 Multiple=true", "2 BasicAck DeliveryTag=1")
+	want(t, "a run", g.tell(confirmed(1, 3), confirmed(2, 1), confirmed(1, 2)),
+		"1 BasicAck DeliveryTag=6 Multiple=true", "2 BasicAck DeliveryTag=1")
 	want(t, "nacks", g.tell(confirmed(1, 1), nacked(1, 1), confirmed(1, 1), nacked(1, 3)),
 		"1 BasicAck DeliveryTag=7", "1 BasicNack DeliveryTag=8", "1 BasicAck DeliveryTag=9", "1 BasicNack DeliveryTag=12 Multiple=true")
 	g.tell(reply(1, entry.KindChannelClose))
@@ -114,7 +129,8 @@ func TestD1_ConfirmDoesNotOvertakeItsReturn(t *testing.T) {
 
 func TestRepliesDoNotOvertakeConfirms(t *testing.T) {
 	g := opened(t, 1)
-	want(t, "frames", g.tell(confirmed(1, 2), reply(1, entry.KindChannelClose)), "1 BasicAck DeliveryTag=2 Multiple=true", "1 ChannelCloseOk")
+	want(t, "frames", g.tell(confirmed(1, 2), reply(1, entry.KindChannelClose)),
+		"1 BasicAck DeliveryTag=2 Multiple=true", "1 ChannelCloseOk")
 }
 
 func TestConfirmsPrecedeTheChannelCloseOfALaterRefusal(t *testing.T) {
@@ -223,8 +239,17 @@ func frame1Close() []byte { return frame(1, &wire.ChannelClose{ReplyCode: 200}) 
 
 func TestDeadLetterIsRenderedAndBCCIsHidden(t *testing.T) {
 	g := opened(t, 1)
-	p := message.Properties{Set: message.PropHeaders | message.PropExpiration, Expiration: "5", Headers: message.AppendTable(nil, message.Table{{Key: "BCC", Value: []any{"x"}}})}
-	r := message.Record{Form: message.FormAMQP091, Exchange: []byte("ex"), RoutingKey: []byte("key"), Properties: message.AppendProperties(nil, &p)}
+	p := message.Properties{
+		Set:        message.PropHeaders | message.PropExpiration,
+		Expiration: "5",
+		Headers:    message.AppendTable(nil, message.Table{{Key: "BCC", Value: []any{"x"}}}),
+	}
+	r := message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte("ex"),
+		RoutingKey: []byte("key"),
+		Properties: message.AppendProperties(nil, &p),
+	}
 	record := message.AppendRecord(nil, &r)
 	e := session.Event{Kind: core.EffectDelivered, Channel: 1, Tag: 1, Name: "ctag", Content: core.Content{Record: record}}
 	want(t, "a plain one", g.tell(e), `1 BasicDeliver ConsumerTag="ctag" DeliveryTag=1 Exchange="ex" RoutingKey="key"`,

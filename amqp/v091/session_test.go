@@ -82,11 +82,17 @@ func TestTheAnswerToACloseIsReported(t *testing.T) {
 }
 
 func status(channel uint16) session.Event {
-	return session.Event{Kind: core.EffectStatus, Command: entry.KindSessionStatus, Channel: channel, Epoch: 2<<40 | 7, Status: &core.SessionStatus{
-		State: core.StateResumed, Expiry: 60, InFlight: 3, Released: 1,
-		Channels:   []core.ChannelStatus{{Number: 1, Highest: 9, InFlight: []uint64{7, 8, 9}}, {Number: 2}},
-		Publishers: []core.PublisherStatus{{Name: "p", Last: 5}},
-	}}
+	return session.Event{
+		Kind:    core.EffectStatus,
+		Command: entry.KindSessionStatus,
+		Channel: channel,
+		Epoch:   2<<40 | 7,
+		Status: &core.SessionStatus{
+			State: core.StateResumed, Expiry: 60, InFlight: 3, Released: 1,
+			Channels:   []core.ChannelStatus{{Number: 1, Highest: 9, InFlight: []uint64{7, 8, 9}}, {Number: 2}},
+			Publishers: []core.PublisherStatus{{Name: "p", Last: 5}},
+		},
+	}
 }
 
 func TestTheSessionsStatusIsGotAsAMessage(t *testing.T) {
@@ -175,13 +181,15 @@ func TestAQueueDeclaredWithoutANameAndWithoutWaitingIsStillLearnt(t *testing.T) 
 // TestACommandWaitsForTheNameOfItsQueue: the client has pipelined a purge behind its declare.
 func TestACommandWaitsForTheNameOfItsQueue(t *testing.T) {
 	g := named(t, session.Grant{}, 1, 2)
-	g.in(frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueuePurge{}), declare(1, "other"), frame(2, &wire.QueuePurge{Queue: "q"}))
+	g.in(frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueuePurge{}),
+		declare(1, "other"), frame(2, &wire.QueuePurge{Queue: "q"}))
 	const first, second = `QueueDeclare Channel=1 Name="amq.gen-name1" Generated=true`, `QueueDeclare Channel=1 Name="amq.gen-name2" Generated=true`
 	want(t, "at first", g.commands(), first, second, `QueuePurge Channel=2 Name="q"`)
 	g.tell(declared(1, "amq.gen-before"))
 	want(t, "once the first is named", g.commands())
 	g.tell(declared(1, "amq.gen-name2"))
-	want(t, "once both are named", g.commands(), `QueuePurge Channel=1 Name="amq.gen-name2"`, `QueueDeclare Channel=1 Name="other" Exclusive=true`)
+	want(t, "once both are named", g.commands(), `QueuePurge Channel=1 Name="amq.gen-name2"`,
+		`QueueDeclare Channel=1 Name="other" Exclusive=true`)
 }
 
 func TestNobodyWaitsForTheNameOfAQueueThatIsRefused(t *testing.T) {
@@ -191,7 +199,8 @@ func TestNobodyWaitsForTheNameOfAQueueThatIsRefused(t *testing.T) {
 	if got := g.tell(refused404(1)); len(got) != 1 || !strings.Contains(got[0], "ChannelClose") {
 		t.Errorf("the client is told %q", got)
 	}
-	want(t, "the channel is answered, and the connection closed", g.in(frame(1, &wire.ChannelCloseOk{}), frame(0, &wire.ConnectionClose{})), "0 ConnectionCloseOk")
+	want(t, "the channel is answered, and the connection closed",
+		g.in(frame(1, &wire.ChannelCloseOk{}), frame(0, &wire.ConnectionClose{})), "0 ConnectionCloseOk")
 	if got := g.commands(); contains(got, "Purge")+contains(got, "Publish") > 0 {
 		t.Errorf("the broker is told %q", got)
 	}
@@ -237,7 +246,8 @@ func TestABoundQueueIsToldOnceTheBindingIsThere(t *testing.T) {
 		{"amq.session", "generation", "x-session-generation 2"},
 	} {
 		g := named(t, session.Grant{}, 1)
-		g.in(frame(1, &wire.QueueBind{Queue: "before", Exchange: "e"}), frame(1, &wire.QueueBind{Queue: "q", Exchange: c.exchange, RoutingKey: c.key}))
+		g.in(frame(1, &wire.QueueBind{Queue: "before", Exchange: "e"}),
+			frame(1, &wire.QueueBind{Queue: "q", Exchange: c.exchange, RoutingKey: c.key}))
 		bound := reply(1, entry.KindQueueBind)
 		bound.Epoch = 2<<40 | 1
 		g.tell(bound)

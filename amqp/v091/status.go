@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// sessionQueue is no queue: what a client gets from it is a message about its session, and a passive declare answers how many
-// deliveries that has in flight. Both work with every library.
+// sessionQueue is no queue: what a client gets from it is a message about its session, and a
+// passive declare answers how many deliveries that has in flight. Both work with every library.
 const sessionQueue = "amq.session"
 
 // headerNumber carries the message's number in its vhost, for sessions that ask for it.
@@ -31,7 +31,8 @@ func (r *receiver) askStatus(ch *channel, w wanted) {
 	r.session.Do(&entry.SessionStatus{Ref: entry.Ref{Channel: ch.number}})
 }
 
-// answer answers a request that the endpoint can answer by itself, behind the machine's answers to those before.
+// answer answers a request that the endpoint can answer by itself, behind the machine's answers to
+// those before.
 func (r *receiver) answer(ch *channel, m wire.Method) {
 	r.askStatus(ch, wanted{purpose: wantMethod, method: m})
 }
@@ -84,7 +85,8 @@ func statusProperties(e *session.Event, hosts []string) []byte {
 	})
 }
 
-// statusBody is the details: per channel the highest tag and those in flight, per publisher the last sequence.
+// statusBody is the details: per channel the highest tag and those in flight, per publisher the
+// last sequence.
 func statusBody(x *core.SessionStatus) []byte {
 	type channelRow struct {
 		Number   uint16   `json:"number"`
@@ -116,8 +118,9 @@ func statusBody(x *core.SessionStatus) []byte {
 	return b
 }
 
-// tags is the highest delivery tag that each channel of a named session was sent on this connection. The sender tells the
-// receiver, who has to know what a client means that acknowledges all.
+// tags is the highest delivery tag that each channel of a named session was sent on this
+// connection. The sender tells the receiver, who has to know what a client means that acknowledges
+// all.
 type tags struct {
 	mu        sync.Mutex
 	byChannel map[uint16]uint64

@@ -42,7 +42,8 @@ func (r *receiver) checked(id wire.ID, arguments []byte, cmd entry.Addressed) *f
 	return nil
 }
 
-// queueDeclare makes the name of a server-named queue before it is proposed: the machine has no randomness.
+// queueDeclare makes the name of a server-named queue before it is proposed: the machine has no
+// randomness.
 func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	m.Queue = session.CleanName(m.Queue) // the channel remembers it, and an empty one is generated
 	if m.Queue == directQueue {          // it is there, whatever a client makes of it
@@ -71,7 +72,8 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
 		return fault
 	}
-	ch.lastQueue, ch.unnamed = m.Queue, generated
+	ch.lastQueue = m.Queue
+	ch.unnamed = generated
 	if r.grant.Named {
 		r.expectName(cmd)
 	}
@@ -79,13 +81,14 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	return nil
 }
 
-// expectName has the name read of the queue that a named session declares: one without a name may be there already,
-// under the name that it had.
+// expectName has the name read of the queue that a named session declares: one without a name may
+// be there already, under the name that it had.
 func (r *receiver) expectName(cmd *entry.QueueDeclare) {
 	want := wantNothing
 	switch {
 	case cmd.Generated && cmd.NoWait:
-		want, cmd.NoWait = wantNameQuietly, false
+		want = wantNameQuietly
+		cmd.NoWait = false
 	case cmd.Generated:
 		want = wantName
 	case cmd.NoWait:
@@ -94,8 +97,8 @@ func (r *receiver) expectName(cmd *entry.QueueDeclare) {
 	r.shared.answers.expect(cmd.Channel, wanted{purpose: want})
 }
 
-// queueOf is where a method names its queue, and where the routing key that goes by the queue's name if both are left
-// out; nil for none.
+// queueOf is where a method names its queue, and where the routing key that goes by the queue's
+// name if both are left out; nil for none.
 func queueOf(m wire.Method) (queue, key *string) {
 	switch m := m.(type) {
 	case *wire.QueueBind:
@@ -114,8 +117,8 @@ func queueOf(m wire.Method) (queue, key *string) {
 	return nil, nil
 }
 
-// expand puts the queue declared last in place of a name that was left out, and in place of an empty routing key
-// beside it.
+// expand puts the queue declared last in place of a name that was left out, and in place of an
+// empty routing key beside it.
 func (ch *channel) expand(id wire.ID, queue, key *string) *fault {
 	if ch.lastQueue == "" {
 		return refuse(core.CodeNotFound, id, "no previously declared queue")
@@ -127,7 +130,8 @@ func (ch *channel) expand(id wire.ID, queue, key *string) *fault {
 	return nil
 }
 
-// ofQueue takes the methods that name a queue, or leave it empty for the one declared last on the channel.
+// ofQueue takes the methods that name a queue, or leave it empty for the one declared last on the
+// channel.
 func (r *receiver) ofQueue(ch *channel, m wire.Method) *fault {
 	if queue, key := queueOf(m); queue != nil && *queue == "" {
 		if r.awaitsName(ch, m) {
@@ -182,7 +186,12 @@ func (r *receiver) bind(ch *channel, m *wire.QueueBind) *fault {
 		r.shared.answers.expect(ch.number, wanted{purpose: wantBound})
 	}
 	return r.checked(m.ID(), m.Arguments, &entry.QueueBind{Binding: entry.Binding{
-		Ref: entry.Ref{Channel: ch.number}, Destination: m.Queue, Source: m.Exchange, Key: m.RoutingKey, NoWait: m.NoWait, Arguments: m.Arguments,
+		Ref:         entry.Ref{Channel: ch.number},
+		Destination: m.Queue,
+		Source:      m.Exchange,
+		Key:         m.RoutingKey,
+		NoWait:      m.NoWait,
+		Arguments:   m.Arguments,
 	}})
 }
 

@@ -38,8 +38,8 @@ func ownQueue(exchange, key string) place {
 	return place{exchange: exchange, key: key, queue: name, own: true}
 }
 
-// targetOf reads the address of a target: of RabbitMQ's version 2 (/exchanges/E/KEY, /queues/Q), of its version 1
-// (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), or a queue's bare name.
+// targetOf reads the address of a target: of RabbitMQ's version 2 (/exchanges/E/KEY, /queues/Q), of
+// its version 1 (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), or a queue's bare name.
 func targetOf(address string) (place, *fault) {
 	kind, rest := split(address)
 	switch kind {
@@ -65,8 +65,8 @@ func targetOf(address string) (place, *fault) {
 	return p, f
 }
 
-// sourceOf reads the address of a source: a queue's. An exchange's, of version 1, is that of a queue of the link's own that is
-// bound to it.
+// sourceOf reads the address of a source: a queue's. An exchange's, of version 1, is that of a
+// queue of the link's own that is bound to it.
 func sourceOf(address string) (place, *fault) {
 	kind, rest := split(address)
 	switch kind {
@@ -100,7 +100,8 @@ func queueAt(address, kind, rest string) (place, *fault) {
 		}
 		p.queue = unescape(name)
 	case "":
-		p.queue, p.declare = address, true
+		p.queue = address
+		p.declare = true
 	default:
 		return p, refuse(invalidField, "address %q is not valid: use /queues/NAME or /exchanges/NAME/KEY", address)
 	}

@@ -46,8 +46,8 @@ const (
 // consumerTag is the tag of the one consumer that a channel of ours has.
 const consumerTag = "link"
 
-// attach takes an attach. What is wrong with the link is told behind our own attach, which then has no terminus: clients wait
-// for it.
+// attach takes an attach. What is wrong with the link is told behind our own attach, which then has
+// no terminus: clients wait for it.
 func (r *receiver) attach(s *inSession, list []byte) *fault {
 	x := &wire.Attach{}
 	if err := wire.DecodeList(list, x); err != nil {
@@ -61,10 +61,21 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	}
 	delete(s.gone, x.Handle)
 	r.steal(x)
-	l := &inLink{link: &link{name: x.Name, handle: x.Handle, publisher: !x.Receiver}, mode: x.SenderSettleMode, session: s, attachBytes: len(list)}
+	l := &inLink{
+		link:        &link{name: x.Name, handle: x.Handle, publisher: !x.Receiver},
+		mode:        x.SenderSettleMode,
+		session:     s,
+		attachBytes: len(list),
+	}
 	answer := &wire.Attach{
-		Name: x.Name, Handle: x.Handle, Receiver: !x.Receiver, SenderSettleMode: x.SenderSettleMode, ReceiverSettleMode: x.ReceiverSettleMode,
-		Source: slices.Clone(x.Source), Target: slices.Clone(x.Target), MaxMessageSize: r.opts.MaxMessageBytes,
+		Name:               x.Name,
+		Handle:             x.Handle,
+		Receiver:           !x.Receiver,
+		SenderSettleMode:   x.SenderSettleMode,
+		ReceiverSettleMode: x.ReceiverSettleMode,
+		Source:             slices.Clone(x.Source),
+		Target:             slices.Clone(x.Target),
+		MaxMessageSize:     r.opts.MaxMessageBytes,
 	}
 	if l.publisher {
 		l.initial = x.InitialDeliveryCount.Or(0)
@@ -103,9 +114,11 @@ func (r *receiver) steal(x *wire.Attach) {
 	}
 }
 
-// refuseLink ends a link for a fault. The client hears of it behind the answers to what it had sent before.
+// refuseLink ends a link for a fault. The client hears of it behind the answers to what it had sent
+// before.
 func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
-	s.gone[l.handle], l.closed = true, f.condition != linkStolen
+	s.gone[l.handle] = true
+	l.closed = f.condition != linkStolen
 	r.out.Notify(detachNotice{l.link, true, f})
 	r.drop(s, l)
 }
@@ -195,7 +208,8 @@ func (l *inLink) makeNode(n node) string {
 		l.at.queue = "amq.rabbitmq.reply-to." + endpoint.RandomName()
 	case n.has(capabilityTemporaryTopic):
 		l.at = temporaryTopic(name)
-		l.at.queue, l.at.own = name, true
+		l.at.queue = name
+		l.at.own = true
 		return "/" + temporaryTopics + "/" + name
 	}
 	return convert.Queue(l.at.queue)
@@ -220,8 +234,15 @@ func (r *receiver) start(l *inLink) {
 	}
 	l.starting = l.kept == nil
 	r.session.Do(&entry.Credit{Ref: ref})
-	r.session.Do(&entry.Consume{Ref: ref, Queue: l.at.queue, Tag: consumerTag, NoAck: l.presettled && !l.acknowledges, Arguments: l.arguments()})
-	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew { // only its unsettled map could tell what it has
+	r.session.Do(&entry.Consume{
+		Ref:       ref,
+		Queue:     l.at.queue,
+		Tag:       consumerTag,
+		NoAck:     l.presettled && !l.acknowledges,
+		Arguments: l.arguments(),
+	})
+	// only its unsettled map could tell what it has
+	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew {
 		r.session.Do(&entry.Recover{Ref: ref, NoWait: true})
 	}
 }
@@ -241,7 +262,8 @@ func (r *receiver) started(attached *link) {
 	}
 }
 
-// require has a link refused where what it names is missing. A queue that a client of version 1 names is made, and one of its own.
+// require has a link refused where what it names is missing. A queue that a client of version 1
+// names is made, and one of its own.
 func (r *receiver) require(l *inLink, ref entry.Ref) {
 	at := &l.at
 	switch {
@@ -249,7 +271,14 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 		if at.temporary && at.key != at.queue { // refused unless this connection has made the topic
 			r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.key, Passive: true, NoWait: true})
 		}
-		r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.queue, Exclusive: true, Generated: true, NoWait: true, Arguments: r.queueArguments(l)})
+		r.session.Do(&entry.QueueDeclare{
+			Ref:       ref,
+			Name:      at.queue,
+			Exclusive: true,
+			Generated: true,
+			NoWait:    true,
+			Arguments: r.queueArguments(l),
+		})
 		if !l.publisher {
 			r.bind(at, ref)
 		}
@@ -273,7 +302,16 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 
 func (r *receiver) bind(at *place, ref entry.Ref) {
 	if at.exchange != "" {
-		r.session.Do(&entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: at.queue, Source: at.exchange, Key: at.key, Arguments: at.bindingArguments(), NoWait: true}})
+		r.session.Do(&entry.QueueBind{
+			Binding: entry.Binding{
+				Ref:         ref,
+				Destination: at.queue,
+				Source:      at.exchange,
+				Key:         at.key,
+				Arguments:   at.bindingArguments(),
+				NoWait:      true,
+			},
+		})
 	}
 }
 
@@ -308,7 +346,8 @@ func (r *receiver) lost(channel uint16, ended *link) {
 		return
 	}
 	if l := s.links[ended.handle]; l != nil && l.link == ended {
-		s.gone[l.handle], l.closed = true, true
+		s.gone[l.handle] = true
+		l.closed = true
 		r.drop(s, l)
 	}
 }

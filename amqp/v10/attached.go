@@ -22,7 +22,8 @@ func (a *attached) add(l *inLink) {
 		a.byName, a.byChannel = map[linkName]*inLink{}, map[uint16]*inLink{}
 	}
 	l.session.links[l.handle] = l
-	a.byName[linkName{l.name, l.publisher}], a.byChannel[l.channel] = l, l
+	a.byName[linkName{l.name, l.publisher}] = l
+	a.byChannel[l.channel] = l
 	a.bytes += l.attachBytes
 }
 

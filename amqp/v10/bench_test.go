@@ -39,7 +39,8 @@ func (silentSession) Join(session.Attach, session.Endpoint) (endpoint.Session, e
 }
 func (silentSession) Heartbeats(_, _ time.Duration) {}
 
-// rig is both machines without a connection, with a publisher on handle 0 and a consumer on handle 1.
+// rig is both machines without a connection, with a publisher on handle 0 and a consumer on handle
+// 1.
 type rig struct {
 	*receiver
 	*sender
@@ -52,10 +53,16 @@ func newRig(t testing.TB) *rig {
 	opts.EnsureDefaults()
 	sh, log := &shared{Status: &endpoint.Status{}}, slog.New(slog.DiscardHandler)
 	r := newReceiver(opts, log, silentSession{}, endpoint.NewOutbox(), sh, awaitOpen)
-	g := &rig{receiver: r, sender: newSender(log, sh, func() endpoint.Session { return silentSession{} }, func(f func(*receiver)) { f(r) }, io.Discard)}
+	g := &rig{
+		receiver: r,
+		sender:   newSender(log, sh, func() endpoint.Session { return silentSession{} }, func(f func(*receiver)) { f(r) }, io.Discard),
+	}
 	queue := amqp10.Append(nil, "/queues/q")
 	for _, x := range []wire.Composite{
-		&wire.Open{ContainerID: "c", MaxFrameSize: 1 << 17}, &wire.Begin{IncomingWindow: 1 << 30}, &wire.Attach{Name: "p", Target: wire.Append(nil, &wire.Target{Address: queue})},
+		&wire.Open{ContainerID: "c", MaxFrameSize: 1 << 17}, &wire.Begin{IncomingWindow: 1 << 30}, &wire.Attach{
+			Name:   "p",
+			Target: wire.Append(nil, &wire.Target{Address: queue}),
+		},
 		&wire.Attach{Name: "c", Handle: 1, Receiver: true, Source: wire.Append(nil, &wire.Source{Address: queue})},
 	} {
 		r.Input(wire.AppendFrame(nil, wire.TypeAMQP, 0, x))
@@ -99,12 +106,19 @@ func TestPublishingAllocatesNothing(t *testing.T) {
 }
 
 func deliveries10(g *rig, n, size int) []session.Event {
-	record := message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, RoutingKey: []byte("q"), Properties: []byte{0x10, 0, 2}, BodySize: uint64(size)})
+	record := message.AppendRecord(nil, &message.Record{
+		Form:       message.FormAMQP091,
+		RoutingKey: []byte("q"),
+		Properties: []byte{0x10, 0, 2},
+		BodySize:   uint64(size),
+	})
 	record = append(record, make([]byte, size)...)
 	events := make([]session.Event, n)
 	for i := range events {
 		e := &events[i]
-		e.Kind, e.Channel, e.Tag = core.EffectDelivered, g.consumer.channel, uint64(i+1)
+		e.Kind = core.EffectDelivered
+		e.Channel = g.consumer.channel
+		e.Tag = uint64(i + 1)
 		e.Record, e.Size = record, uint32(len(record))
 	}
 	return events

@@ -35,7 +35,8 @@ type browsing struct {
 	unreadable uint64          // number of the last message that could not be read
 }
 
-// browseNotice has a browser look for messages: its client has sent a flow, or its queue has changed.
+// browseNotice has a browser look for messages: its client has sent a flow, or its queue has
+// changed.
 type browseNotice struct {
 	*link
 	flow, drain, echo bool
@@ -62,7 +63,8 @@ func (n browseNotice) send(s *sender) {
 
 // answered takes the reply that ends a page, or the first, which completes the attach.
 func (b *browsing) answered() {
-	b.more, b.asked = b.more || len(b.page) == b.asked, 0
+	b.more = b.more || len(b.page) == b.asked
+	b.asked = 0
 	b.advance()
 	b.s.pump(b.l.session)
 }
@@ -89,7 +91,10 @@ func (b *browsing) advance() {
 	}
 }
 
-func (b *browsing) dropPage() { b.more, b.page = b.more || len(b.page) > 0, nil }
+func (b *browsing) dropPage() {
+	b.more = b.more || len(b.page) > 0
+	b.page = nil
+}
 
 // ask requests the next page.
 func (b *browsing) ask() {
@@ -97,8 +102,11 @@ func (b *browsing) ask() {
 	if !b.sparse {
 		b.asked = min(b.asked, int(b.left()))
 	}
-	b.more, b.sparse, b.page = false, false, nil
-	l, cmd := b.l.link, &entry.Browse{Ref: entry.Ref{Channel: b.l.channel}, After: slices.Clone(b.cursor), Count: uint32(b.asked)}
+	b.more = false
+	b.sparse = false
+	b.page = nil
+	l := b.l.link
+	cmd := &entry.Browse{Ref: entry.Ref{Channel: b.l.channel}, After: slices.Clone(b.cursor), Count: uint32(b.asked)}
 	b.s.call(func(r *receiver) {
 		if in := r.attached.find(l); in != nil {
 			cmd.Queue, in.published = in.at.queue, r.published(in)
@@ -127,7 +135,9 @@ func (b *browsing) turn() bool {
 				return false
 			}
 		}
-		e.Kind, e.Tag, e.NoAck = core.EffectDelivered, b.given+1, b.l.presettled
+		e.Kind = core.EffectDelivered
+		e.Tag = b.given + 1
+		e.NoAck = b.l.presettled
 		return b.s.start(b.l.session, b.l, &e)
 	}
 	b.advance()
@@ -173,7 +183,8 @@ func (r *receiver) published(l *inLink) uint64 {
 	return 0
 }
 
-// watch has a browser told when its queue changes. Checks read this node's state and write no entry.
+// watch has a browser told when its queue changes. Checks read this node's state and write no
+// entry.
 func (r *receiver) watch(l *link) {
 	if r.watched = append(r.watched, l); len(r.watched) == 1 {
 		r.checkLater()

@@ -9,8 +9,9 @@ import (
 // channelsMax is how many links, and requests under way, a connection may have at once.
 const channelsMax = 4095
 
-// channels are the numbers of a connection's channels in its core session. A link of a name gets the same one on every
-// connection, unless another has it: there are its deliveries, under their tags, where the session is resumed.
+// channels are the numbers of a connection's channels in its core session. A link of a name gets
+// the same one on every connection, unless another has it: there are its deliveries, under their
+// tags, where the session is resumed.
 type channels struct {
 	taken [channelsMax/64 + 1]uint64 // bit n is channel n+1
 	count int
@@ -20,7 +21,8 @@ type channels struct {
 // take answers a channel that is free, 0 for none.
 func (c *channels) take(name string) uint16 {
 	for _, n := range c.freed() {
-		word, bit := &c.taken[(n-1)/64], uint64(1)<<((n-1)%64)
+		word := &c.taken[(n-1)/64]
+		bit := uint64(1) << ((n - 1) % 64)
 		c.count -= bits.OnesCount64(*word & bit)
 		*word &^= bit
 	}

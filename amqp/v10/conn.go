@@ -22,7 +22,8 @@ const (
 	handleMax   = 1023
 	tagMax      = 32
 	idleTimeOut = 30 * time.Second // twice that is tolerated
-	// windowFrames is how many transfers a client may send ahead in a session, creditMax how many messages on a link.
+	// windowFrames is how many transfers a client may send ahead in a session, creditMax how many
+	// messages on a link.
 	windowFrames = 4096
 	creditMax    = 1000
 )
@@ -40,7 +41,8 @@ func NewSASL(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 func speak(c *endpoint.Conn, opts *endpoint.Options, begins phase) endpoint.Protocol {
 	sh := &shared{Status: c.Status(), readers: c.Readers()}
 	r := newReceiver(opts, c.Log(), c, c.Outbox(), sh, begins)
-	r.look, r.api.call = c.Look(), c.CallAPI
+	r.look = c.Look()
+	r.api.call = c.CallAPI
 	r.call = func(f func(*receiver)) { c.Call(func() { f(r) }) }
 	out := newSender(c.Log(), sh, c.Session, r.call, c)
 	out.traced = c.Traced()

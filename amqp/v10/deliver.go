@@ -40,7 +40,8 @@ func (x *outSession) pop() (h held) {
 			x.waiting = nil
 		}
 	case x.first >= 1024 && 2*x.first >= len(x.waiting): // some always wait
-		x.waiting, x.first = slices.Delete(x.waiting, 0, x.first), 0
+		x.waiting = slices.Delete(x.waiting, 0, x.first)
+		x.first = 0
 	}
 	return h
 }
@@ -115,7 +116,8 @@ func (s *sender) next(x *outSession) bool {
 // start makes a message the one that is being sent; false if it cannot be read, or is too large.
 func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 	o := &x.current
-	o.event, o.resumed = *e, e.Resent && l.holds[e.Tag]
+	o.event = *e
+	o.resumed = e.Resent && l.holds[e.Tag]
 	if o.pieces = append(o.store[:0], e.Record); e.Kind == core.EffectDelivered && !s.content(o, &l.last) {
 		return false
 	}
@@ -123,7 +125,9 @@ func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 		*o = outgoing{}
 		return false
 	}
-	o.id, o.link, o.settled = l.number(e), l, e.NoAck || l.acknowledges
+	o.id = l.number(e)
+	o.link = l
+	o.settled = e.NoAck || l.acknowledges
 	return true
 }
 
@@ -138,11 +142,14 @@ func (l *outLink) number(e *session.Event) uint32 {
 	return l.session.deliveries.add(channel, tag)
 }
 
-// content makes the pieces of a message as the client is to see it. Where it cannot be read the connection is closed: its
-// deliveries return to their queues, rather than be counted as under way for ever.
+// content makes the pieces of a message as the client is to see it. Where it cannot be read the
+// connection is closed: its deliveries return to their queues, rather than be counted as under way
+// for ever.
 func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	e := &o.event
-	record, parts, err := e.Record, [][]byte(nil), error(nil)
+	record := e.Record
+	parts := [][]byte(nil)
+	err := error(nil)
 	if record == nil || len(e.Parts) > 0 {
 		record, parts, err = s.get().Content(e)
 	}
@@ -164,7 +171,8 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	s.traced.Add(e, &s.record)
 	d := convert.Delivery{First: !e.Redelivered, Read: endpoint.OfStream(e.Tag)}
 	if e.Extra != nil {
-		d.Failed, d.Remarks = e.Extra.Failed+e.Extra.EarlierFailures, e.Extra.Remarks
+		d.Failed = e.Extra.Failed + e.Extra.EarlierFailures
+		d.Remarks = e.Extra.Remarks
 		d.First = d.First && !e.Extra.Moved // a dead letter
 	}
 	if e.Resent && !o.resumed {
@@ -181,7 +189,8 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	return true
 }
 
-// inject has a message say whose trace it belongs to. What a client of AMQP 1.0 has published stays as it is: an annotation says it.
+// inject has a message say whose trace it belongs to. What a client of AMQP 1.0 has published stays
+// as it is: an annotation says it.
 func (s *sender) inject(d *convert.Delivery, context string) {
 	if s.record.Form == message.FormAMQP091 {
 		s.record.Properties = message.AddHeader(s.record.Properties, endpoint.HeaderTrace, context)
@@ -203,7 +212,9 @@ func (s *sender) transferFrame(x *outSession, o *outgoing) {
 		binary.BigEndian.PutUint64(s.tag[:], o.event.Tag)
 		t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire.Some(o.id), s.tag[:], wire.Some(0)
 		if o.resumed {
-			t.Resume, t.State = true, partial // all of it comes
+			// all of it comes
+			t.Resume = true
+			t.State = partial
 		}
 	}
 	o.begun = true

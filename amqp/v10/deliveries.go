@@ -12,13 +12,15 @@ type delivery struct {
 	tag     uint64
 }
 
-// browsedTag is the tag of a browsed copy. The machine has no such delivery: its outcome does nothing.
+// browsedTag is the tag of a browsed copy. The machine has no such delivery: its outcome does
+// nothing.
 const browsedTag = 0
 
 // pageSize is how many deliveries are kept, and forgotten, together.
 const pageSize = 256
 
-// sparesMax is how many empty pages are kept: deliveries that are settled as they come use two in turn.
+// sparesMax is how many empty pages are kept: deliveries that are settled as they come use two in
+// turn.
 const sparesMax = 2
 
 type page struct {
@@ -27,8 +29,8 @@ type page struct {
 	list   [pageSize]delivery
 }
 
-// deliveries number what a session delivers, and are what its client is to settle. An id is the lower half of a number, so
-// that ids wrap and numbers do not. Safe from any goroutine.
+// deliveries number what a session delivers, and are what its client is to settle. An id is the
+// lower half of a number, so that ids wrap and numbers do not. Safe from any goroutine.
 type deliveries struct {
 	mu     sync.Mutex
 	pages  []*page            // by number; none is empty
@@ -63,7 +65,8 @@ func (d *deliveries) add(channel uint16, tag uint64) (id uint32) {
 func (d *deliveries) open(number int64) {
 	var p *page
 	if n := len(d.spare); n > 0 {
-		p, d.spare = d.spare[n-1], d.spare[:n-1]
+		p = d.spare[n-1]
+		d.spare = d.spare[:n-1]
 	} else {
 		p = &page{}
 	}

@@ -30,7 +30,8 @@ var (
 // readAttach takes the fields of an attach other than its termini.
 func (l *inLink) readAttach(x *wire.Attach) *fault {
 	if x.SenderSettleMode > modeMixed || x.ReceiverSettleMode > modeSecond {
-		return refuse(invalidField, "snd-settle-mode %d with rcv-settle-mode %d: the modes are 0 to 2 and 0 to 1", x.SenderSettleMode, x.ReceiverSettleMode)
+		return refuse(invalidField, "snd-settle-mode %d with rcv-settle-mode %d: the modes are 0 to 2 and 0 to 1",
+			x.SenderSettleMode, x.ReceiverSettleMode)
 	}
 	if l.publisher {
 		l.second = x.ReceiverSettleMode == modeSecond
@@ -144,7 +145,8 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 	case mode == "":
 		source.DistributionMode = "move"
 	case mode == "copy" && l.at.exchange == "" && !l.at.management: // a subscriber's queue holds copies already
-		l.browses, l.presettled = true, l.mode != modeUnsettled
+		l.browses = true
+		l.presettled = l.mode != modeUnsettled
 		if len(l.asks) > 0 {
 			return refuse(notImplemented, "a browser takes no message, so it has neither a priority nor a consumer timeout: leave out these link properties")
 		}
@@ -167,7 +169,8 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	case subscriber && durable && at.temporary:
 		return refuse(notImplemented, "a temporary topic has no durable subscriptions: subscribe without durability")
 	case subscriber && durable:
-		at.own, at.subscription = false, true
+		at.own = false
+		at.subscription = true
 		at.queue, _ = r.subscriptionQueue(l)
 	case subscriber && source.Timeout > 0:
 		return refuse(notImplemented, "a subscription has no timeout: it ends with its link, or with the expiry-policy never when its link is closed")

@@ -11,14 +11,16 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// streamFilters are RabbitMQ's filters of streams, and the arguments by which a consumer of AMQP 0-9-1 says the same.
+// streamFilters are RabbitMQ's filters of streams, and the arguments by which a consumer of AMQP
+// 0-9-1 says the same.
 var streamFilters = map[amqp10.Symbol]string{
 	"rabbitmq:stream-offset-spec":      "x-stream-offset",
 	"rabbitmq:stream-filter":           "x-stream-filter",
 	"rabbitmq:stream-match-unfiltered": "x-stream-match-unfiltered",
 }
 
-// mayBeStream says whether a source is a stream, or a queue that this node may not have heard of yet.
+// mayBeStream says whether a source is a stream, or a queue that this node may not have heard of
+// yet.
 func (r *receiver) mayBeStream(at *place) bool {
 	q, there := r.look.Queue(r.vhost, at.queue)
 	return q.Stream != nil || !there && at.queue != "" && !at.declare && !at.own && !at.subscription

@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// feature is the feature level of the commands that this endpoint sends (entry.Credit), and of messages in its form.
+// feature is the feature level of the commands that this endpoint sends (entry.Credit), and of
+// messages in its form.
 const feature = 2
 
 // Results of a login.
@@ -102,15 +103,28 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	case idle > 0 && idle < time.Second:
 		return refuse(notAllowed, "idle-time-out of %v is below 1 s", idle)
 	}
-	r.vhost, r.container = "/", x.ContainerID
+	r.vhost = "/"
+	r.container = x.ContainerID
 	if name, ok := strings.CutPrefix(x.Hostname, "vhost:"); ok {
 		r.vhost = name
 	}
 	r.shared.FrameMax.Store(min(x.MaxFrameSize, frameMax))
 	properties := convert.Table(x.Properties)
-	about := endpoint.Info{Title: x.ContainerID, Container: x.ContainerID, Properties: message.AppendTable(nil, session.Presentable(properties)), ChannelMax: min(x.ChannelMax, channelMax)}
+	about := endpoint.Info{
+		Title:      x.ContainerID,
+		Container:  x.ContainerID,
+		Properties: message.AppendTable(nil, session.Presentable(properties)),
+		ChannelMax: min(x.ChannelMax, channelMax),
+	}
 	client := &session.Client{Links: true, Sole: slices.Contains(x.DesiredCapabilities, soleConnection)}
-	s, f := r.attachConnection(session.Attach{Vhost: r.vhost, User: r.user, Properties: properties, ClientID: x.ContainerID, Client: client, Level: feature}, about)
+	s, f := r.attachConnection(session.Attach{
+		Vhost:      r.vhost,
+		User:       r.user,
+		Properties: properties,
+		ClientID:   x.ContainerID,
+		Client:     client,
+		Level:      feature,
+	}, about)
 	if f != nil {
 		return f
 	}
@@ -123,8 +137,9 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	return nil
 }
 
-// about is what a client is told of its named session. Where else that can be resumed it is not told: Qpid JMS would forget the addresses that
-// it was given for those, and a standby's are not among them.
+// about is what a client is told of its named session. Where else that can be resumed it is not
+// told: Qpid JMS would forget the addresses that it was given for those, and a standby's are not
+// among them.
 func about(grant session.Grant) amqp10.Map {
 	if !grant.Named {
 		return nil
@@ -142,7 +157,10 @@ func (r *receiver) opened(failed bool) *wire.Open {
 	symbol := func(key string, value any) amqp10.Pair { return amqp10.Pair{Key: amqp10.Symbol(key), Value: value} }
 	product, version := r.opts.Identity()
 	x := &wire.Open{
-		ContainerID: r.opts.ClusterName(), MaxFrameSize: frameMax, ChannelMax: channelMax, IdleTimeOut: wire.Some(uint32(idleTimeOut.Milliseconds())),
+		ContainerID:         r.opts.ClusterName(),
+		MaxFrameSize:        frameMax,
+		ChannelMax:          channelMax,
+		IdleTimeOut:         wire.Some(uint32(idleTimeOut.Milliseconds())),
 		OfferedCapabilities: []amqp10.Symbol{"ANONYMOUS-RELAY"},
 		Properties: amqp10.Map{
 			symbol("product", product), symbol("version", version), symbol("platform", r.opts.Platform),

@@ -29,7 +29,8 @@ func (s *shared) release(channel uint16) {
 func (s *shared) freed() (list []uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	list, s.free = s.free, nil
+	list = s.free
+	s.free = nil
 	return list
 }
 
@@ -68,7 +69,8 @@ type run struct {
 	settled      bool // by the client: it wants no answer
 }
 
-// transfers are a publisher's messages that the machine has not answered, in order. Safe from any goroutine.
+// transfers are a publisher's messages that the machine has not answered, in order. Safe from any
+// goroutine.
 type transfers struct {
 	mu   sync.Mutex
 	runs []run
@@ -87,7 +89,8 @@ func (t *transfers) add(id uint32, settled bool) {
 	t.runs = append(t.runs, run{id, 1, settled})
 }
 
-// take answers the oldest of n transfers at most that follow each other; 0 of them where there are none.
+// take answers the oldest of n transfers at most that follow each other; 0 of them where there are
+// none.
 func (t *transfers) take(n uint32) run {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -101,7 +104,8 @@ func (t *transfers) take(n uint32) run {
 		return out
 	}
 	if t.at++; t.at == len(t.runs) || t.at > creditMax { // there are no more than that to move
-		t.runs, t.at = append(t.runs[:0], t.runs[t.at:]...), 0
+		t.runs = append(t.runs[:0], t.runs[t.at:]...)
+		t.at = 0
 	}
 	return out
 }

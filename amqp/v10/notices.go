@@ -102,7 +102,11 @@ func (n beginNotice) send(s *sender) {
 	x := &outSession{channel: n.channel, window: int64(n.window), counts: n.counts, links: map[uint16]*outLink{}}
 	s.sessions[n.channel] = x
 	s.frame(wire.TypeAMQP, n.channel, &wire.Begin{
-		RemoteChannel: wire.Some(uint32(n.channel)), NextOutgoingID: x.next, IncomingWindow: windowFrames, OutgoingWindow: windowMax, HandleMax: handleMax,
+		RemoteChannel:  wire.Some(uint32(n.channel)),
+		NextOutgoingID: x.next,
+		IncomingWindow: windowFrames,
+		OutgoingWindow: windowMax,
+		HandleMax:      handleMax,
 	})
 }
 

@@ -30,7 +30,10 @@ const remarksMax = 16 << 10
 
 // command gives a delivery its fate.
 func (x outcome) command(d delivery) entry.Modify {
-	cmd := entry.Modify{Settle: entry.Settle{Ref: entry.Ref{Channel: d.channel}, Outcome: x.Outcome, First: d.tag, Last: d.tag}, Until: x.until}
+	cmd := entry.Modify{
+		Settle: entry.Settle{Ref: entry.Ref{Channel: d.channel}, Outcome: x.Outcome, First: d.tag, Last: d.tag},
+		Until:  x.until,
+	}
 	if x.remarks != "" {
 		cmd.Remarks = []byte(x.remarks)
 	}
@@ -87,7 +90,8 @@ func modified(list []byte) (how outcome, f *fault) {
 	}
 	switch {
 	case m.UndeliverableHere:
-		how.Outcome, how.declined = entry.Rejected, !m.DeliveryFailed
+		how.Outcome = entry.Rejected
+		how.declined = !m.DeliveryFailed
 	case m.DeliveryFailed:
 		how.Outcome = entry.Modified
 	default:
@@ -111,7 +115,8 @@ func modified(list []byte) (how outcome, f *fault) {
 		how.remarks = string(message.AppendTable(nil, table))
 	}
 	if len(how.remarks) > remarksMax {
-		return how, refuse(limitExceeded, "the annotations of a modified outcome have %d bytes; the limit is %d", len(how.remarks), remarksMax)
+		return how, refuse(limitExceeded, "the annotations of a modified outcome have %d bytes; the limit is %d",
+			len(how.remarks), remarksMax)
 	}
 	at, _ := table.Get(keyDeliveryTime)
 	how.until, _ = message.Integer(at)

@@ -13,7 +13,8 @@ var (
 	released = wire.Append(nil, &wire.Released{})
 )
 
-// rejection is the outcome of messages that a queue refuses; a client of RabbitMQ's tells its program what Info says.
+// rejection is the outcome of messages that a queue refuses; a client of RabbitMQ's tells its
+// program what Info says.
 type rejection struct {
 	queue string
 	state []byte
@@ -23,7 +24,10 @@ func (r *rejection) by(queue string) []byte {
 	if r.state != nil && r.queue == queue {
 		return r.state
 	}
-	e := wire.Error{Condition: preconditionFailed, Description: "the message is older than the deduplication window, so it may be a duplicate"}
+	e := wire.Error{
+		Condition:   preconditionFailed,
+		Description: "the message is older than the deduplication window, so it may be a duplicate",
+	}
 	if queue != "" {
 		e = wire.Error{Condition: limitExceeded, Description: fmt.Sprintf("queue '%s' exceeded maximum length", queue), Info: amqp10.Map{
 			{Key: amqp10.Symbol("queue"), Value: queue}, {Key: amqp10.Symbol("reason"), Value: amqp10.Symbol("maxlen")},
@@ -72,7 +76,8 @@ func (s *sender) settle(l *outLink, n uint32, state []byte) {
 // outcome joins what follows what is not told yet.
 func (s *sender) outcome(l *outLink, first, last uint32, state []byte) {
 	o := &s.outcomes
-	if o.session == l.session && o.second == l.second && &o.state[0] == &state[0] && first == o.last+1 && first != 0 { // some clients do not count over the end
+	// some clients do not count over the end
+	if o.session == l.session && o.second == l.second && &o.state[0] == &state[0] && first == o.last+1 && first != 0 {
 		o.last = last
 		return
 	}
@@ -87,12 +92,21 @@ func (s *sender) tellOutcomes() {
 		return
 	}
 	s.outcomes = outcomes{}
-	s.frame(wire.TypeAMQP, o.session.channel, &wire.Disposition{Receiver: true, First: o.first, Last: wire.Some(o.last), Settled: !o.second, State: o.state})
+	s.frame(wire.TypeAMQP, o.session.channel, &wire.Disposition{
+		Receiver: true,
+		First:    o.first,
+		Last:     wire.Some(o.last),
+		Settled:  !o.second,
+		State:    o.state,
+	})
 }
 
-// grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have to wait it gets none.
+// grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have
+// to wait it gets none.
 func (s *sender) grant(l *outLink, now bool) {
-	highest, granted, received := l.answered+creditMax, l.granted.Load(), l.received.Load()
+	highest := l.answered + creditMax
+	granted := l.granted.Load()
+	received := l.received.Load()
 	if s.shared.Blocked.Load() {
 		highest = granted
 	}
@@ -101,6 +115,8 @@ func (s *sender) grant(l *outLink, now bool) {
 	}
 	l.granted.Store(highest) // before the client can use it
 	s.flow(l.session, &wire.Flow{
-		Handle: wire.Some(l.handle), DeliveryCount: wire.Some(l.initial + uint32(received)), LinkCredit: wire.Some(uint32(highest - min(received, highest))),
+		Handle:        wire.Some(l.handle),
+		DeliveryCount: wire.Some(l.initial + uint32(received)),
+		LinkCredit:    wire.Some(uint32(highest - min(received, highest))),
 	})
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// reading is the sender's end of a link that reads a stream. The machine says where it begins and counts none of its deliveries: its credit
-// is reckoned here.
+// reading is the sender's end of a link that reads a stream. The machine says where it begins and
+// counts none of its deliveries: its credit is reckoned here.
 type reading struct{ linkCredit }
 
 // linkCredit is the credit of a link whose deliveries the machine does not count.
@@ -74,7 +74,8 @@ func (r *reading) sent() {
 	}
 }
 
-// asked answers a client's question about its credit: a drain once the credit or the stream is at its end.
+// asked answers a client's question about its credit: a drain once the credit or the stream is at
+// its end.
 func (r *reading) asked(drain bool) {
 	switch {
 	case !drain:
@@ -87,7 +88,8 @@ func (r *reading) asked(drain bool) {
 }
 
 func (r *linkCredit) drained() {
-	r.given, r.draining = max(r.given, r.l.credit.Load()), false
+	r.given = max(r.given, r.l.credit.Load())
+	r.draining = false
 	r.tell(true)
 }
 

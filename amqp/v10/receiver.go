@@ -67,8 +67,18 @@ type receiver struct {
 }
 
 func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoint.Outbox, sh *shared, begins phase) *receiver {
-	return &receiver{opts: opts, look: opts.Look, log: log, world: w, out: out, shared: sh, phase: begins, sessions: map[uint16]*inSession{}, transactions: map[string]*transaction{},
-		channels: channels{freed: sh.freed}}
+	return &receiver{
+		opts:         opts,
+		look:         opts.Look,
+		log:          log,
+		world:        w,
+		out:          out,
+		shared:       sh,
+		phase:        begins,
+		sessions:     map[uint16]*inSession{},
+		transactions: map[string]*transaction{},
+		channels:     channels{freed: sh.freed},
+	}
 }
 
 // FrameSize implements endpoint.Receiver.

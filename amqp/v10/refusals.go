@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Some clients attach a link that is refused again at once, and for ever. So only so many in a row are told at once; the rest hear it late, while all other
-// links of the connection go on.
+// Some clients attach a link that is refused again at once, and for ever. So only so many in a row
+// are told at once; the rest hear it late, while all other links of the connection go on.
 const (
 	refusalsAtOnce = 100
 	refusalDelay   = 100 * time.Millisecond
@@ -28,7 +28,8 @@ func (n refusalNotice) send(s *sender) {
 	}
 }
 
-// detach ends a link towards the client. One that was not attached yet has to be, without a terminus.
+// detach ends a link towards the client. One that was not attached yet has to be, without a
+// terminus.
 func (s *sender) detach(l *outLink, end *wire.Detach) {
 	if l.answer == nil {
 		s.frame(wire.TypeAMQP, l.session.channel, end)
@@ -47,6 +48,8 @@ func (s *sender) detach(l *outLink, end *wire.Detach) {
 
 // withoutTerminus makes an answer one that says that a link is refused: a detach follows.
 func withoutTerminus(a *wire.Attach) *wire.Attach {
-	a.Source, a.Target = nil, nil // ours alone would do, but go-amqp 1.5 sees no refusal unless both are missing
+	// ours alone would do, but go-amqp 1.5 sees no refusal unless both are missing
+	a.Source = nil
+	a.Target = nil
 	return a
 }

@@ -20,7 +20,8 @@ const requestMax = 64 << 10
 // emptyBody is a body that holds null.
 var emptyBody = amqp10.AppendSection(nil, amqp10.SectionValue, nil)
 
-// inOrder is a request with its body at the end: RabbitMQ's client for Python begins with an empty one.
+// inOrder is a request with its body at the end: RabbitMQ's client for Python begins with an empty
+// one.
 func inOrder(b []byte) []byte {
 	if head, early := bytes.CutPrefix(b, emptyBody); early && len(head) > 0 {
 		return slices.Concat(head, emptyBody)
@@ -41,7 +42,8 @@ type request struct {
 func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte) *fault {
 	to := r.attached.byName[linkName{l.name, false}]
 	if to == nil || to.session != s || !to.at.management {
-		return refuse(preconditionFailed, "a request on link %q needs a link of the same name that receives from %s", l.name, managementAddress)
+		return refuse(preconditionFailed, "a request on link %q needs a link of the same name that receives from %s",
+			l.name, managementAddress)
 	}
 	f := amqp10.FieldsOf(h.Properties)
 	id, _, path, method := f.Next(), f.Next(), f.Next(), f.Next()
@@ -60,7 +62,8 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 	l.unsettled.add(l.message.id, l.message.settled)
 	if in.IsAPI() {
 		if r.record.Form == message.FormData { // body is the content of the only data section
-			in.Body, err = amqp10.Binary(body), nil
+			in.Body = amqp10.Binary(body)
+			err = nil
 		} else if len(body) == 0 {
 			err = nil
 		}
@@ -158,10 +161,11 @@ type response struct {
 	asked *outLink
 }
 
-// respond sends a response once the client has credit for it. Until then it is not told that its request was taken, so that it
-// has no credit for any number of them.
+// respond sends a response once the client has credit for it. Until then it is not told that its
+// request was taken, so that it has no credit for any number of them.
 func (s *sender) respond(q *request, r management.Response) {
-	asked, l := s.links[q.link.channel], s.links[q.to.channel]
+	asked := s.links[q.link.channel]
+	l := s.links[q.to.channel]
 	if asked == nil || asked.link != q.link || asked.ended {
 		return
 	}

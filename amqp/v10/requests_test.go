@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// TestAResponseSaysNothingOfOtherClients: the buffer that a request came in is another connection's while the machine carries the request out.
+// TestAResponseSaysNothingOfOtherClients: the buffer that a request came in is another connection's
+// while the machine carries the request out.
 func TestAResponseSaysNothingOfOtherClients(t *testing.T) {
 	g, address := newRig(t), amqp10.Append(nil, managementAddress)
 	for _, x := range []wire.Composite{
@@ -23,7 +24,12 @@ func TestAResponseSaysNothingOfOtherClients(t *testing.T) {
 	request := amqp10.AppendSection(nil, amqp10.SectionProperties, amqp10.List{amqp10.Binary("the first"), nil, "/nothing", "GET"})
 	request = append(request, emptyBody...)
 	buffer, at := wire.BeginFrame(nil, wire.TypeAMQP, 0)
-	buffer = wire.Append(buffer, &wire.Transfer{Handle: 2, DeliveryID: wire.Some(0), DeliveryTag: []byte("tag"), MessageFormat: wire.Some(0)})
+	buffer = wire.Append(buffer, &wire.Transfer{
+		Handle:        2,
+		DeliveryID:    wire.Some(0),
+		DeliveryTag:   []byte("tag"),
+		MessageFormat: wire.Some(0),
+	})
 	buffer = append(wire.FinishFrame(buffer, at, len(request)), request...)
 	g.Input(buffer)
 	copy(buffer, bytes.Repeat([]byte("secret"), len(buffer)))

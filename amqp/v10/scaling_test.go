@@ -66,7 +66,8 @@ var workloads = map[string]func(w *workload, n int){
 		declare, _ := amqp10.Parse(wire.Append(nil, &wire.Declare{}))
 		for handle := range uint32(n) {
 			w.attachSender(handle, &wire.Coordinator{})
-			w.input(8, &wire.Transfer{Handle: handle, DeliveryID: wire.Some(handle)}, amqp10.AppendSection(nil, amqp10.SectionValue, declare))
+			w.input(8, &wire.Transfer{Handle: handle, DeliveryID: wire.Some(handle)},
+				amqp10.AppendSection(nil, amqp10.SectionValue, declare))
 		}
 		w.wantCount("transactions", len(w.transactions), n)
 		w.input(8, &wire.End{}, nil)
@@ -192,7 +193,10 @@ func (w *workload) render(n int, prefix string, extra *core.Extra) {
 	for i := range n {
 		annotations = append(annotations, amqp10.Pair{Key: amqp10.Symbol(fmt.Sprint(prefix, i)), Value: true})
 	}
-	r := message.Record{Form: message.FormData, Sections: amqp10.AppendDataHead(amqp10.AppendSection(nil, amqp10.SectionMessageAnnotations, annotations), 0)}
+	r := message.Record{
+		Form:     message.FormData,
+		Sections: amqp10.AppendDataHead(amqp10.AppendSection(nil, amqp10.SectionMessageAnnotations, annotations), 0),
+	}
 	var h amqp10.Head
 	err := amqp10.ParseSections(r.Sections, &h)
 	if err == nil {
@@ -220,7 +224,8 @@ func TestTenTimesTheInputCostsAtMostFifteenTimesTheSteps(t *testing.T) {
 		return
 	}
 	binary := filepath.Join(t.TempDir(), "counted")
-	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-covermode=count", "-coverpkg=.,../convert,../endpoint,../../core", "-o", binary)
+	build := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", "-covermode=count",
+		"-coverpkg=.,../convert,../endpoint,../../core", "-o", binary)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Messages of a link mostly have the same octets ahead of their bodies. What was made of those of the last one is kept, and taken for the next one that
-// has them too.
+// Messages of a link mostly have the same octets ahead of their bodies. What was made of those of
+// the last one is kept, and taken for the next one that has them too.
 
 // sectionCacheMax is how many octets are kept for that.
 const sectionCacheMax = 1 << 10
@@ -26,7 +26,8 @@ type inSectionCache struct {
 	list       []byte // the property list of AMQP 0-9-1
 }
 
-// body answers where that of a message begins which has all of the last one's sections ahead of one of data, and nothing behind that.
+// body answers where that of a message begins which has all of the last one's sections ahead of one
+// of data, and nothing behind that.
 func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 	if !k.known || !bytes.HasPrefix(b, k.sections) {
 		return 0, false
@@ -36,7 +37,8 @@ func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 	return at, ok && uint64(len(b)-at) == size
 }
 
-// takeAlike publishes such a message where it comes in one frame with nothing unusual about it, without an assembly. False: nothing was done.
+// takeAlike publishes such a message where it comes in one frame with nothing unusual about it,
+// without an assembly. False: nothing was done.
 func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
 	if l.message.under || l.kept != nil || !l.usual(x) || uint64(len(b)) > r.opts.MaxMessageBytes || l.received.Load() >= l.granted.Load() {
 		return false
@@ -52,15 +54,21 @@ func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
 	l.received.Add(1)
 	l.unsettled.add(x.DeliveryID.Value, x.Settled)
 	rec := &r.record
-	rec.Form, rec.Properties, rec.Sections, rec.BodySize, rec.Body = message.FormData, l.last.list, b[:at], uint64(len(b)-at), b[at:]
+	rec.Form = message.FormData
+	rec.Properties = l.last.list
+	rec.Sections = b[:at]
+	rec.BodySize = uint64(len(b) - at)
+	rec.Body = b[at:]
 	r.session.Publish(l.channel, !topic, false, rec)
-	rec.Sections, rec.Body = nil, nil
+	rec.Sections = nil
+	rec.Body = nil
 	return true
 }
 
 // usual says whether a transfer is a whole delivery outside of transactions, with nothing wrong.
 func (l *inLink) usual(x *wire.Transfer) bool {
-	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.MessageFormat.Value == 0 && x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
+	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.MessageFormat.Value == 0 &&
+		x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
 }
 
 // allows says whether the link's snd-settle-mode lets a message be settled, or not be.
@@ -75,7 +83,8 @@ func (k *inSectionCache) learn(a *assembly, list []byte) {
 		return
 	}
 	k.toTopic = a.toTopic
-	k.sections, k.list = append(k.sections[:0], a.sections[:at]...), append(k.list[:0], list...)
+	k.sections = append(k.sections[:0], a.sections[:at]...)
+	k.list = append(k.list[:0], list...)
 	if k.properties = nil; a.head.Properties != nil {
 		k.properties = k.sections[a.from : a.from+len(a.head.Properties)]
 	}
@@ -87,7 +96,8 @@ type outSectionCache struct {
 	head   []byte // what the client was sent ahead of it
 }
 
-// body answers that of a record which has all of the last one's octets ahead of it. Only deliveries with nothing of their own are alike.
+// body answers that of a record which has all of the last one's octets ahead of it. Only deliveries
+// with nothing of their own are alike.
 func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok bool) {
 	if len(k.record) == 0 || e.Extra != nil || e.Redelivered || e.Resent || !bytes.HasPrefix(record, k.record) {
 		return nil, false
@@ -95,7 +105,8 @@ func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok
 	return record[len(k.record):], true
 }
 
-// sendAlike sends such a delivery where one frame takes it; nothing is ahead of it. False: it is not sent, and may have its record now.
+// sendAlike sends such a delivery where one frame takes it; nothing is ahead of it. False: it is
+// not sent, and may have its record now.
 func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
 	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil || l.acknowledges {
 		return false
@@ -118,11 +129,13 @@ func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
 	return true
 }
 
-// learn keeps what a delivery looks like, unless that depends on its body or on more than its record.
+// learn keeps what a delivery looks like, unless that depends on its body or on more than its
+// record.
 func (k *outSectionCache) learn(e *session.Event, record []byte, r *message.Record) {
 	k.record = k.record[:0]
 	at := len(record) - len(r.Body)
-	if e.Extra == nil && !e.Redelivered && !e.Resent && len(e.Parts) == 0 && at <= sectionCacheMax && !bytes.Contains(record[:at], []byte(convert.TypeSections)) {
+	if e.Extra == nil && !e.Redelivered && !e.Resent && len(e.Parts) == 0 && at <= sectionCacheMax &&
+		!bytes.Contains(record[:at], []byte(convert.TypeSections)) {
 		k.record = append(k.record, record[:at]...)
 	}
 }

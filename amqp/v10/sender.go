@@ -126,7 +126,10 @@ func (s *sender) room() {
 }
 
 // Rest implements endpoint.Sender. The last record would keep the whole entry that it lies in.
-func (s *sender) Rest() { s.buf, s.record = nil, message.Record{} }
+func (s *sender) Rest() {
+	s.buf = nil
+	s.record = message.Record{}
+}
 
 // Closed implements endpoint.Sender.
 func (s *sender) Closed() bool { return s.closed }
@@ -161,11 +164,13 @@ func (s *sender) frame(kind byte, channel uint16, x wire.Composite) {
 
 // flow tells a client of a session's windows, and what x says of a link.
 func (s *sender) flow(x *outSession, f *wire.Flow) {
-	f.NextIncomingID, f.IncomingWindow = wire.Some(x.told.Load()), windowFrames
+	f.NextIncomingID = wire.Some(x.told.Load())
+	f.IncomingWindow = windowFrames
 	if x.shut {
 		f.IncomingWindow = 0
 	}
-	f.NextOutgoingID, f.OutgoingWindow = x.next, windowMax
+	f.NextOutgoingID = x.next
+	f.OutgoingWindow = windowMax
 	s.frame(wire.TypeAMQP, x.channel, f)
 }
 
@@ -249,8 +254,8 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 	}
 }
 
-// credited tells a client of a consumer's credit, behind the deliveries that it has caused. A drain that waits for the socket
-// is asked for again once more has been written.
+// credited tells a client of a consumer's credit, behind the deliveries that it has caused. A drain
+// that waits for the socket is asked for again once more has been written.
 func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	if l.reading != nil {
 		l.reading.asked(q.drain)
@@ -264,8 +269,12 @@ func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	}
 	l.count = uint32(e.Tag) // a drain counts what it gives up
 	s.flow(l.session, &wire.Flow{
-		Handle: wire.Some(l.handle), DeliveryCount: wire.Some(l.count), LinkCredit: wire.Some(e.Count), Available: wire.Some(e.Messages), Drain: q.drain,
-		Properties: q.active,
+		Handle:        wire.Some(l.handle),
+		DeliveryCount: wire.Some(l.count),
+		LinkCredit:    wire.Some(e.Count),
+		Available:     wire.Some(e.Messages),
+		Drain:         q.drain,
+		Properties:    q.active,
 	})
 }
 

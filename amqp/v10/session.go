@@ -72,7 +72,8 @@ func (r *receiver) sessionFrame(channel uint16, code wire.Code, list, payload []
 	return f
 }
 
-// linkFrame takes a frame of a session. Its faults end the session; where the frame cannot be read, the connection.
+// linkFrame takes a frame of a session. Its faults end the session; where the frame cannot be read,
+// the connection.
 func (r *receiver) linkFrame(s *inSession, code wire.Code, list, payload []byte) *fault {
 	switch code {
 	case wire.CodeTransfer:
@@ -181,7 +182,8 @@ func (s *inSession) untold(channel uint16) outcome {
 	return releasedOutcome
 }
 
-// settleUntold gives what a client has not settled of a link's deliveries the outcome that its source has for them.
+// settleUntold gives what a client has not settled of a link's deliveries the outcome that its
+// source has for them.
 func (r *receiver) settleUntold(s *inSession, l *inLink) {
 	r.acknowledgeSent(l)
 	if l.reads.Load() {
@@ -240,7 +242,8 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	return nil
 }
 
-// grant tells the machine of a consumer's credit. What tops it up by less than a quarter may wait for company, as settlements do.
+// grant tells the machine of a consumer's credit. What tops it up by less than a quarter may wait
+// for company, as settlements do.
 func (r *receiver) grant(l *inLink, before uint64, x *wire.Flow) {
 	if l.starting && !x.Echo {
 		return
@@ -301,7 +304,8 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	return nil
 }
 
-// settleRuns takes the usual disposition, which says an outcome and no more: deliveries that follow each other are settled as one.
+// settleRuns takes the usual disposition, which says an outcome and no more: deliveries that follow
+// each other are settled as one.
 func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome) {
 	var first delivery
 	var n uint64
@@ -342,11 +346,12 @@ func (a *answers) add(id uint32, channel uint16) {
 	a.runs[channel] = append(runs, wire.Disposition{First: id, Last: wire.Some(id), Settled: true})
 }
 
-// settleSecond tells a client that waits for it that deliveries are settled, once the machine says so: it answers a question
-// about each link's credit behind them.
+// settleSecond tells a client that waits for it that deliveries are settled, once the machine says
+// so: it answers a question about each link's credit behind them.
 func (r *receiver) settleSecond(a *answers, state []byte) {
 	for _, channel := range a.channels {
-		l, runs := r.attached.byChannel[channel], a.runs[channel]
+		l := r.attached.byChannel[channel]
+		runs := a.runs[channel]
 		if l == nil {
 			continue
 		}

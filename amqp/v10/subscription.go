@@ -123,8 +123,9 @@ func (r *receiver) unsubscribe(l *inLink) {
 	r.session.Do(&entry.QueueDelete{Ref: ref, Name: l.at.queue, IfUnused: !r.sole, NoWait: true})
 }
 
-// queueArguments returns the arguments of the queue that is made for a link. A named session's has a
-// unique one, or the machine would take the declaration for that of a queue of an earlier connection.
+// queueArguments returns the arguments of the queue that is made for a link. A named session's has
+// a unique one, or the machine would take the declaration for that of a queue of an earlier
+// connection.
 func (r *receiver) queueArguments(l *inLink) []byte {
 	var t message.Table
 	if l.at.subscription {
@@ -141,8 +142,8 @@ func (r *receiver) queueArguments(l *inLink) []byte {
 	return message.AppendTable(nil, t)
 }
 
-// isOther says whether a subscription of that name is to another topic, or has another selector or noLocal. JMS has it that to subscribe anew then ends it, and
-// begins another one.
+// isOther says whether a subscription of that name is to another topic, or has another selector or
+// noLocal. JMS has it that to subscribe anew then ends it, and begins another one.
 func (r *receiver) isOther(at *place) bool {
 	if q, ok := r.look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
 		return true

@@ -13,8 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// terminus is this side's end of a link that outlives its connection: a named session of its own, on whose one channel the link is
-// (DESIGN.md). To the rest of the protocol it is a channel of the connection as any other.
+// terminus is this side's end of a link that outlives its connection: a named session of its own,
+// on whose one channel the link is (DESIGN.md). To the rest of the protocol it is a channel of the
+// connection as any other.
 type terminus struct {
 	*endpoint.Commands
 	channel uint16 // the link's, among the connection's
@@ -26,7 +27,8 @@ type terminus struct {
 // terminusChannel is the channel of a terminus in its own session.
 const terminusChannel = 1
 
-// neverSeconds is how long deliveries wait for a receiver that says it will always come back: others may want them.
+// neverSeconds is how long deliveries wait for a receiver that says it will always come back:
+// others may want them.
 const neverSeconds = 60
 
 // attachRoom is more than an attach takes beside its map, entryRoom than a delivery takes in that.
@@ -43,7 +45,8 @@ func (t *terminus) Events(events []session.Event) {
 	for i := range events {
 		e := &events[i]
 		if e.Kind == core.EffectStatus && e.Channel == 0 { // the last answer of a link that is suspended
-			e.Kind, e.Command = core.EffectReply, entry.KindChannelClose
+			e.Kind = core.EffectReply
+			e.Command = entry.KindChannelClose
 		}
 		e.Channel = t.channel
 	}
@@ -149,11 +152,19 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	t := &terminus{channel: l.channel, of: r}
 	key := fmt.Sprintf("%s\u00a0%q of %q", role, l.name, r.container) // no client can say that character
 	client := &session.Client{Parent: r.session.Attachment().Session}
-	s, err := r.world.Join(session.Attach{Vhost: r.vhost, User: r.user, ClientID: r.container, Client: client, Level: feature, Part: &session.Part{Key: key, Expiry: l.keeps}}, t)
+	s, err := r.world.Join(session.Attach{
+		Vhost:    r.vhost,
+		User:     r.user,
+		ClientID: r.container,
+		Client:   client,
+		Level:    feature,
+		Part:     &session.Part{Key: key, Expiry: l.keeps},
+	}, t)
 	if err != nil {
 		return refusal(err)
 	}
-	t.Commands, l.kept = endpoint.NewCommands(s), s
+	t.Commands = endpoint.NewCommands(s)
+	l.kept = s
 	r.session.termini[l.channel] = t
 	if x.Unsettled == nil {
 		return nil
@@ -186,7 +197,8 @@ func stateOf(p amqp10.Pair) []byte {
 // roomForMap is how many octets an unsettled map of ours may take.
 func (r *receiver) roomForMap() int { return max(int(r.shared.FrameMax.Load())-attachRoom, 0) }
 
-// resumes answers a sender's map: it is to send all of it again, and what had come is recognised then.
+// resumes answers a sender's map: it is to send all of it again, and what had come is recognised
+// then.
 func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault {
 	again := amqp10.Map{}
 	for _, p := range held {
@@ -198,7 +210,10 @@ func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault 
 			answer.IncompleteUnsettled = true
 			break
 		}
-		again = append(again, amqp10.Pair{Key: tag, Value: amqp10.Described{Descriptor: uint64(wire.CodeReceived), Value: amqp10.List{uint32(0), uint64(0)}}})
+		again = append(again, amqp10.Pair{
+			Key:   tag,
+			Value: amqp10.Described{Descriptor: uint64(wire.CodeReceived), Value: amqp10.List{uint32(0), uint64(0)}},
+		})
 	}
 	answer.Unsettled = amqp10.Append(nil, again)
 	return nil
@@ -226,8 +241,9 @@ func (l *inLink) reconcile(held amqp10.Map) *fault {
 	return nil
 }
 
-// restore has the machine bring a receiver's terminus to where both sides were, before it consumes: what is left is sent again under
-// its tags, ahead of all else. No more is in flight than a map has room for.
+// restore has the machine bring a receiver's terminus to where both sides were, before it consumes:
+// what is left is sent again under its tags, ahead of all else. No more is in flight than a map has
+// room for.
 func (r *receiver) restore(l *inLink, ref entry.Ref) {
 	r.session.Do(&entry.Qos{Ref: ref, Prefetch: uint32(max(r.roomForMap()/entryRoom, 1))})
 	for i := range l.settled {
@@ -261,7 +277,8 @@ func (r *receiver) dispossessed(t *terminus, why *session.Error) {
 	if l := r.attached.byChannel[t.channel]; l != nil {
 		r.refuseLink(l.session, l, f)
 	}
-	r.out.Push([]session.Event{{Kind: core.EffectReply, Command: entry.KindChannelClose, Channel: t.channel}}) // the machine answers no more
+	// the machine answers no more
+	r.out.Push([]session.Event{{Kind: core.EffectReply, Command: entry.KindChannelClose, Channel: t.channel}})
 }
 
 // part leaves the terminus of a link that has ended.
@@ -279,7 +296,8 @@ func (r *receiver) part(l *link) {
 	r.shared.release(l.channel)
 }
 
-// identity is what a sender's message is known by, if it is sent again: its tag, and what it says, since tags are used again.
+// identity is what a sender's message is known by, if it is sent again: its tag, and what it says,
+// since tags are used again.
 func (a *assembly) identity() []byte {
 	return binary.BigEndian.AppendUint64(a.tag, a.sum.Sum64())
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// A temporary topic is a routing key of amq.direct. The key is the name of an exclusive queue of the
-// link that made the topic, and the topic exists as long as that queue does.
+// A temporary topic is a routing key of amq.direct. The key is the name of an exclusive queue of
+// the link that made the topic, and the topic exists as long as that queue does.
 const (
 	temporaryTopics   = "temporary-topics" // first segment of their addresses
 	temporaryExchange = "amq.direct"

@@ -13,15 +13,16 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// settlesMax is how many settlements one transaction has at most; deliveries in a row that are settled alike are one.
+// settlesMax is how many settlements one transaction has at most; deliveries in a row that are
+// settled alike are one.
 const settlesMax = 1 << 16
 
 // remarksBytesMax bounds the annotations of a transaction's modified outcomes together. One
 // disposition repeats its annotations for every delivery in its range.
 const remarksBytesMax = 1 << 20
 
-// transaction is one that a client has declared. Its messages wait on a channel of its own until it is discharged; its
-// settlements wait here, and take effect in the same step.
+// transaction is one that a client has declared. Its messages wait on a channel of its own until it
+// is discharged; its settlements wait here, and take effect in the same step.
 type transaction struct {
 	channel      uint16
 	by           *inLink // to the coordinator
@@ -84,7 +85,8 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	if l.declared == nil {
 		l.declared = map[string]*transaction{}
 	}
-	r.transactions[string(id)], l.declared[string(id)] = t, t
+	r.transactions[string(id)] = t
+	l.declared[string(id)] = t
 	ref := entry.Ref{Channel: channel}
 	r.out.Notify(callNotice{channel, t.ending})
 	r.session.Do(&entry.ChannelOpen{Ref: ref})
@@ -118,7 +120,8 @@ func (r *receiver) discharge(t *transaction, end *ending) {
 	r.session.Do(&entry.ChannelClose{Ref: ref, Reply: true})
 }
 
-// inTransaction answers the transaction of a transactional state, and the outcome in it; nil for any other state.
+// inTransaction answers the transaction of a transactional state, and the outcome in it; nil for
+// any other state.
 func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, f *fault) {
 	if state == nil || !wire.Is(state, wire.CodeTransactionalState) {
 		return nil, state, nil
@@ -142,7 +145,8 @@ func (t *transaction) settle(d delivery, how outcome) {
 	}
 	next := how.command(d)
 	if n := len(t.settles); n > 0 && how.remarks == "" {
-		if x := &t.settles[n-1]; x.Channel == d.channel && x.Outcome == next.Outcome && x.Until == next.Until && x.Remarks == nil && x.Last+1 == d.tag {
+		if x := &t.settles[n-1]; x.Channel == d.channel && x.Outcome == next.Outcome &&
+			x.Until == next.Until && x.Remarks == nil && x.Last+1 == d.tag {
 			x.Last = d.tag
 			return
 		}
@@ -150,8 +154,8 @@ func (t *transaction) settle(d delivery, how outcome) {
 	t.settles = append(t.settles, next)
 }
 
-// giveBack returns what a client had settled in a transaction that came to nothing. The first goes first: a consumer with
-// credit gets each again as soon as it is back.
+// giveBack returns what a client had settled in a transaction that came to nothing. The first goes
+// first: a consumer with credit gets each again as soon as it is back.
 func (r *receiver) giveBack(settles []entry.Modify) {
 	slices.SortFunc(settles, func(a, b entry.Modify) int {
 		return cmp.Or(cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.First, b.First))

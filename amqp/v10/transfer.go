@@ -72,8 +72,9 @@ func (r *receiver) forget(a *assembly) {
 	*a = assembly{}
 }
 
-// abandon ends a message that the machine does not get; the client is told the state, if there is one. Pieces that the
-// machine has already go with the link's channel, which begins anew. Those of a transaction have it come to nothing.
+// abandon ends a message that the machine does not get; the client is told the state, if there is
+// one. Pieces that the machine has already go with the link's channel, which begins anew. Those of
+// a transaction have it come to nothing.
 func (r *receiver) abandon(l *inLink, state []byte) {
 	a := &l.message
 	if ref := (entry.Ref{Channel: l.channel}); a.in != nil && (a.pieces || state != nil) {
@@ -126,7 +127,8 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	}
 	a.settled = a.settled || x.Settled
 	switch {
-	case x.Aborted, x.Resume && x.Settled && !x.More && a.octets == 0 && len(payload) == 0: // a sender that knows the outcome has nothing to send
+	// a sender that knows the outcome has nothing to send
+	case x.Aborted, x.Resume && x.Settled && !x.More && a.octets == 0 && len(payload) == 0:
 		r.abandon(l, nil)
 		return nil
 	case !x.More && !l.allows(a.settled):
@@ -163,7 +165,8 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	case len(x.DeliveryTag) > tagMax:
 		return refuse(invalidField, "a delivery-tag has %d bytes, at most %d are allowed", len(x.DeliveryTag), tagMax)
 	case x.MessageFormat.Value != 0:
-		return refuse(notImplemented, "message-format %#x is not implemented: send each message by itself, in format 0", x.MessageFormat.Value)
+		return refuse(notImplemented, "message-format %#x is not implemented: send each message by itself, in format 0",
+			x.MessageFormat.Value)
 	case l.received.Add(1) > l.granted.Load():
 		return refuse(transferLimit, "a transfer exceeds the link's credit")
 	}
@@ -192,7 +195,9 @@ func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault 
 			return malformed(err)
 		}
 		r.session.Fragment(l.on(), b[:fragmentBytes])
-		a.size, a.pieces, b = a.size+fragmentBytes, true, b[fragmentBytes:]
+		a.size += fragmentBytes
+		a.pieces = true
+		b = b[fragmentBytes:]
 	}
 	if whole {
 		return r.finish(s, l, b)
@@ -202,7 +207,8 @@ func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault 
 	return nil
 }
 
-// begin reads what stands before the body's octets, and answers those. With keep, b will not last as long as the message.
+// begin reads what stands before the body's octets, and answers those. With keep, b will not last
+// as long as the message.
 func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	var h amqp10.Head
 	if err := amqp10.ParseHead(b, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
@@ -216,7 +222,8 @@ func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	at := h.Body
 	head, size, data := amqp10.LoneData(b[at:])
 	if data {
-		a.lone, a.data = size, true
+		a.lone = size
+		a.data = true
 		at += head
 	}
 	if err := a.check.Take(b[h.Body:at]); err != nil {
@@ -313,8 +320,8 @@ func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 	return at, nil
 }
 
-// address fills in where a message goes, and looks whether its sender may say what it says of itself.
-// topic reports whether the message is accepted without a subscriber.
+// address fills in where a message goes, and looks whether its sender may say what it says of
+// itself. topic reports whether the message is accepted without a subscriber.
 func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bool, f *fault) {
 	var user, to, subject []byte
 	if properties != nil {
@@ -348,7 +355,8 @@ func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bo
 		return false, refuse(invalidField, "an exchange name or routing key may have at most 255 bytes")
 	}
 	r.names = append(append(r.names[:0], exchange...), key...)
-	r.record.Exchange, r.record.RoutingKey = r.names[:len(exchange)], r.names[len(exchange):]
+	r.record.Exchange = r.names[:len(exchange)]
+	r.record.RoutingKey = r.names[len(exchange):]
 	if l.at.byTo { // other messages may go where it is allowed
 		if text := r.session.Forbids(&r.record); text != "" {
 			return false, &fault{condition: unauthorized, text: text, tag: l.message.tag}

@@ -9,16 +9,18 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Bounds of what one connection's sessions hold back while their windows are closed. How many deliveries wait is bounded
-// by the machine, which hears of those that were written.
+// Bounds of what one connection's sessions hold back while their windows are closed. How many
+// deliveries wait is bounded by the machine, which hears of those that were written.
 const (
-	// heldBytes is how much of the deliveries' records is kept. Further ones are read again when their turn comes.
+	// heldBytes is how much of the deliveries' records is kept. Further ones are read again when their
+	// turn comes.
 	heldBytes = 4 << 20
 	// answersMax is how many answers about credit wait behind deliveries.
 	answersMax = 10000
 )
 
-// held is what a session sends when its turn comes: a delivery, or an answer about its link's credit behind those before it.
+// held is what a session sends when its turn comes: a delivery, or an answer about its link's
+// credit behind those before it.
 type held struct {
 	session.Event
 	link     *outLink
@@ -65,7 +67,9 @@ func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event)
 type load struct{ entries, bytes, answers int }
 
 func (a *load) add(b load, sign int) {
-	a.entries, a.bytes, a.answers = a.entries+sign*b.entries, a.bytes+sign*b.bytes, a.answers+sign*b.answers
+	a.entries = a.entries + sign*b.entries
+	a.bytes = a.bytes + sign*b.bytes
+	a.answers = a.answers + sign*b.answers
 }
 
 func (h *held) load() load {
@@ -79,7 +83,8 @@ func (h *held) load() load {
 // count adds (sign 1) or subtracts (sign -1) waiting entries of a link that has not ended.
 func (s *sender) count(l *outLink, x load, sign int) {
 	l.waiting.add(x, sign)
-	s.held, s.answers = s.held+sign*x.bytes, s.answers+sign*x.answers
+	s.held = s.held + sign*x.bytes
+	s.answers = s.answers + sign*x.answers
 }
 
 // letGo stops counting what waits no longer.
@@ -106,7 +111,8 @@ func (s *sender) silence(l *outLink) {
 	// Stale entries are skipped in their turn. Removing them for each link would be quadratic.
 	if 2*x.stale.entries > len(x.waiting)-x.first || x.stale.bytes > heldBytes/4 {
 		x.waiting = slices.DeleteFunc(x.waiting[x.first:], func(h held) bool { return h.link.ended })
-		x.first, x.stale = 0, load{}
+		x.first = 0
+		x.stale = load{}
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 
 var write = flag.Bool("golden", false, "add new samples to the golden files")
 
-// Check fails the test unless file says what a format looks like now. With -golden it writes what is new there.
+// Check fails the test unless file says what a format looks like now. With -golden it writes what
+// is new there.
 func Check(t testing.TB, file, now string) {
 	t.Helper()
 	before, err := os.ReadFile(file)
@@ -72,8 +73,8 @@ func Hex(b []byte) string {
 	return fmt.Sprintf("%x", b)
 }
 
-// Fields prints what x points at as JSON, a field a line, after it has made every field say something. Fields are added to such
-// forms only: who does not know one passes over it.
+// Fields prints what x points at as JSON, a field a line, after it has made every field say
+// something. Fields are added to such forms only: who does not know one passes over it.
 func Fields(x any) string {
 	fill(reflect.ValueOf(x).Elem())
 	b, err := json.MarshalIndent(x, "", "  ")
@@ -103,7 +104,8 @@ func fill(v reflect.Value) {
 		v.Set(reflect.MakeSlice(v.Type(), 1, 1))
 		fill(v.Index(0))
 	case reflect.Map:
-		key, value := reflect.New(v.Type().Key()).Elem(), reflect.New(v.Type().Elem()).Elem()
+		key := reflect.New(v.Type().Key()).Elem()
+		value := reflect.New(v.Type().Elem()).Elem()
 		fill(key)
 		fill(value)
 		v.Set(reflect.MakeMap(v.Type()))

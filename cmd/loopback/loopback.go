@@ -11,7 +11,8 @@ import (
 	"syscall"
 )
 
-// Ports below the range from which the usual kernels serve outgoing connections (Linux: 32768 and up).
+// Ports below the range from which the usual kernels serve outgoing connections (Linux: 32768 and
+// up).
 const (
 	firstPort = 18000
 	portCount = 14000
@@ -108,7 +109,8 @@ func (h *Held) add(dir string, port int) error {
 		unlock(lock)
 		return nil
 	}
-	h.Addresses, h.locks = append(h.Addresses, fmt.Sprintf("127.0.0.1:%d", port)), append(h.locks, lock)
+	h.Addresses = append(h.Addresses, fmt.Sprintf("127.0.0.1:%d", port))
+	h.locks = append(h.locks, lock)
 	return nil
 }
 

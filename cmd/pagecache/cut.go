@@ -73,7 +73,8 @@ func (d *Disk) copy(of func(*node) *node) *Disk {
 
 // nodes are all that have a name, or may have one again after a cut. d.mu is held.
 func (d *Disk) nodes() []*node {
-	list, seen := []*node{d.root}, map[*node]bool{d.root: true}
+	list := []*node{d.root}
+	seen := map[*node]bool{d.root: true}
 	for i := 0; i < len(list); i++ {
 		for _, names := range list[i].everyNames() {
 			for _, name := range slices.Sorted(maps.Keys(names)) {

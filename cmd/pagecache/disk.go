@@ -18,7 +18,8 @@ import (
 
 // Disk is a disk and its page cache. See the package's documentation.
 type Disk struct {
-	// Keep is how many percent of the pages reach the disk that no successful sync has written. Set it before use.
+	// Keep is how many percent of the pages reach the disk that no successful sync has written. Set it
+	// before use.
 	Keep int
 
 	mu       sync.Mutex // guards what follows, and all nodes
@@ -36,8 +37,8 @@ func New(seed uint64) *Disk {
 	return &Disk{rng: rand.New(rand.NewPCG(seed, 3)), root: newFolder(), locks: map[*node]bool{}}
 }
 
-// FailWith has every call fail for which f answers an error; nil mends the disk. f may be called by several goroutines
-// at once.
+// FailWith has every call fail for which f answers an error; nil mends the disk. f may be called by
+// several goroutines at once.
 func (d *Disk) FailWith(f func(errorfs.Op) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -278,7 +279,10 @@ func (d *Disk) Lock(name string) (io.Closer, error) {
 
 type unlock func()
 
-func (u unlock) Close() error { u(); return nil }
+func (u unlock) Close() error {
+	u()
+	return nil
+}
 
 func (d *Disk) List(name string) (names []string, err error) {
 	err = d.do(errorfs.OpList, name, func() error {

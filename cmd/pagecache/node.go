@@ -9,8 +9,8 @@ import (
 type node struct {
 	data content // a file's bytes as processes read them
 	disk content // as a power cut leaves them
-	// dirty pages are written by the next sync. Those that a failed sync has lost are deaf: no sync writes them any
-	// more.
+	// dirty pages are written by the next sync. Those that a failed sync has lost are deaf: no sync
+	// writes them any more.
 	dirty, unregistered map[int]bool
 
 	names map[string]*node // of a folder; nil for a file
@@ -51,7 +51,8 @@ func (n *node) writeBack(survives func() bool) {
 		case survives():
 			n.save(page)
 		default:
-			n.unregistered[page], whole = true, false
+			n.unregistered[page] = true
+			whole = false
 		}
 	}
 	clear(n.dirty)

@@ -16,8 +16,9 @@ type Loss struct {
 	Blocks int // pieces of files that were put back, counted once for each write to them
 }
 
-// Cut takes from everything below root what was not synced: keepPercent of it stays, more or less, as the seed has it; 0 takes all
-// that can be taken. Nothing may run on root. It is an error where no FS ever was: such a power cut would take nothing.
+// Cut takes from everything below root what was not synced: keepPercent of it stays, more or less,
+// as the seed has it; 0 takes all that can be taken. Nothing may run on root. It is an error where
+// no FS ever was: such a power cut would take nothing.
 func Cut(root string, seed uint64, keepPercent int) (Loss, error) {
 	c := &cutter{home: homeOf(root), keep: keepPercent, rng: rand.New(rand.NewPCG(seed, 5))}
 	if _, err := os.Stat(c.home.path); err != nil {
@@ -63,7 +64,8 @@ func (c *cutter) survivors(n int) int {
 	return c.rng.IntN(n)
 }
 
-// undoNames undoes changes in a folder, and then in those that are in it: that what was removed with all that was in it is there again.
+// undoNames undoes changes in a folder, and then in those that are in it: that what was removed
+// with all that was in it is there again.
 func (c *cutter) undoNames(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -88,7 +90,8 @@ func (c *cutter) undoNames(dir string) error {
 	})
 }
 
-// undo undoes a change of a name, which may not have happened: the process may have died just before.
+// undo undoes a change of a name, which may not have happened: the process may have died just
+// before.
 func (c *cutter) undo(dir string, g change) error {
 	name := filepath.Join(dir, g.Name)
 	switch {
@@ -165,7 +168,8 @@ func (c *cutter) undoBytes(dir string) error {
 // blockSizes are what disks, and kernels, write as a whole.
 var blockSizes = []int64{512, 4096}
 
-// restore puts back, block by block, what was in a file before the writes that are noted, or before some of them.
+// restore puts back, block by block, what was in a file before the writes that are noted, or before
+// some of them.
 func (c *cutter) restore(path string, size int64, notes []note) (err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -181,7 +185,8 @@ func (c *cutter) restore(path string, size int64, notes []note) (err error) {
 			if _, drawn := kept[b]; !drawn {
 				kept[b] = c.survivors(len(notes))
 			}
-			from, to := max(w.at, b*block), min(w.at+w.length, (b+1)*block)
+			from := max(w.at, b*block)
+			to := min(w.at+w.length, (b+1)*block)
 			if i < kept[b] {
 				length = max(length, min(to, size)) // a write that the process died in may not have got there
 				continue

@@ -32,7 +32,8 @@ type file struct {
 	at    int64 // where Read and Write go on
 }
 
-// wrap makes a handle. Of a fresh file nothing may be written down yet: another may have had its inode number.
+// wrap makes a handle. Of a fresh file nothing may be written down yet: another may have had its
+// inode number.
 func (s *FS) wrap(f vfs.File, fresh bool) (vfs.File, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -150,8 +151,8 @@ func (n *inode) settle() error {
 	return n.record.Truncate(0)
 }
 
-// A note is what a write is about to overwrite: where, the file's length before, how long the write is, how many bytes were there,
-// and those.
+// A note is what a write is about to overwrite: where, the file's length before, how long the write
+// is, how many bytes were there, and those.
 const noteBytes = 8 + 8 + 4 + 4
 
 // note writes that down. The inode's mu is held.
@@ -182,7 +183,8 @@ func (f *file) note(at int64, length int) error {
 	return nil
 }
 
-// open opens the record, without the half of a note that the end of an earlier process may have left.
+// open opens the record, without the half of a note that the end of an earlier process may have
+// left.
 func (n *inode) open() error {
 	if n.record != nil {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is a file system that keeps what is needed to undo what is not synced. See the package's documentation.
+// FS is a file system that keeps what is needed to undo what is not synced. See the package's
+// documentation.
 type FS struct {
 	vfs.FS // the real one
 	home   home
@@ -26,8 +27,8 @@ type FS struct {
 
 var _ vfs.FS = (*FS)(nil)
 
-// Open makes a file system for everything below root, which it makes if need be. What an earlier process left unsynced is
-// still unsynced.
+// Open makes a file system for everything below root, which it makes if need be. What an earlier
+// process left unsynced is still unsynced.
 func Open(root string) (*FS, error) {
 	s := &FS{FS: vfs.Default, home: homeOf(root), files: map[uint64]*inode{}}
 	if err := s.home.make(); err != nil {
@@ -178,7 +179,8 @@ func (s *FS) mkdirAll(dir string, perm os.FileMode) error {
 // Unwrap implements vfs.FS.
 func (s *FS) Unwrap() vfs.FS { return s.FS }
 
-// keep keeps what has a name that is to be replaced, and answers as what; "" if there is nothing. s.names is held.
+// keep keeps what has a name that is to be replaced, and answers as what; "" if there is nothing.
+// s.names is held.
 func (s *FS) keep(name string) (string, error) {
 	if _, err := os.Lstat(name); errors.Is(err, os.ErrNotExist) {
 		return "", nil

@@ -13,8 +13,8 @@ import (
 // homeName is the folder, below the root, of what is written down.
 const homeName = ".power"
 
-// home is that folder: names/N has the changes of the names in the folder with inode N, data/N what was overwritten in the file with
-// inode N, trash/N what had a name and has it no more.
+// home is that folder: names/N has the changes of the names in the folder with inode N, data/N what
+// was overwritten in the file with inode N, trash/N what had a name and has it no more.
 type home struct{ path string }
 
 func homeOf(root string) home { return home{filepath.Join(root, homeName)} }
@@ -61,8 +61,8 @@ func (h home) append(folder uint64, c change) (undo func() error, err error) {
 	return func() error { return os.Truncate(name, info.Size()) }, err
 }
 
-// changes are those of a folder that are not synced, oldest first; they take the first whole bytes of the list. One that was being
-// written down when the process ended has not happened.
+// changes are those of a folder that are not synced, oldest first; they take the first whole bytes
+// of the list. One that was being written down when the process ended has not happened.
 func (h home) changes(folder uint64) (list []change, whole int64, err error) {
 	b, err := os.ReadFile(h.namesOf(folder))
 	if errors.Is(err, os.ErrNotExist) {
@@ -73,7 +73,8 @@ func (h home) changes(folder uint64) (list []change, whole int64, err error) {
 		if json.Unmarshal(line, &c) != nil {
 			break
 		}
-		list, whole = append(list, c), whole+int64(len(line))
+		list = append(list, c)
+		whole += int64(len(line))
 	}
 	return list, whole, err
 }
@@ -96,7 +97,8 @@ func (h home) purge(as string, forget func(ino uint64) error) error {
 	return os.RemoveAll(h.trash(as))
 }
 
-// sweep makes good what the end of an earlier process left half done, and answers the greatest number in the trash.
+// sweep makes good what the end of an earlier process left half done, and answers the greatest
+// number in the trash.
 func (h home) sweep() (last uint64, err error) {
 	needed := map[string]bool{}
 	lists, err := os.ReadDir(filepath.Join(h.path, "names"))

@@ -175,7 +175,10 @@ func (d *disk) rename(t *rapid.T) {
 	if err := d.fs.Rename(filepath.Join(dir, name), filepath.Join(dir, to)); err != nil {
 		t.Fatal(err)
 	}
-	d.change(dir, func(n map[string]*content) { delete(n, name); n[to] = c })
+	d.change(dir, func(n map[string]*content) {
+		delete(n, name)
+		n[to] = c
+	})
 }
 
 func (d *disk) link(t *rapid.T) {

@@ -59,34 +59,35 @@ func explainLogin() *cobra.Command {
 		}
 		return nil
 	}
-	cmd = verb("explain [USER]", "Show why a token or a user's password, read from standard input, is accepted or refused", noToken, func(c *client, args []string) error {
-		x := api.Explain{Username: strings.Join(args, "")}
-		raw, err := readAuthInput(cmd.InOrStdin())
-		if err != nil {
+	cmd = verb("explain [USER]", "Show why a token or a user's password, read from standard input, is accepted or refused", noToken,
+		func(c *client, args []string) error {
+			x := api.Explain{Username: strings.Join(args, "")}
+			raw, err := readAuthInput(cmd.InOrStdin())
+			if err != nil {
+				return err
+			}
+			if x.Password = secretOf(raw, x.Username == ""); x.Password == "" {
+				return usageError{errors.New("standard input is empty: pipe in a token, or the password of USER")}
+			}
+			response, err := c.do(http.MethodPost, "/api/auth/explain", x)
+			if err != nil {
+				return err
+			}
+			var e api.Explanation
+			if err := c.decode(response, &e); err != nil {
+				return err
+			}
+			if c.json {
+				_, err = c.out.Write(response)
+			} else {
+				err = printExplanation(c.out, &e)
+			}
+			if err == nil && !e.Accepted {
+				failed := e.Checks[len(e.Checks)-1]
+				return fmt.Errorf("the login is refused: %s: %s", failed.Name, failed.Detail)
+			}
 			return err
-		}
-		if x.Password = secretOf(raw, x.Username == ""); x.Password == "" {
-			return usageError{errors.New("standard input is empty: pipe in a token, or the password of USER")}
-		}
-		response, err := c.do(http.MethodPost, "/api/auth/explain", x)
-		if err != nil {
-			return err
-		}
-		var e api.Explanation
-		if err := c.decode(response, &e); err != nil {
-			return err
-		}
-		if c.json {
-			_, err = c.out.Write(response)
-		} else {
-			err = printExplanation(c.out, &e)
-		}
-		if err == nil && !e.Accepted {
-			failed := e.Checks[len(e.Checks)-1]
-			return fmt.Errorf("the login is refused: %s: %s", failed.Name, failed.Detail)
-		}
-		return err
-	})
+		})
 	cmd.Long = "Show each check of a login, the scopes that are used and ignored, and the resulting permissions. " +
 		"It needs an administrator. The exit status is 1 if the login is refused."
 	cmd.Example = "  understudy auth explain < token.jwt\n  understudy auth explain alice < password.txt"
@@ -146,52 +147,55 @@ func rulesVerb(use, short string, count int, run func(c *client, path string, ar
 
 func setRules() *cobra.Command {
 	var cmd *cobra.Command
-	cmd = rulesVerb("set oauth2|ldap FILE", "Set a backend's rules from a JSON file, or from standard input with -", 2, func(c *client, path string, args []string) error {
-		from := cmd.InOrStdin()
-		if strings.HasPrefix(strings.TrimSpace(args[1]), "{") {
-			return usageError{errors.New("the rules may contain secrets: give a file, or - and standard input")}
-		} else if args[1] != "-" {
-			f, err := os.Open(args[1])
-			if err != nil {
-				return err
+	cmd = rulesVerb("set oauth2|ldap FILE", "Set a backend's rules from a JSON file, or from standard input with -",
+		2, func(c *client, path string, args []string) error {
+			from := cmd.InOrStdin()
+			if strings.HasPrefix(strings.TrimSpace(args[1]), "{") {
+				return usageError{errors.New("the rules may contain secrets: give a file, or - and standard input")}
+			} else if args[1] != "-" {
+				f, err := os.Open(args[1])
+				if err != nil {
+					return err
+				}
+				defer f.Close() //nolint:errcheck // it was only read
+				from = f
 			}
-			defer f.Close() //nolint:errcheck // it was only read
-			from = f
-		}
-		raw, err := readAuthInput(from)
-		if err == nil {
-			raw, err = jsontext.Read(raw)
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", args[1], err)
-		}
-		return put(c, path, api.GlobalParameter{Name: args[0], Value: raw})
-	})
+			raw, err := readAuthInput(from)
+			if err == nil {
+				raw, err = jsontext.Read(raw)
+			}
+			if err != nil {
+				return fmt.Errorf("%s: %w", args[1], err)
+			}
+			return put(c, path, api.GlobalParameter{Name: args[0], Value: raw})
+		})
 	cmd.Long = "Set the global parameter with a backend's rules. They are replicated, also to a standby, and apply to open connections at once."
 	cmd.Example = `  echo '{"resource_server_id":"rabbitmq","issuer":"https://id.example.com/realms/main"}' | understudy auth set oauth2 -`
 	return cmd
 }
 
 func showRules() *cobra.Command {
-	return rulesVerb("show oauth2|ldap", "Print a backend's rules, without their secrets", 1, func(c *client, _ string, args []string) error {
-		var all []api.GlobalParameter
-		if err := c.fetch("/api/global-parameters", &all); err != nil {
-			return err
-		}
-		for _, p := range all {
-			if p.Name == args[0] {
-				var text bytes.Buffer
-				_ = json.Indent(&text, p.Value, "", "  ") // it was parsed
-				_, err := fmt.Fprintln(c.out, text.String())
+	return rulesVerb("show oauth2|ldap", "Print a backend's rules, without their secrets",
+		1, func(c *client, _ string, args []string) error {
+			var all []api.GlobalParameter
+			if err := c.fetch("/api/global-parameters", &all); err != nil {
 				return err
 			}
-		}
-		return fmt.Errorf("%s is not configured: see understudy auth set --help", args[0])
-	})
+			for _, p := range all {
+				if p.Name == args[0] {
+					var text bytes.Buffer
+					_ = json.Indent(&text, p.Value, "", "  ") // it was parsed
+					_, err := fmt.Fprintln(c.out, text.String())
+					return err
+				}
+			}
+			return fmt.Errorf("%s is not configured: see understudy auth set --help", args[0])
+		})
 }
 
 func clearRules() *cobra.Command {
-	return rulesVerb("clear oauth2|ldap", "Remove a backend's rules, which closes the connections of its users", 1, func(c *client, path string, _ []string) error {
-		return remove(c, path)
-	})
+	return rulesVerb("clear oauth2|ldap", "Remove a backend's rules, which closes the connections of its users",
+		1, func(c *client, path string, _ []string) error {
+			return remove(c, path)
+		})
 }

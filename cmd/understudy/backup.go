@@ -24,7 +24,8 @@ import (
 )
 
 func backupCommand() *cobra.Command {
-	return group("backup", "Take, list and verify backups", backupRunCommand(), backupListCommand(), backupVerifyCommand(), backupKeyCommand())
+	return group("backup", "Take, list and verify backups", backupRunCommand(),
+		backupListCommand(), backupVerifyCommand(), backupKeyCommand())
 }
 
 func backupKeyCommand() *cobra.Command {
@@ -85,7 +86,9 @@ The files hold messages and password hashes. They are unencrypted unless --encry
 the cluster encrypts its own files.`,
 		Args: arguments(cobra.NoArgs),
 	}
-	o, files, asJSON := backup.RunOptions{Version: version()}, certs.Files{}, false
+	o := backup.RunOptions{Version: version()}
+	files := certs.Files{}
+	asJSON := false
 	f := cmd.Flags()
 	sources := f.String("source", "", "link addresses of the cluster's nodes")
 	f.StringVar(&o.TokenFile, "link-token-file", "", "file with the token to present to the cluster")
@@ -153,7 +156,8 @@ func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
 // placeFlags adds the flags for S3 stores, and returns the function that opens a place with them.
 func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (backup.Place, error) {
 	var o backup.PlaceOptions
-	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout, "retry an S3 request that transfers no data for this long")
+	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout,
+		"retry an S3 request that transfers no data for this long")
 	return func(ctx context.Context, where string) (_ backup.Place, err error) {
 		if o.StallTimeout <= 0 || o.StallTimeout > stallTimeoutMax {
 			return nil, fmt.Errorf("--s3-stall-timeout must be above 0 and at most %v", stallTimeoutMax)
@@ -165,8 +169,8 @@ func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (bac
 	}
 }
 
-// stallTimeoutMax keeps all retries of a part within the time after which other runs take its upload
-// for abandoned.
+// stallTimeoutMax keeps all retries of a part within the time after which other runs take its
+// upload for abandoned.
 const stallTimeoutMax = 5 * time.Minute
 
 // backupAge formats the age of the last good backup.
@@ -198,7 +202,8 @@ func backupListCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "list --from PLACE", Short: "List backups and the time range that each can restore", Args: arguments(cobra.NoArgs),
 	}
-	from, asJSON := fromFlag(cmd), cmd.Flags().Bool("json", false, "print JSON")
+	from := fromFlag(cmd)
+	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ctx, stop := interruptible(cmd)
 		defer stop()
@@ -234,7 +239,9 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 		Args: arguments(cobra.NoArgs),
 	}
 	from, f := fromFlag(cmd), cmd.Flags()
-	id, replay, asJSON := f.String("backup", "", "ID of the backup to verify (default: all)"), f.Bool("replay", false, "also restore each backup to a temporary directory"), f.Bool("json", false, "print JSON")
+	id := f.String("backup", "", "ID of the backup to verify (default: all)")
+	replay := f.Bool("replay", false, "also restore each backup to a temporary directory")
+	asJSON := f.Bool("json", false, "print JSON")
 	identities := identityFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		ids, err := identities()
@@ -247,7 +254,9 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 		if err != nil {
 			return err
 		}
-		if list = slices.DeleteFunc(list, func(b *backup.Backup) bool { return *id != "" && b.ID != *id || b.State == backup.Unfinished }); len(list) == 0 {
+		if list = slices.DeleteFunc(list, func(b *backup.Backup) bool {
+			return *id != "" && b.ID != *id || b.State == backup.Unfinished
+		}); len(list) == 0 {
 			return fmt.Errorf("%s has no such backup: understudy backup list shows the IDs", p)
 		}
 		for _, b := range list {
@@ -272,7 +281,8 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 		faults, err := backup.Verify(ctx, b, progress(os.Stderr, b.ID))
 		if err == nil && len(faults) == 0 && replay {
 			if err = rehearse(ctx, b); err != nil && ctx.Err() == nil {
-				faults, err = append(faults, backup.Fault{Backup: b.ID, File: b.ID, What: err.Error()}), nil
+				faults = append(faults, backup.Fault{Backup: b.ID, File: b.ID, What: err.Error()})
+				err = nil
 			}
 		}
 		if err != nil {

@@ -21,7 +21,8 @@ type benchSpan struct {
 // watch measures for a duration and shows progress. It returns early on an error or an interrupt.
 func (b *benchmark) watch(ctx context.Context, m *loadgen.Meter, phase string, duration time.Duration) (*benchSpan, error) {
 	s, began := &benchSpan{}, time.Now()
-	confirmed, consumed := m.Confirmed.Load(), m.Consumed.Load()
+	confirmed := m.Confirmed.Load()
+	consumed := m.Consumed.Load()
 	if b.status.terminal {
 		defer fmt.Fprint(b.status.out, "\r\x1b[K")
 	}
@@ -32,7 +33,9 @@ func (b *benchmark) watch(ctx context.Context, m *loadgen.Meter, phase string, d
 		case <-ctx.Done():
 		case <-time.After(min(time.Second, duration-s.took)):
 		}
-		took, nowConfirmed, nowConsumed := time.Since(began), m.Confirmed.Load()-confirmed, m.Consumed.Load()-consumed
+		took := time.Since(began)
+		nowConfirmed := m.Confirmed.Load() - confirmed
+		nowConsumed := m.Consumed.Load() - consumed
 		line := fmt.Sprintf("%s, %v of %v: %.0f confirmed/s, %.0f consumed/s", phase, took.Round(time.Second), duration,
 			perSecond(nowConfirmed-s.confirmed, took-s.took), perSecond(nowConsumed-s.consumed, took-s.took))
 		if b.status.terminal {
@@ -40,7 +43,9 @@ func (b *benchmark) watch(ctx context.Context, m *loadgen.Meter, phase string, d
 		} else if b.status.out != nil {
 			fmt.Fprintln(b.status.out, line)
 		}
-		s.took, s.confirmed, s.consumed = took, nowConfirmed, nowConsumed
+		s.took = took
+		s.confirmed = nowConfirmed
+		s.consumed = nowConsumed
 		confirms, deliveries := m.Samples()
 		s.confirms.Add(confirms)
 		s.deliveries.Add(deliveries)
@@ -98,10 +103,12 @@ func (b *benchmark) result(s *benchSpan, m *loadgen.Meter) (*benchResult, error)
 	}
 	offered := float64(b.traffic.Rate * b.queues)
 	if float64(s.confirmed+int64(b.queues)) < 0.95*offered*s.took.Seconds() {
-		r.Notes = append(r.Notes, fmt.Sprintf("The offered %.0f messages/s were not reached, so the latencies include a growing wait.", offered))
+		r.Notes = append(r.Notes,
+			fmt.Sprintf("The offered %.0f messages/s were not reached, so the latencies include a growing wait.", offered))
 	}
 	if r.Backlog > 2*int64(b.queues*b.traffic.Prefetch) {
-		r.Notes = append(r.Notes, fmt.Sprintf("The consumers fell %d messages behind; delivery latency includes the wait in the queue.", r.Backlog))
+		r.Notes = append(r.Notes,
+			fmt.Sprintf("The consumers fell %d messages behind; delivery latency includes the wait in the queue.", r.Backlog))
 	}
 	if s.took < b.duration {
 		r.Notes = append(r.Notes, "The measurement was interrupted.")

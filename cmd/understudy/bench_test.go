@@ -42,7 +42,9 @@ func TestBenchMeasuresAndLeavesNoQueue(t *testing.T) {
 	}
 	leavesNothing()
 
-	if _, text, code := run(t, append(bench, "--size", "17MiB", "--unconfirmed", "1", "--prefetch", "1", "--json")...); code != exitFailure || !strings.Contains(text, "publisher: ") || !strings.Contains(text, "406") {
+	if _, text, code := run(t,
+		append(bench, "--size", "17MiB", "--unconfirmed", "1", "--prefetch", "1", "--json")...); code != exitFailure ||
+		!strings.Contains(text, "publisher: ") || !strings.Contains(text, "406") {
 		t.Errorf("a message above the broker's limit: exit %d: %s", code, text)
 	}
 	leavesNothing()
@@ -72,7 +74,8 @@ func TestBenchSaysWhenItsFiguresMislead(t *testing.T) {
 
 func TestBenchRefusesWrongFlagsBeforeItConnects(t *testing.T) {
 	for _, flags := range []string{
-		"--size=7", "--size=many", "--size=1GiB", "--queues=0", "--rate=-1", "--unconfirmed=0", "--prefetch=65536", "--queue-type=stream", "--duration=0",
+		"--size=7", "--size=many", "--size=1GiB", "--queues=0", "--rate=-1", "--unconfirmed=0",
+		"--prefetch=65536", "--queue-type=stream", "--duration=0",
 	} {
 		cmd := root()
 		cmd.SetArgs([]string{"bench", "--amqp-url=amqp://127.0.0.1:1", flags})

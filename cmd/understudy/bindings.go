@@ -32,25 +32,27 @@ func bindingsCommand() *cobra.Command {
 		bindingVerb("delete", "Delete the binding with this routing key and these arguments", deleteBinding))
 }
 
-// bindingVerb is a subcommand for one binding. run gets the path of the bindings between its two ends.
+// bindingVerb is a subcommand for one binding. run gets the path of the bindings between its two
+// ends.
 func bindingVerb(name, short string, run func(c *client, path string, b api.NewBinding) error) *cobra.Command {
 	const example = `'{"x-match":"all","format":"pdf"}'`
 	var arguments string
 	var toExchange bool
-	cmd := vhostVerb(name+" EXCHANGE DESTINATION [ROUTING-KEY]", short, cobra.RangeArgs(2, 3), func(c *client, vhost string, args []string) error {
-		var b api.NewBinding
-		if err := parseObject("--arguments", arguments, example, &b.Arguments); err != nil {
-			return err
-		}
-		if len(args) == 3 {
-			b.RoutingKey = args[2]
-		}
-		kind := "/q/"
-		if toExchange {
-			kind = "/e/"
-		}
-		return run(c, "/api/bindings/"+url.PathEscape(vhost)+"/e/"+url.PathEscape(args[0])+kind+url.PathEscape(args[1]), b)
-	})
+	cmd := vhostVerb(name+" EXCHANGE DESTINATION [ROUTING-KEY]", short, cobra.RangeArgs(2, 3),
+		func(c *client, vhost string, args []string) error {
+			var b api.NewBinding
+			if err := parseObject("--arguments", arguments, example, &b.Arguments); err != nil {
+				return err
+			}
+			if len(args) == 3 {
+				b.RoutingKey = args[2]
+			}
+			kind := "/q/"
+			if toExchange {
+				kind = "/e/"
+			}
+			return run(c, "/api/bindings/"+url.PathEscape(vhost)+"/e/"+url.PathEscape(args[0])+kind+url.PathEscape(args[1]), b)
+		})
 	cmd.Example = "  understudy bindings " + name + " orders invoices 'order.*'"
 	cmd.Flags().BoolVar(&toExchange, "to-exchange", false, "DESTINATION is an exchange, not a queue")
 	cmd.Flags().StringVar(&arguments, "arguments", "{}", "binding arguments as JSON, such as "+example)
@@ -62,7 +64,8 @@ func addBinding(c *client, path string, b api.NewBinding) error {
 	return err
 }
 
-// deleteBinding looks the binding up, because the API identifies it by a key that the server derives.
+// deleteBinding looks the binding up, because the API identifies it by a key that the server
+// derives.
 func deleteBinding(c *client, path string, want api.NewBinding) error {
 	var all []binding
 	if err := c.fetch(path, &all); err != nil {

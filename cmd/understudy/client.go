@@ -52,7 +52,8 @@ func (c *client) flags(cmd *cobra.Command) {
 
 func (c *client) credentials(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&c.user, "user", "guest:guest", "USER:PASSWORD (or UNDERSTUDY_USER, which other users of this host cannot see)")
-	cmd.Flags().StringVar(&c.ca, "admin-ca", "", "CA that verifies an https:// --admin-url (PEM; or UNDERSTUDY_ADMIN_CA; default: the system's CAs)")
+	cmd.Flags().StringVar(&c.ca, "admin-ca", "",
+		"CA that verifies an https:// --admin-url (PEM; or UNDERSTUDY_ADMIN_CA; default: the system's CAs)")
 }
 
 // fromEnvironment sets the connection flags that were not given from their variables, such as
@@ -61,7 +62,8 @@ func fromEnvironment(cmd *cobra.Command, _ []string) error {
 	protectOutput(cmd)
 	for _, name := range []string{"admin-url", "admin-ca", "user", "amqp-url", "encryption-key-file", "encryption-key-command"} {
 		variable := config.Variable(name)
-		f, value := cmd.Flags().Lookup(name), os.Getenv(variable)
+		f := cmd.Flags().Lookup(name)
+		value := os.Getenv(variable)
 		if f == nil || f.Changed || value == "" {
 			continue
 		}
@@ -118,7 +120,8 @@ func (c *client) ask(ctx context.Context, method, path string, body any) ([]byte
 	case errors.Is(err, apicall.ErrTooLarge):
 		return nil, fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.url, err)
 	case err != nil:
-		return nil, fmt.Errorf("no response from %s: %w (%s)", c.url, err, cmp.Or(c.hint, "is the node running? Use --admin-url for another address"))
+		return nil, fmt.Errorf("no response from %s: %w (%s)",
+			c.url, err, cmp.Or(c.hint, "is the node running? Use --admin-url for another address"))
 	case answer.StatusCode == http.StatusServiceUnavailable:
 		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
 	case answer.StatusCode/100 != 2:

@@ -15,32 +15,33 @@ import (
 )
 
 func statusCommand() *cobra.Command {
-	return verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs, func(c *client, _ []string) (err error) {
-		var s struct {
-			Cluster api.Cluster `json:"cluster"`
-			Groups  []api.Group `json:"groups"`
-			Status  api.Status  `json:"status"`
-		}
-		if s.Status, err = c.verdict(); err != nil {
-			return err
-		}
-		if err := c.read("/api/cluster", &s.Cluster); err != nil {
-			return err
-		}
-		if err := c.read("/api/groups", &s.Groups); err != nil {
-			return err
-		}
-		if c.json {
-			return json.NewEncoder(c.out).Encode(s)
-		}
-		printStatus(c, &s.Cluster, &s.Status)
-		fmt.Fprintln(c.out)
-		if err := memberTable(c, s.Cluster.Members); err != nil {
-			return err
-		}
-		fmt.Fprintln(c.out)
-		return groupTable(c, s.Groups)
-	})
+	return verb("status", "Show the cluster's health, nodes and Raft groups as one node sees them", cobra.NoArgs,
+		func(c *client, _ []string) (err error) {
+			var s struct {
+				Cluster api.Cluster `json:"cluster"`
+				Groups  []api.Group `json:"groups"`
+				Status  api.Status  `json:"status"`
+			}
+			if s.Status, err = c.verdict(); err != nil {
+				return err
+			}
+			if err := c.read("/api/cluster", &s.Cluster); err != nil {
+				return err
+			}
+			if err := c.read("/api/groups", &s.Groups); err != nil {
+				return err
+			}
+			if c.json {
+				return json.NewEncoder(c.out).Encode(s)
+			}
+			printStatus(c, &s.Cluster, &s.Status)
+			fmt.Fprintln(c.out)
+			if err := memberTable(c, s.Cluster.Members); err != nil {
+				return err
+			}
+			fmt.Fprintln(c.out)
+			return groupTable(c, s.Groups)
+		})
 }
 
 func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
@@ -126,13 +127,14 @@ func removeMember() *cobra.Command {
 
 func addMember() *cobra.Command {
 	var m api.NewMember
-	cmd := verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1), func(c *client, args []string) (err error) {
-		if m.ID, m.Address, err = config.ParseMember(args[0]); err != nil {
-			return usageError{err}
-		}
-		_, err = c.do(http.MethodPost, "/api/cluster/members", m)
-		return err
-	})
+	cmd := verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1),
+		func(c *client, args []string) (err error) {
+			if m.ID, m.Address, err = config.ParseMember(args[0]); err != nil {
+				return usageError{err}
+			}
+			_, err = c.do(http.MethodPost, "/api/cluster/members", m)
+			return err
+		})
 	cmd.Flags().StringVar(&m.Role, "role", "", "replica, or proxy for a node that holds no messages (default replica)")
 	return cmd
 }

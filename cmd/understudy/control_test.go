@@ -43,7 +43,8 @@ func TestStopAppClosesClientsAndKeepsTheDataUntilStartApp(t *testing.T) {
 	succeeds(t, err)
 	closed := conn.NotifyClose(make(chan *amqp.Error, 1))
 
-	if out, code := ctlWith(t, map[string]string{"UNDERSTUDY_ADMIN_URL": s.admin}, "stop_app"); code == 0 || !strings.Contains(out, "on the node's host") {
+	if out, code := ctlWith(t, map[string]string{"UNDERSTUDY_ADMIN_URL": s.admin}, "stop_app"); code == 0 ||
+		!strings.Contains(out, "on the node's host") {
 		t.Errorf("over the admin port: exit %d: %s", code, out)
 	}
 	ctlOn(t, s, 0, "set_vm_memory_high_watermark", "0")
@@ -54,7 +55,8 @@ func TestStopAppClosesClientsAndKeepsTheDataUntilStartApp(t *testing.T) {
 	if out := ctlOn(t, s, 69, "check_running"); !strings.Contains(out, "start_app") {
 		t.Errorf("the error does not name the remedy: %s", out)
 	}
-	if _, said, code := run(t, "serve", "--data", s.data, "--amqp", "127.0.0.1:0", "--admin", "127.0.0.1:0"); code == 0 || !strings.Contains(said, s.data) {
+	if _, said, code := run(t, "serve", "--data", s.data, "--amqp", "127.0.0.1:0", "--admin", "127.0.0.1:0"); code == 0 ||
+		!strings.Contains(said, s.data) {
 		t.Errorf("a second process on the stopped node's directory: exit %d: %s", code, said)
 	}
 

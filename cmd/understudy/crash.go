@@ -39,7 +39,8 @@ func keepCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 	if err := durable.MakeDir(fs, data, 0o755); err != nil {
 		return err
 	}
-	path, last := filepath.Join(data, crashFile), filepath.Join(data, lastCrashFile)
+	path := filepath.Join(data, crashFile)
+	last := filepath.Join(data, lastCrashFile)
 	if info, err := os.Stat(path); err == nil && info.Size() > 0 {
 		if err := errors.Join(os.Truncate(path, min(info.Size(), crashBytesMax)), durable.Rename(fs, path, last)); err != nil {
 			return err

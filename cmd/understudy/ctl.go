@@ -20,7 +20,11 @@ func ctlCommand() *cobra.Command {
 		},
 	}
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
-		ctl.Run(context.Background(), ctl.Process{Name: "understudy ctl", Stdout: cmd.OutOrStdout(), Stderr: cmd.ErrOrStderr()}, []string{"help"})
+		ctl.Run(context.Background(), ctl.Process{
+			Name:   "understudy ctl",
+			Stdout: cmd.OutOrStdout(),
+			Stderr: cmd.ErrOrStderr(),
+		}, []string{"help"})
 	})
 	return cmd
 }

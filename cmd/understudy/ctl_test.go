@@ -40,7 +40,13 @@ func succeeds(t *testing.T, err error) {
 // ctlWith runs a command in this process, and returns standard output and error with the exit code.
 func ctlWith(t *testing.T, env map[string]string, args ...string) (string, int) {
 	var out strings.Builder
-	p := ctl.Process{Name: "rabbitmqctl", Stdin: strings.NewReader(""), Stdout: &out, Stderr: &out, Getenv: func(name string) string { return env[name] }}
+	p := ctl.Process{
+		Name:   "rabbitmqctl",
+		Stdin:  strings.NewReader(""),
+		Stdout: &out,
+		Stderr: &out,
+		Getenv: func(name string) string { return env[name] },
+	}
 	code := ctl.Run(t.Context(), p, args)
 	return out.String(), code
 }
@@ -119,7 +125,8 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 		for _, dir := range []string{s.data, filepath.Dir(s.data), filepath.Dir(filepath.Dir(s.data))} {
 			succeeds(t, os.Chmod(dir, 0o755))
 		}
-		other.Path, other.SysProcAttr = "/proc/self/exe", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
+		other.Path = "/proc/self/exe"
+		other.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
 	} else { // the owner gets the rights that others have
 		info, err := os.Stat(filepath.Join(s.data, datadir.SocketFile))
 		succeeds(t, err)

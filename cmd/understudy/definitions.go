@@ -21,7 +21,8 @@ const importTimeout = 5 * time.Minute
 
 // definitionsCommand returns the subcommands for definitions.
 func definitionsCommand() *cobra.Command {
-	return group("definitions", "Export and import everything but messages, in RabbitMQ's JSON format", exportDefinitions(), importDefinitions())
+	return group("definitions", "Export and import everything but messages, in RabbitMQ's JSON format", exportDefinitions(),
+		importDefinitions())
 }
 
 // definitionsPath returns the API path for one vhost, or for all if vhost is empty.
@@ -34,20 +35,21 @@ func definitionsPath(vhost string) string {
 
 func exportDefinitions() *cobra.Command {
 	var vhost string
-	cmd := verb("export [FILE]", "Export the definitions to a file, or print them", cobra.MaximumNArgs(1), func(c *client, args []string) error {
-		if len(args) > 0 {
-			c.activity = "exporting definitions"
-		}
-		text, err := c.do(http.MethodGet, definitionsPath(vhost), nil)
-		if err != nil {
-			return err
-		}
-		if len(args) == 0 {
-			_, err = c.out.Write(text)
-			return err
-		}
-		return os.WriteFile(args[0], text, 0o600) // it holds password hashes
-	})
+	cmd := verb("export [FILE]", "Export the definitions to a file, or print them", cobra.MaximumNArgs(1),
+		func(c *client, args []string) error {
+			if len(args) > 0 {
+				c.activity = "exporting definitions"
+			}
+			text, err := c.do(http.MethodGet, definitionsPath(vhost), nil)
+			if err != nil {
+				return err
+			}
+			if len(args) == 0 {
+				_, err = c.out.Write(text)
+				return err
+			}
+			return os.WriteFile(args[0], text, 0o600) // it holds password hashes
+		})
 	cmd.Flags().StringVar(&vhost, "vhost", "", "export only this vhost")
 	return cmd
 }
@@ -63,7 +65,9 @@ func importDefinitions() *cobra.Command {
 	var x definitionsImport
 	cmd := verb("import FILE", "Merge definitions from a file; a file with any error changes nothing", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			x.client, x.file, c.timeout = c, args[0], importTimeout
+			x.client = c
+			x.file = args[0]
+			c.timeout = importTimeout
 			return x.run()
 		})
 	cmd.Flags().BoolVar(&x.skip, "skip-refused", false, "skip and list the invalid entries, and import the rest")
@@ -72,7 +76,8 @@ func importDefinitions() *cobra.Command {
 	return cmd
 }
 
-// run starts with a dry run, which supplies the summary: like RabbitMQ's, a real import returns none.
+// run starts with a dry run, which supplies the summary: like RabbitMQ's, a real import returns
+// none.
 func (x *definitionsImport) run() error {
 	text, err := os.ReadFile(x.file)
 	if err != nil {
@@ -133,7 +138,8 @@ func (c *client) showSummary(p *api.ImportPreview) error {
 	if c.json {
 		return json.NewEncoder(c.out).Encode(p)
 	}
-	fmt.Fprintf(c.out, "imported: %d created%s, %d changed%s, %d unchanged\n", len(p.Made), byKind(p.Made), len(p.Changed), byKind(p.Changed), p.Left)
+	fmt.Fprintf(c.out, "imported: %d created%s, %d changed%s, %d unchanged\n",
+		len(p.Made), byKind(p.Made), len(p.Changed), byKind(p.Changed), p.Left)
 	return c.showSkipped(p.LeftOut)
 }
 

@@ -49,7 +49,8 @@ the OpenTelemetry spans that the nodes exported; --otlp-endpoint also sends them
 		Args: arguments(cobra.NoArgs),
 	}
 	traces := cmd.Flags().Bool("trace", false, "trace one message through a node failure")
-	endpoint := cmd.Flags().String("otlp-endpoint", "", "with --trace: URL of a collector that also receives the spans, such as http://127.0.0.1:4318")
+	endpoint := cmd.Flags().String("otlp-endpoint", "",
+		"with --trace: URL of a collector that also receives the spans, such as http://127.0.0.1:4318")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *endpoint != "" && !*traces {
 			return usageError{errors.New("--otlp-endpoint requires --trace")}
@@ -277,14 +278,16 @@ func (d *demo) start(ctx context.Context) error {
 			continue
 		}
 		d.source = append(d.source, n)
-		members, links = append(members, fmt.Sprintf("%d=%s", i+1, n.peer)), append(links, n.link)
+		members = append(members, fmt.Sprintf("%d=%s", i+1, n.peer))
+		links = append(links, n.link)
 	}
 	return d.launch(ctx, both, token, strings.Join(members, ","), strings.Join(links, ","))
 }
 
 func (d *demo) launch(ctx context.Context, both []string, token, members, links string) error {
 	for i, n := range d.source {
-		err := n.start(filepath.Join(d.dir, fmt.Sprint("node", i+1)), slices.Concat(both, []string{"--node-id", fmt.Sprint(i + 1), "--cluster", members, "--link", n.link})...)
+		err := n.start(filepath.Join(d.dir, fmt.Sprint("node", i+1)),
+			slices.Concat(both, []string{"--node-id", fmt.Sprint(i + 1), "--cluster", members, "--link", n.link})...)
 		if err != nil {
 			return err
 		}
@@ -324,8 +327,10 @@ func (n *demoNode) start(data string, args ...string) error {
 	if err != nil {
 		return err
 	}
-	n.data, n.args = data, args
-	n.cmd = exec.Command(program, append([]string{"serve", "--data", data, "--amqp", n.amqp, "--admin", n.admin, "--peer", n.peer}, args...)...)
+	n.data = data
+	n.args = args
+	n.cmd = exec.Command(program,
+		append([]string{"serve", "--data", data, "--amqp", n.amqp, "--admin", n.admin, "--peer", n.peer}, args...)...)
 	n.cmd.SysProcAttr = childAttributes()
 	if err := n.cmd.Start(); err != nil {
 		return err

@@ -46,7 +46,9 @@ func (d *demo) failOver(ctx context.Context) error {
 		_ = n.cmd.Process.Signal(syscall.SIGKILL)
 	}
 	killed := time.Now()
-	if err := d.await(ctx, "the standby takes over", func() bool { return get(ctx, d.other[0].admin, "/health/active", nil) == nil }); err != nil {
+	if err := d.await(ctx, "the standby takes over", func() bool {
+		return get(ctx, d.other[0].admin, "/health/active", nil) == nil
+	}); err != nil {
 		return err
 	}
 	d.say("the standby took over by itself after %v", time.Since(killed).Round(time.Millisecond))

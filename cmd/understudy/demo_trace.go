@@ -156,7 +156,8 @@ func (d *demo) publishOne(ctx context.Context, node int) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
-		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", tracedQueue, true, false, amqp.Publishing{Body: []byte("one message")})
+		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", tracedQueue,
+			true, false, amqp.Publishing{Body: []byte("one message")})
 		if err != nil {
 			return err
 		}

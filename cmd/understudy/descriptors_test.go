@@ -20,7 +20,8 @@ import (
 // filesMax is what the nodes of these tests may have open.
 const filesMax = 256
 
-// knock opens connections to an address that never say anything, anew wherever one is closed, until ctx is done.
+// knock opens connections to an address that never say anything, anew wherever one is closed, until
+// ctx is done.
 func knock(ctx context.Context, address string, connections int) *sync.WaitGroup {
 	var knocking sync.WaitGroup
 	for range connections {
@@ -60,7 +61,8 @@ func nodesOf(t *testing.T, s *server) api.Node {
 	return rows[0]
 }
 
-// The log opens a file for each 64 MiB, the store whenever it writes: with none left for them the node would end.
+// The log opens a file for each 64 MiB, the store whenever it writes: with none left for them the
+// node would end.
 func TestClientsCannotTakeTheLastFilesThatANodeMayOpen(t *testing.T) {
 	t.Setenv(openFiles, strconv.Itoa(filesMax))
 	s := serveNode(t)

@@ -14,23 +14,24 @@ import (
 
 func drainMember() *cobra.Command {
 	var cancel, noWait bool
-	cmd := verb("drain ID", "Move a node's leaders, replicas and clients to the other nodes", cobra.ExactArgs(1), func(c *client, args []string) error {
-		id, err := parseNode(args[0])
-		if err != nil {
-			return err
-		}
-		if cancel {
-			return remove(c, memberPath(id)+"/drain")
-		}
-		if _, err := c.do(http.MethodPost, memberPath(id)+"/drain", nil); err != nil || noWait {
-			return err
-		}
-		d, err := awaitDrain(c, id)
-		if err != nil {
-			return err
-		}
-		return c.result(d, "node %d is drained: it can be stopped and removed", id)
-	})
+	cmd := verb("drain ID", "Move a node's leaders, replicas and clients to the other nodes", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			id, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			if cancel {
+				return remove(c, memberPath(id)+"/drain")
+			}
+			if _, err := c.do(http.MethodPost, memberPath(id)+"/drain", nil); err != nil || noWait {
+				return err
+			}
+			d, err := awaitDrain(c, id)
+			if err != nil {
+				return err
+			}
+			return c.result(d, "node %d is drained: it can be stopped and removed", id)
+		})
 	cmd.Long = `Move a node's leaders and then its replicas to other nodes, close its clients in portions, and wait
 until it is empty. It then refuses clients and is not ready, until it is removed or the drain is
 cancelled. The drain continues if this command is interrupted. It is refused if the other nodes
@@ -49,7 +50,8 @@ func awaitDrain(c *client, id uint64) (d api.Drain, err error) {
 		if !d.Draining {
 			return "", fmt.Errorf("the drain of node %d was cancelled", id)
 		}
-		left := fmt.Sprintf("node %d has %s, %s and %s left", id, counted(len(d.Leads), "leader"), counted(len(d.Replicas), "replica"), counted(d.Clients, "client"))
+		left := fmt.Sprintf("node %d has %s, %s and %s left",
+			id, counted(len(d.Leads), "leader"), counted(len(d.Replicas), "replica"), counted(d.Clients, "client"))
 		if len(d.Moves) > 0 {
 			left += fmt.Sprintf("; group %d: %s", d.Moves[0].Group, describeMove(d.Moves[0]))
 		}
@@ -59,7 +61,8 @@ func awaitDrain(c *client, id uint64) (d api.Drain, err error) {
 }
 
 func replaceMember() *cobra.Command {
-	cmd := verb("replace OLD NEW=HOST:PEERPORT", "Add a node, move an old or dead node's replicas, and remove that node", cobra.ExactArgs(2), replace)
+	cmd := verb("replace OLD NEW=HOST:PEERPORT",
+		"Add a node, move an old or dead node's replicas, and remove that node", cobra.ExactArgs(2), replace)
 	cmd.Long = `Add the node NEW, wait until it has been started with --join, promote it, drain the node OLD, and
 remove that. If the command is interrupted, run it again.`
 	return cmd
@@ -78,7 +81,10 @@ func replace(c *client, args []string) error {
 		return usageError{errors.New("the new node needs an id that the cluster has never had")}
 	}
 	var cluster api.Cluster
-	read := func() error { cluster = api.Cluster{}; return c.fetch("/api/cluster", &cluster) }
+	read := func() error {
+		cluster = api.Cluster{}
+		return c.fetch("/api/cluster", &cluster)
+	}
 	if err := read(); err != nil {
 		return err
 	}
@@ -91,7 +97,11 @@ func replace(c *client, args []string) error {
 	case former.Role == api.RoleProxy:
 		next.Role = api.RoleProxy
 	}
-	if err := admit(c, next, func() (api.Member, error) { err := read(); m, _ := memberOf(cluster, next.ID); return m, err }); err != nil {
+	if err := admit(c, next, func() (api.Member, error) {
+		err := read()
+		m, _ := memberOf(cluster, next.ID)
+		return m, err
+	}); err != nil {
 		return err
 	}
 	var p api.Placement
@@ -119,7 +129,8 @@ func admit(c *client, next api.NewMember, look func() (api.Member, error)) error
 		switch {
 		case err != nil:
 		case !m.Running:
-			return fmt.Sprintf("waiting for node %d: start it with --node-id %d --peer %s --join %s", next.ID, next.ID, next.Address, c.url), nil
+			return fmt.Sprintf("waiting for node %d: start it with --node-id %d --peer %s --join %s",
+				next.ID, next.ID, next.Address, c.url), nil
 		case m.Role != api.RoleProxy:
 			_, err = c.do(http.MethodPost, memberPath(next.ID)+"/promote", nil)
 		}

@@ -30,24 +30,25 @@ var drillChild = []string{"link", "drill", "--child"}
 func drillCommand() *cobra.Command {
 	var keep time.Duration
 	var last, child bool
-	cmd := verb("drill", "Prove on a copy that this standby can take over, while replication continues", cobra.NoArgs, func(c *client, _ []string) error {
-		n := api.NewDrill{KeepSeconds: keep.Seconds()}
-		switch {
-		case child:
-			return runCopy()
-		case n.Check() != nil:
-			return usageError{errors.New("--keep is out of range: expected 0 to 24h")}
-		case last && keep != 0:
-			return usageError{errors.New("--last runs no drill, so it cannot be combined with --keep")}
-		case last:
-			return c.drillReport("")
-		}
-		id, err := c.runDrill(n)
-		if err != nil {
-			return err
-		}
-		return c.drillReport(id)
-	})
+	cmd := verb("drill", "Prove on a copy that this standby can take over, while replication continues", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			n := api.NewDrill{KeepSeconds: keep.Seconds()}
+			switch {
+			case child:
+				return runCopy()
+			case n.Check() != nil:
+				return usageError{errors.New("--keep is out of range: expected 0 to 24h")}
+			case last && keep != 0:
+				return usageError{errors.New("--last runs no drill, so it cannot be combined with --keep")}
+			case last:
+				return c.drillReport("")
+			}
+			id, err := c.runDrill(n)
+			if err != nil {
+				return err
+			}
+			return c.drillReport(id)
+		})
 	cmd.Long = `Prove on a copy that this standby can take over, while replication continues. The node at --admin-url
 copies its state, and a separate process promotes the copy, resumes a session, and publishes and consumes
 in each vhost. The node needs free disk space of twice its data, and the memory for a second copy.
@@ -68,7 +69,12 @@ func runCopy() error {
 	if err != nil {
 		return err
 	}
-	return rehearsal.Run(context.Background(), os.Stdin, os.Stdout, node.Options{Version: version(), Logger: logger, Fatal: fatal(logger), Newer: newer})
+	return rehearsal.Run(context.Background(), os.Stdin, os.Stdout, node.Options{
+		Version: version(),
+		Logger:  logger,
+		Fatal:   fatal(logger),
+		Newer:   newer,
+	})
 }
 
 // runDrill starts a drill, shows its progress, and returns its id once it has finished.
@@ -130,7 +136,8 @@ func (c *client) drillReport(id string) error {
 
 func (c *client) drillText(r api.DrillReport) error {
 	fmt.Fprintf(c.out, "drill %s: %s\nstarted by %s at %s, took %.1f s\nnode %d of standby %s, version %s, feature level %d\nprimary %s\n",
-		cell(r.ID), cell(r.Result), cell(r.By), moment(r.Started), r.Seconds, r.Node, cell(r.Cluster), cell(r.Version), r.Level, cell(r.Primary))
+		cell(r.ID), cell(r.Result), cell(r.By), moment(r.Started), r.Seconds, r.Node,
+		cell(r.Cluster), cell(r.Version), r.Level, cell(r.Primary))
 	err := errors.Join(
 		section(c, []string{"CHECK", "RESULT", "SECONDS", "DETAIL"}, rowsOf(r.Checks, func(x api.DrillCheck) []any {
 			return []any{x.Name, x.Result, seconds(&x.Seconds), x.Detail}

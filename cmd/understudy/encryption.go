@@ -120,25 +120,26 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 
 func rewriteCommand() *cobra.Command {
 	var detach bool
-	cmd := verb("rewrite", "Rewrite all files that are plain or have an old key, while the nodes run", cobra.NoArgs, func(c *client, _ []string) error {
-		var e api.Encryption
-		text, err := c.do(http.MethodPost, "/api/encryption/rewrite", nil)
-		if err == nil {
-			err = json.Unmarshal(text, &e)
-		}
-		if err == nil && !detach {
-			e, err = awaitRewrite(c)
-		}
-		if err != nil {
-			return err
-		}
-		if c.json {
-			err = json.NewEncoder(c.out).Encode(e)
-		} else {
-			err = printEncryption(c.out, e)
-		}
-		return errors.Join(err, unfinished(e, detach))
-	})
+	cmd := verb("rewrite", "Rewrite all files that are plain or have an old key, while the nodes run", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			var e api.Encryption
+			text, err := c.do(http.MethodPost, "/api/encryption/rewrite", nil)
+			if err == nil {
+				err = json.Unmarshal(text, &e)
+			}
+			if err == nil && !detach {
+				e, err = awaitRewrite(c)
+			}
+			if err != nil {
+				return err
+			}
+			if c.json {
+				err = json.NewEncoder(c.out).Encode(e)
+			} else {
+				err = printEncryption(c.out, e)
+			}
+			return errors.Join(err, unfinished(e, detach))
+		})
 	cmd.Long = `Make every node of this cluster rewrite the files that do not have its current key, and wait for that.
 If the first line of a node's keys is "none", its files are decrypted. Clients are served meanwhile. A
 node needs free space for its largest file. Interrupting this command does not stop the nodes; after a
@@ -164,7 +165,8 @@ func awaitRewrite(c *client) (api.Encryption, error) {
 		}
 		var done, left int64
 		for _, n := range e.Nodes {
-			done, left = done+n.RewrittenBytes, left+n.PendingBytes
+			done += n.RewrittenBytes
+			left += n.PendingBytes
 		}
 		if !slices.ContainsFunc(e.Nodes, func(n api.NodeEncryption) bool { return n.Rewriting }) {
 			return e, nil
@@ -197,8 +199,10 @@ func unfinished(e api.Encryption, detach bool) error {
 
 func decryptCommand() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "decrypt FILE", Short: "Print an encrypted file of a data directory, such as the audit log", Args: arguments(cobra.ExactArgs(1)),
-		Long: "Print a file of a data directory in plain text, such as lost-tail-ID.jsonl or audit.jsonl. The node may be running.",
+		Use:   "decrypt FILE",
+		Short: "Print an encrypted file of a data directory, such as the audit log",
+		Args:  arguments(cobra.ExactArgs(1)),
+		Long:  "Print a file of a data directory in plain text, such as lost-tail-ID.jsonl or audit.jsonl. The node may be running.",
 	}
 	var keys keyring.Source
 	keyFlags(cmd, &keys)

@@ -25,14 +25,16 @@ func failoverCommand() *cobra.Command {
 	var after, length time.Duration
 	var force bool
 	var other string
-	enable := verb("enable", "Let the standby take over by itself when the primary is lost", cobra.NoArgs, func(c *client, _ []string) error {
-		return c.changeFailover("enable", api.FailoverChange{AfterSeconds: after.Seconds()})
-	})
+	enable := verb("enable", "Let the standby take over by itself when the primary is lost", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			return c.changeFailover("enable", api.FailoverChange{AfterSeconds: after.Seconds()})
+		})
 	enable.Long = `Let the standby take over by itself when the primary is lost. Run it against the primary. Every node of both sites needs
 the setting witness, and an unpaired standby needs a fence token. The witness is tested from both sites first.
 
 From then on, a vhost without a link-confirm policy is synchronous. Run it again if the witness has lost its record.`
-	enable.Flags().DurationVar(&after, "after", 3*time.Second, "how long the primary must be unreachable before the standby takes over, 3s to 10m")
+	enable.Flags().DurationVar(&after, "after", 3*time.Second,
+		"how long the primary must be unreachable before the standby takes over, 3s to 10m")
 
 	var disable *cobra.Command
 	disable = verb("disable", "Turn automatic failover off", cobra.NoArgs, func(c *client, _ []string) error {
@@ -100,15 +102,18 @@ func (c *client) printFailover(f *api.Failover) {
 	}
 }
 
-// confirmForce returns an error unless the operator names the other site, by the flag or when asked.
+// confirmForce returns an error unless the operator names the other site, by the flag or when
+// asked.
 func (c *client) confirmForce(in io.Reader, named string) error {
 	var l api.Link
 	if err := c.read("/api/link", &l); err != nil || l.Failover == nil {
 		return err
 	}
-	other, loss := l.Failover.Standby, "messages that are confirmed here from now on are missing there"
+	other := l.Failover.Standby
+	loss := "messages that are confirmed here from now on are missing there"
 	if l.Role == api.RoleStandby {
-		other, loss = l.Source, "messages that it confirmed without this standby are lost"
+		other = l.Source
+		loss = "messages that it confirmed without this standby are lost"
 	}
 	if other == "" { // the witness names no standby that could take over
 		return nil

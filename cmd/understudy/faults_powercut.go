@@ -11,8 +11,8 @@ import (
 )
 
 // withFaults lets a black-box test that sets POWERCUT_FAULTS cause faults through two files next to
-// the data directory. DATA.clock has an offset for the wall clock. While DATA.stall exists, applying
-// a command that contains its text does not finish.
+// the data directory. DATA.clock has an offset for the wall clock. While DATA.stall exists,
+// applying a command that contains its text does not finish.
 func withFaults(o node.Options) node.Options {
 	if os.Getenv("POWERCUT_FAULTS") == "" {
 		return o

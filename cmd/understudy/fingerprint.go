@@ -101,9 +101,12 @@ func (x *past) begin(dir *datadir.Dir, group, index uint64) error {
 		return err
 	}
 	if applied > index {
-		return fmt.Errorf("group %d: the newest checkpoint in %s is at entry %d, after %d: earlier states cannot be computed", group, dir.Path(), applied, index)
+		return fmt.Errorf("group %d: the newest checkpoint in %s is at entry %d, after %d: earlier states cannot be computed",
+			group, dir.Path(), applied, index)
 	}
-	x.at[group], x.groups[group], x.rows[group] = index, &study{m, applied}, &api.Fingerprint{Group: group, Applied: applied}
+	x.at[group] = index
+	x.groups[group] = &study{m, applied}
+	x.rows[group] = &api.Fingerprint{Group: group, Applied: applied}
 	return nil
 }
 
@@ -118,7 +121,8 @@ func (x *past) fingerprints(dir *datadir.Dir) ([]api.Fingerprint, error) {
 		if r.Index > x.at[r.Group] {
 			return nil
 		}
-		x.rows[r.Group].Applied, x.rows[r.Group].Term = r.Index, r.Term
+		x.rows[r.Group].Applied = r.Index
+		x.rows[r.Group].Term = r.Term
 		return x.groups[r.Group].m.Apply(r.Index, r.Data, &core.Effects{})
 	})
 	if err != nil {

@@ -28,24 +28,28 @@ func followCommand() *cobra.Command {
 		prefetch        int
 		finish          bool
 	)
-	cmd := verb("follow", "Move messages from RabbitMQ while its applications switch to this cluster", cobra.NoArgs, func(c *client, _ []string) error {
-		brokers, err := bridge.NewFollower(from, to, prefetch)
-		if err != nil {
-			return usageError{err}
-		}
-		user, password := brokers.Login()
-		there := &client{
-			url: cmp.Or(admin, "http://"+net.JoinHostPort(brokers.Host(), "15672")), user: user + ":" + password, ca: c.ca,
-			hint: "is RabbitMQ's management plugin enabled there?",
-		}
-		return follow(c, &migrate.Follow{
-			Brokers: brokers, Finish: finish, Poll: time.Second, Calm: calmFor,
-			Here:  func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) },
-			There: func(path string) ([]byte, error) { return there.do(http.MethodGet, path, nil) },
-			Put:   func(path string, body any) error { _, err := c.do(http.MethodPut, path, body); return err },
-			Note:  func(text string) { fmt.Fprintln(os.Stderr, cell(text)) },
+	cmd := verb("follow", "Move messages from RabbitMQ while its applications switch to this cluster", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			brokers, err := bridge.NewFollower(from, to, prefetch)
+			if err != nil {
+				return usageError{err}
+			}
+			user, password := brokers.Login()
+			there := &client{
+				url: cmp.Or(admin, "http://"+net.JoinHostPort(brokers.Host(), "15672")), user: user + ":" + password, ca: c.ca,
+				hint: "is RabbitMQ's management plugin enabled there?",
+			}
+			return follow(c, &migrate.Follow{
+				Brokers: brokers, Finish: finish, Poll: time.Second, Calm: calmFor,
+				Here:  func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) },
+				There: func(path string) ([]byte, error) { return there.do(http.MethodGet, path, nil) },
+				Put: func(path string, body any) error {
+					_, err := c.do(http.MethodPut, path, body)
+					return err
+				},
+				Note: func(text string) { fmt.Fprintln(os.Stderr, cell(text)) },
+			})
 		})
-	})
 	cmd.Long = `Move messages from RabbitMQ while its applications switch to this cluster, one at a time and
 consumers first. Import RabbitMQ's definitions before you start.
 

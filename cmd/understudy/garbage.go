@@ -10,22 +10,25 @@ import (
 )
 
 const (
-	// garbageMax is how much garbage may gather before it is collected, in percent of what lives. That trades memory for processor time:
-	// most of the heap of a small node is short-lived batches.
+	// garbageMax is how much garbage may gather before it is collected, in percent of what lives. That
+	// trades memory for processor time: most of the heap of a small node is short-lived batches.
 	garbageMax = 200
-	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three times the memory that they need.
+	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three
+	// times the memory that they need.
 	garbageBytes = 80 << 20
 	// garbageMin bounds how often a very big heap is walked, in percent too.
 	garbageMin = 5
 	// releasePercent of the live heap must have been allocated before memory is released again.
 	releasePercent = 10
-	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not count: the next burst would wait for its pages.
+	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not
+	// count: the next burst would wait for its pages.
 	quietBytes = 2 << 20
 	quietSpan  = 20 * time.Second
 )
 
-// sampleHeapRarely has the heap's profile take a sample every 4 MiB, unless GODEBUG says how often. At the runtime's own 512 KiB, most
-// entries of a busy node are sampled, which takes a fortieth of its time.
+// sampleHeapRarely has the heap's profile take a sample every 4 MiB, unless GODEBUG says how often.
+// At the runtime's own 512 KiB, most entries of a busy node are sampled, which takes a fortieth of
+// its time.
 func sampleHeapRarely() {
 	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate=") {
 		runtime.MemProfileRate = 4 << 20
@@ -48,15 +51,17 @@ func collectGarbage() {
 	})
 }
 
-// garbagePercent is how much garbage may gather beside so many bytes that live, of which a collection has to walk some. Long queues
-// have no pointers: where they are most of the heap, it is cheap to collect more often.
+// garbagePercent is how much garbage may gather beside so many bytes that live, of which a
+// collection has to walk some. Long queues have no pointers: where they are most of the heap, it is
+// cheap to collect more often.
 func garbagePercent(live, walked uint64) int {
 	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
 	return int(min(max(bytes*100/max(live, 1), garbageMin), garbageMax))
 }
 
-// releaseWhenQuiet gives the room for garbage back to the system while the node has little to do: the runtime would keep it, and thousands
-// of idle connections would take half as much again as they need.
+// releaseWhenQuiet gives the room for garbage back to the system while the node has little to do:
+// the runtime would keep it, and thousands of idle connections would take half as much again as
+// they need.
 func releaseWhenQuiet() {
 	var q quiet
 	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
@@ -71,7 +76,8 @@ func releaseWhenQuiet() {
 // quiet is how many bytes had been allocated a quietSpan ago, and at the last release.
 type quiet struct{ before, released uint64 }
 
-// releases says whether the node is quiet, and enough garbage may be there to be worth walking what lives.
+// releases says whether the node is quiet, and enough garbage may be there to be worth walking what
+// lives.
 func (q *quiet) releases(allocated, live uint64) bool {
 	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*releasePercent/100)
 	if q.before = allocated; due {
@@ -80,7 +86,8 @@ func (q *quiet) releases(allocated, live uint64) bool {
 	return due
 }
 
-// afterGC calls f after each collection: nothing refers to the object that it makes, so each one finds that dead.
+// afterGC calls f after each collection: nothing refers to the object that it makes, so each one
+// finds that dead.
 func afterGC(f func()) {
 	runtime.AddCleanup(new(*byte), func(f func()) {
 		f()

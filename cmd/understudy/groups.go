@@ -190,29 +190,30 @@ existing vhosts stay where they are. Groups cannot be removed.`
 func moveGroup() *cobra.Command {
 	var m api.NewMove
 	var cancel, noWait bool
-	cmd := verb("move GROUP [FROM TO]", "Move a group's replica to another node", cobra.RangeArgs(1, 3), func(c *client, args []string) (err error) {
-		if m.Group, err = parseGroup(args[0]); err != nil {
-			return err
-		}
-		named := m.From != 0 || m.To != 0
-		switch {
-		case cancel && len(args) == 1 && !named:
-			return remove(c, fmt.Sprint(movesPath, "/", m.Group))
-		case cancel || len(args) == 2 || named == (len(args) == 3):
-			return usageError{errors.New("give FROM and TO, or one or both of --from and --to, or --cancel")}
-		case !named:
-			if m.From, err = parseNode(args[1]); err == nil {
-				m.To, err = parseNode(args[2])
+	cmd := verb("move GROUP [FROM TO]", "Move a group's replica to another node", cobra.RangeArgs(1, 3),
+		func(c *client, args []string) (err error) {
+			if m.Group, err = parseGroup(args[0]); err != nil {
+				return err
 			}
-		}
-		if err == nil {
-			_, err = c.do(http.MethodPost, movesPath, m)
-		}
-		if err != nil || noWait {
-			return err
-		}
-		return awaitMove(c, m)
-	})
+			named := m.From != 0 || m.To != 0
+			switch {
+			case cancel && len(args) == 1 && !named:
+				return remove(c, fmt.Sprint(movesPath, "/", m.Group))
+			case cancel || len(args) == 2 || named == (len(args) == 3):
+				return usageError{errors.New("give FROM and TO, or one or both of --from and --to, or --cancel")}
+			case !named:
+				if m.From, err = parseNode(args[1]); err == nil {
+					m.To, err = parseNode(args[2])
+				}
+			}
+			if err == nil {
+				_, err = c.do(http.MethodPost, movesPath, m)
+			}
+			if err != nil || noWait {
+				return err
+			}
+			return awaitMove(c, m)
+		})
 	cmd.Long = `Move a group's replica from one node to another, and wait until it has moved. No connection ends.
 With only --to the group gains a replica, and with only --from it loses one. The move continues if
 this command is interrupted. While balancing is on, the cluster may undo it.`
@@ -247,7 +248,8 @@ func awaitMove(c *client, m api.NewMove) error {
 		if ended = cmp.Or(ended, time.Now()); time.Since(ended) < 2*time.Second {
 			return "finishing", nil
 		}
-		return "", fmt.Errorf("the move was cancelled or undone, and group %d has the voters %s: see \"understudy groups plan\"", m.Group, joined(g.Voters))
+		return "", fmt.Errorf("the move was cancelled or undone, and group %d has the voters %s: see \"understudy groups plan\"",
+			m.Group, joined(g.Voters))
 	})
 	if err != nil {
 		return err

@@ -6,8 +6,9 @@ import (
 	"syscall"
 )
 
-// hangUp ends this process's TCP connections and gives up its ports. The kernel does so for a process that has ended, but not while
-// one of its threads waits for a disk that does not answer: until then clients and peers would talk to a dead node.
+// hangUp ends this process's TCP connections and gives up its ports. The kernel does so for a
+// process that has ended, but not while one of its threads waits for a disk that does not answer:
+// until then clients and peers would talk to a dead node.
 func hangUp() {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {

@@ -16,7 +16,8 @@ func eachFlag(cmd *cobra.Command, visit func(path string, f *pflag.Flag)) {
 }
 
 func TestEveryFlagTakesDurationsAlikeAndHidesGosParsers(t *testing.T) {
-	aboutTime, parser := regexp.MustCompile(`\b(timeout|seconds|ago)$`), regexp.MustCompile(`strconv|time: |syntax`)
+	aboutTime := regexp.MustCompile(`\b(timeout|seconds|ago)$`)
+	parser := regexp.MustCompile(`strconv|time: |syntax`)
 	durations := 0
 	eachFlag(root(), func(path string, f *pflag.Flag) {
 		if err := f.Value.Set("a=much"); err != nil && parser.MatchString(err.Error()) {

@@ -15,13 +15,14 @@ import (
 
 func inviteCommand() *cobra.Command {
 	var valid time.Duration
-	cmd := verb("invite", "Print an invitation with which a new cluster becomes this one's standby", cobra.NoArgs, func(c *client, _ []string) error {
-		n := api.NewInvitation{ValidSeconds: valid.Seconds()}
-		if valid == 0 || n.Check() != nil {
-			return usageError{errors.New("--valid is out of range: expected 1s to 168h")}
-		}
-		return c.invite(n)
-	})
+	cmd := verb("invite", "Print an invitation with which a new cluster becomes this one's standby", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			n := api.NewInvitation{ValidSeconds: valid.Seconds()}
+			if valid == 0 || n.Check() != nil {
+				return usageError{errors.New("--valid is out of range: expected 1s to 168h")}
+			}
+			return c.invite(n)
+		})
 	cmd.Long = `Print an invitation with which a new cluster becomes this one's standby. Save it in a file, and start
 each node of the second site with its usual settings, an empty data directory and --pair-file FILE.
 

@@ -21,26 +21,30 @@ const promoteTimeout = 3 * time.Minute
 func linkCommand() *cobra.Command {
 	status := verb("status", "Show the state of replication as one node sees it, on the primary or the standby", cobra.NoArgs, linkStatus)
 	return group("link", "Manage replication to a standby cluster, failover and switchover",
-		status, inviteCommand(), linkPlan(), drillCommand(), failoverCommand(), promoteCommand(), switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
+		status, inviteCommand(), linkPlan(), drillCommand(), failoverCommand(), promoteCommand(),
+		switchoverCommand(), cancelSwitchover(), rejoinCommand(), lostTailCommand(), forgetCommand())
 }
 
 func promoteCommand() *cobra.Command {
 	var cmd *cobra.Command
-	yes, force, other := false, false, ""
-	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs, func(c *client, _ []string) error {
-		if force {
-			if err := c.confirmForce(cmd.InOrStdin(), other); err != nil {
-				return err
+	yes := false
+	force := false
+	other := ""
+	cmd = verb("promote", "Fail over: make this standby the primary, without its former primary", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			if force {
+				if err := c.confirmForce(cmd.InOrStdin(), other); err != nil {
+					return err
+				}
+				return c.promote("/api/link/promote?force=true", nil)
 			}
-			return c.promote("/api/link/promote?force=true", nil)
-		}
-		if !yes && isTerminal(cmd.InOrStdin()) && isTerminal(c.out) {
-			if err := c.confirmPromotion(cmd.InOrStdin()); err != nil {
-				return err
+			if !yes && isTerminal(cmd.InOrStdin()) && isTerminal(c.out) {
+				if err := c.confirmPromotion(cmd.InOrStdin()); err != nil {
+					return err
+				}
 			}
-		}
-		return c.promote("/api/link/promote", nil)
-	})
+			return c.promote("/api/link/promote", nil)
+		})
 	cmd.Long = `Make this standby the primary, permanently. Use it when the primary is lost. If the primary is running, use
 understudy link switchover, which loses nothing; on a terminal, this command then asks for the primary's name first.
 
@@ -52,9 +56,10 @@ missing. The former primary is fenced as soon as it is reachable.`
 }
 
 func forgetCommand() *cobra.Command {
-	cmd := verb("forget NAME", "Stop retaining the log for a standby or backup that is permanently gone", cobra.ExactArgs(1), func(c *client, args []string) error {
-		return remove(c, "/api/link/readers/"+url.PathEscape(args[0]))
-	})
+	cmd := verb("forget NAME", "Stop retaining the log for a standby or backup that is permanently gone", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			return remove(c, "/api/link/readers/"+url.PathEscape(args[0]))
+		})
 	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
 Run it on the primary, with a name from understudy link status. If the reader returns, it may need a new initial snapshot.`
 	return cmd
@@ -62,20 +67,22 @@ Run it on the primary, with a name from understudy link status. If the reader re
 
 func switchoverCommand() *cobra.Command {
 	var drain float64
-	cmd := verb("switchover", "Make this standby the primary in a planned switchover, which loses nothing", cobra.NoArgs, func(c *client, _ []string) error {
-		s := api.Switchover{DrainSeconds: drain}
-		if err := s.Check(); err != nil {
-			return usageError{fmt.Errorf("--drain-timeout: %w", err)}
-		}
-		return c.promote("/api/link/switchover", s)
-	})
+	cmd := verb("switchover", "Make this standby the primary in a planned switchover, which loses nothing", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			s := api.Switchover{DrainSeconds: drain}
+			if err := s.Check(); err != nil {
+				return usageError{fmt.Errorf("--drain-timeout: %w", err)}
+			}
+			return c.promote("/api/link/switchover", s)
+		})
 	cmd.Long = `Make this standby the primary without loss. The primary stops delivering, gives consumers --drain-timeout seconds to
 acknowledge, and fences itself. The standby then promotes itself. The token in --link-token-file must be listed in the
 primary's --link-fence-token-file; understudy link plan checks that.
 
 If the switchover cannot complete, or this command is interrupted, it is cancelled and the primary resumes, unless the
 standby has already begun its promotion.`
-	cmd.Flags().Float64Var(&drain, "drain-timeout", 5, fmt.Sprintf("seconds that consumers have to acknowledge, %d at most", api.DrainSecondsMax))
+	cmd.Flags().Float64Var(&drain, "drain-timeout",
+		5, fmt.Sprintf("seconds that consumers have to acknowledge, %d at most", api.DrainSecondsMax))
 	return cmd
 }
 
@@ -179,9 +186,14 @@ func linkGroupTable(c *client, l api.Link) error {
 		if g.Error != nil {
 			reason = *g.Error
 		}
-		rows[i] = []any{g.Group, g.State, g.Position.Index, g.Position.Term, g.LagEntries, seconds(&g.LagSeconds), seconds(g.ContactAge), seconds(g.CompleteAge), reason}
+		rows[i] = []any{
+			g.Group, g.State, g.Position.Index, g.Position.Term, g.LagEntries, seconds(&g.LagSeconds),
+			seconds(g.ContactAge), seconds(g.CompleteAge), reason,
+		}
 	}
-	return section(c, []string{"GROUP", "STATE", "INDEX", "TERM", "LAG", "LAG SECONDS", "CONTACT AGE", "RECOVERY POINT AGE", "REASON"}, rows)
+	return section(c, []string{
+		"GROUP", "STATE", "INDEX", "TERM", "LAG", "LAG SECONDS", "CONTACT AGE", "RECOVERY POINT AGE", "REASON",
+	}, rows)
 }
 
 func linkSourceTable(c *client, l api.Link) error {
@@ -233,23 +245,24 @@ func seconds(s *float64) string {
 }
 
 func linkPlan() *cobra.Command {
-	return verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs, func(c *client, _ []string) error {
-		var p api.LinkPlan
-		printed, err := c.get("/api/link/plan", &p)
-		if err != nil || printed {
-			return err
-		}
-		s, err := c.verdict()
-		if err != nil {
-			return err
-		}
-		c.printFailover(p.Failover)
-		printPlan(c, &p)
-		c.printVerdict(&s)
-		return section(c, []string{"GROUP", "STATE", "KNOWN MISSING", "LOSS SECONDS"}, rowsOf(p.Groups, func(g api.LinkLoss) []any {
-			return []any{g.Group, g.State, g.LagEntries, seconds(g.Seconds)}
-		}))
-	})
+	return verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			var p api.LinkPlan
+			printed, err := c.get("/api/link/plan", &p)
+			if err != nil || printed {
+				return err
+			}
+			s, err := c.verdict()
+			if err != nil {
+				return err
+			}
+			c.printFailover(p.Failover)
+			printPlan(c, &p)
+			c.printVerdict(&s)
+			return section(c, []string{"GROUP", "STATE", "KNOWN MISSING", "LOSS SECONDS"}, rowsOf(p.Groups, func(g api.LinkLoss) []any {
+				return []any{g.Group, g.State, g.LagEntries, seconds(g.Seconds)}
+			}))
+		})
 }
 
 func printPlan(c *client, p *api.LinkPlan) {

@@ -145,8 +145,8 @@ type tail struct {
 	from   map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
 }
 
-// each visits the entries with commands beyond an index of each group, in a group's order. Of entries that the log has of
-// several terms the last counts.
+// each visits the entries with commands beyond an index of each group, in a group's order. Of
+// entries that the log has of several terms the last counts.
 func (t *tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) error {
 	type place struct {
 		segment uint64
@@ -249,7 +249,10 @@ func (l *lostCommand) describe(cmd entry.Command) {
 		return
 	}
 	exchange := string(m.Exchange)
-	l.Session, l.Exchange, l.RoutingKey, l.Body = x.Session, &exchange, string(m.RoutingKey), m.Body
+	l.Session = x.Session
+	l.Exchange = &exchange
+	l.RoutingKey = string(m.RoutingKey)
+	l.Body = m.Body
 	if p, err := message.ParseProperties(m.Properties); err == nil {
 		l.MessageID = p.MessageID
 	}

@@ -18,7 +18,12 @@ import (
 func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 	t.Parallel()
 	start := func(c config.Config) *node.Node {
-		n, err := node.Start(t.Context(), node.Options{Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), Fatal: func(err error) { t.Error(err) }})
+		n, err := node.Start(t.Context(), node.Options{
+			Config:  c,
+			Version: "test",
+			Logger:  slog.New(slog.DiscardHandler),
+			Fatal:   func(err error) { t.Error(err) },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +61,8 @@ func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 		}
 		var warnings strings.Builder
 		err = tail.reportUnexamined(&warnings)
-		if !slices.Equal(tail.examined(), want.examined) || !strings.Contains(warnings.String(), want.warning) || err == nil || !strings.Contains(err.Error(), want.fault) {
+		if !slices.Equal(tail.examined(), want.examined) || !strings.Contains(warnings.String(), want.warning) ||
+			err == nil || !strings.Contains(err.Error(), want.fault) {
 			t.Errorf("%s: examined %v, warned %q, failed with %v", data, tail.examined(), &warnings, err)
 		}
 		if _, err := tail.outcomes(); err != nil {

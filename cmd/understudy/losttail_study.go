@@ -45,7 +45,9 @@ type tailDelivery struct {
 
 // outcomes replays the tail and returns what became of its publishes at the former source.
 func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
-	outcomes, groups, from := map[tailKey]*tailOutcome{}, map[uint64]*tailStudy{}, map[uint64]uint64{}
+	outcomes := map[tailKey]*tailOutcome{}
+	groups := map[uint64]*tailStudy{}
+	from := map[uint64]uint64{}
 	for group, cut := range t.cuts {
 		m, base, err := t.stateBefore(group, cut)
 		if err != nil {
@@ -70,9 +72,11 @@ func (t *tail) outcomes() (map[tailKey]*tailOutcome, error) {
 // stateBefore loads a group's newest state at or before the cut, from the store or an image of it.
 // If there is none it loads the store, which cannot show what happened before its checkpoint.
 func (t *tail) stateBefore(group, cut uint64) (*core.Machine, uint64, error) {
-	best, newest := filepath.Join(t.data, datadir.StoreDir), uint64(0)
+	best := filepath.Join(t.data, datadir.StoreDir)
+	newest := uint64(0)
 	for _, dir := range t.stores {
-		if at, err := store.Checkpointed(t.fs, dir, []uint64{group}); err == nil && newest < at[group] && t.starts[group] <= at[group] && at[group] <= cut {
+		if at, err := store.Checkpointed(t.fs, dir, []uint64{group}); err == nil &&
+			newest < at[group] && t.starts[group] <= at[group] && at[group] <= cut {
 			best, newest = dir, at[group]
 		}
 	}
@@ -134,7 +138,8 @@ func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 		DedupID: append([]byte(nil), x.DedupID...), Publisher: append([]byte(nil), x.Publisher...), Sequence: x.Sequence,
 	}
 	id := fmt.Sprintf("%d %q %q %d", x.Session, x.DedupID, x.Publisher, x.Sequence)
-	f.repeats, s.identities[id] = s.identities[id], true
+	f.repeats = s.identities[id]
+	s.identities[id] = true
 	return f
 }
 
@@ -142,9 +147,11 @@ func (s *tailStudy) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 func (s *tailStudy) beginPulled(r *log.Record, x *entry.PullAccept) *tailOutcome {
 	f := s.begin(r, publishOf(x))
 	vhost, queue := s.m.PullDestination(x)
-	f.vhost, f.copies = vhost, []queued{{Queue: cmp.Or(queue, unplaced)}}
+	f.vhost = vhost
+	f.copies = []queued{{Queue: cmp.Or(queue, unplaced)}}
 	id := fmt.Sprint("pulled ", x.Vhost, x.From, x.Sequence)
-	f.repeats, s.identities[id] = s.identities[id], true
+	f.repeats = s.identities[id]
+	s.identities[id] = true
 	return f
 }
 
@@ -221,7 +228,8 @@ func (s *tailStudy) eachFlying(ref entry.Ref, first, last uint64, visit func(tai
 // conclude decides, at the end of the log, which messages of a group were consumed. An
 // acknowledgement counts only if the message is gone: its transaction may have been rolled back.
 func (s *tailStudy) conclude(group uint64) {
-	remaining, fragmented := map[tailCopy]bool{}, map[string]bool{}
+	remaining := map[tailCopy]bool{}
+	fragmented := map[string]bool{}
 	for _, v := range s.m.Fragments() {
 		fragmented[v.Name] = true
 	}

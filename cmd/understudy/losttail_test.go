@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// What a leader wrote that was then deposed is in the log's files, but was never committed: it is no part of the tail.
+// What a leader wrote that was then deposed is in the log's files, but was never committed: it is
+// no part of the tail.
 func TestTheTailHasOfEachIndexOnlyTheEntryThatStands(t *testing.T) {
 	data := t.TempDir()
 	l, err := log.Open(log.Options{Dir: filepath.Join(data, datadir.LogDir), Fatal: func(err error) { t.Error(err) }})

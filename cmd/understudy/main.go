@@ -62,10 +62,12 @@ func root() *cobra.Command {
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return usageError{fmt.Errorf("%w (see %s)", err, helpFor(cmd))}
 	})
-	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), groupsCommand(), linkCommand(), upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
+	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), groupsCommand(), linkCommand(),
+		upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
 	cmd.AddCommand(listCommands()...)
 	cmd.AddCommand(accountCommands()...)
-	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(), problemsCommand(), historyCommand(), auditCommand(), authCommand())
+	cmd.AddCommand(sessionsCommand(), policiesCommand(), shovelsCommand(), parametersCommand(),
+		problemsCommand(), historyCommand(), auditCommand(), authCommand())
 	cmd.AddCommand(publishCommand(), getCommand(), consumeCommand(), benchCommand())
 	cmd.AddCommand(migrateCommand(), backupCommand(), restoreCommand(), dumpLogCommand(), recoverCommand())
 	cmd.AddCommand(encryptionCommand())
@@ -124,7 +126,9 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageError{fmt.Errorf("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd))}
+				return usageError{
+					fmt.Errorf("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd)),
+				}
 			}
 			return cmd.Help()
 		},

@@ -23,7 +23,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
-// asProgram makes the test binary be the program, and openFiles how many files and sockets that may have open.
+// asProgram makes the test binary be the program, and openFiles how many files and sockets that may
+// have open.
 const (
 	asProgram = "TEST_AS_UNDERSTUDY"
 	openFiles = "TEST_OPEN_FILES"
@@ -88,8 +89,14 @@ func TestFailuresAreOneLineAndANonZeroExit(t *testing.T) {
 		{[]string{"--no-such-flag"}, 2, "(see understudy help)"},
 		{[]string{"serve", "extra"}, 2, "usage: understudy serve"},
 		{[]string{"serve", "--config", "/no/such/file"}, 2, "/no/such/file"},
-		{[]string{"serve", "--data", t.TempDir(), "--amqp", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--log-level", "error", "--default-user", "admin"}, 2,
-			"--default-user: admin needs a password"},
+		{
+			[]string{
+				"serve", "--data", t.TempDir(), "--amqp", "127.0.0.1:0", "--admin",
+				"127.0.0.1:0", "--log-level", "error", "--default-user", "admin",
+			},
+			2,
+			"--default-user: admin needs a password",
+		},
 		{[]string{"status", "--admin-url", "http://" + nobody}, 1, "is the node running?"},
 		{[]string{"health", "ready", "--admin-url", "http://" + nobody}, 1, "is the node running?"},
 		{[]string{"status", "--user", "guest"}, 2, "USER:PASSWORD"},
@@ -200,7 +207,10 @@ func TestADemoThatIsInterruptedRemovesWhatItMade(t *testing.T) {
 
 func TestTheVersionIsTheModules(t *testing.T) {
 	for built, want := range map[string]string{
-		"v0.2.0": "0.2.0", "v0.2.1-0.20270301120000-0123456789ab+dirty": "0.2.1-0.20270301120000-0123456789ab+dirty", "(devel)": unreleased, "": unreleased,
+		"v0.2.0": "0.2.0",
+		"v0.2.1-0.20270301120000-0123456789ab+dirty": "0.2.1-0.20270301120000-0123456789ab+dirty",
+		"(devel)": unreleased,
+		"":        unreleased,
 	} {
 		if got := versionOf(&debug.BuildInfo{Main: debug.Module{Version: built}}); got != want {
 			t.Errorf("built as %q: %q, want %q", built, got, want)
@@ -238,8 +248,16 @@ type server struct {
 func serveNode(t *testing.T, args ...string) *server {
 	t.Helper()
 	ports := loopback.Addresses(t, 3)
-	s := &server{t: t, admin: "http://" + ports[0], amqp: "amqp://guest:guest@" + ports[1] + "/", data: filepath.Join(t.TempDir(), "d"), log: &bytes.Buffer{}}
-	args = append([]string{"serve", "--data", s.data, "--admin", ports[0], "--amqp", ports[1], "--peer", ports[2], "--groups", "1", "--disk-free-min", "0"}, args...)
+	s := &server{
+		t:     t,
+		admin: "http://" + ports[0],
+		amqp:  "amqp://guest:guest@" + ports[1] + "/",
+		data:  filepath.Join(t.TempDir(), "d"),
+		log:   &bytes.Buffer{},
+	}
+	args = append([]string{
+		"serve", "--data", s.data, "--admin", ports[0], "--amqp", ports[1], "--peer", ports[2], "--groups", "1", "--disk-free-min", "0",
+	}, args...)
 	s.cmd = program(t, args...)
 	s.cmd.Stderr = s.log
 	out, err := s.cmd.StdoutPipe()
@@ -249,7 +267,10 @@ func serveNode(t *testing.T, args ...string) *server {
 	if err := s.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = s.cmd.Process.Kill(); _ = s.cmd.Wait() })
+	t.Cleanup(func() {
+		_ = s.cmd.Process.Kill()
+		_ = s.cmd.Wait()
+	})
 	s.lines = bufio.NewScanner(out)
 	if !s.lines.Scan() || !strings.HasPrefix(s.lines.Text(), "ready") {
 		t.Fatalf("it printed %q, want a line that begins with ready", s.lines.Text())
@@ -309,8 +330,10 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 		{[]string{"publish", "q", "hello", "--amqp-url", s.amqp}, ""},
 		{append([]string{"queues", "list"}, admin...), "/      q     1      0"},
 		{append([]string{"queues", "list", "--json", "--vhost", "/"}, admin...), `"messages_ready":1`},
-		{append([]string{"queues", "list", "--sort", "messages", "--only", "unconsumed", "--vhost", "/"}, admin...), "/      q     1      0"},
-		{append([]string{"queues", "list", "--sort", "name", "--first", "1", "--json"}, admin...), `{"filtered_count":1,"item_count":1,"items":[{"name":"q"`},
+		{append([]string{"queues", "list", "--sort", "messages", "--only", "unconsumed", "--vhost", "/"}, admin...),
+			"/      q     1      0"},
+		{append([]string{"queues", "list", "--sort", "name", "--first", "1", "--json"}, admin...),
+			`{"filtered_count":1,"item_count":1,"items":[{"name":"q"`},
 		{append([]string{"queues", "list", "--only", "dead-letters", "--first", "9"}, admin...), "VHOST  NAME"},
 		{append([]string{"queues", "messages", "q"}, admin...), "0      1       false                  q    5      hello"},
 		{append([]string{"queues", "messages", "q", "--truncate", "2", "--json"}, admin...), `"payload":"he"`},
@@ -430,8 +453,8 @@ func declare(t *testing.T, url, queue string) {
 	}
 }
 
-// A client that says nothing holds a drain up for half of its time, here longer than the test's patience; a second signal
-// does not wait for it.
+// A client that says nothing holds a drain up for half of its time, here longer than the test's
+// patience; a second signal does not wait for it.
 func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	s := serveNode(t, "--drain-seconds", "600")
 	address := strings.TrimSuffix(strings.SplitN(s.amqp, "@", 2)[1], "/")
@@ -454,12 +477,16 @@ func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	}
 }
 
-// openSilently opens a connection that will not answer its close: one that has not opened would be cut at once.
+// openSilently opens a connection that will not answer its close: one that has not opened would be
+// cut at once.
 func openSilently(t *testing.T, c net.Conn) {
 	t.Helper()
 	hello := []byte(v091.Header)
 	for _, m := range []wire.Method{
-		&wire.ConnectionStartOk{Mechanism: "PLAIN", Response: []byte("\x00guest\x00guest")}, &wire.ConnectionTuneOk{}, &wire.ConnectionOpen{VirtualHost: "/"},
+		&wire.ConnectionStartOk{
+			Mechanism: "PLAIN",
+			Response:  []byte("\x00guest\x00guest"),
+		}, &wire.ConnectionTuneOk{}, &wire.ConnectionOpen{VirtualHost: "/"},
 	} {
 		hello = wire.AppendMethod(hello, 0, m)
 	}

@@ -28,7 +28,8 @@ const (
 
 // amqpFlags declares --amqp-url.
 func amqpFlags(cmd *cobra.Command) *string {
-	return cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/", "AMQP URL with user, password and vhost (or UNDERSTUDY_AMQP_URL, which other users of this host cannot see)")
+	return cmd.Flags().String("amqp-url", "amqp://guest:guest@127.0.0.1:5672/",
+		"AMQP URL with user, password and vhost (or UNDERSTUDY_AMQP_URL, which other users of this host cannot see)")
 }
 
 // withChannel runs f on a channel of a new connection.
@@ -106,7 +107,8 @@ func publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 	}
 	select {
 	case r := <-returned:
-		return fmt.Errorf("the message was returned: %s (exchange %q, routing key %q): check the bindings", r.ReplyText, r.Exchange, r.RoutingKey)
+		return fmt.Errorf("the message was returned: %s (exchange %q, routing key %q): check the bindings",
+			r.ReplyText, r.Exchange, r.RoutingKey)
 	default:
 	}
 	if !confirm.Acked() {
@@ -257,7 +259,8 @@ func streamStart(cmd *cobra.Command, offset string) (amqp.Table, error) {
 	return amqp.Table{key: at}, nil
 }
 
-// consume prints and acknowledges until count messages (0: no end), a signal, or the end of the consumer.
+// consume prints and acknowledges until count messages (0: no end), a signal, or the end of the
+// consumer.
 func consume(ctx context.Context, out io.Writer, ch *amqp.Channel, queue string, arguments amqp.Table, count int, asJSON bool) error {
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, arguments)

@@ -37,7 +37,8 @@ func checkMigration() *cobra.Command {
 	c.credentials(cmd)
 	cmd.Flags().BoolVar(&c.json, "json", false, "print the findings as JSON")
 	conf := cmd.Flags().String("rabbitmq-conf", "", "RabbitMQ's settings file, whose OAuth 2 and LDAP settings are then translated; its API does not show them")
-	to := cmd.Flags().String("write-logins", "", "new file for the translated global parameters, with their secrets, for 'definitions import'")
+	to := cmd.Flags().String("write-logins", "",
+		"new file for the translated global parameters, with their secrets, for 'definitions import'")
 	var try sampleFlags
 	try.add(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -47,10 +48,12 @@ func checkMigration() *cobra.Command {
 		}
 		if u.User != nil {
 			password, _ := u.User.Password()
-			c.user, u.User = u.User.Username()+":"+password, nil
+			c.user = u.User.Username() + ":" + password
+			u.User = nil
 		}
 		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
-		c.status, c.activity = reporterFor(cmd), "querying RabbitMQ"
+		c.status = reporterFor(cmd)
+		c.activity = "querying RabbitMQ"
 		samples, err := try.read(cmd.InOrStdin(), *conf)
 		if err != nil {
 			return err
@@ -63,7 +66,9 @@ func checkMigration() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r, err := migrate.Check(func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) }, management.DefinitionRules(), logins)
+		r, err := migrate.Check(func(path string) ([]byte, error) {
+			return c.do(http.MethodGet, path, nil)
+		}, management.DefinitionRules(), logins)
 		if err == nil && *to != "" {
 			err = writeLogins(*to, logins)
 		}

@@ -85,7 +85,9 @@ func (m *migration) check(secret string, code int, want string, args ...string) 
 	for attempt := 1; ; attempt++ {
 		cmd := program(m.t, append([]string{"migrate", "check", m.url}, args...)...)
 		var stdout, stderr bytes.Buffer
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(secret+"\n"), &stdout, &stderr
+		cmd.Stdin = strings.NewReader(secret + "\n")
+		cmd.Stdout = &stdout
+		cmd.Stderr = &stderr
 		_ = cmd.Run() // the exit code is checked
 		all := stdout.String() + stderr.String()
 		if attempt < 10 && (strings.Contains(all, "does not answer in time") || strings.Contains(all, "no answer within")) {
@@ -103,7 +105,8 @@ func TestMigrateCheckTriesASampleToken(t *testing.T) {
 	t.Parallel()
 	m := newMigration(t)
 	conf := "--rabbitmq-conf=" + m.file("rabbitmq.conf", "auth_oauth2.resource_server_id = mq\nauth_oauth2.issuer = "+m.url+"/uaa\n")
-	good, nameless := m.token(`"sub":"app","scope":"mq.read:shop/*"`), m.token(`"email":"a@example.org","scope":"mq.read:shop/*"`)
+	good := m.token(`"sub":"app","scope":"mq.read:shop/*"`)
+	nameless := m.token(`"email":"a@example.org","scope":"mq.read:shop/*"`)
 	written := filepath.Join(m.dir, "logins.json")
 	m.check("", 0, "also_issuers", conf, "--write-logins", written)
 	m.check(good, 0, `Accepted by the backend oauth2 as user "app"`, conf, "--try-token", m.file("token", good))

@@ -21,23 +21,24 @@ func moveMessages() *cobra.Command {
 		dry   bool
 		which string
 	)
-	cmd := verb("move NAME", "Move ready messages to another queue, or dead letters back to their original queues", cobra.ExactArgs(1), func(c *client, args []string) error {
-		if x.Back == (x.To != "") {
-			return usageError{fmt.Errorf("set either --to QUEUE or --back")}
-		}
-		for _, text := range strings.FieldsFunc(which, func(r rune) bool { return r == ',' }) {
-			n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
-			if err != nil {
-				return usageError{fmt.Errorf("--numbers: %q is not a message number (see understudy queues messages)", text)}
+	cmd := verb("move NAME", "Move ready messages to another queue, or dead letters back to their original queues", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			if x.Back == (x.To != "") {
+				return usageError{fmt.Errorf("set either --to QUEUE or --back")}
 			}
-			x.Numbers = append(x.Numbers, n)
-		}
-		path := queuePath(*vhost, args[0]) + "/move"
-		if dry {
-			path += "?dry-run=true"
-		}
-		return moveAll(c, path, x, dry)
-	})
+			for _, text := range strings.FieldsFunc(which, func(r rune) bool { return r == ',' }) {
+				n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+				if err != nil {
+					return usageError{fmt.Errorf("--numbers: %q is not a message number (see understudy queues messages)", text)}
+				}
+				x.Numbers = append(x.Numbers, n)
+			}
+			path := queuePath(*vhost, args[0]) + "/move"
+			if dry {
+				path += "?dry-run=true"
+			}
+			return moveAll(c, path, x, dry)
+		})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	f := cmd.Flags()
 	f.StringVar(&x.To, "to", "", "destination queue, in the same vhost")
@@ -92,7 +93,8 @@ func moveAll(c *client, path string, x api.Move, dry bool) error {
 // addMoved adds one response to the total.
 func addMoved(total *api.Moved, part api.Moved) {
 	total.Messages += part.Messages
-	total.More, total.Until = part.More, part.Until
+	total.More = part.More
+	total.Until = part.Until
 	for i := range total.Queues {
 		total.Queues[i].Left = 0 // only the last response counts
 	}
@@ -103,7 +105,8 @@ func addMoved(total *api.Moved, part api.Moved) {
 			continue
 		}
 		total.Queues[at].Messages += q.Messages
-		total.Queues[at].Left, total.Queues[at].Why = q.Left, q.Why
+		total.Queues[at].Left = q.Left
+		total.Queues[at].Why = q.Why
 	}
 }
 
@@ -111,12 +114,18 @@ func addMoved(total *api.Moved, part api.Moved) {
 func orDash(s string) string { return cmp.Or(s, "-") }
 
 func pauseQueue(paused bool) *cobra.Command {
-	use, short, step := "pause NAME", "Pause deliveries from a queue; publishing continues", "/pause"
+	use := "pause NAME"
+	short := "Pause deliveries from a queue; publishing continues"
+	step := "/pause"
 	if !paused {
-		use, short, step = "resume NAME", "Resume deliveries from a paused queue", "/resume"
+		use = "resume NAME"
+		short = "Resume deliveries from a paused queue"
+		step = "/resume"
 	}
 	var vhost *string
-	cmd := verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error { return put(c, queuePath(*vhost, args[0])+step, nil) })
+	cmd := verb(use, short, cobra.ExactArgs(1), func(c *client, args []string) error {
+		return put(c, queuePath(*vhost, args[0])+step, nil)
+	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	return cmd
 }

@@ -63,16 +63,21 @@ func TestTheServiceManagerHearsWhenANodeServesAndStops(t *testing.T) {
 	}
 }
 
-// TestANodeThatWaitsForOthersCountsAsUp: who starts three nodes one after the other comes to the second.
+// TestANodeThatWaitsForOthersCountsAsUp: who starts three nodes one after the other comes to the
+// second.
 func TestANodeThatWaitsForOthersCountsAsUp(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	m, ports := manage(t), loopback.Addresses(t, 4)
-	cmd := program(t, "serve", "--data", t.TempDir(), "--amqp", ports[0], "--admin", ports[1], "--peer", ports[2], "--cluster", "1="+ports[2]+",2="+ports[3])
+	cmd := program(t, "serve", "--data", t.TempDir(), "--amqp", ports[0], "--admin", ports[1],
+		"--peer", ports[2], "--cluster", "1="+ports[2]+",2="+ports[3])
 	cmd.Env = append(cmd.Env, "NOTIFY_SOCKET="+m.address)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
+	defer func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	}()
 	m.hears("EXTEND_TIMEOUT_USEC=30000000")
 	if said := m.hears("READY=1"); !strings.Contains(said, "waiting for a quorum") {
 		t.Errorf("it says %q", said)

@@ -65,17 +65,18 @@ func dumpLogCommand() *cobra.Command {
 
 // dumped is a record as --json prints it.
 type dumped struct {
-	Segment uint64        `json:"segment"`
-	Offset  int64         `json:"offset"`
-	Kind    string        `json:"kind"`
-	Group   uint64        `json:"group"`
-	Index   uint64        `json:"index"`
-	Term    uint64        `json:"term"`
-	Vote    uint64        `json:"vote,omitempty"`
-	Type    string        `json:"type,omitempty"`
-	Stamp   int64         `json:"stamp,omitempty"`   // Unix ms
-	Replays *replayed     `json:"replays,omitempty"` // of a standby: where the entry stands in its source's log
-	Sum     string        `json:"sum,omitempty"`     // SHA-256 of the entry's bytes, the first 16 hexadecimal digits; of a replay those that it replays
+	Segment uint64    `json:"segment"`
+	Offset  int64     `json:"offset"`
+	Kind    string    `json:"kind"`
+	Group   uint64    `json:"group"`
+	Index   uint64    `json:"index"`
+	Term    uint64    `json:"term"`
+	Vote    uint64    `json:"vote,omitempty"`
+	Type    string    `json:"type,omitempty"`
+	Stamp   int64     `json:"stamp,omitempty"`   // Unix ms
+	Replays *replayed `json:"replays,omitempty"` // of a standby: where the entry stands in its source's log
+	// SHA-256 of the entry's bytes, the first 16 hexadecimal digits; of a replay those that it replays
+	Sum     string        `json:"sum,omitempty"`
 	Batches []dumpedBatch `json:"batches,omitempty"`
 	Error   string        `json:"error,omitempty"`
 	bytes   int
@@ -118,8 +119,8 @@ func describe(r *log.Record, commands bool) *dumped {
 	return d
 }
 
-// unwrap takes an entry's own bytes out of an envelope, if it is in one, and sums them up. It answers nil for raft's own, and for
-// an envelope that cannot be read.
+// unwrap takes an entry's own bytes out of an envelope, if it is in one, and sums them up. It
+// answers nil for raft's own, and for an envelope that cannot be read.
 func (d *dumped) unwrap(data []byte) []byte {
 	if entry.IsReplay(data) {
 		x, err := entry.ReadReplay(data)
@@ -138,7 +139,8 @@ func (d *dumped) unwrap(data []byte) []byte {
 	return data
 }
 
-// decode reads an entry. One that cannot be read is shown with its error: that is what a dump is for.
+// decode reads an entry. One that cannot be read is shown with its error: that is what a dump is
+// for.
 func (d *dumped) decode(data []byte) {
 	e, err := entry.Read(data)
 	if err != nil {
@@ -173,7 +175,8 @@ func decodeCommands(b []byte) (list []dumpedCommand, err error) {
 	return list, nil
 }
 
-// line is the record for people: where, what, and for an entry its batches with the commands counted by kind.
+// line is the record for people: where, what, and for an entry its batches with the commands
+// counted by kind.
 func (d *dumped) line() string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "segment %d offset %d: %s group %d index %d term %d", d.Segment, d.Offset, d.Kind, d.Group, d.Index, d.Term)

@@ -34,7 +34,9 @@ func TestVerbsPrintNoControlCharactersAndNoPasswords(t *testing.T) {
 		}
 		return out.String()
 	}
-	for _, line := range []string{"queues list", "queues list --json", "users list", "vhosts list", "connections list", "problems", "users delete x"} {
+	for _, line := range []string{
+		"queues list", "queues list --json", "users list", "vhosts list", "connections list", "problems", "users delete x",
+	} {
 		if text := run(node.URL, line); !strings.Contains(text, "[2J") {
 			t.Errorf("%s does not show the name: %q", line, text)
 		}

@@ -13,7 +13,8 @@ import (
 
 // parametersCommand returns the equivalents of rabbitmqctl's parameter commands.
 func parametersCommand() *cobra.Command {
-	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(), setParameter(), clearParameter())
+	return group("parameters", "Manage vhost parameters: shovels and federation upstreams", listParameters(),
+		setParameter(), clearParameter())
 }
 
 func parameterPath(component, vhost, name string) string {

@@ -17,7 +17,8 @@ const pipeBytesMax = 64 << 20
 
 // pipes makes settings that name a pipe usable. Passwords, tokens, certificates and definitions are
 // read more than once, but a pipe is empty after the first time. So each pipe is read once into a
-// file in memory, which lasts as long as the process. The map holds those files' paths by the pipes'.
+// file in memory, which lasts as long as the process. The map holds those files' paths by the
+// pipes'.
 type pipes map[string]string
 
 // keep replaces *path by that of a file in memory if it names a pipe or a device.

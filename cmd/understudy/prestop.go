@@ -26,26 +26,27 @@ const (
 func preStopCommand() *cobra.Command {
 	var service string
 	var timeout time.Duration
-	cmd := verb("pre-stop", "Wait until a node can stop without a loss of quorum; for shutdown hooks", cobra.NoArgs, func(c *client, _ []string) error {
-		ctx, cancel := context.WithTimeout(context.Background(), timeout)
-		defer cancel()
-		c.timeout = 10 * time.Second
-		reason, err := stopGate{
-			log: c.progress,
-			check: func(name string) error {
-				_, err := c.ask(ctx, http.MethodGet, "/health/"+name, nil)
-				return err
-			},
-			deleted: func() bool { return service != "" && isUnknownHost(ctx, service) },
-		}.wait(ctx)
-		if err == nil && c.json {
-			reason = compact(map[string]string{"reason": reason})
-		}
-		if err == nil {
-			_, err = fmt.Fprintln(c.out, reason)
-		}
-		return err
-	})
+	cmd := verb("pre-stop", "Wait until a node can stop without a loss of quorum; for shutdown hooks", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			defer cancel()
+			c.timeout = 10 * time.Second
+			reason, err := stopGate{
+				log: c.progress,
+				check: func(name string) error {
+					_, err := c.ask(ctx, http.MethodGet, "/health/"+name, nil)
+					return err
+				},
+				deleted: func() bool { return service != "" && isUnknownHost(ctx, service) },
+			}.wait(ctx)
+			if err == nil && c.json {
+				reason = compact(map[string]string{"reason": reason})
+			}
+			if err == nil {
+				_, err = fmt.Fprintln(c.out, reason)
+			}
+			return err
+		})
 	cmd.Long = `Wait until the node at --admin-url can stop without a loss of quorum. The Helm chart runs this as its
 preStop hook, so that an update does not stop a second node while one is down. It needs no password.
 
@@ -56,7 +57,8 @@ longer exists because the whole cluster is being removed. The exit code is 1 aft
 	return cmd
 }
 
-// isUnknownHost reports whether DNS says that a name does not exist. A failing resolver does not count.
+// isUnknownHost reports whether DNS says that a name does not exist. A failing resolver does not
+// count.
 func isUnknownHost(ctx context.Context, name string) bool {
 	_, err := net.DefaultResolver.LookupHost(ctx, name)
 	dns, ok := errors.AsType[*net.DNSError](err)
@@ -72,7 +74,8 @@ type stopGate struct {
 
 // wait returns the reason why the node may stop, or an error once ctx ends.
 func (g stopGate) wait(ctx context.Context) (reason string, err error) {
-	lastReady, lastResolved := time.Now(), time.Now()
+	lastReady := time.Now()
+	lastResolved := time.Now()
 	for first := true; ; first = false {
 		refusal := g.check("may-stop")
 		if refusal == nil {

@@ -9,15 +9,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A message passes from goroutine to goroutine half a dozen times in a node. While a processor is idle, the runtime wakes a thread at
-// each of these steps, which finds nothing to do and goes back to sleep. So a node that half a core carries runs on one processor.
+// A message passes from goroutine to goroutine half a dozen times in a node. While a processor is
+// idle, the runtime wakes a thread at each of these steps, which finds nothing to do and goes back
+// to sleep. So a node that half a core carries runs on one processor.
 const (
 	loadEvery = 100 * time.Millisecond
 	// lightLoad, in cores, for lightLooks in a row leaves a node one processor.
 	lightLoad  = 0.5
 	lightLooks = 5
-	// heavyLoad gives it all of them back at once. It has to be less than two thirds: the log's syncs may keep the one processor from working
-	// for a third of the time.
+	// heavyLoad gives it all of them back at once. It has to be less than two thirds: the log's syncs
+	// may keep the one processor from working for a third of the time.
 	heavyLoad = 0.6
 	// On one processor every client waits for each disk read, listing and garbage collection. So a
 	// node keeps all processors for pauseLooks after it has read from disk, and while a collection
@@ -41,7 +42,9 @@ func fitProcessors(ctx context.Context, pausesExpected func() bool) {
 		case <-ctx.Done():
 			return
 		}
-		now, total, was := time.Now(), processorTime(), l.light()
+		now := time.Now()
+		total := processorTime()
+		was := l.light()
 		l.look(float64(total-used) / float64(now.Sub(at)))
 		if pausesExpected() {
 			l = lightLooks - pauseLooks
@@ -74,7 +77,9 @@ func (l *lightness) look(load float64) {
 // watchPauses returns a function that reports whether the heap is large, or whether the log or any
 // device has been read since its last call.
 func watchPauses(logReads func() uint64) func() bool {
-	reads, blocks, heap := logReads(), usage().Inblock, []metrics.Sample{{Name: "/gc/scan/total:bytes"}}
+	reads := logReads()
+	blocks := usage().Inblock
+	heap := []metrics.Sample{{Name: "/gc/scan/total:bytes"}}
 	return func() bool {
 		readsBefore, blocksBefore := reads, blocks
 		reads, blocks = logReads(), usage().Inblock

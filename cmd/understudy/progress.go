@@ -49,7 +49,9 @@ const progressPause = 2 * time.Second
 
 // progress returns a callback that reports bytes done of a total. On a terminal it reuses one line.
 func progress(out *os.File, what string) func(done, total int64) {
-	began, shown, screen := time.Now(), time.Now(), isScreen(out)
+	began := time.Now()
+	shown := time.Now()
+	screen := isScreen(out)
 	return func(done, total int64) {
 		long := time.Since(began) > progressPause
 		if !long || time.Since(shown) < progressPause && done < total {
@@ -105,7 +107,9 @@ func (r reporter) start(activity func() string) (stop func()) {
 	if r.out == nil {
 		return func() {}
 	}
-	began, pause, done := time.Now(), 2*progressPause, make(chan struct{})
+	began := time.Now()
+	pause := 2 * progressPause
+	done := make(chan struct{})
 	if r.terminal {
 		pause = progressPause
 	}

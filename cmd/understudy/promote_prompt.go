@@ -53,7 +53,8 @@ func (c *client) confirmPromotion(in io.Reader) error {
 	return nil
 }
 
-// primaryRuns reports whether an unfenced primary has just answered, if only to refuse this standby.
+// primaryRuns reports whether an unfenced primary has just answered, if only to refuse this
+// standby.
 func primaryRuns(p *api.LinkPlan, l *api.Link) bool {
 	for _, s := range l.Sources {
 		if s.Fenced {

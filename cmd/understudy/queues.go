@@ -59,7 +59,8 @@ func listQueues() *cobra.Command {
 	f.StringVar(&vhost, "vhost", "", "list only this vhost")
 	f.StringVar(&sort, "sort", "", "sort by name, or in descending order by a number: messages, messages_ready, messages_unacknowledged, consumers, memory, ...")
 	f.BoolVar(&reverse, "reverse", false, "reverse the order of --sort")
-	f.StringVar(&only, "only", "", "list only queues that are "+strings.Join(api.QueueFilters, ", ")+"; several filters, separated by commas, must all match")
+	f.StringVar(&only, "only",
+		"", "list only queues that are "+strings.Join(api.QueueFilters, ", ")+"; several filters, separated by commas, must all match")
 	f.IntVar(&first, "first", 0, "list only this many, at most 500 (default: all)")
 	cmd.Long = `List queues. --only takes these filters:
   unconsumed    messages are ready, and the queue has no consumer
@@ -72,16 +73,19 @@ func listQueues() *cobra.Command {
 func peekMessages() *cobra.Command {
 	var vhost *string
 	var from, count, truncate int
-	cmd := verb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1), func(c *client, args []string) error {
-		var p api.Peeked
-		printed, err := c.get(fmt.Sprintf("%s/messages?from=%d&count=%d&truncate=%d", queuePath(*vhost, args[0]), from, count, truncate), &p)
-		if err != nil || printed {
-			return err
-		}
-		return tableOf(c.out, []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES", "PAYLOAD"}, p.Messages, func(m api.PeekedMessage) []any {
-			return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, m.Payload}
+	cmd := verb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			var p api.Peeked
+			printed, err := c.get(fmt.Sprintf("%s/messages?from=%d&count=%d&truncate=%d",
+				queuePath(*vhost, args[0]), from, count, truncate), &p)
+			if err != nil || printed {
+				return err
+			}
+			return tableOf(c.out, []string{"PLACE", "NUMBER", "REDELIVERED", "EXCHANGE", "KEY", "BYTES", "PAYLOAD"},
+				p.Messages, func(m api.PeekedMessage) []any {
+					return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, m.Payload}
+				})
 		})
-	})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	cmd.Flags().IntVar(&from, "from", 0, "position of the first message")
 	cmd.Flags().IntVar(&count, "count", 20, "number of messages, at most 100")
@@ -103,14 +107,16 @@ func listUnacked() *cobra.Command {
 
 func listDeliveries(c *client, path string) error {
 	clientOf := c.clientNames()
-	return list(c, path, []string{"SINCE", "QUEUE", "NUMBER", "BYTES", "USER", "CONSUMER", "TAG", "CHANNEL", "SESSION", "CLIENT"}, func(d api.Delivery) []any {
-		session := "-"
-		if d.Session != nil {
-			session = *d.Session
-		}
-		return []any{moment(d.Since), d.Queue.Name, d.Number, d.Size, d.User, d.ConsumerTag, d.DeliveryTag, d.ChannelDetails.Name, session,
-			clientOf(d.ChannelDetails.ConnectionName)}
-	})
+	return list(c, path, []string{"SINCE", "QUEUE", "NUMBER", "BYTES", "USER", "CONSUMER", "TAG", "CHANNEL", "SESSION", "CLIENT"},
+		func(d api.Delivery) []any {
+			session := "-"
+			if d.Session != nil {
+				session = *d.Session
+			}
+			return []any{moment(d.Since), d.Queue.Name, d.Number, d.Size, d.User,
+				d.ConsumerTag, d.DeliveryTag, d.ChannelDetails.Name, session,
+				clientOf(d.ChannelDetails.ConnectionName)}
+		})
 }
 
 func addQueue() *cobra.Command {
@@ -152,7 +158,8 @@ func deleteQueue() *cobra.Command {
 		ifUnused, ifEmpty bool
 	)
 	cmd := verb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1), func(c *client, args []string) error {
-		path, query := queuePath(*vhost, args[0]), url.Values{}
+		path := queuePath(*vhost, args[0])
+		query := url.Values{}
 		if ifUnused {
 			query.Set("if-unused", "true")
 		}

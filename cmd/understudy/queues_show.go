@@ -62,10 +62,22 @@ func queueProperties(q *api.Queue) [][]any {
 		return *text
 	}
 	rows := [][]any{
-		{"name", q.Name}, {"vhost", q.Vhost}, {"type", q.Type}, {"state", q.State}, {"paused", q.Paused}, {"leader", orDash(q.Node)},
-		{"ready", q.MessagesReady}, {"unacked", q.MessagesUnacknowledged}, {"size", inBytes(int64(q.MessageBytes))}, {"consumers", q.Consumers},
-		{"durable", q.Durable}, {"auto-delete", q.AutoDelete}, {"exclusive", q.Exclusive}, {"arguments", objectCell(q.Arguments)},
-		{"policy", optional(q.Policy)}, {"operator-policy", optional(q.OperatorPolicy)},
+		{"name", q.Name},
+		{"vhost", q.Vhost},
+		{"type", q.Type},
+		{"state", q.State},
+		{"paused", q.Paused},
+		{"leader", orDash(q.Node)},
+		{"ready", q.MessagesReady},
+		{"unacked", q.MessagesUnacknowledged},
+		{"size", inBytes(int64(q.MessageBytes))},
+		{"consumers", q.Consumers},
+		{"durable", q.Durable},
+		{"auto-delete", q.AutoDelete},
+		{"exclusive", q.Exclusive},
+		{"arguments", objectCell(q.Arguments)},
+		{"policy", optional(q.Policy)},
+		{"operator-policy", optional(q.OperatorPolicy)},
 		{"effective-policy", objectCell(q.EffectivePolicyDefinition)},
 	}
 	if q.DeliveryLimit != nil {

@@ -55,7 +55,8 @@ node stays in its cluster. Start it, and remove the group's other nodes from the
 		}
 		cfg := config.Default()
 		cfg.Data, cfg.Peer = *data, *peer
-		cfg.EncryptionKeyFile, cfg.EncryptionKeyCommand = keys.File, keys.Command
+		cfg.EncryptionKeyFile = keys.File
+		cfg.EncryptionKeyCommand = keys.Command
 		o := node.Options{Config: cfg, Version: version(), Logger: logger, Fatal: fatal(logger)}
 		if one {
 			return recoverGroup(cmd, o, *group, *asJSON)

@@ -94,10 +94,12 @@ func (c *client) reinject(t *tail, outcomes map[tailKey]*tailOutcome, source str
 }
 
 // quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine. A
-// quarantine remembers only how far it is filled, so --all cannot add to one that was filled without.
+// quarantine remembers only how far it is filled, so --all cannot add to one that was filled
+// without.
 func (c *client) quarantineVhost(source string, to replay) error {
 	// These descriptions are stored, and identify a quarantine of any release.
-	missing, all := "publishes that only the former source "+source+" had", "all publishes of the lost tail of "+source
+	missing := "publishes that only the former source " + source + " had"
+	all := "all publishes of the lost tail of " + source
 	what, other := missing, all
 	if to.all {
 		what, other = all, missing
@@ -121,7 +123,8 @@ func (c *client) quarantineVhost(source string, to replay) error {
 
 // entry takes one entry of the log.
 func (x *reinjector) entry(r *log.Record) error {
-	key, place := tailKey{group: r.Group, index: r.Index}, 0
+	key := tailKey{group: r.Group, index: r.Index}
+	place := 0
 	return commandsOf(r, func(cmd entry.Command) error {
 		switch cmd := cmd.(type) {
 		case *entry.Fragment:
@@ -141,14 +144,16 @@ func (x *reinjector) entry(r *log.Record) error {
 				// Another node may have earlier messages, which must not count as repeats.
 				p.publisher += fmt.Sprintf(" after %d", x.tail.starts[r.Group])
 			}
-			key.number, place = key.number+1, place+len(f.copies)
+			key.number++
+			place += len(f.copies)
 			return x.publish(&p, cmd, f)
 		}
 		return nil
 	})
 }
 
-// commandsOf visits the commands of an entry but for those that it replays: they were another source's, before the cut.
+// commandsOf visits the commands of an entry but for those that it replays: they were another
+// source's, before the cut.
 func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 	if entry.IsReplay(r.Data) {
 		return nil
@@ -175,7 +180,8 @@ func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) 
 		if f.missing(c) && (c.Consumed == api.Unknown || f.surviving == api.Unknown) {
 			x.uncertain++
 		}
-		p.place, p.consumed = first+i, c.Consumed
+		p.place = first + i
+		p.consumed = c.Consumed
 		if err := x.to.put(p, c.Queue); err != nil {
 			return err
 		}
@@ -183,7 +189,8 @@ func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) 
 	return nil
 }
 
-// largeKey identifies the large message that a piece belongs to: by its channel, or else by its pull.
+// largeKey identifies the large message that a piece belongs to: by its channel, or else by its
+// pull.
 type largeKey struct {
 	group   uint64
 	channel entry.Ref
@@ -202,7 +209,8 @@ func (x *reinjector) piece(of largeKey, piece []byte) error {
 // takePieces removes and returns the pieces that precede a publish. Earlier ones among them may
 // belong to messages that a client has abandoned.
 func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
-	key, publish := largeKey{group: group}, publishOf(cmd)
+	key := largeKey{group: group}
+	publish := publishOf(cmd)
 	if !publish.Fragmented {
 		return nil
 	}
@@ -229,7 +237,8 @@ func wholeBody(r *message.Record, pieces [][]byte) ([]byte, bool) {
 	return slices.Concat(append(pieces[first:], r.Body)...), size == r.BodySize
 }
 
-// quarantine is the vhost that the tail goes to, under a named session which remembers what it has had.
+// quarantine is the vhost that the tail goes to, under a named session which remembers what it has
+// had.
 type quarantine struct {
 	conn            *amqp.Connection
 	ch              *amqp.Channel
@@ -292,7 +301,8 @@ func (q *quarantine) open() (err error) {
 
 // put publishes a message to a queue, which it makes, unless it is there.
 func (q *quarantine) put(p *lostPublish, queue string) error {
-	publisher, sequence := p.publisher, p.index<<placesBits|uint64(p.place)
+	publisher := p.publisher
+	sequence := p.index<<placesBits | uint64(p.place)
 	if sequence <= q.last[publisher] {
 		q.repeated++
 		return nil

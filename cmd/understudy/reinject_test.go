@@ -21,7 +21,8 @@ func TestALargeLostMessageHasItsOwnPiecesOnly(t *testing.T) {
 		"with pieces of the wrong size": {pieces: "xxx cd"},
 		"without any piece":             {otherGroup: "ab cd"},
 	} {
-		x, channel := reinjector{pieces: map[largeKey][][]byte{}}, entry.Ref{Session: 1, Epoch: 1, Channel: 1}
+		x := reinjector{pieces: map[largeKey][][]byte{}}
+		channel := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 		for i, pieces := range []string{c.pieces, c.otherGroup} {
 			for piece := range strings.FieldsSeq(pieces) {
 				if err := x.piece(largeKey{group: uint64(i + 1), channel: channel}, []byte(piece)); err != nil {

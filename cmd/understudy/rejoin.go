@@ -77,7 +77,8 @@ are printed. If it is interrupted, run it again.`,
 			c.out, c.progress, c.status = cmd.OutOrStdout(), cmd.ErrOrStderr(), reporterFor(cmd)
 			return c.rejoinRunning(cmd.Context())
 		}
-		j.data, j.json = filepath.Clean(*data), c.json
+		j.data = filepath.Clean(*data)
+		j.json = c.json
 		if err := j.check(*sources); err != nil {
 			return usageError{err}
 		}
@@ -87,7 +88,8 @@ are printed. If it is interrupted, run it again.`,
 	return cmd
 }
 
-// check takes the addresses, and refuses what cannot be meant, before anything is changed: a seed is dear.
+// check takes the addresses, and refuses what cannot be meant, before anything is changed: a seed
+// is dear.
 func (j *rejoin) check(sources string) (err error) {
 	if j.sources, err = config.ParseAddresses(sources); err != nil {
 		return fmt.Errorf("--source: %w", err)
@@ -148,7 +150,8 @@ func (j *rejoin) run(ctx context.Context, out io.Writer) error {
 	return r.print(out, j.json)
 }
 
-// rewind has the node's new folder made of what it holds. Errors: standby.ErrNoRewind where it is to begin with a seed.
+// rewind has the node's new folder made of what it holds. Errors: standby.ErrNoRewind where it is
+// to begin with a seed.
 func (j *rejoin) rewind(ctx context.Context, folder *datadir.Dir, next string) (*standby.Rewound, error) {
 	if j.seed {
 		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
@@ -193,7 +196,8 @@ func (j *rejoin) keepKeys(folder *datadir.Dir, former string) error {
 		return nil
 	}
 	from := filepath.Join(former, pairing.Dir)
-	if err := errors.Join(durable.MakeDir(vfs.Default, j.data, 0o700), folder.ShareKeys(j.data), durable.Rename(vfs.Default, from, filepath.Join(j.data, pairing.Dir))); err != nil {
+	if err := errors.Join(durable.MakeDir(vfs.Default, j.data, 0o700), folder.ShareKeys(j.data),
+		durable.Rename(vfs.Default, from, filepath.Join(j.data, pairing.Dir))); err != nil {
 		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.data)
 	}
 	return nil

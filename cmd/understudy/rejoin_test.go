@@ -52,7 +52,8 @@ func TestARejoinThatIsNotToAskBeginsWithASeedAndSaysWhy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Way != "seed" || !strings.Contains(r.Reason, "--seed was given") || len(r.Commands) == 0 || !strings.Contains(r.Commands[0], "--node-id 3") {
+	if r.Way != "seed" || !strings.Contains(r.Reason, "--seed was given") || len(r.Commands) == 0 ||
+		!strings.Contains(r.Commands[0], "--node-id 3") {
 		t.Errorf("%+v", r)
 	}
 	if _, err := os.Stat(filepath.Join(r.Former, "node.json")); err != nil {
@@ -101,7 +102,8 @@ func TestARejoinThatNobodyAnswersChangesNothing(t *testing.T) {
 	}
 }
 
-// Killed between the two renames there is no folder in its place: the next run begins where the first one did.
+// Killed between the two renames there is no folder in its place: the next run begins where the
+// first one did.
 func TestARejoinThatBrokeOffBetweenItsTwoStepsIsTakenUp(t *testing.T) {
 	data := formerNode(t)
 	j := &rejoin{data: data}

@@ -43,7 +43,8 @@ The original cluster is not changed. If it is still running, both serve clients:
 	f.StringVar(&cfg.Peer, "peer", cfg.Peer, "address at which other nodes will reach this one")
 	at := f.String("at", "", `point in time to restore, such as 2027-03-01T11:59:59Z, "2027-03-01 11:59" (local time) or "10m ago" (default: the latest)`)
 	id := f.String("backup", "", "ID of the backup to restore (default: the newest that covers --at)")
-	identities, keys := identityFlag(cmd), keyring.Source{}
+	identities := identityFlag(cmd)
+	keys := keyring.Source{}
 	keyFlags(cmd, &keys)
 	asJSON := f.Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -61,7 +62,8 @@ The original cluster is not changed. If it is still running, both serve clients:
 		if err != nil {
 			return err
 		}
-		cfg.EncryptionKeyFile, cfg.EncryptionKeyCommand = keys.File, keys.Command
+		cfg.EncryptionKeyFile = keys.File
+		cfg.EncryptionKeyCommand = keys.Command
 		ctx, stop := interruptible(cmd)
 		defer stop()
 		p, list, err := from(ctx)
@@ -76,7 +78,8 @@ The original cluster is not changed. If it is still running, both serve clients:
 			return usageError{err}
 		}
 		if len(b.EncryptedTo) > 0 && keys.IsZero() {
-			warn(cmd.ErrOrStderr(), []string{"the backup is encrypted, but the data directory will not be: that needs --encryption-key-file"})
+			warn(cmd.ErrOrStderr(),
+				[]string{"the backup is encrypted, but the data directory will not be: that needs --encryption-key-file"})
 		}
 		r, err := restore(ctx, past, cfg, nil)
 		if err != nil {

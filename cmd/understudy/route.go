@@ -14,34 +14,36 @@ import (
 func routeMessage() *cobra.Command {
 	var vhost *string
 	var headers []string
-	cmd := verb("route EXCHANGE ROUTING-KEY", "Show how a message would be routed, without publishing it", cobra.ExactArgs(2), func(c *client, args []string) error {
-		p := api.PublishMessage{RoutingKey: args[1]}
-		for _, h := range headers {
-			name, value, ok := strings.Cut(h, "=")
-			if !ok {
-				return usageError{fmt.Errorf("--header: %q is not NAME=VALUE", h)}
+	cmd := verb("route EXCHANGE ROUTING-KEY", "Show how a message would be routed, without publishing it", cobra.ExactArgs(2),
+		func(c *client, args []string) error {
+			p := api.PublishMessage{RoutingKey: args[1]}
+			for _, h := range headers {
+				name, value, ok := strings.Cut(h, "=")
+				if !ok {
+					return usageError{fmt.Errorf("--header: %q is not NAME=VALUE", h)}
+				}
+				if p.Properties.Headers == nil {
+					p.Properties.Headers = map[string]json.RawMessage{}
+				}
+				p.Properties.Headers[name] = headerValue(value)
 			}
-			if p.Properties.Headers == nil {
-				p.Properties.Headers = map[string]json.RawMessage{}
+			text, err := c.do(http.MethodPost, exchangePath(*vhost, args[0])+"/route", p)
+			if err != nil {
+				return err
 			}
-			p.Properties.Headers[name] = headerValue(value)
-		}
-		text, err := c.do(http.MethodPost, exchangePath(*vhost, args[0])+"/route", p)
-		if err != nil {
-			return err
-		}
-		if c.json {
-			_, err = c.out.Write(text)
-			return err
-		}
-		var way api.Route
-		if err := c.decode(text, &way); err != nil {
-			return err
-		}
-		return c.showWay(&way)
-	})
+			if c.json {
+				_, err = c.out.Write(text)
+				return err
+			}
+			var way api.Route
+			if err := c.decode(text, &way); err != nil {
+				return err
+			}
+			return c.showWay(&way)
+		})
 	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	cmd.Flags().StringArrayVar(&headers, "header", nil, "message header as NAME=VALUE, repeatable; a VALUE that is valid JSON keeps its type")
+	cmd.Flags().StringArrayVar(&headers, "header", nil,
+		"message header as NAME=VALUE, repeatable; a VALUE that is valid JSON keeps its type")
 	cmd.Long = `Show how a message published to EXCHANGE with ROUTING-KEY would be routed: the exchanges, the
 matching bindings and the queues. Nothing is published. The default exchange is amq.default.`
 	return cmd

@@ -184,7 +184,8 @@ const echo = 100 * time.Millisecond
 
 // stops returns a channel of stop signals, without duplicates.
 func stops() chan os.Signal {
-	all, meant := make(chan os.Signal, 2), make(chan os.Signal, 2)
+	all := make(chan os.Signal, 2)
+	meant := make(chan os.Signal, 2)
 	signal.Notify(all, syscall.SIGTERM, syscall.SIGINT)
 	go func() {
 		for s := range all {
@@ -230,8 +231,16 @@ func start(cfg config.Config, logger *slog.Logger, signals chan os.Signal) (*nod
 	}
 	var unkept error
 	n, err := node.Start(ctx, withFaults(node.Options{
-		Config: cfg, Version: version(), Logger: logger, FS: fs, Boot: boot(cfg.Data), Fatal: fatal(logger), Newer: newer, Export: exportLostTail,
-		DrillChild: drillChild, Opened: func() { unkept = keepCrashes(fs, cfg.Data, logger) },
+		Config:             cfg,
+		Version:            version(),
+		Logger:             logger,
+		FS:                 fs,
+		Boot:               boot(cfg.Data),
+		Fatal:              fatal(logger),
+		Newer:              newer,
+		Export:             exportLostTail,
+		DrillChild:         drillChild,
+		Opened:             func() { unkept = keepCrashes(fs, cfg.Data, logger) },
 		MemoryLimitChanged: raiseMemoryLimit,
 	}))
 	if err == nil && unkept != nil { // otherwise err reports the directory's fault

@@ -17,7 +17,8 @@ func shovelsCommand() *cobra.Command {
 }
 
 func listShovels() *cobra.Command {
-	return listVerb("List shovels and their states", "/api/shovels", []string{"VHOST", "NAME", "STATE", "NODE", "FROM", "TO", "FORWARDED", "REASON"},
+	return listVerb("List shovels and their states",
+		"/api/shovels", []string{"VHOST", "NAME", "STATE", "NODE", "FROM", "TO", "FORWARDED", "REASON"},
 		func(s api.Shovel) []any {
 			return []any{s.Vhost, s.Name, s.State, s.Node, s.SourceURI, s.DestinationURI, s.Forwarded, s.Reason}
 		})

@@ -16,7 +16,8 @@ func TestSurfaceOfCommands(t *testing.T) {
 	surface.Check(t, "commands.txt", commandLines(root()))
 }
 
-// commandLines returns a line for the command, for each alias and flag, and for those of its subcommands.
+// commandLines returns a line for the command, for each alias and flag, and for those of its
+// subcommands.
 func commandLines(cmd *cobra.Command) []string {
 	path := cmd.CommandPath()
 	lines := []string{path}

@@ -24,8 +24,10 @@ func accountCommands() []*cobra.Command {
 		group("users", "Manage users", listUsers(),
 			verb("add NAME PASSWORD [TAG...]", "Add a user; the password - is read from standard input", cobra.MinimumNArgs(2), addUser),
 			verb("delete NAME", "Delete a user and close its connections", cobra.ExactArgs(1), deleteUser),
-			verb("password NAME PASSWORD", "Change a user's password; the password - is read from standard input", cobra.ExactArgs(2), setPassword),
-			verb("tags NAME [TAG...]", "Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags)),
+			verb("password NAME PASSWORD",
+				"Change a user's password; the password - is read from standard input", cobra.ExactArgs(2), setPassword),
+			verb("tags NAME [TAG...]",
+				"Set a user's tags: administrator, monitoring, policymaker, management, impersonator", cobra.MinimumNArgs(1), setTags)),
 		permissionsCommand(),
 	}
 }
@@ -61,9 +63,10 @@ func permissionsCommand() *cobra.Command {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
 				return put(c, permissionPath("permissions", vhost, args[0]), p)
 			}),
-		vhostVerb("clear USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
-			return remove(c, permissionPath("permissions", vhost, args[0]))
-		}),
+		vhostVerb("clear USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
+			func(c *client, vhost string, args []string) error {
+				return remove(c, permissionPath("permissions", vhost, args[0]))
+			}),
 		topicsCommand())
 }
 

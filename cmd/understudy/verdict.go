@@ -39,7 +39,8 @@ func (c *client) verdict() (s api.Status, err error) {
 // printVerdict prints the problems, or else what is not known, or else that all is well.
 func (c *client) printVerdict(s *api.Status) {
 	for _, p := range s.Problems {
-		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n", cell(p.Severity), cell(p.What), cell(p.ID), moment(p.Since), cell(p.Why), cell(p.Remedy))
+		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n",
+			cell(p.Severity), cell(p.What), cell(p.ID), moment(p.Since), cell(p.Why), cell(p.Remedy))
 	}
 	switch s.Verdict {
 	case api.VerdictOK:

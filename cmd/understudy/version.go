@@ -18,7 +18,10 @@ func versionCommand() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *asJSON {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{
-				"version": version(), "go": runtime.Version(), "platform": runtime.GOOS + "/" + runtime.GOARCH, "feature_level": entry.Level,
+				"version":       version(),
+				"go":            runtime.Version(),
+				"platform":      runtime.GOOS + "/" + runtime.GOARCH,
+				"feature_level": entry.Level,
 			})
 		}
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), "understudy version", versionText())

@@ -13,20 +13,21 @@ import (
 func moveVhost() *cobra.Command {
 	var m api.NewVhostMove
 	var cancel, noWait bool
-	cmd := verb("move NAME", "Move a virtual host to another Raft group, or into fragments", cobra.ExactArgs(1), func(c *client, args []string) (err error) {
-		switch path := vhostPath(args[0]) + "/move"; {
-		case cancel == (m != api.NewVhostMove{}) || m.ToGroup != 0 && m.Fragments != 0:
-			return usageError{errors.New("give one of --to-group (1 or more), --fragments (2 or more) and --cancel")}
-		case cancel:
-			_, err = c.do(http.MethodDelete, path, nil)
-		default:
-			_, err = c.do(http.MethodPost, path, m)
-		}
-		if err != nil || noWait {
-			return err
-		}
-		return awaitVhostMove(c, args[0], cancel)
-	})
+	cmd := verb("move NAME", "Move a virtual host to another Raft group, or into fragments", cobra.ExactArgs(1),
+		func(c *client, args []string) (err error) {
+			switch path := vhostPath(args[0]) + "/move"; {
+			case cancel == (m != api.NewVhostMove{}) || m.ToGroup != 0 && m.Fragments != 0:
+				return usageError{errors.New("give one of --to-group (1 or more), --fragments (2 or more) and --cancel")}
+			case cancel:
+				_, err = c.do(http.MethodDelete, path, nil)
+			default:
+				_, err = c.do(http.MethodPost, path, m)
+			}
+			if err != nil || noWait {
+				return err
+			}
+			return awaitVhostMove(c, args[0], cancel)
+		})
 	cmd.Long = `Move a vhost with its topology, messages, sessions and permissions, and wait until it has moved.
 Messages are copied while clients work. The clients are then disconnected for a few seconds, and must
 reconnect. The move continues if this command is interrupted, and repeating the command waits for it.

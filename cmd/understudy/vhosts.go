@@ -61,7 +61,9 @@ func addVhost() *cobra.Command {
 				return fmt.Errorf("vhost %q already exists", args[0])
 			}
 			all := api.Tags(tags)
-			v.Description, v.Tags, v.DefaultQueueType = &description, &all, &kind
+			v.Description = &description
+			v.Tags = &all
+			v.DefaultQueueType = &kind
 			if fragments != 1 { // an older server is sent nothing that it does not know
 				v.Fragments = &fragments
 			}

@@ -13,7 +13,8 @@ import (
 func Record(exchange, key string, headers []byte, body string) []byte {
 	p := message.Properties{}
 	if headers != nil {
-		p.Set, p.Headers = message.PropHeaders, headers
+		p.Set = message.PropHeaders
+		p.Headers = headers
 	}
 	return RecordWith(&p, exchange, key, body)
 }
@@ -29,7 +30,8 @@ func RecordWith(p *message.Properties, exchange, key, body string) []byte {
 func (l *line) record() []byte {
 	p := message.Properties{}
 	if headers := l.arguments(); headers != nil {
-		p.Set, p.Headers = message.PropHeaders, headers
+		p.Set = message.PropHeaders
+		p.Headers = headers
 	}
 	if text, ok := l.values["expiration"]; ok {
 		p.Set |= message.PropExpiration
@@ -79,8 +81,17 @@ func (l *line) control() entry.Command {
 	case "vhost-delete":
 		return &entry.VhostDelete{ID: l.values["id"]}
 	case "vhost-put":
-		return &entry.VhostPut{ID: l.values["id"], Name: l.values["name"], Group: l.number("group"), Groups: l.number("groups"),
-			Description: l.values["description"], Tags: l.values["tags"], QueueType: l.values["type"], Owner: l.values["owner"], First: l.flag("first")}
+		return &entry.VhostPut{
+			ID:          l.values["id"],
+			Name:        l.values["name"],
+			Group:       l.number("group"),
+			Groups:      l.number("groups"),
+			Description: l.values["description"],
+			Tags:        l.values["tags"],
+			QueueType:   l.values["type"],
+			Owner:       l.values["owner"],
+			First:       l.flag("first"),
+		}
 	case "vhost-bury":
 		return &entry.VhostBury{ID: l.values["id"]}
 	case "vhost-found":
@@ -106,15 +117,27 @@ func (l *line) control() entry.Command {
 
 func (l *line) attach() entry.Command {
 	expect := map[string]entry.Expect{"resume": entry.ExpectResume, "new": entry.ExpectNew}
-	x := &entry.Attach{Request: l.number("request"), Vhost: l.values["vhost"], User: l.values["user"], Connection: l.values["connection"],
-		Key: l.values["key"], Process: l.values["process"], Expiry: uint32(l.number("expiry")), Expect: expect[l.values["expect"]],
-		KeepInFlight: l.flag("keep"), KeepOnClose: l.flag("keep-on-close"), SessionsMax: uint32(l.number("most")), Address: l.values["address"],
-		VhostID: l.values["vhost-id"]}
+	x := &entry.Attach{
+		Request:      l.number("request"),
+		Vhost:        l.values["vhost"],
+		User:         l.values["user"],
+		Connection:   l.values["connection"],
+		Key:          l.values["key"],
+		Process:      l.values["process"],
+		Expiry:       uint32(l.number("expiry")),
+		Expect:       expect[l.values["expect"]],
+		KeepInFlight: l.flag("keep"),
+		KeepOnClose:  l.flag("keep-on-close"),
+		SessionsMax:  uint32(l.number("most")),
+		Address:      l.values["address"],
+		VhostID:      l.values["vhost-id"],
+	}
 	if x.User == "" {
 		x.User = "guest"
 	}
 	if l.flag("reports") {
-		x.User, x.Connection = "", core.ReportsConnection
+		x.User = ""
+		x.Connection = core.ReportsConnection
 	}
 	if x.Vhost == "" {
 		x.Vhost = "/"
@@ -177,7 +200,13 @@ func (l *line) topology(ref entry.Ref) entry.Command {
 			Exclusive: l.flag("exclusive"), AutoDelete: l.flag("auto-delete"), NoWait: l.flag("no-wait"),
 			Generated: l.flag("generated"), Arguments: l.arguments()}
 	case "queue-delete":
-		return &entry.QueueDelete{Ref: ref, Name: l.values["name"], IfUnused: l.flag("if-unused"), IfEmpty: l.flag("if-empty"), NoWait: l.flag("no-wait")}
+		return &entry.QueueDelete{
+			Ref:      ref,
+			Name:     l.values["name"],
+			IfUnused: l.flag("if-unused"),
+			IfEmpty:  l.flag("if-empty"),
+			NoWait:   l.flag("no-wait"),
+		}
 	case "purge":
 		return &entry.QueuePurge{Ref: ref, Name: l.values["name"], NoWait: l.flag("no-wait")}
 	case "move":
@@ -217,9 +246,16 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 	return l.settlement(ref)
 }
 
-// settlement reads "ack 3", "ack 2..4", "ack 3 multiple" and the like. With until=1000 or a remark, arg:x-said=no, it is a Modify.
+// settlement reads "ack 3", "ack 2..4", "ack 3 multiple" and the like. With until=1000 or a remark,
+// arg:x-said=no, it is a Modify.
 func (l *line) settlement(ref entry.Ref) entry.Command {
-	outcomes := map[string]entry.Outcome{"ack": entry.Accepted, "reject": entry.Rejected, "release": entry.Released, "modify": entry.Modified, "decline": entry.Declined}
+	outcomes := map[string]entry.Outcome{
+		"ack":     entry.Accepted,
+		"reject":  entry.Rejected,
+		"release": entry.Released,
+		"modify":  entry.Modified,
+		"decline": entry.Declined,
+	}
 	outcome, ok := outcomes[l.verb]
 	if !ok {
 		return nil

@@ -59,8 +59,8 @@ type Driver struct {
 
 type home struct{ node, epoch uint64 }
 
-// New makes a Driver of an empty machine of the newest feature level, as a new cluster has it. Whatever it is fed with, a
-// replica and a standby get too, and must agree.
+// New makes a Driver of an empty machine of the newest feature level, as a new cluster has it.
+// Whatever it is fed with, a replica and a standby get too, and must agree.
 func New(t TB) *Driver { return NewOf(t, core.New) }
 
 // NewOf makes a Driver of an empty machine of another making.
@@ -70,12 +70,22 @@ func NewOf(t TB, make func(group uint64) *core.Machine) *Driver {
 	return d
 }
 
-// NewReleased makes a Driver whose machine does what the first release's does, until its feature level is raised.
+// NewReleased makes a Driver whose machine does what the first release's does, until its feature
+// level is raised.
 func NewReleased(t TB) *Driver { return begin(t, core.New) }
 
 func begin(t TB, make func(group uint64) *core.Machine) *Driver {
-	return &Driver{t: t, Machine: make(1), replica: make(1), standby: newStandby(t, make), rows: map[string][]byte{}, entries: map[uint64][]byte{}, Stamp: 1000,
-		homes: map[uint64]home{}, make: make}
+	return &Driver{
+		t:       t,
+		Machine: make(1),
+		replica: make(1),
+		standby: newStandby(t, make),
+		rows:    map[string][]byte{},
+		entries: map[uint64][]byte{},
+		Stamp:   1000,
+		homes:   map[uint64]home{},
+		make:    make,
+	}
 }
 
 // Entry frames batches as one entry.
@@ -110,12 +120,14 @@ func encode(cmds []entry.Command) []byte {
 func (d *Driver) Apply(data []byte) []core.Effect {
 	d.t.Helper()
 	d.Index++
-	d.Data, d.entries[d.Index] = data, data
+	d.Data = data
+	d.entries[d.Index] = data
 	fx := core.Effects{}
 	if d.Watch != nil {
 		defer d.Watch(&fx)()
 	}
-	steps, replicaSteps := d.Machine.Work().Steps, d.replica.Work().Steps
+	steps := d.Machine.Work().Steps
+	replicaSteps := d.replica.Work().Steps
 	if err := d.Machine.Apply(d.Index, data, &fx); err != nil {
 		d.t.Fatal(err)
 	}
@@ -131,7 +143,8 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	d.check()
 	d.sameKept("replica", d.replica)
 	d.compare(gatheredBy(other.Node, fx.List), other.List)
-	if told := toldBy(other.Node, fx.Steps); fx.StepsOver+other.StepsOver == 0 && !slices.EqualFunc(told, other.Steps, func(x, y *core.Step) bool { return *x == *y }) {
+	if told := toldBy(other.Node, fx.Steps); fx.StepsOver+other.StepsOver == 0 &&
+		!slices.EqualFunc(told, other.Steps, func(x, y *core.Step) bool { return *x == *y }) {
 		d.t.Fatalf("entry %d: the replica tells of %d steps, not %d", d.Index, len(other.Steps), len(told))
 	}
 	if d.standby.Machine.Link().Role == core.RoleStandby {
@@ -145,8 +158,8 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 // replicaAhead is how many entries more the replica's log has had.
 const replicaAhead = 1000
 
-// compare checks that the replica has answered the same, in the same order, and knows when it is due next: also where this machine was
-// loaded from rows meanwhile, and that one was not.
+// compare checks that the replica has answered the same, in the same order, and knows when it is
+// due next: also where this machine was loaded from rows meanwhile, and that one was not.
 func (d *Driver) compare(effects, others []core.Effect) {
 	d.t.Helper()
 	if len(effects) != len(others) {
@@ -179,7 +192,8 @@ func (d *Driver) sameKept(which string, other *core.Machine) {
 	}
 }
 
-// gatheredBy is what a node gathers of all effects: those of its own sessions, the refusals of its own attaches, and what is for every node.
+// gatheredBy is what a node gathers of all effects: those of its own sessions, the refusals of its
+// own attaches, and what is for every node.
 func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	return slices.DeleteFunc(slices.Clone(all), func(e core.Effect) bool {
 		ones := e.Session != 0 || e.Command == entry.KindAttach || e.Kind == core.EffectTopology
@@ -193,7 +207,8 @@ func toldBy(node uint64, all []*core.Step) []*core.Step {
 }
 
 func (d *Driver) movedContent(c core.Content) core.Content {
-	c.Loc, c.Parts = d.moved(c.Loc), slices.Clone(c.Parts)
+	c.Loc = d.moved(c.Loc)
+	c.Parts = slices.Clone(c.Parts)
 	for k := range c.Parts {
 		c.Parts[k].Loc = d.moved(c.Parts[k].Loc)
 	}
@@ -218,13 +233,16 @@ func (d *Driver) audit(which string, m *core.Machine) {
 	}
 }
 
-// note learns where sessions are from effects, and checks that a node that has registered begins with its first batch.
+// note learns where sessions are from effects, and checks that a node that has registered begins
+// with its first batch.
 func (d *Driver) note(effects []core.Effect) {
 	d.t.Helper()
 	for i := range effects {
 		if e := effects[i].NodeChange(); effects[i].Kind == core.EffectNode && e.Incarnation != 0 {
-			if incarnation, nonce, seq := d.Machine.Incarnation(e.Node); incarnation < e.Incarnation || incarnation == e.Incarnation && nonce != 0 && seq != 0 {
-				d.t.Fatalf("entry %d: node %d has registered anew, and its next batch is %d of incarnation %d", d.Index, e.Node, seq+1, incarnation)
+			if incarnation, nonce, seq := d.Machine.Incarnation(e.Node); incarnation < e.Incarnation ||
+				incarnation == e.Incarnation && nonce != 0 && seq != 0 {
+				d.t.Fatalf("entry %d: node %d has registered anew, and its next batch is %d of incarnation %d",
+					d.Index, e.Node, seq+1, incarnation)
 			}
 		}
 		if e := effects[i].Attached(); effects[i].Kind == core.EffectAttached {
@@ -253,8 +271,14 @@ func (d *Driver) Checkpoint() (puts, dels int) {
 // CheckpointSome writes the rows of n changed objects. They are a state only after a Checkpoint.
 func (d *Driver) CheckpointSome(n int) (puts, dels int) {
 	d.Machine.CheckpointSome(n,
-		func(k, v []byte) { d.rows[string(k)] = slices.Clone(v); puts++ },
-		func(k []byte) { delete(d.rows, string(k)); dels++ })
+		func(k, v []byte) {
+			d.rows[string(k)] = slices.Clone(v)
+			puts++
+		},
+		func(k []byte) {
+			delete(d.rows, string(k))
+			dels++
+		})
 	return puts, dels
 }
 
@@ -284,7 +308,8 @@ func sizes(m *core.Machine) string {
 	var out strings.Builder
 	for _, v := range m.Vhosts() {
 		for _, q := range Queues(m, v.Name) {
-			fmt.Fprintf(&out, "%s: %d ready in %d bytes, %d unacknowledged in %d\n", q.Name, q.Ready, q.ReadyBytes, q.Unacknowledged, q.UnacknowledgedBytes)
+			fmt.Fprintf(&out, "%s: %d ready in %d bytes, %d unacknowledged in %d\n",
+				q.Name, q.Ready, q.ReadyBytes, q.Unacknowledged, q.UnacknowledgedBytes)
 		}
 	}
 	return out.String()
@@ -305,20 +330,23 @@ func (d *Driver) Restart() {
 // Standby is a standby that has replayed every entry so far, and goes on to until it is promoted.
 func (d *Driver) Standby() *Standby { return d.standby }
 
-// Promote promotes the standby, which has replayed every entry so far, and goes on with it in the source's place.
+// Promote promotes the standby, which has replayed every entry so far, and goes on with it in the
+// source's place.
 func (d *Driver) Promote() {
 	d.t.Helper()
 	d.standby.Own(&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: StandbyCluster}})
 	d.Machine, d.Index, d.shared = d.standby.Machine, d.standby.Index, d.standby.Index
-	d.rows, d.entries = map[string][]byte{}, d.standby.entries
+	d.rows = map[string][]byte{}
+	d.entries = d.standby.entries
 	d.Checkpoint()
 	d.replica = d.Loaded()
 	d.check()
 	d.audit("promoted machine", d.Machine)
 }
 
-// Rewound is a group of d's cluster that has come back as a standby of the one that is d's standby now and is about to be promoted with
-// generation g: its state is d's, as a snapshot carries it, and the promotion's entry comes next.
+// Rewound is a group of d's cluster that has come back as a standby of the one that is d's standby
+// now and is about to be promoted with generation g: its state is d's, as a snapshot carries it,
+// and the promotion's entry comes next.
 func (d *Driver) Rewound(g entry.Generation) *Standby {
 	d.t.Helper()
 	d.Checkpoint()

@@ -15,7 +15,8 @@ import (
 func (d *Driver) applyFeeding(data []byte, all *core.Effects) *core.Effects {
 	d.t.Helper()
 	self, index := d.Index%3+1, d.Index+replicaAhead
-	own, feeds := &core.Effects{Node: self, Voters: []uint64{self}}, core.Feeds{Self: self}
+	own := &core.Effects{Node: self, Voters: []uint64{self}}
+	feeds := core.Feeds{Self: self}
 	if d.Index%2 == 0 { // otherwise the comparison of the machines shows that reports change no state
 		own.Watcher = all.Watcher
 	}
@@ -44,7 +45,8 @@ func (d *Driver) applyFeeding(data []byte, all *core.Effects) *core.Effects {
 			d.t.Fatalf("entry %d: node %d gets the summary\n%+v, not\n%+v", d.Index, node, got, summary)
 		}
 		if all.StepsOver+own.StepsOver == 0 && !slices.Equal(stepTexts(toldBy(node, all.Steps)), stepTexts(fed.Steps)) {
-			d.t.Fatalf("entry %d: node %d is fed the steps\n%q, not\n%q", d.Index, node, stepTexts(fed.Steps), stepTexts(toldBy(node, all.Steps)))
+			d.t.Fatalf("entry %d: node %d is fed the steps\n%q, not\n%q",
+				d.Index, node, stepTexts(fed.Steps), stepTexts(toldBy(node, all.Steps)))
 		}
 		d.sameReports(node, all, fed, own.Watcher != nil)
 	}
@@ -69,7 +71,8 @@ func (d *Driver) feed(feeds *core.Feeds, node uint64) (fx *core.Effects, summary
 func (d *Driver) sameFed(node uint64, want, got []core.Effect, stepsOver bool) {
 	d.t.Helper()
 	want = slices.DeleteFunc(want, func(e core.Effect) bool {
-		return e.Kind != core.EffectLink && (e.Kind == core.EffectNode || e.Node != node || e.Session == 0 && e.Command != entry.KindAttach && e.Kind != core.EffectTopology)
+		return e.Kind != core.EffectLink && (e.Kind == core.EffectNode || e.Node != node ||
+			e.Session == 0 && e.Command != entry.KindAttach && e.Kind != core.EffectTopology)
 	})
 	if stepsOver { // which steps are dropped depends on the nodes that a replica collects for
 		return
@@ -106,7 +109,8 @@ func eventTexts(node uint64, events []core.Event) (texts []string) {
 // sameReports checks that got has exactly the events and taps of a node, if they were watched.
 func (d *Driver) sameReports(node uint64, all, got *core.Effects, watched bool) {
 	d.t.Helper()
-	events, own := eventTexts(node, all.Events), eventTexts(node, got.Events)
+	events := eventTexts(node, all.Events)
+	own := eventTexts(node, got.Events)
 	taps := slices.DeleteFunc(slices.Clone(all.Taps), func(t core.Tap) bool { return t.Node != node })
 	if slices.ContainsFunc(got.Events, func(e core.Event) bool { return e.Node != node && e.Node != 0 }) {
 		d.t.Fatalf("entry %d: node %d reports another node's event: %+v", d.Index, node, got.Events)

@@ -38,7 +38,8 @@ func parseLine(text string) (line, error) {
 			return l, fmt.Errorf("%q: %w", text, err)
 		}
 		h, _ := strconv.ParseUint(channel, 10, 16)
-		l.session, l.channel = s, uint16(h)
+		l.session = s
+		l.channel = uint16(h)
 		fields = fields[1:]
 	}
 	if len(fields) == 0 {
@@ -88,8 +89,8 @@ func (l *line) tag() uint64 {
 	return 0
 }
 
-// arguments makes a table of the values named arg:NAME. A value i32:5, i64:5, i64max:, f64:5, list:a,b, time:5 or bool:true has that
-// type; all others are longstr.
+// arguments makes a table of the values named arg:NAME. A value i32:5, i64:5, i64max:, f64:5,
+// list:a,b, time:5 or bool:true has that type; all others are longstr.
 func (l *line) arguments() []byte {
 	var t message.Table
 	for _, a := range l.args {

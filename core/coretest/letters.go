@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Letters are what the leader's node answers where dead letters wait for a reader, of the first of them.
+// Letters are what the leader's node answers where dead letters wait for a reader, of the first of
+// them.
 func (d *Driver) Letters(limit int) (cmds []entry.Command) {
 	for _, x := range d.Machine.Unread(limit) {
 		cmds = append(cmds, x.Read(d.entries[x.Loc.Index()][x.Loc.Offset():][:x.Size]))

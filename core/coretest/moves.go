@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// movesOf names the messages of a line "move queue=a to=b 3 4": whoever moves them has read their records.
+// movesOf names the messages of a line "move queue=a to=b 3 4": whoever moves them has read their
+// records.
 func (d *Driver) movesOf(l line) (run []byte) {
 	wanted := map[uint64]bool{}
 	for _, w := range l.words {

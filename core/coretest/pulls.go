@@ -41,7 +41,8 @@ func (d *Driver) pullCommands(l line) ([]entry.Command, bool) {
 		}
 		return d.carried, true
 	case "pull-offer":
-		supply, q := d.Machine.Supply(k, "", 0, 0), d.Machine.GetDemand(k, l.values["queue"]).Queue
+		supply := d.Machine.Supply(k, "", 0, 0)
+		q := d.Machine.GetDemand(k, l.values["queue"]).Queue
 		x := &entry.PullOffer{Vhost: supply.Vhost, To: peer, Received: d.Machine.Receipt(k, peer).Received, Offers: supply.Offers[1]}
 		if l.flag("stale") {
 			x.Offers--

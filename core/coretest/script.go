@@ -100,13 +100,16 @@ func (d *Driver) setup(x *datadriven.TestData) string {
 	return ""
 }
 
-// entryOf makes one entry of lines. The word on=N names another node than the session's, epoch=N another epoch, and
-// seq=N and incarnation=N another place in the node's sequence, for what must be ignored.
+// entryOf makes one entry of lines. The word on=N names another node than the session's, epoch=N
+// another epoch, and seq=N and incarnation=N another place in the node's sequence, for what must be
+// ignored.
 func (d *Driver) entryOf(lines []string) []core.Effect {
 	d.t.Helper()
 	d.interrupt()
 	var cmds []entry.Command
-	node, seq, incarnation := uint64(0), uint64(0), uint64(0)
+	node := uint64(0)
+	seq := uint64(0)
+	incarnation := uint64(0)
 	for i, text := range lines {
 		l, err := parseLine(text)
 		if err != nil {
@@ -188,14 +191,42 @@ func keptText(x *core.Kept) string {
 	return fmt.Sprintf("%s: %d is #%d%s", name, x.Offset, x.Number, segment)
 }
 
-var kindNames = map[entry.Kind]string{entry.KindAttach: "attach", entry.KindEnd: "end", entry.KindChannelOpen: "open",
-	entry.KindChannelClose: "close", entry.KindConfirmSelect: "confirm", entry.KindQos: "qos", entry.KindExchangeDeclare: "exchange",
-	entry.KindExchangeDelete: "exchange-delete", entry.KindExchangeBind: "exchange-bind", entry.KindExchangeUnbind: "exchange-unbind",
-	entry.KindQueueDeclare: "queue", entry.KindQueueDelete: "queue-delete", entry.KindQueuePurge: "purge", entry.KindQueueBind: "bind",
-	entry.KindQueueUnbind: "unbind", entry.KindConsume: "consume", entry.KindCancel: "cancel", entry.KindGet: "get", entry.KindCredit: "credit", entry.KindDischarge: "discharge",
-	entry.KindPublish: "publish", entry.KindFragment: "fragment", entry.KindMove: "move", entry.KindQueuePause: "pause", entry.KindSettle: "settle", entry.KindRecover: "recover",
-	entry.KindVhostPut: "vhost-put", entry.KindVhostBury: "vhost-bury", entry.KindVhostFound: "vhost-found",
-	entry.KindUserPut: "user", entry.KindPermissionSet: "permit", entry.KindTxSelect: "tx-select", entry.KindTxCommit: "tx-commit", entry.KindTxRollback: "tx-rollback"}
+var kindNames = map[entry.Kind]string{
+	entry.KindAttach:          "attach",
+	entry.KindEnd:             "end",
+	entry.KindChannelOpen:     "open",
+	entry.KindChannelClose:    "close",
+	entry.KindConfirmSelect:   "confirm",
+	entry.KindQos:             "qos",
+	entry.KindExchangeDeclare: "exchange",
+	entry.KindExchangeDelete:  "exchange-delete",
+	entry.KindExchangeBind:    "exchange-bind",
+	entry.KindExchangeUnbind:  "exchange-unbind",
+	entry.KindQueueDeclare:    "queue",
+	entry.KindQueueDelete:     "queue-delete",
+	entry.KindQueuePurge:      "purge",
+	entry.KindQueueBind:       "bind",
+	entry.KindQueueUnbind:     "unbind",
+	entry.KindConsume:         "consume",
+	entry.KindCancel:          "cancel",
+	entry.KindGet:             "get",
+	entry.KindCredit:          "credit",
+	entry.KindDischarge:       "discharge",
+	entry.KindPublish:         "publish",
+	entry.KindFragment:        "fragment",
+	entry.KindMove:            "move",
+	entry.KindQueuePause:      "pause",
+	entry.KindSettle:          "settle",
+	entry.KindRecover:         "recover",
+	entry.KindVhostPut:        "vhost-put",
+	entry.KindVhostBury:       "vhost-bury",
+	entry.KindVhostFound:      "vhost-found",
+	entry.KindUserPut:         "user",
+	entry.KindPermissionSet:   "permit",
+	entry.KindTxSelect:        "tx-select",
+	entry.KindTxCommit:        "tx-commit",
+	entry.KindTxRollback:      "tx-rollback",
+}
 
 var codeNames = map[core.Code]string{core.CodeNoRoute: "no-route", core.CodeAccessRefused: "access-refused", core.CodeNotFound: "not-found",
 	core.CodeResourceLocked: "resource-locked", core.CodePreconditionFailed: "precondition-failed", core.CodeSyntaxError: "syntax-error",
@@ -254,8 +285,16 @@ func Format(e *core.Effect) string {
 	return fmt.Sprintf("%s effect %d", where, e.Kind)
 }
 
-var stepNames = map[core.StepKind]string{core.StepPublished: "published", core.StepDelivered: "delivered", core.StepAccepted: "accepted", core.StepRejected: "rejected",
-	core.StepReturned: "returned", core.StepExpired: "expired", core.StepDropped: "dropped", core.StepDeadLettered: "dead-lettered"}
+var stepNames = map[core.StepKind]string{
+	core.StepPublished:    "published",
+	core.StepDelivered:    "delivered",
+	core.StepAccepted:     "accepted",
+	core.StepRejected:     "rejected",
+	core.StepReturned:     "returned",
+	core.StepExpired:      "expired",
+	core.StepDropped:      "dropped",
+	core.StepDeadLettered: "dead-lettered",
+}
 
 // stepText is a step of a traced message, as the node tells of it that is named.
 func stepText(x *core.Step) string {
@@ -405,7 +444,8 @@ func (d *Driver) state() string {
 			if q.Waiting > 0 {
 				waiting = fmt.Sprintf(" waiting=%d", q.Waiting)
 			}
-			fmt.Fprintf(&out, "queue %s ready=%d unacked=%d%s consumers=%d bytes=%d%s\n", q.Name, q.Ready, q.Unacknowledged, waiting, q.Consumers, q.ReadyBytes,
+			fmt.Fprintf(&out, "queue %s ready=%d unacked=%d%s consumers=%d bytes=%d%s\n",
+				q.Name, q.Ready, q.Unacknowledged, waiting, q.Consumers, q.ReadyBytes,
 				strings.TrimRight(" "+q.Policy+" "+q.OperatorPolicy, " "))
 		}
 		for _, c := range Consumers(d.Machine, v.Name) {
@@ -448,7 +488,8 @@ func (d *Driver) registry() string {
 		if v.Buried {
 			deadLettered = " buried"
 		}
-		fmt.Fprintf(&out, "vhost %s id=%s group=%d description=%q tags=%v type=%q%s\n", v.Name, v.ID, v.Group, v.Description, v.Tags, v.QueueType, deadLettered)
+		fmt.Fprintf(&out, "vhost %s id=%s group=%d description=%q tags=%v type=%q%s\n",
+			v.Name, v.ID, v.Group, v.Description, v.Tags, v.QueueType, deadLettered)
 	}
 	for _, p := range d.Machine.Permissions() {
 		fmt.Fprintf(&out, "%s may %q %q %q in %s\n", p.User, p.Configure, p.Write, p.Read, p.Vhost)

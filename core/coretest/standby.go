@@ -12,7 +12,8 @@ const (
 	RewoundCluster = "rewound" // of the source's nodes once they have come back
 )
 
-// Standby is a group of a standby cluster: a machine that is fed with a source's entries, and with entries of its own.
+// Standby is a group of a standby cluster: a machine that is fed with a source's entries, and with
+// entries of its own.
 type Standby struct {
 	t       TB
 	Machine *core.Machine
@@ -51,15 +52,17 @@ func (s *Standby) Apply(data []byte) []core.Effect {
 	return fx.List
 }
 
-// Envelope wraps the source's next entry, with the fingerprint that the source has after it (0 for none).
+// Envelope wraps the source's next entry, with the fingerprint that the source has after it (0 for
+// none).
 func (s *Standby) Envelope(inner []byte, fingerprint uint64) *entry.Replay {
 	l := s.Machine.Link()
 	return &entry.Replay{Source: l.Source, Generation: l.SourceGeneration, Group: s.Machine.Group(),
 		Position: l.Position.Next(1, inner), Fingerprint: fingerprint, Inner: inner}
 }
 
-// Follow replays the source's next entry, which has left it with this fingerprint, and checks that nothing is told to
-// clients, that the states agree, and that the standby's own facts are as before.
+// Follow replays the source's next entry, which has left it with this fingerprint, and checks that
+// nothing is told to clients, that the states agree, and that the standby's own facts are as
+// before.
 func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 	s.t.Helper()
 	own := s.Machine.Link()
@@ -72,9 +75,13 @@ func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 		s.t.Fatalf("after entry %d of the source the standby is at %d with fingerprint %x, not %x (diverged %d)",
 			x.Position.Index, l.Position.Index, got, fingerprint, l.Diverged)
 	}
-	own.Position, own.Stamp, own.SourceFence, own.Rewound = l.Position, l.Stamp, l.SourceFence, l.Rewound
+	own.Position = l.Position
+	own.Stamp = l.Stamp
+	own.SourceFence = l.SourceFence
+	own.Rewound = l.Rewound
 	//lint:ignore SA1019 The deprecated copy changes with SourceFence.
-	own.SourceGate, own.SourceGuard = l.SourceFence, l.SourceGuard
+	own.SourceGate = l.SourceFence
+	own.SourceGuard = l.SourceGuard
 	if l != own {
 		s.t.Fatalf("entry %d of the source has made of the standby's own facts %+v, which were %+v", x.Position.Index, l, own)
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Walks are the random walks of one test. Each begins with a new machine and has a seed of its own; how many there are, and the first
-// seed, are flags.
+// Walks are the random walks of one test. Each begins with a new machine and has a seed of its own;
+// how many there are, and the first seed, are flags.
 type Walks struct {
 	name, test string
 	each       int
@@ -15,8 +15,8 @@ type Walks struct {
 	seed       *uint64
 }
 
-// NewWalks makes the flags -NAME-operations and -NAME-seed, of a test as `go test` runs it ("./core -run TestIt"). A walk is of `each` operations at most.
-// It belongs into a package variable.
+// NewWalks makes the flags -NAME-operations and -NAME-seed, of a test as `go test` runs it ("./core
+// -run TestIt"). A walk is of `each` operations at most. It belongs into a package variable.
 func NewWalks(name, test string, operations, each int) *Walks {
 	return &Walks{name: name, test: test, each: each,
 		operations: flag.Int(name+"-operations", operations, "operations of "+test),

@@ -3,8 +3,9 @@ package entry
 // KindNodeAddress is the last of those for sessions.
 const KindNodeAddress Kind = 95
 
-// NodeAddress says at which address, host:port, a node serves clients, "" for nowhere, and which feature level it reads. With
-// neither the node is forgotten. It is a fact of cluster Cluster alone: replayed in another one it does nothing.
+// NodeAddress says at which address, host:port, a node serves clients, "" for nowhere, and which
+// feature level it reads. With neither the node is forgotten. It is a fact of cluster Cluster
+// alone: replayed in another one it does nothing.
 type NodeAddress struct {
 	Cluster string
 	Node    uint64

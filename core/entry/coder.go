@@ -6,13 +6,15 @@ import (
 	"fmt"
 )
 
-// ErrMalformed says that bytes are no entry, batch or command: damage, since they were checked by the log's CRC.
+// ErrMalformed says that bytes are no entry, batch or command: damage, since they were checked by
+// the log's CRC.
 var ErrMalformed = errors.New("malformed entry")
 
 // ErrUnknown says that a newer version wrote this entry. The group that meets it stops.
 var ErrUnknown = errors.New("entry of an unknown version or kind")
 
-// coder walks the fields of a command in one order for both directions, so that a command's format is written down once.
+// coder walks the fields of a command in one order for both directions, so that a command's format
+// is written down once.
 type coder struct {
 	buf      []byte // encoding: what is written so far; decoding: what is left to read
 	encoding bool

@@ -2,7 +2,8 @@ package entry
 
 import "fmt"
 
-// Kind tells a command's type; it is the command's first octet. Kinds are never renumbered or reused.
+// Kind tells a command's type; it is the command's first octet. Kinds are never renumbered or
+// reused.
 type Kind uint8
 
 // The kinds of command.
@@ -58,8 +59,8 @@ type Command interface {
 	code(*coder)
 }
 
-// Ref says on whose behalf a command comes: a session of the group, the epoch of the attachment it was sent under, and
-// an AMQP channel number (0: the session itself).
+// Ref says on whose behalf a command comes: a session of the group, the epoch of the attachment it
+// was sent under, and an AMQP channel number (0: the session itself).
 type Ref struct {
 	Session uint64
 	Epoch   uint64
@@ -67,7 +68,10 @@ type Ref struct {
 }
 
 // Address fills in whose command it is; the channel stays.
-func (r *Ref) Address(session, epoch uint64) { r.Session, r.Epoch = session, epoch }
+func (r *Ref) Address(session, epoch uint64) {
+	r.Session = session
+	r.Epoch = epoch
+}
 
 // Addressed is a command on behalf of a session.
 type Addressed interface {
@@ -75,32 +79,36 @@ type Addressed interface {
 	Address(session, epoch uint64)
 }
 
-func (r *Ref) code(c *coder) { c.u64(&r.Session); c.u64(&r.Epoch); c.u16(&r.Channel) }
+func (r *Ref) code(c *coder) {
+	c.u64(&r.Session)
+	c.u64(&r.Epoch)
+	c.u16(&r.Channel)
+}
 
 type (
-	// NodeUp registers a node that has started. The machine assigns the next incarnation once per nonce, and detaches
-	// what older incarnations held.
+	// NodeUp registers a node that has started. The machine assigns the next incarnation once per
+	// nonce, and detaches what older incarnations held.
 	NodeUp struct{ Node, Nonce uint64 }
-	// NodeDown is the leader's word that a node was silent too long. It names the incarnation that it saw, so that a
-	// late one does nothing to a newer.
+	// NodeDown is the leader's word that a node was silent too long. It names the incarnation that it
+	// saw, so that a late one does nothing to a newer.
 	NodeDown struct{ Node, Incarnation uint64 }
 	// LeaderUp is a new leader's first entry: timers of detached sessions start anew.
 	LeaderUp struct{ Node, Term uint64 }
 	// Tick says only that time has passed: what is due happens.
 	Tick struct{}
-	// ClusterInit gives the cluster its UUID; the first one counts. One that names the present UUID as Former replaces it:
-	// a cluster that was made anew from one survivor must not take its former members for its own. A local fact of
-	// group 0.
+	// ClusterInit gives the cluster its UUID; the first one counts. One that names the present UUID as
+	// Former replaces it: a cluster that was made anew from one survivor must not take its former
+	// members for its own. A local fact of group 0.
 	ClusterInit struct{ ID, Former string }
-	// VhostCreate makes a virtual host in this group, with the type of queues that do not name theirs ("" for classic).
-	// Repeated for an ID that is there it changes name and queue type to what it says; it does nothing while another vhost
-	// has the name.
+	// VhostCreate makes a virtual host in this group, with the type of queues that do not name theirs
+	// ("" for classic). Repeated for an ID that is there it changes name and queue type to what it
+	// says; it does nothing while another vhost has the name.
 	VhostCreate struct{ ID, Name, QueueType string }
 
 	// ChannelOpen opens a channel of the session.
 	ChannelOpen struct{ Ref }
-	// ChannelClose closes one: deliveries return to their queues. Reply is false when it acknowledges the machine's own
-	// refusal (the client's close-ok).
+	// ChannelClose closes one: deliveries return to their queues. Reply is false when it acknowledges
+	// the machine's own refusal (the client's close-ok).
 	ChannelClose struct {
 		Ref
 		Reply bool
@@ -110,7 +118,8 @@ type (
 		Ref
 		NoWait bool
 	}
-	// Qos sets how many unsettled deliveries: per new consumer, or with Global for the channel. 0 is no limit.
+	// Qos sets how many unsettled deliveries: per new consumer, or with Global for the channel. 0 is
+	// no limit.
 	Qos struct {
 		Ref
 		Prefetch uint32
@@ -182,14 +191,15 @@ type (
 		Queue string
 		NoAck bool
 	}
-	// Publish routes one message. Record is the content (package message), kept as it is. With Fragmented the body
-	// begins with what the channel's Fragment commands carried.
+	// Publish routes one message. Record is the content (package message), kept as it is. With
+	// Fragmented the body begins with what the channel's Fragment commands carried.
 	//
-	// A named session's publish may say how to recognise it if it is sent again: by DedupID, or by Publisher (at most
-	// PublisherBytesMax) and Sequence (from 1). A repetition is confirmed and does nothing else. A Sequence that is too far
-	// behind the publisher's highest to tell is nacked. What was nacked or routed nowhere may be sent again. An anonymous
-	// session's are ignored. Whoever encodes the command takes the headers that it found them in out of Record: they were
-	// for the broker, and no consumer must publish them again by accident.
+	// A named session's publish may say how to recognise it if it is sent again: by DedupID, or by
+	// Publisher (at most PublisherBytesMax) and Sequence (from 1). A repetition is confirmed and does
+	// nothing else. A Sequence that is too far behind the publisher's highest to tell is nacked. What
+	// was nacked or routed nowhere may be sent again. An anonymous session's are ignored. Whoever
+	// encodes the command takes the headers that it found them in out of Record: they were for the
+	// broker, and no consumer must publish them again by accident.
 	Publish struct {
 		Ref
 		Mandatory, Fragmented bool
@@ -198,11 +208,12 @@ type (
 		Sequence              uint64
 		Record                []byte
 		First                 bool // it was not sent before, though its DedupID may be known: that is for those that are sent again
-		// Trace is what the nodes need to tell of the message in its publisher's trace, TraceBytesMax at most; empty for one that is not
-		// traced. The machine keeps it beside the message and does not look into it.
+		// Trace is what the nodes need to tell of the message in its publisher's trace, TraceBytesMax at
+		// most; empty for one that is not traced. The machine keeps it beside the message and does not
+		// look into it.
 		Trace []byte
-		// Queue names the one queue that gets the message, wherever its exchange and key would have it go: it comes from another broker, and
-		// keeps what it says of them.
+		// Queue names the one queue that gets the message, wherever its exchange and key would have it
+		// go: it comes from another broker, and keeps what it says of them.
 		Queue []byte
 	}
 	// Fragment carries a piece (at most 1 MiB) of a big message's body, ahead of its Publish.
@@ -210,50 +221,53 @@ type (
 		Ref
 		Piece []byte
 	}
-	// Settle gives the fate of deliveries. Without Multiple every tag from First to Last must be unsettled; with it,
-	// all unsettled tags up to Last are meant (Last 0: all).
+	// Settle gives the fate of deliveries. Without Multiple every tag from First to Last must be
+	// unsettled; with it, all unsettled tags up to Last are meant (Last 0: all).
 	//
-	// In a named session a tag that is settled already is no error, only one above the channel's highest. With Multiple only
-	// those tags are meant whose last sending was on the same attachment as Last's; the node replaces a client's 0 by the
-	// highest tag that it has written to the socket on this attachment, and sends nothing where it has written none.
+	// In a named session a tag that is settled already is no error, only one above the channel's
+	// highest. With Multiple only those tags are meant whose last sending was on the same attachment
+	// as Last's; the node replaces a client's 0 by the highest tag that it has written to the socket
+	// on this attachment, and sends nothing where it has written none.
 	Settle struct {
 		Ref
 		Outcome     Outcome
 		Multiple    bool
 		First, Last uint64
 	}
-	// Recover returns all unsettled deliveries of the channel to their queues. With Requeue false they are sent again on the
-	// channel instead: only a session with KeepInFlight may ask for that.
+	// Recover returns all unsettled deliveries of the channel to their queues. With Requeue false they
+	// are sent again on the channel instead: only a session with KeepInFlight may ask for that.
 	Recover struct {
 		Ref
 		Requeue, NoWait bool
 	}
-	// Written says that delivery Tag, and every one that the channel was sent before it on this attachment, has reached the
-	// socket: windows of consumers without a prefetch renew, and no-ack deliveries are settled. After a resume old tags are
-	// sent again, so that the last one sent need not be the highest.
+	// Written says that delivery Tag, and every one that the channel was sent before it on this
+	// attachment, has reached the socket: windows of consumers without a prefetch renew, and no-ack
+	// deliveries are settled. After a resume old tags are sent again, so that the last one sent need
+	// not be the highest.
 	Written struct {
 		Ref
 		Tag uint64
 	}
-	// TxSelect makes the channel transactional: publishes are routed and settlements checked as they come, and take
-	// effect together with TxCommit, or never after TxRollback.
+	// TxSelect makes the channel transactional: publishes are routed and settlements checked as they
+	// come, and take effect together with TxCommit, or never after TxRollback.
 	TxSelect struct{ Ref }
 	// TxCommit carries out what the channel has gathered, in one step.
 	TxCommit struct{ Ref }
 	// TxRollback forgets it.
 	TxRollback struct{ Ref }
 
-	// VhostDelete ends the virtual host of that id: its sessions end at once, its queues go in pieces. One that is not
-	// there is no error.
+	// VhostDelete ends the virtual host of that id: its sessions end at once, its queues go in pieces.
+	// One that is not there is no error.
 	VhostDelete struct{ ID string }
 	// VhostLimit sets how many queues and connections a virtual host may have; -1 is no limit.
 	VhostLimit struct {
 		Vhost                  string
 		MaxQueues, Connections int64
 	}
-	// PolicySet makes or replaces a policy, or with Operator an operator policy. Definition is a field table with
-	// RabbitMQ's keys; ApplyTo is "all", "queues", "classic_queues", "quorum_queues", "exchanges" or another that
-	// core.CheckPolicy knows. It tells what is wrong with a policy; the machine ignores those.
+	// PolicySet makes or replaces a policy, or with Operator an operator policy. Definition is a field
+	// table with RabbitMQ's keys; ApplyTo is "all", "queues", "classic_queues", "quorum_queues",
+	// "exchanges" or another that core.CheckPolicy knows. It tells what is wrong with a policy; the
+	// machine ignores those.
 	PolicySet struct {
 		Vhost, Name, Pattern, ApplyTo string
 		Priority                      int64
@@ -270,8 +284,8 @@ type (
 // Outcome is what became of a delivery, in the words of AMQP 1.0.
 type Outcome uint8
 
-// The outcomes. 0-9-1: ack is accepted, reject and nack without requeue rejected, nack with requeue released, reject
-// with requeue modified (a failed delivery).
+// The outcomes. 0-9-1: ack is accepted, reject and nack without requeue rejected, nack with requeue
+// released, reject with requeue modified (a failed delivery).
 const (
 	Accepted Outcome = iota
 	Rejected
@@ -279,10 +293,11 @@ const (
 	Modified
 	// Declined is Rejected without a failed delivery. It needs LevelGuards.
 	Declined
-	// ByNack beside Rejected says that it was 0-9-1's nack and not its reject. The machine tells them apart only where it
-	// refuses the command.
+	// ByNack beside Rejected says that it was 0-9-1's nack and not its reject. The machine tells them
+	// apart only where it refuses the command.
 	ByNack Outcome = 1 << 7
-	// Settled beside any outcome, of what Multiple means, says that the last delivery may be settled already. Of LevelStreams.
+	// Settled beside any outcome, of what Multiple means, says that the last delivery may be settled
+	// already. Of LevelStreams.
 	Settled Outcome = 1 << 6
 )
 
@@ -391,8 +406,9 @@ func Append(dst []byte, cmd Command) []byte {
 	return c.buf
 }
 
-// Next decodes the first command of b and answers what follows it. Byte fields are views into b. The machine reads the
-// hot kinds (Publish, Settle, Written) with their own decoders instead, which allocate nothing.
+// Next decodes the first command of b and answers what follows it. Byte fields are views into b.
+// The machine reads the hot kinds (Publish, Settle, Written) with their own decoders instead, which
+// allocate nothing.
 func Next(b []byte) (cmd Command, rest []byte, err error) {
 	if len(b) == 0 {
 		return nil, nil, fmt.Errorf("%w: empty command", ErrMalformed)

@@ -14,7 +14,23 @@ import (
 // known are the kinds that there are; the numbers between the ranges are for kinds to come.
 func known() []Kind {
 	var all []Kind
-	for _, r := range [][2]Kind{{KindNone + 1, kindEnd}, {KindUserPut, kindAccessEnd}, {KindAnswered, kindSessionsEnd}, {KindNodeAddress, KindNodeAddress + 1}, {KindLinkAttach, kindLinkEnd}, {KindVhostPut, kindVhostsEnd}, {KindParameter, KindParameter + 1}, {KindNodeAlarm, kindNodesEnd}, {KindCredit, KindProgress + 1}, {KindMove, KindQueuePause + 1}, {KindVhostParameter, KindVhostParameter + 1}, {KindBrowse, KindBar + 1}, {KindFragmentedPut, kindFragmentsEnd}, {KindPullOffer, kindPullEnd}, {KindVhostPlace, kindRelocateEnd}} {
+	for _, r := range [][2]Kind{
+		{KindNone + 1, kindEnd},
+		{KindUserPut, kindAccessEnd},
+		{KindAnswered, kindSessionsEnd},
+		{KindNodeAddress, KindNodeAddress + 1},
+		{KindLinkAttach, kindLinkEnd},
+		{KindVhostPut, kindVhostsEnd},
+		{KindParameter, KindParameter + 1},
+		{KindNodeAlarm, kindNodesEnd},
+		{KindCredit, KindProgress + 1},
+		{KindMove, KindQueuePause + 1},
+		{KindVhostParameter, KindVhostParameter + 1},
+		{KindBrowse, KindBar + 1},
+		{KindFragmentedPut, kindFragmentsEnd},
+		{KindPullOffer, kindPullEnd},
+		{KindVhostPlace, kindRelocateEnd},
+	} {
 		for k := r[0]; k < r[1]; k++ {
 			all = append(all, k)
 		}
@@ -62,7 +78,8 @@ func leaves(cmd Command) []leaf {
 	return all
 }
 
-// fill sets a field to a value that is not zero and takes more than one byte where it can; n makes it unlike others.
+// fill sets a field to a value that is not zero and takes more than one byte where it can; n makes
+// it unlike others.
 func fill(t testing.TB, l leaf, n int) {
 	switch v := l.value; v.Kind() {
 	case reflect.Bool:
@@ -214,7 +231,8 @@ func TestByteFieldsAreViewsThatCannotGrowIntoTheEntry(t *testing.T) {
 	}
 }
 
-// A difference means that this code cannot read the logs that are out there, or is not read by who wrote them.
+// A difference means that this code cannot read the logs that are out there, or is not read by who
+// wrote them.
 func TestEncodedBytesNeverChange(t *testing.T) {
 	var got strings.Builder
 	for _, cmd := range commands(t) {
@@ -227,7 +245,14 @@ func TestEncodedBytesNeverChange(t *testing.T) {
 	}
 	entry := AppendBatch(AppendHeader(nil, 1<<40), 3, 300, 70000, Append(nil, &Tick{}))
 	fmt.Fprintf(&got, "entry %x\n", AppendBatch(entry, 1, 0, 0, nil))
-	replay := Replay{Source: "source", Generation: Generation{1, "cluster"}, Group: 2, Position: Position{300, 4, 5}, Fingerprint: 6, Inner: []byte("inner")}
+	replay := Replay{
+		Source:      "source",
+		Generation:  Generation{1, "cluster"},
+		Group:       2,
+		Position:    Position{300, 4, 5},
+		Fingerprint: 6,
+		Inner:       []byte("inner"),
+	}
 	fmt.Fprintf(&got, "replay %x\n", AppendReplay(nil, &replay))
 	fmt.Fprintf(&got, "rolling hash %x\n", Origin().Next(2, []byte("data")).Next(3, nil).Hash)
 	golden.Check(t, "testdata/commands.golden", got.String())

@@ -8,13 +8,15 @@ const Version = 1
 // headerBytes is version (1) and stamp (8, big endian).
 const headerBytes = 9
 
-// AppendHeader begins an entry: stamp is the leader's clock in Unix milliseconds. Batches follow with AppendBatch.
+// AppendHeader begins an entry: stamp is the leader's clock in Unix milliseconds. Batches follow
+// with AppendBatch.
 func AppendHeader(dst []byte, stamp int64) []byte {
 	dst = append(dst, Version)
 	return binary.BigEndian.AppendUint64(dst, uint64(stamp))
 }
 
-// AppendBatch appends one batch. commands is a run of encoded commands (Append). incarnation 0 marks a control batch.
+// AppendBatch appends one batch. commands is a run of encoded commands (Append). incarnation 0
+// marks a control batch.
 func AppendBatch(dst []byte, node, incarnation, seq uint64, commands []byte) []byte {
 	return append(AppendBatchHead(dst, node, incarnation, seq, len(commands)), commands...)
 }
@@ -27,8 +29,8 @@ func AppendBatchHead(dst []byte, node, incarnation, seq uint64, bytes int) []byt
 	return binary.AppendUvarint(dst, uint64(bytes))
 }
 
-// Batch is one node's commands inside an entry. Offset is where Commands begin in the entry, in bytes: with it a
-// message record's place in the entry (message.Loc) is known.
+// Batch is one node's commands inside an entry. Offset is where Commands begin in the entry, in
+// bytes: with it a message record's place in the entry (message.Loc) is known.
 type Batch struct {
 	Node, Incarnation, Seq uint64
 	Commands               []byte
@@ -43,11 +45,12 @@ type Reader struct {
 	err   error
 }
 
-// Read opens an entry. Errors: ErrUnknown for a newer version, ErrMalformed for bytes that are no entry.
+// Read opens an entry. Errors: ErrUnknown for a newer version, ErrMalformed for bytes that are no
+// entry.
 func Read(data []byte) (Reader, error) { return ReadAt(data, 0) }
 
-// ReadAt is Read for an entry that begins at from in data, and ends with it: offsets of its batches count from data's
-// beginning. It is how the inner entry of a Replay is read.
+// ReadAt is Read for an entry that begins at from in data, and ends with it: offsets of its batches
+// count from data's beginning. It is how the inner entry of a Replay is read.
 func ReadAt(data []byte, from int) (Reader, error) {
 	if len(data)-from < headerBytes {
 		return Reader{}, ErrMalformed

@@ -147,7 +147,8 @@ func FuzzNext(f *testing.F) {
 		f.Add(Append(nil, full(f, cmd)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		// Structs of commands and copies of their strings, and room for what the test's own goroutines allocate meanwhile.
+		// Structs of commands and copies of their strings, and room for what the test's own goroutines
+		// allocate meanwhile.
 		if used := allocated(func() { walkCommands(data) }); used > 32*uint64(len(data))+64<<10 {
 			t.Fatalf("%d bytes allocated for %d", used, len(data))
 		}

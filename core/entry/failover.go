@@ -17,7 +17,8 @@ func (g Guard) Holds() bool { return g.Number%2 == 1 }
 // On reports whether the guard, and not the group's leader, decides when confirms stop waiting.
 func (g Guard) On() bool { return g.Number > 0 && !g.Off }
 
-// Over reports whether g replaces o. A group ignores any other guard, so late proposals are harmless.
+// Over reports whether g replaces o. A group ignores any other guard, so late proposals are
+// harmless.
 func (g Guard) Over(o Guard) bool {
 	return g.Number > o.Number || g.Number == o.Number && g.Off && !o.Off
 }

@@ -1,6 +1,7 @@
 package entry
 
-// The fields of each command in wire order. New fields go to the end of a command under a new Version.
+// The fields of each command in wire order. New fields go to the end of a command under a new
+// Version.
 
 func (*NodeUp) Kind() Kind          { return KindNodeUp }
 func (*NodeDown) Kind() Kind        { return KindNodeDown }
@@ -40,19 +41,45 @@ func (*VhostLimit) Kind() Kind      { return KindVhostLimit }
 func (*PolicySet) Kind() Kind       { return KindPolicySet }
 func (*PolicyDelete) Kind() Kind    { return KindPolicyDelete }
 
-func (x *NodeUp) code(c *coder)      { c.u64(&x.Node); c.u64(&x.Nonce) }
-func (x *NodeDown) code(c *coder)    { c.u64(&x.Node); c.u64(&x.Incarnation) }
-func (x *LeaderUp) code(c *coder)    { c.u64(&x.Node); c.u64(&x.Term) }
-func (x *Tick) code(*coder)          {}
-func (x *ClusterInit) code(c *coder) { c.str(&x.ID); c.str(&x.Former) }
-func (x *VhostCreate) code(c *coder) { c.str(&x.ID); c.str(&x.Name); c.str(&x.QueueType) }
+func (x *NodeUp) code(c *coder) {
+	c.u64(&x.Node)
+	c.u64(&x.Nonce)
+}
+func (x *NodeDown) code(c *coder) {
+	c.u64(&x.Node)
+	c.u64(&x.Incarnation)
+}
+func (x *LeaderUp) code(c *coder) {
+	c.u64(&x.Node)
+	c.u64(&x.Term)
+}
+func (x *Tick) code(*coder) {}
+func (x *ClusterInit) code(c *coder) {
+	c.str(&x.ID)
+	c.str(&x.Former)
+}
+func (x *VhostCreate) code(c *coder) {
+	c.str(&x.ID)
+	c.str(&x.Name)
+	c.str(&x.QueueType)
+}
 
-func (x *Detach) code(c *coder)        { x.Ref.code(c) }
-func (x *End) code(c *coder)           { x.Ref.code(c) }
-func (x *ChannelOpen) code(c *coder)   { x.Ref.code(c) }
-func (x *ChannelClose) code(c *coder)  { x.Ref.code(c); c.boolean(&x.Reply) }
-func (x *ConfirmSelect) code(c *coder) { x.Ref.code(c); c.boolean(&x.NoWait) }
-func (x *Qos) code(c *coder)           { x.Ref.code(c); c.u32(&x.Prefetch); c.boolean(&x.Global) }
+func (x *Detach) code(c *coder)      { x.Ref.code(c) }
+func (x *End) code(c *coder)         { x.Ref.code(c) }
+func (x *ChannelOpen) code(c *coder) { x.Ref.code(c) }
+func (x *ChannelClose) code(c *coder) {
+	x.Ref.code(c)
+	c.boolean(&x.Reply)
+}
+func (x *ConfirmSelect) code(c *coder) {
+	x.Ref.code(c)
+	c.boolean(&x.NoWait)
+}
+func (x *Qos) code(c *coder) {
+	x.Ref.code(c)
+	c.u32(&x.Prefetch)
+	c.boolean(&x.Global)
+}
 
 func (x *ExchangeDeclare) code(c *coder) {
 	x.Ref.code(c)
@@ -101,7 +128,11 @@ func (x *QueueDelete) code(c *coder) {
 	c.boolean(&x.IfEmpty)
 	c.boolean(&x.NoWait)
 }
-func (x *QueuePurge) code(c *coder) { x.Ref.code(c); c.str(&x.Name); c.boolean(&x.NoWait) }
+func (x *QueuePurge) code(c *coder) {
+	x.Ref.code(c)
+	c.str(&x.Name)
+	c.boolean(&x.NoWait)
+}
 func (x *Consume) code(c *coder) {
 	x.Ref.code(c)
 	c.str(&x.Queue)
@@ -112,13 +143,24 @@ func (x *Consume) code(c *coder) {
 	c.boolean(&x.NoWait)
 	c.bytes(&x.Arguments)
 }
-func (x *Cancel) code(c *coder) { x.Ref.code(c); c.str(&x.Tag); c.boolean(&x.NoWait) }
-func (x *Get) code(c *coder)    { x.Ref.code(c); c.str(&x.Queue); c.boolean(&x.NoAck) }
+func (x *Cancel) code(c *coder) {
+	x.Ref.code(c)
+	c.str(&x.Tag)
+	c.boolean(&x.NoWait)
+}
+func (x *Get) code(c *coder) {
+	x.Ref.code(c)
+	c.str(&x.Queue)
+	c.boolean(&x.NoAck)
+}
 func (x *Publish) code(c *coder) {
 	x.head(c)
 	c.bytes(&x.Record)
 }
-func (x *Fragment) code(c *coder) { x.Ref.code(c); c.bytes(&x.Piece) }
+func (x *Fragment) code(c *coder) {
+	x.Ref.code(c)
+	c.bytes(&x.Piece)
+}
 func (x *Settle) code(c *coder) {
 	x.Ref.code(c)
 	x.Outcome.code(c)
@@ -126,8 +168,15 @@ func (x *Settle) code(c *coder) {
 	c.u64(&x.First)
 	c.u64(&x.Last)
 }
-func (x *Recover) code(c *coder)    { x.Ref.code(c); c.boolean(&x.Requeue); c.boolean(&x.NoWait) }
-func (x *Written) code(c *coder)    { x.Ref.code(c); c.u64(&x.Tag) }
+func (x *Recover) code(c *coder) {
+	x.Ref.code(c)
+	c.boolean(&x.Requeue)
+	c.boolean(&x.NoWait)
+}
+func (x *Written) code(c *coder) {
+	x.Ref.code(c)
+	c.u64(&x.Tag)
+}
 func (x *TxSelect) code(c *coder)   { x.Ref.code(c) }
 func (x *TxCommit) code(c *coder)   { x.Ref.code(c) }
 func (x *TxRollback) code(c *coder) { x.Ref.code(c) }

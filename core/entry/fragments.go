@@ -59,7 +59,10 @@ type Topology struct {
 	Step    uint64 // counts the commands of an unfinished repair towards Version
 }
 
-func (t *Topology) code(c *coder) { c.u64(&t.Version); c.u64(&t.Step) }
+func (t *Topology) code(c *coder) {
+	c.u64(&t.Version)
+	c.u64(&t.Step)
+}
 
 type (
 	// FragmentedPut is VhostPut for a new vhost with fragments. Group is the first of them.
@@ -122,10 +125,23 @@ func (*TopologyRequest) Kind() Kind { return KindTopologyRequest }
 func (*TopologyCopy) Kind() Kind    { return KindTopologyCopy }
 func (*TopologyReply) Kind() Kind   { return KindTopologyReply }
 
-func (x *FragmentedPut) code(c *coder)   { x.VhostPut.code(c); c.str((*string)(&x.Fragments)) }
-func (x *FragmentedFound) code(c *coder) { x.VhostFound.code(c); c.str((*string)(&x.Fragments)) }
-func (x *FragmentCreate) code(c *coder)  { x.VhostCreate.code(c); c.str((*string)(&x.Fragments)) }
-func (x *TopologyProbe) code(c *coder)   { x.Ref.code(c); c.u64(&x.Request); c.bytes(&x.Command) }
+func (x *FragmentedPut) code(c *coder) {
+	x.VhostPut.code(c)
+	c.str((*string)(&x.Fragments))
+}
+func (x *FragmentedFound) code(c *coder) {
+	x.VhostFound.code(c)
+	c.str((*string)(&x.Fragments))
+}
+func (x *FragmentCreate) code(c *coder) {
+	x.VhostCreate.code(c)
+	c.str((*string)(&x.Fragments))
+}
+func (x *TopologyProbe) code(c *coder) {
+	x.Ref.code(c)
+	c.u64(&x.Request)
+	c.bytes(&x.Command)
+}
 
 func (x *TopologyRequest) code(c *coder) {
 	c.u64(&x.Request)

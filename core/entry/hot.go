@@ -31,8 +31,14 @@ func (x *Publish) head(c *coder) {
 	}
 	c.u8(&flags)
 	if !c.encoding {
-		x.Mandatory, x.Fragmented, x.First = flags&publishMandatory != 0, flags&publishFragmented != 0, flags&publishFirst != 0
-		x.DedupID, x.Publisher, x.Sequence, x.Trace, x.Queue = nil, nil, 0, nil, nil
+		x.Mandatory = flags&publishMandatory != 0
+		x.Fragmented = flags&publishFragmented != 0
+		x.First = flags&publishFirst != 0
+		x.DedupID = nil
+		x.Publisher = nil
+		x.Sequence = 0
+		x.Trace = nil
+		x.Queue = nil
 	}
 	if flags&publishDedupID != 0 {
 		c.bytes(&x.DedupID)
@@ -49,8 +55,8 @@ func (x *Publish) head(c *coder) {
 	}
 }
 
-// PublisherOrdered is the Publisher of an ordered publish. Beside a DedupID a Publisher has no other
-// meaning, so versions before LevelGuards ignore it.
+// PublisherOrdered is the Publisher of an ordered publish. Beside a DedupID a Publisher has no
+// other meaning, so versions before LevelGuards ignore it.
 const PublisherOrdered = "\x00"
 
 // Ordered reports whether the channel is to be refused instead of nacking or returning the publish.
@@ -86,8 +92,8 @@ func (x *Publish) flags() (flags uint8) {
 	return flags
 }
 
-// The commands that come once per message have decoders and encoders of their own: through the Command interface the
-// coder would escape to the heap.
+// The commands that come once per message have decoders and encoders of their own: through the
+// Command interface the coder would escape to the heap.
 
 // DecodePublish is Decode for a *Publish, without allocation.
 func DecodePublish(b []byte, x *Publish) ([]byte, error) {
@@ -99,7 +105,8 @@ func DecodePublish(b []byte, x *Publish) ([]byte, error) {
 	return c.buf, c.err
 }
 
-// decodePlain decodes a well-formed Publish with nothing beside its record, as most are; false for any other.
+// decodePlain decodes a well-formed Publish with nothing beside its record, as most are; false for
+// any other.
 func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 	var n [5]uint64 // session, epoch, channel, flags, length
 	at := 1
@@ -108,7 +115,8 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 		case at+1 >= len(b):
 			return nil, false
 		case b[at] < 0x80:
-			n[i], at = uint64(b[at]), at+1
+			n[i] = uint64(b[at])
+			at++
 		case i == 3: // flags are one byte
 			return nil, false
 		default:
@@ -116,7 +124,8 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 			if width <= 0 {
 				return nil, false
 			}
-			n[i], at = v, at+width
+			n[i] = v
+			at += width
 		}
 	}
 	if n[2] > math.MaxUint16 || n[3]&^publishMandatory != 0 || n[4] == 0 || n[4] > uint64(len(b)-at) {
@@ -124,7 +133,11 @@ func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 	}
 	end := at + int(n[4])
 	*x = Publish{}
-	x.Session, x.Epoch, x.Channel, x.Mandatory, x.Record = n[0], n[1], uint16(n[2]), n[3] != 0, b[at:end:end]
+	x.Session = n[0]
+	x.Epoch = n[1]
+	x.Channel = uint16(n[2])
+	x.Mandatory = n[3] != 0
+	x.Record = b[at:end:end]
 	return b[end:], true
 }
 
@@ -149,8 +162,8 @@ func AppendPublish(dst []byte, x *Publish) []byte {
 	return c.buf
 }
 
-// AppendPublishHead encodes a Publish up to its record, of which recordBytes bytes are to follow: so that a record is
-// built in place. x.Record is not looked at.
+// AppendPublishHead encodes a Publish up to its record, of which recordBytes bytes are to follow:
+// so that a record is built in place. x.Record is not looked at.
 func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
 	if flags := x.flags(); flags&^publishMandatory == 0 {
 		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, byte(KindPublish)), x.Session), x.Epoch)

@@ -2,8 +2,8 @@ package entry
 
 import "fmt"
 
-// Level is the newest feature level that this code reads. A level stands for what a group's log may hold behind the
-// LevelRaise that names it; 0 for what it may hold before the first.
+// Level is the newest feature level that this code reads. A level stands for what a group's log may
+// hold behind the LevelRaise that names it; 0 for what it may hold before the first.
 const Level = 4
 
 // LevelStreams is the one from which on there are streams.
@@ -17,8 +17,9 @@ const LevelGuards = 3
 // depends on this level.
 const LevelReports = 4
 
-// LevelRaise says that what follows in the group's log may need a feature level to be read. It is a control command, proposed
-// once every member of the cluster, and of its standbys, reads that level. The present level or a lower one does nothing.
+// LevelRaise says that what follows in the group's log may need a feature level to be read. It is a
+// control command, proposed once every member of the cluster, and of its standbys, reads that
+// level. The present level or a lower one does nothing.
 type LevelRaise struct{ Level uint8 }
 
 // Kind implements Command.

@@ -10,8 +10,8 @@ import (
 // castagnoli is a table, built once; hash/crc32 uses the processor's instruction for it.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// The kinds of command of the standby link. All of them are about one cluster, which they name: replayed elsewhere they
-// change nothing of that cluster's own.
+// The kinds of command of the standby link. All of them are about one cluster, which they name:
+// replayed elsewhere they change nothing of that cluster's own.
 const (
 	KindLinkAttach Kind = iota + 96
 	KindLinkAccept
@@ -27,23 +27,31 @@ const (
 	kindLinkEnd
 )
 
-// Position is a place in a group's log: the entry Index of Term, and the rolling hash of the log up to it.
+// Position is a place in a group's log: the entry Index of Term, and the rolling hash of the log up
+// to it.
 type Position struct{ Index, Term, Hash uint64 }
 
-func (p *Position) code(c *coder) { c.u64(&p.Index); c.u64(&p.Term); c.u64(&p.Hash) }
+func (p *Position) code(c *coder) {
+	c.u64(&p.Index)
+	c.u64(&p.Term)
+	c.u64(&p.Hash)
+}
 
-// Origin is where every group's log begins: the first membership, which all first members write alike.
+// Origin is where every group's log begins: the first membership, which all first members write
+// alike.
 func Origin() Position { return Position{1, 1, Hash(1, 1, nil)} }
 
-// Next is the position after one more entry; data is nil for raft's own entries (empty ones, membership).
+// Next is the position after one more entry; data is nil for raft's own entries (empty ones,
+// membership).
 func (p Position) Next(term uint64, data []byte) Position {
 	return Position{p.Index + 1, term, p.Hash + Hash(p.Index+1, term, data)}
 }
 
-// Hash is what one entry counts in a log's rolling hash, which is the wrapping sum over all entries up to a place: so it
-// can be followed in both directions. data is nil for raft's own entries.
+// Hash is what one entry counts in a log's rolling hash, which is the wrapping sum over all entries
+// up to a place: so it can be followed in both directions. data is nil for raft's own entries.
 func Hash(index, term uint64, data []byte) uint64 {
-	// Every node does this for every entry, link or not, so it is the cheapest sum that sees every byte.
+	// Every node does this for every entry, link or not, so it is the cheapest sum that sees every
+	// byte.
 	return HashOf(index, term, crc32.Checksum(data, castagnoli), len(data))
 }
 
@@ -56,14 +64,17 @@ func HashOf(index, term uint64, crc uint32, bytes int) uint64 {
 	return high ^ low
 }
 
-// Generation tells promotions apart: Number counts them (0: none yet) and Cluster, the UUID of the promoted cluster, breaks
-// the tie of two that counted alike.
+// Generation tells promotions apart: Number counts them (0: none yet) and Cluster, the UUID of the
+// promoted cluster, breaks the tie of two that counted alike.
 type Generation struct {
 	Number  uint64
 	Cluster string
 }
 
-func (g *Generation) code(c *coder) { c.u64(&g.Number); c.str(&g.Cluster) }
+func (g *Generation) code(c *coder) {
+	c.u64(&g.Number)
+	c.str(&g.Cluster)
+}
 
 // Over says whether g supersedes o.
 func (g Generation) Over(o Generation) bool {
@@ -71,37 +82,40 @@ func (g Generation) Over(o Generation) bool {
 }
 
 type (
-	// LinkAttach makes a cluster the standby of a source, from a position of the source's log on. It takes effect only on
-	// a group that is neither standby nor promoted and whose state is the one that the source had there: Fingerprint is
-	// the state's (of an empty machine, or of the seed's snapshot).
+	// LinkAttach makes a cluster the standby of a source, from a position of the source's log on. It
+	// takes effect only on a group that is neither standby nor promoted and whose state is the one
+	// that the source had there: Fingerprint is the state's (of an empty machine, or of the seed's
+	// snapshot).
 	LinkAttach struct {
 		Cluster, Source string
 		Generation      Generation // the source's
 		Position        Position
 		Fingerprint     uint64
-		// Rewound: the state is the one at which the source was cut when it was promoted, and Position the place before that
-		// promotion's entry in its log. It comes next, and counts.
+		// Rewound: the state is the one at which the source was cut when it was promoted, and Position
+		// the place before that promotion's entry in its log. It comes next, and counts.
 		Rewound bool
 	}
-	// LinkAccept records that the standby will promote itself once it has all fences of the switch (a UUID).
+	// LinkAccept records that the standby will promote itself once it has all fences of the switch (a
+	// UUID).
 	LinkAccept struct{ Cluster, Switch string }
-	// LinkCancel records that the standby will not promote itself for this switch, whatever comes. Then the source may
-	// take its fences back.
+	// LinkCancel records that the standby will not promote itself for this switch, whatever comes.
+	// Then the source may take its fences back.
 	LinkCancel struct{ Cluster, Switch string }
-	// LinkPromote makes a standby's group an ordinary one, cut at its position. With a Switch it does nothing if that one
-	// was cancelled. Repeating it does nothing.
+	// LinkPromote makes a standby's group an ordinary one, cut at its position. With a Switch it does
+	// nothing if that one was cancelled. Repeating it does nothing.
 	LinkPromote struct {
 		Cluster    string
 		Generation Generation // the new one
 		Switch     string     // "" for a promotion that is forced
 	}
-	// LinkDrain stops deliveries for Millis (from its entry's stamp) at most; a second one can only shorten that.
+	// LinkDrain stops deliveries for Millis (from its entry's stamp) at most; a second one can only
+	// shorten that.
 	LinkDrain struct {
 		Cluster, Switch string
 		Millis          int64
 	}
-	// LinkFence stops a group of the source: nothing after it counts but registrations and the cancel. Hosts, separated
-	// by commas, are where clients are to go.
+	// LinkFence stops a group of the source: nothing after it counts but registrations and the cancel.
+	// Hosts, separated by commas, are where clients are to go.
 	LinkFence struct{ Cluster, Switch, Hosts string }
 	// LinkFenceCancel takes the drain and the fence of the switch back.
 	LinkFenceCancel struct{ Cluster, Switch string }
@@ -123,7 +137,8 @@ type (
 // GateState says whether confirms wait for a standby.
 type GateState uint8
 
-// The states of a gate. GateOff is what no record means: the policy was never met by a standby that had caught up.
+// The states of a gate. GateOff is what no record means: the policy was never met by a standby that
+// had caught up.
 const (
 	GateOff      GateState = iota
 	GateUp                 // the standby holds the gate: confirms wait for it as the policies say
@@ -148,12 +163,33 @@ func (x *LinkAttach) code(c *coder) {
 	c.u64(&x.Fingerprint)
 	c.boolean(&x.Rewound)
 }
-func (x *LinkAccept) code(c *coder)      { c.str(&x.Cluster); c.str(&x.Switch) }
-func (x *LinkCancel) code(c *coder)      { c.str(&x.Cluster); c.str(&x.Switch) }
-func (x *LinkPromote) code(c *coder)     { c.str(&x.Cluster); x.Generation.code(c); c.str(&x.Switch) }
-func (x *LinkDrain) code(c *coder)       { c.str(&x.Cluster); c.str(&x.Switch); c.i64(&x.Millis) }
-func (x *LinkFence) code(c *coder)       { c.str(&x.Cluster); c.str(&x.Switch); c.str(&x.Hosts) }
-func (x *LinkFenceCancel) code(c *coder) { c.str(&x.Cluster); c.str(&x.Switch) }
+func (x *LinkAccept) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Switch)
+}
+func (x *LinkCancel) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Switch)
+}
+func (x *LinkPromote) code(c *coder) {
+	c.str(&x.Cluster)
+	x.Generation.code(c)
+	c.str(&x.Switch)
+}
+func (x *LinkDrain) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Switch)
+	c.i64(&x.Millis)
+}
+func (x *LinkFence) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Switch)
+	c.str(&x.Hosts)
+}
+func (x *LinkFenceCancel) code(c *coder) {
+	c.str(&x.Cluster)
+	c.str(&x.Switch)
+}
 func (x *LinkFenced) code(c *coder) {
 	c.str(&x.Cluster)
 	x.Generation.code(c)
@@ -193,7 +229,8 @@ type Replay struct {
 	Position   Position // of the inner entry, itself included
 	// Fingerprint is what the source's state has after the inner entry, 0 if it is not told.
 	Fingerprint uint64
-	// Inner is the source's entry as it stands there; empty for raft's own entries, over which the position advances.
+	// Inner is the source's entry as it stands there; empty for raft's own entries, over which the
+	// position advances.
 	Inner []byte
 }
 
@@ -215,8 +252,8 @@ func AppendReplay(dst []byte, x *Replay) []byte {
 // IsReplay says whether an entry is of the form that AppendReplay writes.
 func IsReplay(data []byte) bool { return len(data) > 0 && data[0] == replayVersion }
 
-// ReadReplay reads what AppendReplay wrote. Inner is a view of data's end: it begins at len(data)-len(Inner). Errors:
-// ErrMalformed, wrapped.
+// ReadReplay reads what AppendReplay wrote. Inner is a view of data's end: it begins at
+// len(data)-len(Inner). Errors: ErrMalformed, wrapped.
 func ReadReplay(data []byte) (x Replay, err error) {
 	if !IsReplay(data) {
 		return x, fmt.Errorf("%w: not a replayed entry", ErrMalformed)

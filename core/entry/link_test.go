@@ -8,7 +8,14 @@ import (
 )
 
 func sampleReplay() *Replay {
-	return &Replay{Source: "source", Generation: Generation{3, "other"}, Group: 4, Position: Position{5, 6, 7}, Fingerprint: 8, Inner: sample()}
+	return &Replay{
+		Source:      "source",
+		Generation:  Generation{3, "other"},
+		Group:       4,
+		Position:    Position{5, 6, 7},
+		Fingerprint: 8,
+		Inner:       sample(),
+	}
 }
 
 func TestAReplayCarriesItsEntryUnchanged(t *testing.T) {

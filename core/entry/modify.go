@@ -3,7 +3,8 @@ package entry
 // KindModify is of feature level 2.
 const KindModify = KindDischarge + 1
 
-// Modify is a Settle by a client that has something to say of the message, as AMQP 1.0's outcome modified can.
+// Modify is a Settle by a client that has something to say of the message, as AMQP 1.0's outcome
+// modified can.
 type Modify struct {
 	Settle
 	Until   int64  // stamp before which what returns to its queue is not there for anybody

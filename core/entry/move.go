@@ -12,15 +12,17 @@ const (
 )
 
 type (
-	// Move has ready messages of a queue enter another one of its vhost, each in one step and with a new number. Those that the queue has no
-	// more are passed over, so that the same command may come twice. Its reply says how many have moved, and by Consumers how many the other
-	// queue has no room for.
+	// Move has ready messages of a queue enter another one of its vhost, each in one step and with a
+	// new number. Those that the queue has no more are passed over, so that the same command may come
+	// twice. Its reply says how many have moved, and by Consumers how many the other queue has no room
+	// for.
 	Move struct {
 		Ref
 		Queue, To string
 		Messages  []byte // a run of AppendMoved
 	}
-	// QueuePause has a queue hand out nothing, or go on. All else goes on: it takes messages, they expire, deliveries are settled.
+	// QueuePause has a queue hand out nothing, or go on. All else goes on: it takes messages, they
+	// expire, deliveries are settled.
 	QueuePause struct {
 		Ref
 		Name   string
@@ -45,8 +47,9 @@ func (x *QueuePause) code(c *coder) {
 	c.boolean(&x.Paused)
 }
 
-// AppendMoved adds a message to Move.Messages. head is its record without a body, as far as routing and queues go by it: the message is from
-// then on as it was published, but for its deaths. Empty, it stays as it is; that is for dead letters alone.
+// AppendMoved adds a message to Move.Messages. head is its record without a body, as far as routing
+// and queues go by it: the message is from then on as it was published, but for its deaths. Empty,
+// it stays as it is; that is for dead letters alone.
 func AppendMoved(dst []byte, number uint64, head []byte) []byte {
 	dst = binary.AppendUvarint(dst, number)
 	dst = binary.AppendUvarint(dst, uint64(len(head)))

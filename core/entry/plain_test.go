@@ -12,13 +12,19 @@ func TestThePlainFormOfAPublishIsTheCodersOwn(t *testing.T) {
 	rng, plain := rand.New(rand.NewPCG(1, 2)), 0
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }
 	for range 50_000 {
-		x := Publish{Ref: Ref{Session: number(), Epoch: number(), Channel: uint16(number())}, Mandatory: rng.IntN(2) == 0, Record: make([]byte, rng.IntN(200))}
+		x := Publish{
+			Ref:       Ref{Session: number(), Epoch: number(), Channel: uint16(number())},
+			Mandatory: rng.IntN(2) == 0,
+			Record:    make([]byte, rng.IntN(200)),
+		}
 		b := append(AppendPublishHead(nil, &x, len(x.Record)), x.Record...)
 		if !bytes.Equal(b, Append(nil, &x)) {
 			t.Fatalf("%+v is written as %x", x, b)
 		}
 		b[rng.IntN(min(len(b), 30))] ^= 1 << rng.IntN(9)
-		got, want, c := Publish{First: true}, Publish{}, coder{buf: b[1:]}
+		got := Publish{First: true}
+		want := Publish{}
+		c := coder{buf: b[1:]}
 		want.code(&c)
 		if rest, ok := got.decodePlain(b); ok {
 			if plain++; c.err != nil || !reflect.DeepEqual(got, want) || len(rest) != len(c.buf) {

@@ -2,9 +2,10 @@ package entry
 
 import "fmt"
 
-// Readable says whether this code can read an entry, whole, and all that reads level can: nil, or an error that wraps ErrUnknown
-// where a newer version wrote it, or ErrMalformed. No data is raft's own entry, and of a Replay only the head counts: what it carries is not applied
-// where it is replayed again.
+// Readable says whether this code can read an entry, whole, and all that reads level can: nil, or
+// an error that wraps ErrUnknown where a newer version wrote it, or ErrMalformed. No data is raft's
+// own entry, and of a Replay only the head counts: what it carries is not applied where it is
+// replayed again.
 func Readable(data []byte, level uint64) error {
 	if len(data) == 0 {
 		return nil

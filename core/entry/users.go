@@ -14,11 +14,12 @@ const (
 	kindAccessEnd
 )
 
-// Each command of the system group carries Request, the sending node's own number for it, which comes back in the effect.
+// Each command of the system group carries Request, the sending node's own number for it, which
+// comes back in the effect.
 type (
-	// UserPut makes a user, or changes one: its limits stay. With KeepHash its password stays too. Tags are separated by
-	// commas. With FirstIn it is the cluster's first user: it does nothing where there is one already, and gives all
-	// permissions in the vhost that FirstIn names.
+	// UserPut makes a user, or changes one: its limits stay. With KeepHash its password stays too.
+	// Tags are separated by commas. With FirstIn it is the cluster's first user: it does nothing where
+	// there is one already, and gives all permissions in the vhost that FirstIn names.
 	UserPut struct {
 		Request               uint64
 		Name, Hash, Algorithm string
@@ -31,13 +32,15 @@ type (
 		Request uint64
 		Name    string
 	}
-	// UserLimits bounds what a user's clients hold. Each limit is one more than what is allowed, and 0 is none.
+	// UserLimits bounds what a user's clients hold. Each limit is one more than what is allowed, and 0
+	// is none.
 	UserLimits struct {
 		Request                     uint64
 		Name                        string
 		MaxConnections, MaxChannels uint32
 	}
-	// PermissionSet says what a user may do in a vhost, by patterns over the names of queues and exchanges.
+	// PermissionSet says what a user may do in a vhost, by patterns over the names of queues and
+	// exchanges.
 	PermissionSet struct {
 		Request                uint64
 		User, Vhost            string
@@ -59,8 +62,8 @@ type (
 		Request               uint64
 		User, Vhost, Exchange string
 	}
-	// Refuse stands in the place of a command of kind Command that the node did not let through: the channel fails here,
-	// as if the machine itself had refused it. Code is one of package core's.
+	// Refuse stands in the place of a command of kind Command that the node did not let through: the
+	// channel fails here, as if the machine itself had refused it. Code is one of package core's.
 	Refuse struct {
 		Ref
 		Command Kind
@@ -88,7 +91,10 @@ func (x *UserPut) code(c *coder) {
 	c.str(&x.FirstIn)
 }
 
-func (x *UserDelete) code(c *coder) { c.u64(&x.Request); c.str(&x.Name) }
+func (x *UserDelete) code(c *coder) {
+	c.u64(&x.Request)
+	c.str(&x.Name)
+}
 
 func (x *UserLimits) code(c *coder) {
 	c.u64(&x.Request)
@@ -106,7 +112,11 @@ func (x *PermissionSet) code(c *coder) {
 	c.str(&x.Read)
 }
 
-func (x *PermissionClear) code(c *coder) { c.u64(&x.Request); c.str(&x.User); c.str(&x.Vhost) }
+func (x *PermissionClear) code(c *coder) {
+	c.u64(&x.Request)
+	c.str(&x.User)
+	c.str(&x.Vhost)
+}
 
 func (x *TopicPermissionSet) code(c *coder) {
 	c.u64(&x.Request)

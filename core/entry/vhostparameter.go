@@ -3,8 +3,9 @@ package entry
 // KindVhostParameter is of feature level 2.
 const KindVhostParameter Kind = 140
 
-// VhostParameter sets a parameter of a virtual host, as a shovel is one, or without a Value removes it. Value is JSON that the machine does
-// not look into, User who has set it. With Was it counts only while that is the parameter's value.
+// VhostParameter sets a parameter of a virtual host, as a shovel is one, or without a Value removes
+// it. Value is JSON that the machine does not look into, User who has set it. With Was it counts
+// only while that is the parameter's value.
 type VhostParameter struct{ Vhost, Component, Name, Value, User, Was string }
 
 // Kind implements Command.

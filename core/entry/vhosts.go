@@ -8,12 +8,14 @@ const (
 	kindVhostsEnd
 )
 
-// Each command carries Request, the sending node's own number for it, which comes back in the effect.
+// Each command carries Request, the sending node's own number for it, which comes back in the
+// effect.
 type (
-	// VhostPut registers a vhost, or where one of that name is registered changes what is said of it and leaves ID and
-	// group as they are. Group is the data group that is to hold it; 0 leaves that to the machine, which takes the one
-	// of the groups 1 to Groups that has the fewest. Owner gets all permissions in a vhost that is new. With First it does
-	// nothing once any vhost was ever registered. Tags are separated by commas.
+	// VhostPut registers a vhost, or where one of that name is registered changes what is said of it
+	// and leaves ID and group as they are. Group is the data group that is to hold it; 0 leaves that
+	// to the machine, which takes the one of the groups 1 to Groups that has the fewest. Owner gets
+	// all permissions in a vhost that is new. With First it does nothing once any vhost was ever
+	// registered. Tags are separated by commas.
 	VhostPut struct {
 		Request                             uint64
 		ID, Name                            string
@@ -26,8 +28,8 @@ type (
 		Request uint64
 		ID      string
 	}
-	// VhostFound registers a vhost that data group Group holds, unless its ID is registered or buried. Where another vhost
-	// has its name by now it gets a longer one.
+	// VhostFound registers a vhost that data group Group holds, unless its ID is registered or buried.
+	// Where another vhost has its name by now it gets a longer one.
 	VhostFound struct {
 		Request   uint64
 		ID, Name  string
@@ -53,7 +55,10 @@ func (x *VhostPut) code(c *coder) {
 	c.boolean(&x.First)
 }
 
-func (x *VhostBury) code(c *coder) { c.u64(&x.Request); c.str(&x.ID) }
+func (x *VhostBury) code(c *coder) {
+	c.u64(&x.Request)
+	c.str(&x.ID)
+}
 
 func (x *VhostFound) code(c *coder) {
 	c.u64(&x.Request)

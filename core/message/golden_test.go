@@ -13,7 +13,11 @@ import (
 func TestARecordLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	headers := message.AppendTable(nil, message.Table{{Key: "text", Value: "value"}, {Key: "number", Value: int64(1)}})
-	properties := message.AppendProperties(nil, &message.Properties{Set: message.PropHeaders | message.PropDeliveryMode, Headers: headers, DeliveryMode: 2})
+	properties := message.AppendProperties(nil, &message.Properties{
+		Set:          message.PropHeaders | message.PropDeliveryMode,
+		Headers:      headers,
+		DeliveryMode: 2,
+	})
 	for _, r := range []message.Record{
 		{Form: message.FormAMQP091},
 		{Form: message.FormAMQP091, Exchange: []byte("exchange"), RoutingKey: []byte("key"), Properties: properties, BodySize: 300},

@@ -2,9 +2,10 @@ package message
 
 import "encoding/binary"
 
-// CutHeaders answers a property list without those headers that take wants, and props itself where it wants none. Take is asked
-// about each in turn: its key and its value's bytes (Value reads them), which are views. The new list is built behind scratch[:0].
-// props must have passed CheckProperties.
+// CutHeaders answers a property list without those headers that take wants, and props itself where
+// it wants none. Take is asked about each in turn: its key and its value's bytes (Value reads
+// them), which are views. The new list is built behind scratch[:0]. props must have passed
+// CheckProperties.
 func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte {
 	start, table := headersAt(props)
 	if table == nil {
@@ -33,8 +34,8 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 	return append(out, props[start+len(table):]...)
 }
 
-// Header answers the bytes of a header's value (Value reads them), which are a view; nil where there is none. props must have passed
-// CheckProperties.
+// Header answers the bytes of a header's value (Value reads them), which are a view; nil where
+// there is none. props must have passed CheckProperties.
 func Header(props []byte, name string) []byte {
 	_, table := headersAt(props)
 	for len(table) > 0 {
@@ -54,7 +55,8 @@ func headersAt(props []byte) (start int, table []byte) {
 	if len(props) < 2 {
 		return 0, nil
 	}
-	flags, at := Property(binary.BigEndian.Uint16(props)), 2
+	flags := Property(binary.BigEndian.Uint16(props))
+	at := 2
 	for p := PropContentType; p > PropHeaders && at < len(props); p >>= 1 { // two short strings may stand before it
 		if flags&p != 0 {
 			at += 1 + int(props[at])
@@ -81,13 +83,15 @@ func valueBytes(b []byte) (n int, ok bool) {
 	return s.at, ok
 }
 
-// Value decodes one value of a table, of the types that Table lists. The bytes must be of a table that Check has passed.
+// Value decodes one value of a table, of the types that Table lists. The bytes must be of a table
+// that Check has passed.
 func Value(b []byte) any {
 	d := decoder{b: b}
 	return d.value()
 }
 
-// AddHeader answers a property list with one more header, at the end of its headers. props must have passed CheckProperties.
+// AddHeader answers a property list with one more header, at the end of its headers. props must
+// have passed CheckProperties.
 func AddHeader(props []byte, key string, value any) []byte {
 	p, err := ParseProperties(props)
 	if err != nil {
@@ -98,8 +102,8 @@ func AddHeader(props []byte, key string, value any) []byte {
 	return AppendProperties(nil, &p)
 }
 
-// AppendWithNumber appends a property list to dst, with one more header at the end of its headers: a number. props must have passed
-// CheckProperties. It allocates nothing beyond dst's growth.
+// AppendWithNumber appends a property list to dst, with one more header at the end of its headers:
+// a number. props must have passed CheckProperties. It allocates nothing beyond dst's growth.
 func AppendWithNumber(dst, props []byte, key string, n int64) []byte {
 	w, err := walkProperties(props)
 	at := w.at // behind the headers, or where they would be

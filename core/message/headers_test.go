@@ -13,7 +13,9 @@ func propertiesOf(headers Table) []byte {
 
 func TestCutHeadersLeavesTheRestByteForByte(t *testing.T) {
 	field := func(key string, value any) Field { return Field{Key: key, Value: value} }
-	all := Table{field("a", int32(1)), field("cut", "x"), field("b", Table{field("cut", true)}), field("cut", []any{"y", nil}), field("c", nil)}
+	all := Table{
+		field("a", int32(1)), field("cut", "x"), field("b", Table{field("cut", true)}), field("cut", []any{"y", nil}), field("c", nil),
+	}
 	var taken []any
 	scratch := make([]byte, 0, 512)
 	got := CutHeaders(propertiesOf(all), scratch, func(key, value []byte) bool {

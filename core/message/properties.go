@@ -8,7 +8,8 @@ import (
 	"math/bits"
 )
 
-// ErrProperties says that bytes are no property list of a 0-9-1 content header; it is wrapped with what is wrong and where.
+// ErrProperties says that bytes are no property list of a 0-9-1 content header; it is wrapped with
+// what is wrong and where.
 var ErrProperties = errors.New("malformed properties")
 
 // Property is a presence flag of Properties: the property's bit in the content header's flags.
@@ -34,7 +35,8 @@ const (
 	propLast = PropClusterID
 )
 
-// Properties is a decoded property list. Only what Set names is present. Strings have at most 255 bytes.
+// Properties is a decoded property list. Only what Set names is present. Strings have at most 255
+// bytes.
 type Properties struct {
 	Set             Property
 	ContentType     string
@@ -83,9 +85,10 @@ func (x *Properties) text(p Property) *string {
 	return nil
 }
 
-// CheckProperties validates the property flags and the property list of a content header (AMQP 0-9-1 section 4.2.6.1),
-// headers table included, without allocating. Flags without a property and the continuation flag (there are 14 properties,
-// and one flag word holds them) are refused. Errors: ErrProperties, ErrTable.
+// CheckProperties validates the property flags and the property list of a content header (AMQP
+// 0-9-1 section 4.2.6.1), headers table included, without allocating. Flags without a property and
+// the continuation flag (there are 14 properties, and one flag word holds them) are refused.
+// Errors: ErrProperties, ErrTable.
 func CheckProperties(b []byte) error {
 	if wellFormed(b) {
 		return nil
@@ -131,8 +134,8 @@ func faultOf(b []byte) error {
 	return err
 }
 
-// PropertiesHeaders decodes the headers table of a property list, nil where there is none. Errors: as CheckProperties, as
-// far as it has to read.
+// PropertiesHeaders decodes the headers table of a property list, nil where there is none. Errors:
+// as CheckProperties, as far as it has to read.
 func PropertiesHeaders(props []byte) (Table, error) {
 	w, err := walkProperties(props)
 	for err == nil && w.flags >= PropHeaders && w.next(&err) {
@@ -143,8 +146,8 @@ func PropertiesHeaders(props []byte) (Table, error) {
 	return nil, err
 }
 
-// ParseProperties decodes a property list. Headers is a view into b; it is not checked (CheckProperties does). Errors:
-// ErrProperties.
+// ParseProperties decodes a property list. Headers is a view into b; it is not checked
+// (CheckProperties does). Errors: ErrProperties.
 func ParseProperties(b []byte) (Properties, error) {
 	var x Properties
 	w, err := walkProperties(b)
@@ -169,7 +172,8 @@ func ParseProperties(b []byte) (Properties, error) {
 	return x, nil
 }
 
-// Handling is what properties say of how their message is to be handled, and its headers. Byte fields are views.
+// Handling is what properties say of how their message is to be handled, and its headers. Byte
+// fields are views.
 type Handling struct {
 	Set                    Property
 	DeliveryMode, Priority uint8
@@ -195,8 +199,8 @@ func ParseHandling(b []byte) (x Handling, err error) {
 	return x, err
 }
 
-// AppendProperties encodes what x.Set names behind dst. It panics on a string longer than 255 bytes: the caller bounds
-// them.
+// AppendProperties encodes what x.Set names behind dst. It panics on a string longer than 255
+// bytes: the caller bounds them.
 func AppendProperties(dst []byte, x *Properties) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(x.Set))
 	for p := PropContentType; p >= propLast; p >>= 1 {
@@ -293,8 +297,8 @@ func HasAny(props []byte, p Property) bool {
 	return len(props) >= 2 && Property(binary.BigEndian.Uint16(props))&p != 0
 }
 
-// Marks reads the priority (0 where there is none) and the expiration (a view; empty where there is none) of a property
-// list, without allocating.
+// Marks reads the priority (0 where there is none) and the expiration (a view; empty where there is
+// none) of a property list, without allocating.
 func Marks(props []byte) (priority uint8, expiration []byte) {
 	if len(props) == 4 && Property(binary.BigEndian.Uint16(props)) == PropDeliveryMode|PropPriority { // all that a header of AMQP 1.0 gives
 		return props[3], nil

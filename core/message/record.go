@@ -6,8 +6,9 @@ import (
 	"math/bits"
 )
 
-// Loc is where a record lies in this node's copy of the log: the raft index of its entry (40 bits) and the offset in
-// the entry's data (24 bits). It is local knowledge beside the machine's state, never part of it.
+// Loc is where a record lies in this node's copy of the log: the raft index of its entry (40 bits)
+// and the offset in the entry's data (24 bits). It is local knowledge beside the machine's state,
+// never part of it.
 type Loc uint64
 
 // NewLoc makes a Loc.
@@ -22,16 +23,18 @@ func (l Loc) Offset() int { return int(l & (1<<24 - 1)) }
 // Form tells the protocol that a record's properties and body are written in.
 type Form uint8
 
-// The forms. All have the properties of AMQP 0-9-1 as on the wire: the property flags and the property list of a content
-// header frame. What was published over AMQP 1.0 has them too, made from its sections, so that everybody who routes or
-// lists a message reads one form; and it has those sections, for clients that speak 1.0 themselves.
+// The forms. All have the properties of AMQP 0-9-1 as on the wire: the property flags and the
+// property list of a content header frame. What was published over AMQP 1.0 has them too, made from
+// its sections, so that everybody who routes or lists a message reads one form; and it has those
+// sections, for clients that speak 1.0 themselves.
 const (
 	FormAMQP091 Form = 1
-	// FormData is a message of AMQP 1.0 whose body is one section of data with nothing behind it: Body is the data, and
-	// Sections all octets before it. One behind the other they are the message as it was sent.
+	// FormData is a message of AMQP 1.0 whose body is one section of data with nothing behind it: Body
+	// is the data, and Sections all octets before it. One behind the other they are the message as it
+	// was sent.
 	FormData Form = 2
-	// FormSections is any other message of AMQP 1.0. One behind the other, Sections and Body are the message as it was sent
-	// too; where one ends and the other begins, only Sections tell.
+	// FormSections is any other message of AMQP 1.0. One behind the other, Sections and Body are the
+	// message as it was sent too; where one ends and the other begins, only Sections tell.
 	FormSections Form = 3
 )
 
@@ -49,7 +52,8 @@ type Record struct {
 	Body       []byte // what of the body is in the record itself: all of it, or the last part of a fragmented one
 }
 
-// AppendRecord encodes all but the body, which the caller appends behind it (BodySize bytes, or the tail).
+// AppendRecord encodes all but the body, which the caller appends behind it (BodySize bytes, or the
+// tail).
 func AppendRecord(dst []byte, r *Record) []byte {
 	dst = append(dst, byte(r.Form), byte(len(r.Exchange)))
 	dst = append(dst, r.Exchange...)
@@ -102,7 +106,8 @@ func ParseRecord(b []byte, r *Record) error {
 	if w <= 0 {
 		return ErrRecord
 	}
-	r.BodySize, r.Body = size, b[w:]
+	r.BodySize = size
+	r.Body = b[w:]
 	return nil
 }
 

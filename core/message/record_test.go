@@ -13,8 +13,22 @@ import (
 func TestRecordComesBack(t *testing.T) {
 	long := []byte(strings.Repeat("n", 255))
 	for _, want := range []message.Record{
-		{Form: message.FormAMQP091, Exchange: []byte{}, RoutingKey: []byte("q"), Properties: []byte{0, 0}, BodySize: 4, Body: []byte("body")},
-		{Form: message.FormAMQP091, Exchange: long, RoutingKey: long, Properties: bytes.Repeat([]byte{7}, 300), BodySize: 1 << 40, Body: []byte("tail")},
+		{
+			Form:       message.FormAMQP091,
+			Exchange:   []byte{},
+			RoutingKey: []byte("q"),
+			Properties: []byte{0, 0},
+			BodySize:   4,
+			Body:       []byte("body"),
+		},
+		{
+			Form:       message.FormAMQP091,
+			Exchange:   long,
+			RoutingKey: long,
+			Properties: bytes.Repeat([]byte{7}, 300),
+			BodySize:   1 << 40,
+			Body:       []byte("tail"),
+		},
 		{Form: message.FormAMQP091, Exchange: []byte{}, RoutingKey: []byte{}, Properties: []byte{}, Body: []byte{}},
 	} {
 		head := message.AppendRecord(nil, &want)
@@ -42,14 +56,20 @@ func TestLocKeepsIndexAndOffset(t *testing.T) {
 }
 
 func FuzzRecord(f *testing.F) {
-	f.Add(message.AppendRecord(nil, &message.Record{Form: message.FormAMQP091, Exchange: []byte("x"), RoutingKey: []byte("k"), Properties: []byte{0, 0}}))
+	f.Add(message.AppendRecord(nil, &message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte("x"),
+		RoutingKey: []byte("k"),
+		Properties: []byte{0, 0},
+	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r message.Record
 		if err := message.ParseRecord(b, &r); err != nil {
 			return
 		}
 		var again message.Record
-		if err := message.ParseRecord(append(message.AppendRecord(nil, &r), r.Body...), &again); err != nil || !reflect.DeepEqual(r, again) {
+		if err := message.ParseRecord(append(message.AppendRecord(nil, &r), r.Body...), &again); err != nil ||
+			!reflect.DeepEqual(r, again) {
 			t.Fatalf("%+v came back as %+v, %v", r, again, err)
 		}
 	})

@@ -7,11 +7,12 @@ import (
 	"math"
 )
 
-// ErrTable says that bytes are no field table, or one beyond the limits; it is wrapped with what is wrong and where.
+// ErrTable says that bytes are no field table, or one beyond the limits; it is wrapped with what is
+// wrong and where.
 var ErrTable = errors.New("malformed field table")
 
-// Limits of a field table. Depth counts the outermost table as 1; elements are the fields of all tables and the items of
-// all arrays together, so that those of zero width are bounded too.
+// Limits of a field table. Depth counts the outermost table as 1; elements are the fields of all
+// tables and the items of all arrays together, so that those of zero width are bounded too.
 const (
 	TableDepthMax    = 32
 	TableElementsMax = 65536
@@ -19,8 +20,9 @@ const (
 
 // Table is a decoded field table, in the order of its bytes.
 //
-// Values are Go's bool, int8, uint8, int16, uint16, int32, uint32, int64, float32, float64, Decimal, string (longstr), Timestamp,
-// []byte (byte array 'x'), []any (array), Table and nil (void).
+// Values are Go's bool, int8, uint8, int16, uint16, int32, uint32, int64, float32, float64,
+// Decimal, string (longstr), Timestamp, []byte (byte array 'x'), []any (array), Table and nil
+// (void).
 type Table []Field
 
 // Field is one entry of a Table.
@@ -48,9 +50,10 @@ func (t Table) Get(key string) (value any, ok bool) {
 	return nil, false
 }
 
-// ParseTable decodes a table's content (AMQP 0-9-1 section 4.2.5.5 with RabbitMQ's types), WITHOUT the 4-byte length that
-// precedes it on the wire; no bytes are the empty table. The result shares no memory with b and takes at most about 32
-// bytes for each of b's (64 while it grows). Errors: as Check.
+// ParseTable decodes a table's content (AMQP 0-9-1 section 4.2.5.5 with RabbitMQ's types), WITHOUT
+// the 4-byte length that precedes it on the wire; no bytes are the empty table. The result shares
+// no memory with b and takes at most about 32 bytes for each of b's (64 while it grows). Errors: as
+// Check.
 func ParseTable(b []byte) (Table, error) {
 	if err := Check(b); err != nil {
 		return nil, err
@@ -59,8 +62,8 @@ func ParseTable(b []byte) (Table, error) {
 	return d.table(len(b)), nil
 }
 
-// Check validates a table's content (without its length) against the grammar and the limits, without allocating. Errors:
-// ErrTable, wrapped with what is wrong and the byte where.
+// Check validates a table's content (without its length) against the grammar and the limits,
+// without allocating. Errors: ErrTable, wrapped with what is wrong and the byte where.
 func Check(b []byte) error {
 	s := scanner{b: b, left: TableElementsMax}
 	s.table(len(b), 1)
@@ -161,7 +164,8 @@ func (s *scanner) prefixed(kind byte, end, depth int) bool {
 	return true
 }
 
-// fixedWidth is how many bytes a value of the type takes, or -1 if it says so itself (or is unknown).
+// fixedWidth is how many bytes a value of the type takes, or -1 if it says so itself (or is
+// unknown).
 func fixedWidth(kind byte) int {
 	switch kind {
 	case 'V':
@@ -255,9 +259,10 @@ func (d *decoder) value() any {
 	return nil
 }
 
-// AppendTable encodes a table's content behind dst, without the 4-byte length. What ParseTable answered comes back byte for
-// byte, but for the types L and U, which are written l and s, and booleans other than 0 and 1. It panics on a value of a
-// type that Table does not list and on a key longer than 255 bytes: both are faults of the program, not of its input.
+// AppendTable encodes a table's content behind dst, without the 4-byte length. What ParseTable
+// answered comes back byte for byte, but for the types L and U, which are written l and s, and
+// booleans other than 0 and 1. It panics on a value of a type that Table does not list and on a key
+// longer than 255 bytes: both are faults of the program, not of its input.
 func AppendTable(dst []byte, t Table) []byte {
 	for i := range t {
 		if len(t[i].Key) > math.MaxUint8 {

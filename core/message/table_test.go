@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// everyType is a table with each type of value, as bytes and decoded. L and U are apart: they are not written back.
+// everyType is a table with each type of value, as bytes and decoded. L and U are apart: they are
+// not written back.
 var everyType = []struct {
 	wire  string
 	value any
@@ -221,7 +222,8 @@ func TestTooManyElementsOfNoWidthAreRefused(t *testing.T) {
 	}
 }
 
-// allocated is how many bytes f allocates. Other goroutines count too, so it is for bounds with room.
+// allocated is how many bytes f allocates. Other goroutines count too, so it is for bounds with
+// room.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

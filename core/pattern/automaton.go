@@ -6,8 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// automaton matches what Go's regexp does, and counts its steps, which regexp cannot. It follows all
-// alternatives at once, so a match takes at most one step per instruction and character.
+// automaton matches what Go's regexp does, and counts its steps, which regexp cannot. It follows
+// all alternatives at once, so a match takes at most one step per instruction and character.
 type automaton struct {
 	*syntax.Prog
 	literal  string // every match contains it

@@ -9,7 +9,8 @@ import (
 )
 
 func TestEvaluateAgreesWithRegexp(t *testing.T) {
-	parts := []string{"a", "b", "ab", ".", "^", "$", "*", "+", "?", "|", "(", ")", "(?i)", "(?m)", "(?s)", "[ab]", "[^a]", `\b`, `\B`, "{2}",
+	parts := []string{"a", "b", "ab", ".", "^", "$", "*", "+", "?", "|", "(", ")",
+		"(?i)", "(?m)", "(?s)", "[ab]", "[^a]", `\b`, `\B`, "{2}",
 		"{0,2}", "\n", "é", `\x{FFFD}`, `\pL`, "(a|b)", "(?:a?)"}
 	letters := []string{"a", "b", "A", " ", "\n", "é", "\xff"}
 	random := rand.New(rand.NewPCG(1, 2))
@@ -44,7 +45,13 @@ func TestEvaluateAgreesWithRegexp(t *testing.T) {
 
 // Replicas must count alike, so a Go release that compiles patterns differently must be noticed.
 func TestStepCountsDoNotChange(t *testing.T) {
-	for text, want := range map[string]int{`^orders\.`: 20, `.*`: 7, `^(orders|stock)\.[a-z]{2,8}\.\d+$`: 41, `(?i)EU|us`: 46, `^(?!amq\.).*`: 264} {
+	for text, want := range map[string]int{
+		`^orders\.`:                         20,
+		`.*`:                                7,
+		`^(orders|stock)\.[a-z]{2,8}\.\d+$`: 41,
+		`(?i)EU|us`:                         46,
+		`^(?!amq\.).*`:                      264,
+	} {
 		p, err := Compile(text)
 		if err != nil {
 			t.Fatal(err)

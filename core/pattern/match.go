@@ -7,17 +7,20 @@ import (
 	"unicode/utf8"
 )
 
-// stepsMax bounds a match, in instructions. On names, which have at most 255 octets, patterns that people write take some hundreds.
+// stepsMax bounds a match, in instructions. On names, which have at most 255 octets, patterns that
+// people write take some hundreds.
 const stepsMax = 50_000
 
-// program is a pattern that regexp cannot match: its instructions, and what the groups in them stand for.
+// program is a pattern that regexp cannot match: its instructions, and what the groups in them
+// stand for.
 type program struct {
 	*syntax.Prog
 	marks  []mark
 	refers bool
 }
 
-// exit is the instruction behind the assertion that begins at pc: its last alternative, an empty one, leads there.
+// exit is the instruction behind the assertion that begins at pc: its last alternative, an empty
+// one, leads there.
 func (p *program) exit(pc uint32) uint32 {
 	last := p.Inst[pc].Arg + 1
 	for {
@@ -32,7 +35,8 @@ func (p *program) exit(pc uint32) uint32 {
 	}
 }
 
-// state is a place in the program and in the name. Which groups have matched what belongs to it where there are references.
+// state is a place in the program and in the name. Which groups have matched what belongs to it
+// where there are references.
 type state struct {
 	pc     uint32
 	at     int
@@ -57,7 +61,8 @@ type end struct {
 
 var failed = end{at: -1}
 
-// stepWeight converts the steps of a matcher, which remembers states in a map, to those of Evaluate.
+// stepWeight converts the steps of a matcher, which remembers states in a map, to those of
+// Evaluate.
 const stepWeight = 8
 
 func (p *program) match(name string) (matches bool, steps int) {
@@ -108,7 +113,8 @@ func (m *matcher) run(pc uint32, at, until int, groups []int) end {
 				}
 				return end{at, groups}
 			case mark.kind == reference:
-				from, to := groups[2*mark.group], groups[2*mark.group+1]
+				from := groups[2*mark.group]
+				to := groups[2*mark.group+1]
 				if from < 0 || to < from || !strings.HasPrefix(m.name[at:], m.name[from:to]) {
 					return failed
 				}

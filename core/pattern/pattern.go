@@ -46,7 +46,8 @@ func Compile(text string) (*Pattern, error) {
 	return &Pattern{program: program{Prog: prog, marks: t.marks, refers: t.refers}}, nil
 }
 
-// reason is an error of regexp/syntax without the text that it is about, which is not what the user wrote.
+// reason is an error of regexp/syntax without the text that it is about, which is not what the user
+// wrote.
 func reason(err error) error {
 	if e := (*syntax.Error)(nil); errors.As(err, &e) {
 		return errors.New(e.Code.String())
@@ -54,7 +55,8 @@ func reason(err error) error {
 	return err
 }
 
-// Level is the feature level that a group needs for the pattern: versions that read less know those of Go's regexp alone.
+// Level is the feature level that a group needs for the pattern: versions that read less know those
+// of Go's regexp alone.
 func (p *Pattern) Level() uint64 {
 	if p.plain != nil {
 		return 0
@@ -77,7 +79,8 @@ func (p *Pattern) Size() int {
 // reads such a pattern, because older versions have stored some.
 func (p *Pattern) CheckSize() error {
 	if n := p.Size(); n > instructionsMax {
-		return fmt.Errorf("its repetitions expand to %d instructions, and the limit is %d: use smaller repetition counts", n, instructionsMax)
+		return fmt.Errorf("its repetitions expand to %d instructions, and the limit is %d: use smaller repetition counts",
+			n, instructionsMax)
 	}
 	return nil
 }
@@ -100,7 +103,8 @@ func (p *Pattern) Match(name []byte) bool {
 }
 
 // Evaluate is MatchString, and also returns the work done, in steps of about 10 ns. The count
-// depends on the pattern and the name alone. Evaluate stops beyond limit steps; matches is false then.
+// depends on the pattern and the name alone. Evaluate stops beyond limit steps; matches is false
+// then.
 func (p *Pattern) Evaluate(name string, limit int) (matches bool, steps int) {
 	if p.flat != nil {
 		return p.flat.match(name, limit)

@@ -78,7 +78,9 @@ func TestWhatIsNoPatternIsRefusedByWhatTheUserWrote(t *testing.T) {
 // Without a bound each of these takes longer than anybody can wait.
 func TestAMatchEndsWhateverThePattern(t *testing.T) {
 	name := strings.Repeat("a", 255)
-	for _, text := range []string{`^(?=(a*)*b)`, `^(a|a)*(?!a)b`, `^(a*)(a*)(a*)(a*)(a*)\1\2\3\4\5b`, `^(?!(?!(?!(a|aa)*b)(a|aa)*b)(a|aa)*b)(a|aa)*b`} {
+	for _, text := range []string{
+		`^(?=(a*)*b)`, `^(a|a)*(?!a)b`, `^(a*)(a*)(a*)(a*)(a*)\1\2\3\4\5b`, `^(?!(?!(?!(a|aa)*b)(a|aa)*b)(a|aa)*b)(a|aa)*b`,
+	} {
 		p, err := Compile(text)
 		if err != nil {
 			t.Fatal(err)

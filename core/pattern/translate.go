@@ -7,12 +7,14 @@ import (
 	"strings"
 )
 
-// What regexp/syntax cannot read is written for it as groups that capture, and marks say by the groups' numbers what they stand for:
+// What regexp/syntax cannot read is written for it as groups that capture, and marks say by the
+// groups' numbers what they stand for:
 //
 //	(?=X)  becomes  ((?:X)()|)   the outer group is the assertion, the empty one is where X has matched
 //	\1     becomes  ()
 //
-// The empty alternative is never taken: it leads from the assertion to what follows it, whatever X is.
+// The empty alternative is never taken: it leads from the assertion to what follows it, whatever X
+// is.
 
 // kind is what a mark stands for.
 type kind uint8

@@ -2,7 +2,8 @@ package selector
 
 import "unicode/utf8"
 
-// Fields answers a message's field by its name: a bool, int64, float64 or string, or nil where it has none of a type that can be compared.
+// Fields answers a message's field by its name: a bool, int64, float64 or string, or nil where it
+// has none of a type that can be compared.
 type Fields func(name string) any
 
 // Matches says whether a message is one of those that the selector asks for.
@@ -288,7 +289,8 @@ func (x like) value(of *subject) any {
 	return ok && of.matches(x.pattern, text)
 }
 
-// matches goes back to the last % alone: what is between two of them is best found as early as it comes.
+// matches goes back to the last % alone: what is between two of them is best found as early as it
+// comes.
 func (of *subject) matches(pattern []sign, text string) bool {
 	at, from := 0, -1 // in the pattern, and behind its last %
 	back := ""

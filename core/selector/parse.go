@@ -20,7 +20,8 @@ type Selector struct {
 	length int // of its text
 }
 
-// parser reads by recursive descent; each method reads what its name says, from the token at hand on.
+// parser reads by recursive descent; each method reads what its name says, from the token at hand
+// on.
 type parser struct {
 	text  string
 	token token

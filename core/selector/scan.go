@@ -32,14 +32,26 @@ func (t token) String() string {
 	return strconv.Quote(t.text)
 }
 
-var keywords = map[string]bool{"AND": true, "OR": true, "NOT": true, "BETWEEN": true, "IN": true, "LIKE": true, "ESCAPE": true, "IS": true, "NULL": true,
-	"TRUE": true, "FALSE": true}
+var keywords = map[string]bool{
+	"AND":     true,
+	"OR":      true,
+	"NOT":     true,
+	"BETWEEN": true,
+	"IN":      true,
+	"LIKE":    true,
+	"ESCAPE":  true,
+	"IS":      true,
+	"NULL":    true,
+	"TRUE":    true,
+	"FALSE":   true,
+}
 
 // symbols are tried in this order.
 var symbols = [...]string{"<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "(", ")", ","}
 
-// isWord says whether a name may begin with r. All beyond ASCII may be in names: which of them are letters changes with the version of Unicode, and nodes
-// of two versions have to read a selector alike.
+// isWord says whether a name may begin with r. All beyond ASCII may be in names: which of them are
+// letters changes with the version of Unicode, and nodes of two versions have to read a selector
+// alike.
 func isWord(r rune) bool {
 	return r == '_' || r == '$' || r|0x20 >= 'a' && r|0x20 <= 'z' || r >= utf8.RuneSelf
 }
@@ -72,7 +84,8 @@ func scan(text string, at int) (t token, next int, err error) {
 		}
 		t = token{kind: name, text: rest[:n], at: at}
 		if upper := strings.ToUpper(t.text); keywords[upper] {
-			t.kind, t.text = keyword, upper
+			t.kind = keyword
+			t.text = upper
 		}
 		return t, at + n, nil
 	}
@@ -84,7 +97,8 @@ func scan(text string, at int) (t token, next int, err error) {
 	return t, at, fault(at, "unexpected character %q", first)
 }
 
-// quoted reads a text in single quotes, or a field's name in double ones; each quote inside is written twice.
+// quoted reads a text in single quotes, or a field's name in double ones; each quote inside is
+// written twice.
 func quoted(text string, at int) (t token, next int, err error) {
 	quote := text[at : at+1]
 	var out strings.Builder
@@ -112,7 +126,8 @@ func number(text string, at int) (t token, next int, err error) {
 	for next < len(text) {
 		c := text[next] | 0x20
 		isDigit := text[next] == '.' || c >= '0' && c <= '9' && text[next] >= '0' || c >= 'a' && c <= 'z'
-		isSign := (text[next] == '-' || text[next] == '+') && text[next-1]|0x20 == 'e' && !strings.HasPrefix(strings.ToLower(text[at:]), "0x")
+		isSign := (text[next] == '-' || text[next] == '+') && text[next-1]|0x20 == 'e' &&
+			!strings.HasPrefix(strings.ToLower(text[at:]), "0x")
 		if !isDigit && !isSign {
 			break
 		}

@@ -12,10 +12,13 @@ func lookUp(name string) any { return fields[name] }
 
 func TestSelectorsMatchAsJMSHasIt(t *testing.T) {
 	for _, text := range []string{
-		"n = 5", "n <> 4", "n >= 5 AND n <= 5", "n = 5.0", "f > 2", "f * 2 = n", "n / 2 = 2", "n - 2 * 2 = 1", "(n - 2) * 2 = 6", "-n = -5", "- - n = +5",
+		"n = 5", "n <> 4", "n >= 5 AND n <= 5", "n = 5.0", "f > 2", "f * 2 = n", "n / 2 = 2",
+		"n - 2 * 2 = 1", "(n - 2) * 2 = 6", "-n = -5", "- - n = +5",
 		"s = 'red'", "s <> 'it''s'", "t", "t = TRUE", "not (t = false)", "my.key = 'dotted'", `"with space" = 1`, "JMSType = 'car'",
-		"n BETWEEN 1 AND 5", "n not between 6 and 7", "s IN ('blue', 'red')", "s NOT IN ('blue')", "s LIKE 'r%'", "s like '_e_'", "s NOT LIKE 'r'", "s LIKE '%r%e%d%'",
-		"'a_b' LIKE 'a!_b' ESCAPE '!'", "'a%' LIKE 'a!%' ESCAPE '!'", "missing IS NULL", "n IS NOT NULL", "missing = 1 OR n = 5", "n = 0x5", "n = 5L", "f = 25e-1", "f = .25E+1",
+		"n BETWEEN 1 AND 5", "n not between 6 and 7", "s IN ('blue', 'red')", "s NOT IN ('blue')",
+		"s LIKE 'r%'", "s like '_e_'", "s NOT LIKE 'r'", "s LIKE '%r%e%d%'",
+		"'a_b' LIKE 'a!_b' ESCAPE '!'", "'a%' LIKE 'a!%' ESCAPE '!'", "missing IS NULL", "n IS NOT NULL",
+		"missing = 1 OR n = 5", "n = 0x5", "n = 5L", "f = 25e-1", "f = .25E+1",
 		"NOT n = 4 AND NOT NOT s = 'red'", "n = 4 OR n = 3 AND t OR s = 'red'", "n=5 AND(t)",
 	} {
 		s, err := Parse(text)
@@ -29,8 +32,10 @@ func TestSelectorsMatchAsJMSHasIt(t *testing.T) {
 
 func TestWhatIsUnknownOrOfOtherTypesDoesNotMatch(t *testing.T) {
 	for _, text := range []string{
-		"missing = 1", "NOT missing = 1", "missing <> 1", "missing AND t", "missing NOT IN ('a')", "missing NOT LIKE 'a'", "missing + 1 = 1", "missing NOT BETWEEN 1 AND 2",
-		"n = '5'", "n <> '5'", "s > 'a'", "t = 1", "s", "n", "n / 0 = 0", "s + 1 = 1", "n LIKE '5'", "'a%b' LIKE 'a!%' ESCAPE '!'", "t AND missing",
+		"missing = 1", "NOT missing = 1", "missing <> 1", "missing AND t", "missing NOT IN ('a')",
+		"missing NOT LIKE 'a'", "missing + 1 = 1", "missing NOT BETWEEN 1 AND 2",
+		"n = '5'", "n <> '5'", "s > 'a'", "t = 1", "s", "n", "n / 0 = 0", "s + 1 = 1",
+		"n LIKE '5'", "'a%b' LIKE 'a!%' ESCAPE '!'", "t AND missing",
 	} {
 		s, err := Parse(text)
 		if err != nil {
@@ -88,7 +93,10 @@ func TestAFieldIsAskedForOnceForEachTimeThatItIsNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	asked := 0
-	s.Matches(func(string) any { asked++; return int64(5) })
+	s.Matches(func(string) any {
+		asked++
+		return int64(5)
+	})
 	if asked != 1 {
 		t.Errorf("it was asked for %d times", asked)
 	}

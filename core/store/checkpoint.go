@@ -25,9 +25,9 @@ type job struct {
 	err       error
 }
 
-// Checkpoint collects what has changed since the last one, in the caller's goroutine, and writes it in the background.
-// done is called, from the store's goroutine, when it is on disk or has failed. False, without effect, while one is
-// under way, and after Apply has failed.
+// Checkpoint collects what has changed since the last one, in the caller's goroutine, and writes it
+// in the background. done is called, from the store's goroutine, when it is on disk or has failed.
+// False, without effect, while one is under way, and after Apply has failed.
 func (g *Group) Checkpoint(done func(error)) bool {
 	if !g.mayCheckpoint() {
 		return false
@@ -62,9 +62,9 @@ type prepared struct {
 	due    bool // many objects have changed, so Round continues unasked
 }
 
-// PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that entries
-// can be applied between the slices. It returns false, having done nothing, once Checkpoint should
-// collect the rest. It belongs to the apply goroutine.
+// PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that
+// entries can be applied between the slices. It returns false, having done nothing, once Checkpoint
+// should collect the rest. It belongs to the apply goroutine.
 func (g *Group) PrepareCheckpoint() bool {
 	p := &g.prepared
 	if g.m.Changed() <= sliceObjects || p.slices >= preparedSlices || !g.mayCheckpoint() {
@@ -97,15 +97,17 @@ func (g *Group) awaitJob() {
 	}
 }
 
-// awaitCommit waits until the newest checkpoint is in Pebble, if not on disk: a batch committed now comes after it.
+// awaitCommit waits until the newest checkpoint is in Pebble, if not on disk: a batch committed now
+// comes after it.
 func (g *Group) awaitCommit() {
 	if g.job != nil {
 		<-g.job.committed
 	}
 }
 
-// collect is one batch with all that has changed since the last one: it takes the state on disk from the last batch's
-// applied index to this one's. gone is where it deletes much, nil if nowhere; files are to be on disk before it is.
+// collect is one batch with all that has changed since the last one: it takes the state on disk
+// from the last batch's applied index to this one's. gone is where it deletes much, nil if nowhere;
+// files are to be on disk before it is.
 func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsaved) {
 	if b, g.prepared = g.prepared.batch, (prepared{}); b == nil {
 		b = g.db.p.NewBatch()
@@ -143,7 +145,8 @@ func (g *Group) collectRows(b *pebble.Batch, n int) {
 		})
 }
 
-// collectDeletions puts the contents that lost their last reference into the batch whose state has none.
+// collectDeletions puts the contents that lost their last reference into the batch whose state has
+// none.
 func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyRange) {
 	r := &g.refs
 	all := keyRange{contentKey(g.id, generation, 0), contentKey(g.id, generation, firstLoc(r.floor))}
@@ -151,7 +154,8 @@ func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyR
 	r.reclaim += len(r.dropped)
 	empty := r.moved == 0 && len(r.dropped) > 0 && len(pinned) == 0
 	if empty || r.reclaim >= max(compactDropped, r.moved) {
-		gone, r.reclaim = &all, 0
+		gone = &all
+		r.reclaim = 0
 	}
 	if empty {
 		// One tombstone instead of one each.

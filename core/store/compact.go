@@ -4,8 +4,9 @@ import (
 	"context"
 )
 
-// Pebble reclaims space when its levels ask for it, which a store that has become quiet and nearly empty may never do:
-// a tombstone weighs little, however much it covers. So where much was deleted, the store asks for a compaction itself.
+// Pebble reclaims space when its levels ask for it, which a store that has become quiet and nearly
+// empty may never do: a tombstone weighs little, however much it covers. So where much was deleted,
+// the store asks for a compaction itself.
 
 // keyRange is a range of keys.
 type keyRange struct{ start, end []byte }

@@ -77,7 +77,8 @@ func (g *Group) awaitMachine() bool {
 	if index != 0 && index == g.stuckAt.Load() {
 		return false
 	}
-	locked, abandoned := make(chan struct{}), make(chan struct{})
+	locked := make(chan struct{})
+	abandoned := make(chan struct{})
 	go func() {
 		g.machineMu.Lock()
 		select {

@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Content reads a record of size bytes at loc, from the log or, if it was moved out, from Pebble. The bytes are the
-// caller's to read only. Safe from any goroutine. Errors: nothing lies there (the last reference has gone), or damage.
+// Content reads a record of size bytes at loc, from the log or, if it was moved out, from Pebble.
+// The bytes are the caller's to read only. Safe from any goroutine. Errors: nothing lies there (the
+// last reference has gone), or damage.
 func (g *Group) Content(loc message.Loc, size uint32) ([]byte, error) {
 	g.db.life.RLock()
 	defer g.db.life.RUnlock()
@@ -57,8 +58,9 @@ func (g *Group) movedContent(r pebble.Reader, generation uint64, c ref) ([]byte,
 // spanBytes bounds what is read from an entry at once to get several contents.
 const spanBytes = 1 << 20
 
-// readLog reads contents, given in the order of the log, and hands each to visit; b is valid until it returns. Contents
-// of the same entry are read together: a read checks the entry's checksum, so one each would read it over and over.
+// readLog reads contents, given in the order of the log, and hands each to visit; b is valid until
+// it returns. Contents of the same entry are read together: a read checks the entry's checksum, so
+// one each would read it over and over.
 func (g *Group) readLog(refs []ref, visit func(c ref, b []byte) error) error {
 	for len(refs) > 0 {
 		n, size := joint(refs)
@@ -82,7 +84,8 @@ func (g *Group) readLog(refs []ref, visit func(c ref, b []byte) error) error {
 	return nil
 }
 
-// joint is how many of the first contents are read together, and the bytes from the first's begin to the last's end.
+// joint is how many of the first contents are read together, and the bytes from the first's begin
+// to the last's end.
 func joint(refs []ref) (n, size int) {
 	first := refs[0].loc
 	size = int(refs[0].size)
@@ -110,9 +113,10 @@ var (
 	errAbandoned  = errors.New("stopped moving messages out of the log: a snapshot is being installed, or the store is closed")
 )
 
-// Evacuate copies the live contents of entries below `to` (and not yet moved) out of the log in the background. done is
-// called when the copies are on disk; from then on the machine reads none of it from the log. Errors: an entry that is not
-// applied yet, an evacuation under way, the log's own; nothing is changed then. The log must keep the entries until done.
+// Evacuate copies the live contents of entries below `to` (and not yet moved) out of the log in the
+// background. done is called when the copies are on disk; from then on the machine reads none of it
+// from the log. Errors: an entry that is not applied yet, an evacuation under way, the log's own;
+// nothing is changed then. The log must keep the entries until done.
 func (g *Group) Evacuate(_, to uint64, done func(error)) {
 	g.settle()
 	switch at := g.where.Load(); {
@@ -120,7 +124,8 @@ func (g *Group) Evacuate(_, to uint64, done func(error)) {
 		done(nil)
 		return
 	case to > g.applied.index+1:
-		done(fmt.Errorf("group %d: cannot move the messages of entries up to %d out of the log: only %d are applied", g.id, to-1, g.applied.index))
+		done(fmt.Errorf("group %d: cannot move the messages of entries up to %d out of the log: only %d are applied",
+			g.id, to-1, g.applied.index))
 		return
 	case g.evac != nil:
 		done(fmt.Errorf("group %d: %w", g.id, errEvacuating))
@@ -150,7 +155,8 @@ func (g *Group) evacuate(e *evacuation) error {
 		g.where.Store(&at)
 		return nil
 	}
-	// What was copied so far is not to stay: by the next try some of it may be settled, and nothing would delete it.
+	// What was copied so far is not to stay: by the next try some of it may be settled, and nothing
+	// would delete it.
 	b := g.db.p.NewBatch()
 	defer b.Close()
 	b.DeleteRange(contentKey(g.id, at.generation, firstLoc(at.floor)), contentKey(g.id, at.generation, firstLoc(e.to)), nil)
@@ -192,7 +198,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	return nil
 }
 
-// settle takes note of an evacuation that has finished: from here on the machine reports the contents' last uses.
+// settle takes note of an evacuation that has finished: from here on the machine reports the
+// contents' last uses.
 func (g *Group) settle() {
 	e := g.evac
 	if e == nil {
@@ -230,7 +237,8 @@ func (g *Group) abandon() {
 	}
 }
 
-// resumeEvacuation finds, at boot, an evacuation whose copies were on disk but whose leftovers were not yet deleted.
+// resumeEvacuation finds, at boot, an evacuation whose copies were on disk but whose leftovers were
+// not yet deleted.
 func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 	if swept >= floor {
 		return nil
@@ -254,8 +262,8 @@ func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 	return nil
 }
 
-// sweepOrphans deletes, at boot, the copies of an evacuation that a crash cut short, and what was staged in part or is of
-// no use any more.
+// sweepOrphans deletes, at boot, the copies of an evacuation that a crash cut short, and what was
+// staged in part or is of no use any more.
 func (g *Group) sweepOrphans(state stateMeta, floor uint64) error {
 	b := g.db.p.NewBatch()
 	defer b.Close()

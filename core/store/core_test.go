@@ -107,7 +107,10 @@ func (b *broker) setUp() {
 	b.do(&entry.Attach{Vhost: "/", Connection: "test"})
 	b.do(&entry.ChannelOpen{Ref: channelOne})
 	for i, q := range brokerQueues {
-		dead := message.Table{{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: brokerQueues[(i+1)%len(brokerQueues)]}}
+		dead := message.Table{
+			{Key: "x-dead-letter-exchange", Value: ""},
+			{Key: "x-dead-letter-routing-key", Value: brokerQueues[(i+1)%len(brokerQueues)]},
+		}
 		b.do(&entry.QueueDeclare{Ref: channelOne, Name: q, Arguments: message.AppendTable(nil, dead)},
 			&entry.QueueBind{Binding: entry.Binding{Ref: channelOne, Source: "amq.fanout", Destination: q}})
 	}
@@ -318,7 +321,8 @@ func TestCoreMachineTravelsBySnapshot(t *testing.T) {
 	to.allIntact()
 }
 
-// What is consumed of a backlog is still in the row of its first chunk, and its content may have been moved out of the log and be gone.
+// What is consumed of a backlog is still in the row of its first chunk, and its content may have
+// been moved out of the log and be gone.
 func TestASnapshotOfAHalfConsumedBacklogNeedsNothingThatIsGone(t *testing.T) {
 	source := newBroker(t, vfs.NewMem())
 	source.setUp()
@@ -349,8 +353,8 @@ func TestASnapshotOfAHalfConsumedBacklogNeedsNothingThatIsGone(t *testing.T) {
 	}
 }
 
-// BenchmarkCheckpoint is a checkpoint of 10,000 changed messages at the head and the tail of a backlog: its cost must
-// not depend on the backlog.
+// BenchmarkCheckpoint is a checkpoint of 10,000 changed messages at the head and the tail of a
+// backlog: its cost must not depend on the backlog.
 func BenchmarkCheckpoint(bench *testing.B) {
 	for _, backlog := range []int{100_000, 1_000_000} {
 		bench.Run(fmt.Sprintf("ready=%d", backlog), func(bench *testing.B) { benchCheckpoint(bench, backlog) })

@@ -22,7 +22,8 @@ type crash struct {
 	name    string
 }
 
-// crasher is a file system that keeps clones of itself as power cuts would have left it, cut before some of its writes.
+// crasher is a file system that keeps clones of itself as power cuts would have left it, cut before
+// some of its writes.
 type crasher struct {
 	mem     *vfs.MemFS
 	percent int // of unsynced data that survives
@@ -149,7 +150,8 @@ func busy(r *rig) {
 	r.g.awaitJob()
 }
 
-// recovers checks that what a crash left is a state that was, with all that was promised, and goes on from there.
+// recovers checks that what a crash left is a state that was, with all that was promised, and goes
+// on from there.
 func recovers(t *testing.T, k crash) {
 	t.Helper()
 	r := revive(t, k)

@@ -68,8 +68,9 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.b.String(), text)
 }
 
-// TestADamagedBlockIsAnErrorForItsReaderAlone: of two contents that were moved out of the log one cannot be read any more. The other can,
-// checkpoints go on, compactions that meet the damage end nothing, and the file is named once.
+// TestADamagedBlockIsAnErrorForItsReaderAlone: of two contents that were moved out of the log one
+// cannot be read any more. The other can, checkpoints go on, compactions that meet the damage end
+// nothing, and the file is named once.
 func TestADamagedBlockIsAnErrorForItsReaderAlone(t *testing.T) {
 	log := new(lines)
 	r := &rig{t: t, fs: vfs.NewMem(), log: newToyLog(), rng: newRNG(1)}
@@ -114,7 +115,8 @@ func TestADamagedBlockIsAnErrorForItsReaderAlone(t *testing.T) {
 	r.close()
 }
 
-// TestAStoreWithADamagedRowIsNotStudied: whoever looks at a stopped node gets an error, and may try another image.
+// TestAStoreWithADamagedRowIsNotStudied: whoever looks at a stopped node gets an error, and may try
+// another image.
 func TestAStoreWithADamagedRowIsNotStudied(t *testing.T) {
 	b, _ := newSourceBroker(t)
 	b.checkpoint()

@@ -20,17 +20,19 @@ var ErrClosed = errors.New("store is closed")
 // Options configure a DB. The zero value works.
 type Options struct {
 	Logger *slog.Logger // nil is quiet
-	// Fatal is called once, with the first failure to write: the process has to end, since what the machine believes to be
-	// on disk may not be. It may be called with Pebble's locks held: it must not call the store. nil panics.
+	// Fatal is called once, with the first failure to write: the process has to end, since what the
+	// machine believes to be on disk may not be. It may be called with Pebble's locks held: it must
+	// not call the store. nil panics.
 	Fatal func(error)
-	// NoSpace is told of calls for which there was no room, or no file descriptor, again and again until there is: they wait, so
-	// a checkpoint is merely late. May be nil, must not call the store.
+	// NoSpace is told of calls for which there was no room, or no file descriptor, again and again
+	// until there is: they wait, so a checkpoint is merely late. May be nil, must not call the store.
 	NoSpace func(error)
 	Metrics Metrics
 	// SyncLog returns when every applied entry is on disk. It is called before checkpoints are
 	// written. nil if entries are applied only after their sync.
 	SyncLog func() error
-	// Wanted is called when somebody wants to read messages of a stream that this node lacks: Group.Lacking. May be nil; must not block.
+	// Wanted is called when somebody wants to read messages of a stream that this node lacks:
+	// Group.Lacking. May be nil; must not block.
 	Wanted  func()
 	Streams string // folder for the files of streams; the store's with "-streams" behind it
 	Linked  bool   // that folder was made by LinkStreams
@@ -146,8 +148,8 @@ func (d *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 	}
 }
 
-// Close waits for what is being written and closes. The groups must have no snapshot open and their apply goroutines
-// must have ended. What was applied after the last checkpoint is not written.
+// Close waits for what is being written and closes. The groups must have no snapshot open and their
+// apply goroutines must have ended. What was applied after the last checkpoint is not written.
 func (d *DB) Close() error {
 	close(d.closing)
 	d.mu.Lock()
@@ -199,8 +201,9 @@ func (d *DB) apply(b *pebble.Batch) error {
 	return nil
 }
 
-// flush puts everything committed so far on disk. Memory tables go to disk in the order in which they were filled, and a
-// batch is never split between two, so at any moment the disk holds a prefix of the batches.
+// flush puts everything committed so far on disk. Memory tables go to disk in the order in which
+// they were filled, and a batch is never split between two, so at any moment the disk holds a
+// prefix of the batches.
 func (d *DB) flush() error {
 	if err := d.hasFailed(); err != nil {
 		return err

@@ -11,13 +11,15 @@ import (
 // damaged is the remedy in errors of what cannot be read.
 const damaged = "the store is damaged: replace this node, or restore its data directory"
 
-// damagePause is how long whoever met damage waits. Pebble begins a compaction that failed over it again at once.
+// damagePause is how long whoever met damage waits. Pebble begins a compaction that failed over it
+// again at once.
 const damagePause = time.Second
 
 var errFullAtClose = errors.New("the disk was full at shutdown, so the last checkpoint was not written; the next start replays the log")
 
-// damageFound takes note of a block that is not what was written. Whoever read it gets the error, and everything else goes on: by default
-// Pebble would end the process, and again whenever somebody reads the block. It is called by the reader, without Pebble's locks.
+// damageFound takes note of a block that is not what was written. Whoever read it gets the error,
+// and everything else goes on: by default Pebble would end the process, and again whenever somebody
+// reads the block. It is called by the reader, without Pebble's locks.
 func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.mu.Lock()
 	told := d.damaged[at.Path]
@@ -30,10 +32,12 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.pause(damagePause)
 }
 
-// IsDamage says whether err means that something on disk is not what was written. Reading it again is of no use, another copy may be.
+// IsDamage says whether err means that something on disk is not what was written. Reading it again
+// is of no use, another copy may be.
 func IsDamage(err error) bool { return pebble.IsCorruptionError(err) }
 
-// explained adds the remedy to why something could not be read, and the damaged file, if there is one.
+// explained adds the remedy to why something could not be read, and the damaged file, if there is
+// one.
 func explained(err error) error {
 	if errors.Is(err, pebble.ErrNotFound) {
 		return err
@@ -44,8 +48,9 @@ func explained(err error) error {
 	return fmt.Errorf("%w; %s", err, damaged)
 }
 
-// backgroundError takes what Pebble's own goroutines failed with. What failed for a shortage or over damage Pebble tries again by itself:
-// a flush or a compaction writes new files each time, so not even a failed sync has lost anything.
+// backgroundError takes what Pebble's own goroutines failed with. What failed for a shortage or
+// over damage Pebble tries again by itself: a flush or a compaction writes new files each time, so
+// not even a failed sync has lost anything.
 func (d *DB) backgroundError(err error) {
 	short := shortage(err)
 	switch {

@@ -58,8 +58,8 @@ func TestFailedWriteIsFatalOnceAndTheCheckpointSaysSo(t *testing.T) {
 	}
 }
 
-// short is a file system on which calls that change files whose name says what fail with err, while it is on. Used-up file descriptors
-// fail whatever opens a file, and nothing else.
+// short is a file system on which calls that change files whose name says what fail with err, while
+// it is on. Used-up file descriptors fail whatever opens a file, and nothing else.
 type short struct {
 	vfs.FS
 	on   atomic.Bool
@@ -109,7 +109,8 @@ func fill(t *testing.T, f *short) (r *rig, done chan error) {
 
 func TestAShortageDelaysTheCheckpointAndIsNotFatal(t *testing.T) {
 	for _, f := range []*short{
-		newShort("", syscall.ENOSPC), newShort("MANIFEST", syscall.ENOSPC), newShort("", syscall.EDQUOT), newShort("MANIFEST", syscall.EDQUOT),
+		newShort("", syscall.ENOSPC), newShort("MANIFEST", syscall.ENOSPC),
+		newShort("", syscall.EDQUOT), newShort("MANIFEST", syscall.EDQUOT),
 		newShort("", syscall.EMFILE), newShort("", syscall.ENFILE), newShort(".sst", syscall.EMFILE),
 	} {
 		r, done := fill(t, f)

@@ -20,7 +20,8 @@ import (
 // go test ./core/store -run FaultOfTheDisk -v -timeout 40m -args -faults
 var allFaults = flag.Bool("faults", false, "have each call of a store's life fail in every way, not some calls in one way each")
 
-// ways are what Linux's man pages have a call fail with, but for what only a mistake in the call brings about.
+// ways are what Linux's man pages have a call fail with, but for what only a mistake in the call
+// brings about.
 var ways = map[errorfs.OpKind][]syscall.Errno{
 	errorfs.OpCreate:          {syscall.ENOSPC, syscall.EMFILE, syscall.EIO, syscall.EDQUOT, syscall.ENFILE, syscall.ENOMEM, syscall.EROFS},
 	errorfs.OpOpen:            {syscall.EMFILE, syscall.EIO, syscall.ENFILE, syscall.ENOMEM},
@@ -45,7 +46,8 @@ var ways = map[errorfs.OpKind][]syscall.Errno{
 	errorfs.OpFileStat:        {syscall.ENOMEM, syscall.EIO},
 }
 
-// faulted is a store's life on a disk on which one call fails. The log, which is the toy's, loses nothing.
+// faulted is a store's life on a disk on which one call fails. The log, which is the toy's, loses
+// nothing.
 type faulted struct {
 	*rig
 	disk    *pagecache.Disk
@@ -126,7 +128,8 @@ func (f *faulted) lives(snapshot []byte) error {
 	return err
 }
 
-// suffers is a life with a fault, a second life where that ended the first, and a power cut. It answers whether the fault came.
+// suffers is a life with a fault, a second life where that ended the first, and a power cut. It
+// answers whether the fault came.
 func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way syscall.Errno, keep int) (met bool) {
 	t.Helper()
 	f := &faulted{rig: &rig{t: t, log: newToyLog(), rng: newRNG(uint64(nth))}, disk: pagecache.New(uint64(nth))}
@@ -151,7 +154,12 @@ func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way 
 		}
 		f.disk = f.disk.Restart()
 	}
-	recovers(t, crash{name: fmt.Sprintf("%v %d fails with %v, %d%% kept", kind, nth, way, keep), fs: f.disk.Cut(), durable: f.durable, log: f.log})
+	recovers(t, crash{
+		name:    fmt.Sprintf("%v %d fails with %v, %d%% kept", kind, nth, way, keep),
+		fs:      f.disk.Cut(),
+		durable: f.durable,
+		log:     f.log,
+	})
 	return seen.Load() >= nth
 }
 
@@ -163,8 +171,9 @@ func step(nth int64) int64 {
 	return 1 + nth/3
 }
 
-// TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether lets each call to the file system in a store's life fail once. The store goes on,
-// or is opened again by the next process, with the pages that the last one left; then the machine loses its power.
+// TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether lets each call to the file system in a
+// store's life fail once. The store goes on, or is opened again by the next process, with the pages
+// that the last one left; then the machine loses its power.
 func TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether(t *testing.T) {
 	source := newRig(t, vfs.NewMem(), 7)
 	source.random(30, 60)

@@ -69,8 +69,12 @@ func (g *Group) muted() bool { return g.fx.Node != g.o.Node }
 func (g *Group) takeOver() {
 	if f := g.fed.Load(); f != nil && f.Active && !g.muted() {
 		g.emit()
-		g.changeFed(func(f *Fed) { f.Active, f.Summary = false, nil })
-		g.fx.Linked, g.fx.Rebound = true, true
+		g.changeFed(func(f *Fed) {
+			f.Active = false
+			f.Summary = nil
+		})
+		g.fx.Linked = true
+		g.fx.Rebound = true
 	}
 }
 

@@ -15,8 +15,14 @@ func TestEmittedNeverExceedsApplied(t *testing.T) {
 		do   func()
 	}{
 		{"entries", func() { r.random(30, 50) }},
-		{"a restart", func() { r.random(10, 50); r.reopen() }},
-		{"a snapshot", func() { r.must(r.stage(source.stream())); r.must(r.g.Install(index, term)) }},
+		{"a restart", func() {
+			r.random(10, 50)
+			r.reopen()
+		}},
+		{"a snapshot", func() {
+			r.must(r.stage(source.stream()))
+			r.must(r.g.Install(index, term))
+		}},
 		{"vacating at an earlier entry", func() { r.must(r.g.Vacate(1, 1)) }},
 	} {
 		step.do()

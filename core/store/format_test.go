@@ -8,8 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestPebblesFormatIsRaisedByUsAlone: a newer Pebble is not to make folders that the version before cannot open. Format 24 is what the
-// first release wrote. Before the number is changed, read what format says.
+// TestPebblesFormatIsRaisedByUsAlone: a newer Pebble is not to make folders that the version before
+// cannot open. Format 24 is what the first release wrote. Before the number is changed, read what
+// format says.
 func TestPebblesFormatIsRaisedByUsAlone(t *testing.T) {
 	const released = 24
 	r := newRig(t, vfs.NewMem(), 1)

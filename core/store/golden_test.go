@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Keys, and the facts about a group, of which state begins with the number. What rows hold is package core's.
+// Keys, and the facts about a group, of which state begins with the number. What rows hold is
+// package core's.
 func TestTheStoreLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	say := func(what string, b []byte) { fmt.Fprintf(&now, "%d %s %x\n", formatVersion, what, b) }

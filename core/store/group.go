@@ -26,7 +26,8 @@ type GroupOptions struct {
 	// Pinned visits contents that must stay readable even if the state no longer refers to them.
 	// It is called in the apply goroutine. May be nil.
 	Pinned func(group uint64, visit func(loc message.Loc, size uint32))
-	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any goroutine.
+	// ReadEntry reads size bytes at offset of the data of the log's entry index. Safe from any
+	// goroutine.
 	ReadEntry func(index uint64, offset, size int) ([]byte, error)
 	// Checksum returns the CRC32C of an entry's data, if the log has it. May be nil.
 	Checksum func(index, term uint64) (crc uint32, known bool)
@@ -153,7 +154,8 @@ func (g *Group) after(index, term uint64, data []byte) mark {
 	return g.applied.next(index, term, data)
 }
 
-// Apply applies the committed entry index, which must be the one after Applied. An error stops the group.
+// Apply applies the committed entry index, which must be the one after Applied. An error stops the
+// group.
 func (g *Group) Apply(index, term uint64, data []byte) error {
 	if index != g.applied.index+1 {
 		return fmt.Errorf("group %d: entry %d cannot be applied after entry %d", g.id, index, g.applied.index)
@@ -234,9 +236,15 @@ func (g *Group) emit() {
 
 // resetEffects clears the effects, which releases the entries that they point into.
 func (g *Group) resetEffects() {
-	g.fx.Linked, g.fx.Unread, g.fx.Rebound, g.fx.Events, g.fx.Taps, g.fx.Grown = false, false, false, nil, nil, nil
+	g.fx.Linked = false
+	g.fx.Unread = false
+	g.fx.Rebound = false
+	g.fx.Events = nil
+	g.fx.Taps = nil
+	g.fx.Grown = nil
 	clear(g.fx.Steps)
-	g.fx.Steps, g.fx.StepsOver = g.fx.Steps[:0], 0
+	g.fx.Steps = g.fx.Steps[:0]
+	g.fx.StepsOver = 0
 	if cap(g.fx.List) > effectsKept {
 		g.fx.List = nil
 		return
@@ -293,8 +301,8 @@ func (g *Group) Conf() []byte {
 	return g.conf
 }
 
-// View runs f between two entries; f may only read, and the group applies nothing while it runs. f must not call the
-// group. Safe from any goroutine.
+// View runs f between two entries; f may only read, and the group applies nothing while it runs. f
+// must not call the group. Safe from any goroutine.
 func (g *Group) View(f func(*core.Machine)) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()

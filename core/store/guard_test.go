@@ -13,7 +13,9 @@ import (
 // Otherwise readers of a stream would get the messages of later entries in the run without waiting.
 func TestAGuardIsReportedBeforeTheNextEntryIsApplied(t *testing.T) {
 	b := newBroker(t, vfs.NewMem())
-	data := coretest.Entry(1, entry.Batch{Commands: encode(&entry.LevelRaise{Level: entry.LevelGuards}, &entry.LinkGuard{Guard: entry.Guard{Number: 1}})})
+	data := coretest.Entry(1, entry.Batch{
+		Commands: encode(&entry.LevelRaise{Level: entry.LevelGuards}, &entry.LinkGuard{Guard: entry.Guard{Number: 1}}),
+	})
 	b.must(b.g.Apply(b.log.append(data), 1, data))
 	if !slices.ContainsFunc(b.fx, setsGuard) {
 		t.Errorf("the effects before the end of the run are %+v", b.fx)

@@ -9,8 +9,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Image makes a store of its own in dir, which must not be there: the same files, by hard links. It has of each group the
-// checkpoint that is the newest on disk, or a newer one. Safe from any goroutine.
+// Image makes a store of its own in dir, which must not be there: the same files, by hard links. It
+// has of each group the checkpoint that is the newest on disk, or a newer one. Safe from any
+// goroutine.
 func (d *DB) Image(dir string) error {
 	if err := d.p.Checkpoint(dir); err != nil {
 		return fmt.Errorf("creating a copy of the store in %s: %w", dir, err)
@@ -18,8 +19,8 @@ func (d *DB) Image(dir string) error {
 	return nil
 }
 
-// CopyImage makes the store in dir to from the one in dir from, which no process has open: tables, which never change, are
-// linked.
+// CopyImage makes the store in dir to from the one in dir from, which no process has open: tables,
+// which never change, are linked.
 func CopyImage(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if err == nil {
@@ -29,7 +30,8 @@ func CopyImage(fs vfs.FS, from, to string) error {
 		if err != nil {
 			break
 		}
-		a, b := fs.PathJoin(from, name), fs.PathJoin(to, name)
+		a := fs.PathJoin(from, name)
+		b := fs.PathJoin(to, name)
 		switch filepath.Ext(name) {
 		case ".sst", ".blob":
 			err = vfs.LinkOrCopy(fs, a, b)
@@ -45,7 +47,8 @@ func CopyImage(fs vfs.FS, from, to string) error {
 	return nil
 }
 
-// LinkStreams makes the folder to of streams' files, for a store that is opened with Options.Linked, from the one in from, which stays as it is.
+// LinkStreams makes the folder to of streams' files, for a store that is opened with
+// Options.Linked, from the one in from, which stays as it is.
 func LinkStreams(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if errors.Is(err, os.ErrNotExist) {
@@ -58,7 +61,8 @@ func LinkStreams(fs vfs.FS, from, to string) error {
 		if err != nil {
 			break
 		}
-		a, b := fs.PathJoin(from, name), fs.PathJoin(to, name)
+		a := fs.PathJoin(from, name)
+		b := fs.PathJoin(to, name)
 		info, e := fs.Stat(a)
 		switch {
 		case e != nil:
@@ -72,8 +76,9 @@ func LinkStreams(fs vfs.FS, from, to string) error {
 	return err
 }
 
-// Checkpointed answers up to which entry of each of the groups the store in dir has the state, and changes nothing there. It is
-// for a store that no process has open. Errors: no store there, or one that Open would refuse.
+// Checkpointed answers up to which entry of each of the groups the store in dir has the state, and
+// changes nothing there. It is for a store that no process has open. Errors: no store there, or one
+// that Open would refuse.
 func Checkpointed(fs vfs.FS, dir string, groups []uint64) (at map[uint64]uint64, err error) {
 	p, err := toStudy(fs, dir)
 	if err != nil {

@@ -31,8 +31,8 @@ func (b *broker) wind(dir string, to uint64) *Group {
 	return g
 }
 
-// TestAnImageAndTheLogLeadToAnyLaterState: what the store goes on with changes nothing of it, and a snapshot of the state
-// that it is brought to is the one that was cut there at the time.
+// TestAnImageAndTheLogLeadToAnyLaterState: what the store goes on with changes nothing of it, and a
+// snapshot of the state that it is brought to is the one that was cut there at the time.
 func TestAnImageAndTheLogLeadToAnyLaterState(t *testing.T) {
 	b, live := newSourceBroker(t)
 	b.checkpoint()

@@ -13,9 +13,9 @@ import (
 
 var errStaging = errors.New("a snapshot is being staged or installed")
 
-// Stage reads a snapshot's bytes from r up to its end and keeps them aside, on disk, in place of any staged before;
-// nothing changes yet. Errors: ErrSnapshot, ctx's, r's; nothing is staged then. r is read ahead of the snapshot's end.
-// Safe from any goroutine, one at a time.
+// Stage reads a snapshot's bytes from r up to its end and keeps them aside, on disk, in place of
+// any staged before; nothing changes yet. Errors: ErrSnapshot, ctx's, r's; nothing is staged then.
+// r is read ahead of the snapshot's end. Safe from any goroutine, one at a time.
 func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, conf []byte, err error) {
 	if !g.staging.TryLock() {
 		return 0, 0, nil, fmt.Errorf("group %d: %w", g.id, errStaging)
@@ -25,8 +25,8 @@ func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, con
 	return state.index, state.term, state.conf, err
 }
 
-// stage is Stage, or with a conf for Seed: that is then the membership, and the snapshot's local facts stay out. The
-// group's staging is held.
+// stage is Stage, or with a conf for Seed: that is then the membership, and the snapshot's local
+// facts stay out. The group's staging is held.
 func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta, error) {
 	s := &stager{g: g, generation: g.where.Load().generation + 1, seeds: conf != nil, out: bulk{db: g.db, b: g.db.p.NewBatch()}}
 	defer func() { s.out.close() }()
@@ -46,9 +46,10 @@ func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta,
 	return state, nil
 }
 
-// Seed makes another cluster's snapshot, read from r, the state of a group that has none yet: with the membership conf, and
-// without what only that cluster knows of itself. It is on disk when it returns. Errors: as Stage; a group that has a
-// state of its own. A seed that failed, or was broken off by a crash, left the group empty.
+// Seed makes another cluster's snapshot, read from r, the state of a group that has none yet: with
+// the membership conf, and without what only that cluster knows of itself. It is on disk when it
+// returns. Errors: as Stage; a group that has a state of its own. A seed that failed, or was broken
+// off by a crash, left the group empty.
 func (g *Group) Seed(ctx context.Context, r io.Reader, conf []byte) error {
 	if index, _ := g.Applied(); index > 0 {
 		return fmt.Errorf("group %d: cannot install an initial snapshot: it already has data, up to entry %d", g.id, index)
@@ -138,7 +139,8 @@ func (s *stager) next(kind byte, b []byte) error {
 		return s.rowPiece(b)
 	case frameRow:
 		if len(s.rowPieces) > 0 {
-			b, s.rowPieces = append(s.rowPieces, b...), nil
+			b = append(s.rowPieces, b...)
+			s.rowPieces = nil
 		}
 		return s.row(b)
 	case frameContent:
@@ -192,7 +194,8 @@ func (s *stager) row(b []byte) error {
 	return s.out.set(append(rowPrefix(s.g.id, s.generation), key...), value)
 }
 
-// rowBytesMax bounds a row that comes in pieces: an open transaction of an older version may be large.
+// rowBytesMax bounds a row that comes in pieces: an open transaction of an older version may be
+// large.
 const rowBytesMax = 2<<30 - 2*frameBytesMax
 
 func (s *stager) rowPiece(b []byte) error {
@@ -216,7 +219,8 @@ func (s *stager) content(b []byte) error {
 	if len(b) < 8 {
 		return fmt.Errorf("%w: a content of %d bytes", ErrSnapshot, len(b))
 	}
-	loc, b := message.Loc(binary.BigEndian.Uint64(b)), b[8:]
+	loc := message.Loc(binary.BigEndian.Uint64(b))
+	b = b[8:]
 	if len(s.refs) == 0 || s.refs[0].loc != loc || int(s.refs[0].size) != len(b) {
 		return fmt.Errorf("%w: the content at entry %d offset %d is not the one that its rows refer to",
 			ErrSnapshot, loc.Index(), loc.Offset())
@@ -229,7 +233,8 @@ func (s *stager) content(b []byte) error {
 	return s.out.set(contentKey(s.g.id, s.generation, loc), b)
 }
 
-// piecesMax bounds what is put together: a block with the largest message, and what comes before it.
+// piecesMax bounds what is put together: a block with the largest message, and what comes before
+// it.
 const piecesMax = 256 << 20
 
 func (s *stager) piece(b []byte) error {
@@ -245,7 +250,9 @@ func (s *stager) blocks(b []byte) error {
 	if !s.seeds || len(b) < 9 {
 		return fmt.Errorf("%w: unexpected stream messages", ErrSnapshot)
 	}
-	stream, begins, blocks := binary.BigEndian.Uint64(b), b[8] == 1, b[9:]
+	stream := binary.BigEndian.Uint64(b)
+	begins := b[8] == 1
+	blocks := b[9:]
 	if len(s.pieces) > 0 {
 		if err := s.piece(blocks); err != nil {
 			return err
@@ -262,7 +269,8 @@ func (s *stager) blocks(b []byte) error {
 
 func (s *stager) end(counts []byte) error {
 	s.startContents()
-	rows, contents := binary.BigEndian.Uint64(counts), binary.BigEndian.Uint64(counts[8:])
+	rows := binary.BigEndian.Uint64(counts)
+	contents := binary.BigEndian.Uint64(counts[8:])
 	if rows != s.rows || contents != s.contents || len(s.refs) > 0 {
 		return fmt.Errorf("%w: received %d rows and %d messages, with %d messages missing; expected %d and %d",
 			ErrSnapshot, s.rows, s.contents, len(s.refs), rows, contents)
@@ -270,9 +278,10 @@ func (s *stager) end(counts []byte) error {
 	return nil
 }
 
-// Install makes the staged snapshot at index and term the state, on disk when it returns; effects not yet handed on are
-// dropped. Nothing to do if the state is at index or beyond. An error leaves the state as it was. For a moment the old
-// machine and the new one are both in memory. Idempotent: after a crash it is called again.
+// Install makes the staged snapshot at index and term the state, on disk when it returns; effects
+// not yet handed on are dropped. Nothing to do if the state is at index or beyond. An error leaves
+// the state as it was. For a moment the old machine and the new one are both in memory. Idempotent:
+// after a crash it is called again.
 func (g *Group) Install(index, term uint64) error {
 	if index <= g.applied.index {
 		return nil
@@ -301,7 +310,8 @@ func (g *Group) Install(index, term uint64) error {
 	return nil
 }
 
-// adopt makes the staged generation the current one, on disk, in one step. Its contents are all in Pebble.
+// adopt makes the staged generation the current one, on disk, in one step. Its contents are all in
+// Pebble.
 func (g *Group) adopt(state stateMeta) error {
 	b := g.db.p.NewBatch()
 	defer b.Close()
@@ -337,8 +347,13 @@ func (g *Group) become(m machine, state stateMeta) {
 	if err := g.expectStreams(); err != nil {
 		g.db.fail(err)
 	}
-	g.evac, g.prepared = nil, prepared{}
-	g.fx.List, g.fx.Linked, g.fx.Steps, g.fx.Events, g.fx.Taps = nil, true, nil, nil, nil
+	g.evac = nil
+	g.prepared = prepared{}
+	g.fx.List = nil
+	g.fx.Linked = true
+	g.fx.Steps = nil
+	g.fx.Events = nil
+	g.fx.Taps = nil
 	g.resetFeeds()
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.marks.Lock()

@@ -15,8 +15,8 @@ import (
 // keeper writes what the machine says of streams into files. It belongs to the apply goroutine.
 type keeper struct {
 	set *streams.Set
-	// Contents of older entries that have gone into files: the log keeps them until those are on disk, for a restart applies the
-	// entries once more.
+	// Contents of older entries that have gone into files: the log keeps them until those are on disk,
+	// for a restart applies the entries once more.
 	older []older
 
 	data   []byte         // of the entry at hand
@@ -116,7 +116,8 @@ func (g *Group) keepOne(index uint64, x *core.Kept) error {
 	return nil
 }
 
-// appendKept appends a message as readers get it: whole, with what the broker adds. Of one that cannot be read nothing is left.
+// appendKept appends a message as readers get it: whole, with what the broker adds. Of one that
+// cannot be read nothing is left.
 func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 	k := &g.kept
 	record, err := x.Record, error(nil)
@@ -152,7 +153,8 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 	return append(dst, r.Body...)
 }
 
-// olderContent reads what an entry has brought. The log has to keep one before that at hand for a while longer.
+// olderContent reads what an entry has brought. The log has to keep one before that at hand for a
+// while longer.
 func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 	if at := c.loc.Offset(); c.loc.Index() == index {
 		return g.kept.data[at : at+int(c.size)], nil
@@ -187,5 +189,6 @@ func (g *Group) Read(stream, offset uint64, since int64) *streams.Reader {
 	return g.kept.set.Stream(stream).Read(offset, since)
 }
 
-// Files are what this node has of the group's streams, for those who complete it and for other nodes. Safe from any goroutine.
+// Files are what this node has of the group's streams, for those who complete it and for other
+// nodes. Safe from any goroutine.
 func (g *Group) Files() *streams.Set { return g.kept.set }

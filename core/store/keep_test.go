@@ -18,7 +18,8 @@ func newStreams(t testing.TB, fs vfs.FS) *broker {
 	b := &broker{t: t, fs: fs, dir: "store", log: newToyLog()}
 	b.open()
 	t.Cleanup(func() { b.close() })
-	b.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"}, &entry.LevelRaise{Level: entry.LevelStreams}))
+	b.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"},
+		&entry.LevelRaise{Level: entry.LevelStreams}))
 	b.do(&entry.Attach{Vhost: "/", Connection: "test"})
 	b.do(&entry.ChannelOpen{Ref: channelOne})
 	b.do(&entry.ChannelOpen{Ref: channelTwo}, &entry.TxSelect{Ref: channelTwo})
@@ -47,7 +48,8 @@ func (b *broker) bodies() (list []string) {
 			b.must(message.ParseRecord(m.Record, &x))
 			headers, err := message.PropertiesHeaders(x.Properties)
 			b.must(err)
-			if at, _ := headers.Get(message.HeaderOffset); at != int64(len(list)) || m.Offset != uint64(len(list)) || x.BodySize != uint64(len(x.Body)) {
+			if at, _ := headers.Get(message.HeaderOffset); at != int64(len(list)) ||
+				m.Offset != uint64(len(list)) || x.BodySize != uint64(len(x.Body)) {
 				b.t.Fatalf("message %d says that it is %v, of %d bytes, and has %d", len(list), at, x.BodySize, len(x.Body))
 			}
 			list = append(list, string(x.Body))
@@ -70,7 +72,12 @@ func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testi
 			if rng.IntN(2) == 0 {
 				b.checkpoint()
 			}
-			r := message.Record{Form: message.FormAMQP091, RoutingKey: []byte("s"), Properties: []byte{0, 0}, BodySize: uint64(6 + len(body))}
+			r := message.Record{
+				Form:       message.FormAMQP091,
+				RoutingKey: []byte("s"),
+				Properties: []byte{0, 0},
+				BodySize:   uint64(6 + len(body)),
+			}
 			b.do(&entry.Publish{Ref: channelOne, Fragmented: true, Record: append(message.AppendRecord(nil, &r), body...)})
 			want = append(want, "piece "+body)
 		case 1:
@@ -111,7 +118,8 @@ func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testi
 	}
 }
 
-// TestASeedHasTheMessagesOfStreams: it makes a standby, a former source that is wound back, and what is restored of a backup.
+// TestASeedHasTheMessagesOfStreams: it makes a standby, a former source that is wound back, and
+// what is restored of a backup.
 func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	source := newStreams(t, vfs.NewMem())
 	for i := range 200 {
@@ -148,7 +156,8 @@ func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	}
 }
 
-// TestAnEntryOfRaftsOwnWritesNothing: one comes with each election, behind an entry that may have been for a stream.
+// TestAnEntryOfRaftsOwnWritesNothing: one comes with each election, behind an entry that may have
+// been for a stream.
 func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 	b := newStreams(t, vfs.NewMem())
 	var want []string
@@ -177,7 +186,8 @@ func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 	}
 }
 
-// TestACopyThatGoesOnWritesToFilesOfItsOwn: a former source is wound back in a copy, and its own folder stays as it is.
+// TestACopyThatGoesOnWritesToFilesOfItsOwn: a former source is wound back in a copy, and its own
+// folder stays as it is.
 func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
 	mem := vfs.NewMem()
 	b := newStreams(t, mem)
@@ -203,7 +213,8 @@ func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
 	}
 }
 
-// letGo drops what a node would of its log: entries that a restart does not need, and in which nothing is live.
+// letGo drops what a node would of its log: entries that a restart does not need, and in which
+// nothing is live.
 func (b *broker) letGo() {
 	first, _ := b.log.bounds()
 	durable, _ := b.g.Durable()

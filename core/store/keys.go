@@ -13,8 +13,9 @@ import (
 //	d <generation> c <loc>   a content that was moved out of the log
 //	s <stream> <offset>      a file with messages of a stream, on this node's disk
 //
-// All of a group's data carries a generation. A snapshot is staged under the next one, and installing it is a change of
-// the current generation in one row: atomic and repeatable at any size.
+// All of a group's data carries a generation. A snapshot is staged under the next one, and
+// installing it is a change of the current generation in one row: atomic and repeatable at any
+// size.
 const (
 	familyMeta  = 'm'
 	familyData  = 'd'

@@ -31,7 +31,12 @@ func (b *broker) replay(source *broker) {
 			break
 		}
 		inner := source.log.entries[at+1]
-		data := entry.AppendReplay(nil, &entry.Replay{Source: l.Source, Group: brokerGroup, Position: l.Position.Next(term, inner), Inner: inner})
+		data := entry.AppendReplay(nil, &entry.Replay{
+			Source:   l.Source,
+			Group:    brokerGroup,
+			Position: l.Position.Next(term, inner),
+			Inner:    inner,
+		})
 		i := b.log.append(data)
 		b.must(b.g.Apply(i, term, data))
 		b.log.note(i, b.g.Fingerprint())
@@ -94,7 +99,11 @@ func TestASeedMakesAStandbyThatFollows(t *testing.T) {
 	to.log = source.log.from(at+1, at) // contents are compared with it; every read fails
 	to.allIntact()
 	to.log.entries, to.log.sums = map[uint64][]byte{}, map[uint64]uint64{}
-	to.control(&entry.LinkAttach{Source: "source", Position: entry.Position{Index: at, Term: term, Hash: hash}, Fingerprint: to.g.Fingerprint()})
+	to.control(&entry.LinkAttach{
+		Source:      "source",
+		Position:    entry.Position{Index: at, Term: term, Hash: hash},
+		Fingerprint: to.g.Fingerprint(),
+	})
 	to.replay(source)
 	to.checkpoint()
 	to.close()
@@ -121,7 +130,8 @@ func TestASeedBrokenOffAnywhereLeavesTheGroupEmpty(t *testing.T) {
 	to.must(to.g.Seed(context.Background(), bytes.NewReader(seed), []byte("one voter")))
 }
 
-// TestAStandbyReadsContentsFromItsOwnLog: what a replay carries lies elsewhere in the standby's log than in the source's.
+// TestAStandbyReadsContentsFromItsOwnLog: what a replay carries lies elsewhere in the standby's log
+// than in the source's.
 func TestAStandbyReadsContentsFromItsOwnLog(t *testing.T) {
 	source, live := newSourceBroker(t)
 	to := newBroker(t, vfs.NewMem())

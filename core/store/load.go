@@ -20,14 +20,16 @@ type rowRun struct {
 	ends  [][2]int // of each row's key and of its value
 }
 
-// loadRows brings a new machine to the state that a generation's rows are. A node serves nobody until then, and to read and
-// decompress the rows of a long queue takes almost as long as to decode them: so the two are done side by side.
+// loadRows brings a new machine to the state that a generation's rows are. A node serves nobody
+// until then, and to read and decompress the rows of a long queue takes almost as long as to decode
+// them: so the two are done side by side.
 func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
 	it, err := p.NewIter(&pebble.IterOptions{LowerBound: rowPrefix(group, generation), UpperBound: rowEnd(group, generation)})
 	if err != nil {
 		return fmt.Errorf("group %d: reading its rows: %w", group, err)
 	}
-	free, full := make(chan *rowRun, loadsAhead), make(chan *rowRun, loadsAhead)
+	free := make(chan *rowRun, loadsAhead)
+	full := make(chan *rowRun, loadsAhead)
 	for range loadsAhead {
 		free <- new(rowRun)
 	}
@@ -75,7 +77,8 @@ func (r *rowRun) fill(it *pebble.Iterator) error {
 func (r *rowRun) load(m machine) error {
 	at := 0
 	for _, end := range r.ends {
-		key, value := r.bytes[at:end[0]:end[0]], r.bytes[end[0]:end[1]:end[1]]
+		key := r.bytes[at:end[0]:end[0]]
+		value := r.bytes[end[0]:end[1]:end[1]]
 		if err := m.Load(key, value); err != nil {
 			return unreadable(key, err)
 		}

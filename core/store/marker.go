@@ -8,11 +8,13 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// markerPrefix begins the names of Pebble's markers: empty files whose name says which manifest counts.
+// markerPrefix begins the names of Pebble's markers: empty files whose name says which manifest
+// counts.
 const markerPrefix = "marker."
 
-// ordered is a file system on which a marker never outlasts a cut that what it names did not. Pebble syncs the folder once for both, so it
-// would be left to the file system to keep their order: a store whose marker names a manifest that is not there cannot be opened.
+// ordered is a file system on which a marker never outlasts a cut that what it names did not.
+// Pebble syncs the folder once for both, so it would be left to the file system to keep their
+// order: a store whose marker names a manifest that is not there cannot be opened.
 type ordered struct{ vfs.FS }
 
 // Create implements vfs.FS.

@@ -44,7 +44,8 @@ func (s *stateMeta) encode() []byte {
 
 func (s *stateMeta) decode(b []byte) error {
 	if len(b) > 0 && b[0] != formatVersion {
-		return fmt.Errorf("the store has format %d, but this version supports only %d: start the version that wrote it", b[0], formatVersion)
+		return fmt.Errorf("the store has format %d, but this version supports only %d: start the version that wrote it",
+			b[0], formatVersion)
 	}
 	if len(b) < stateMetaBytes+1 {
 		return fmt.Errorf("row of %d bytes is too short", len(b))

@@ -16,8 +16,8 @@ type ref struct {
 // firstLoc is the lowest Loc of entry index.
 func firstLoc(index uint64) message.Loc { return message.NewLoc(index, 0) }
 
-// references counts the references to contents that were moved out of the log, so that the last one to go takes the
-// content along. Nearly all have one reference: only the others cost memory.
+// references counts the references to contents that were moved out of the log, so that the last one
+// to go takes the content along. Nearly all have one reference: only the others cost memory.
 type references struct {
 	floor   uint64                 // contents of entries below are counted
 	moved   int                    // contents below floor that have a reference
@@ -35,8 +35,8 @@ func countReferences(m machine, floor uint64) references {
 	return r
 }
 
-// raise moves the floor up to `to`. copied are the contents between that are in Pebble, in order: those without a
-// reference are to be deleted.
+// raise moves the floor up to `to`. copied are the contents between that are in Pebble, in order:
+// those without a reference are to be deleted.
 func (r *references) raise(m machine, to uint64, copied []ref) {
 	live := collectRefs(m, r.floor, to)
 	for i, l := range live {
@@ -56,7 +56,8 @@ func (r *references) raise(m machine, to uint64, copied []ref) {
 	for _, c := range copied {
 		r.dropped = append(r.dropped, c.loc)
 	}
-	r.floor, r.unswept = to, true
+	r.floor = to
+	r.unswept = true
 }
 
 // add takes note of a reference beside those that there are.

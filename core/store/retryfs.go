@@ -11,19 +11,22 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// A disk or a quota that is full, and file descriptors that are used up, are not the end: the call that met them waits until it succeeds.
-// Pebble itself would try a flush again and again, and call a manifest that it cannot write fatal.
+// A disk or a quota that is full, and file descriptors that are used up, are not the end: the call
+// that met them waits until it succeeds. Pebble itself would try a flush again and again, and call
+// a manifest that it cannot write fatal.
 
 // shortagePause is the time between two tries.
 const shortagePause = 100 * time.Millisecond
 
-// retryFS is a file system whose calls wait out shortages. A sync is not made again: what it did not write is lost to the file.
+// retryFS is a file system whose calls wait out shortages. A sync is not made again: what it did
+// not write is lost to the file.
 type retryFS struct {
 	vfs.FS
 	d *DB
 }
 
-// patiently does something until it does not fail for a shortage, or the store closes. An opening does not wait: it fails.
+// patiently does something until it does not fail for a shortage, or the store closes. An opening
+// does not wait: it fails.
 func (d *DB) patiently(do func() error) error {
 	for told := false; ; told = true {
 		err := do()
@@ -118,7 +121,8 @@ func (p retryFS) List(dir string) (names []string, err error) {
 	return names, err
 }
 
-// GetDiskUsage implements vfs.FS. Pebble only paces itself by the answer, and would call a failure its own.
+// GetDiskUsage implements vfs.FS. Pebble only paces itself by the answer, and would call a failure
+// its own.
 func (p retryFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := p.FS.GetDiskUsage(path)
 	if err != nil {
@@ -137,7 +141,8 @@ type folder struct {
 	name string
 }
 
-// Sync implements vfs.File. It has no error: after one the store has failed, and no answer of Pebble's counts any more.
+// Sync implements vfs.File. It has no error: after one the store has failed, and no answer of
+// Pebble's counts any more.
 func (f folder) Sync() error {
 	err := f.File.Sync()
 	if err == nil {
@@ -184,7 +189,8 @@ func (f retryFile) Preallocate(offset, length int64) error {
 // silenceMax is how long one call may take before the disk is given up.
 const silenceMax = time.Minute
 
-// watched has a file system's calls that change something watched: one that neither succeeds nor fails ends the process.
+// watched has a file system's calls that change something watched: one that neither succeeds nor
+// fails ends the process.
 func (d *DB) watched(fs vfs.FS) (vfs.FS, io.Closer) {
 	return vfs.WithDiskHealthChecks(fs, silenceMax, nil, func(slow vfs.DiskSlowInfo) {
 		d.fail(fmt.Errorf("the disk has not responded for %v: %v of %s", slow.Duration.Round(time.Second), slow.OpType, slow.Path))

@@ -18,7 +18,11 @@ func TestARowThatIsLongerThanAFrameTravelsBySnapshot(t *testing.T) {
 	source := newBroker(t, vfs.NewMem())
 	source.apply(0, 0, encode(&entry.NodeUp{Node: 1, Nonce: 1}, &entry.VhostCreate{ID: "v", Name: "/"}))
 	source.do(&entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: channelOne}, &entry.TxSelect{Ref: channelOne},
-		&entry.QueueDeclare{Ref: channelOne, Name: "q", Arguments: message.AppendTable(nil, message.Table{{Key: "x-dead-letter-exchange", Value: ""}})})
+		&entry.QueueDeclare{
+			Ref:       channelOne,
+			Name:      "q",
+			Arguments: message.AppendTable(nil, message.Table{{Key: "x-dead-letter-exchange", Value: ""}}),
+		})
 	const keyBytes = 120_000
 	headers := message.AppendTable(nil, message.Table{{Key: "CC", Value: []any{strings.Repeat("k", keyBytes)}}})
 	for range frameBytesMax/keyBytes/50 + 1 {

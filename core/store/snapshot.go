@@ -20,7 +20,8 @@ type Snapshot = interface {
 	io.Closer
 }
 
-// snapshot is a cut of a group: Pebble's own for rows and for contents that were moved out, the log for the rest.
+// snapshot is a cut of a group: Pebble's own for rows and for contents that were moved out, the log
+// for the rest.
 type snapshot struct {
 	g     *Group
 	p     *pebble.Snapshot
@@ -33,10 +34,10 @@ type snapshot struct {
 // streamRun is messages of a stream: from an offset up to another one.
 type streamRun struct{ stream, from, to uint64 }
 
-// Snapshot cuts the state as it is now. Nothing is copied: until Close the log must keep every entry that it has now,
-// whatever is evacuated meanwhile, since the snapshot reads contents there. It waits for a checkpoint
-// under way to be in Pebble, not on disk.
-// WriteTo may run in any goroutine, once.
+// Snapshot cuts the state as it is now. Nothing is copied: until Close the log must keep every
+// entry that it has now, whatever is evacuated meanwhile, since the snapshot reads contents there.
+// It waits for a checkpoint under way to be in Pebble, not on disk. WriteTo may run in any
+// goroutine, once.
 func (g *Group) Snapshot() (Snapshot, error) {
 	g.settle()
 	g.awaitCommit()
@@ -95,7 +96,9 @@ func (s *snapshot) write(w io.Writer, streams []streamRun) (int64, error) {
 		return out.bytes, err
 	}
 	for _, x := range streams {
-		err := s.g.kept.set.Whole(x.stream, x.from, x.to, func(blocks []byte, begins bool) error { return out.blocks(x.stream, blocks, begins) })
+		err := s.g.kept.set.Whole(x.stream, x.from, x.to, func(blocks []byte, begins bool) error {
+			return out.blocks(x.stream, blocks, begins)
+		})
 		if err != nil {
 			return out.bytes, fmt.Errorf("group %d: %w", s.g.id, err)
 		}

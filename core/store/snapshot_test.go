@@ -144,7 +144,8 @@ func reseal(b []byte) []byte {
 func TestASnapshotOfANewerFormatIsRefusedWithWhatReadsIt(t *testing.T) {
 	r := newRig(t, vfs.NewMem(), 12)
 	err := r.stage([]byte(streamName + "3\n and more"))
-	if !errors.Is(err, ErrSnapshot) || !strings.Contains(err.Error(), "format 3, but this version supports only up to 1: start the version that wrote it") {
+	if !errors.Is(err, ErrSnapshot) ||
+		!strings.Contains(err.Error(), "format 3, but this version supports only up to 1: start the version that wrote it") {
 		t.Error(err)
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// A snapshot's bytes: the magic, then frames of kind (1 byte), length (4 bytes, big endian) and payload:
+// A snapshot's bytes: the magic, then frames of kind (1 byte), length (4 bytes, big endian) and
+// payload:
 //
 //	h  group, index, term (8 each), 1 if there is a membership, the membership
 //	r  length of the key (4), the key, the value: every row, keys ascending
@@ -37,12 +38,14 @@ const (
 	frameEnd      = 'e'
 )
 
-// frameBytesMax bounds a frame's payload: contents are no longer than an entry (16 MiB), and longer rows go in pieces.
+// frameBytesMax bounds a frame's payload: contents are no longer than an entry (16 MiB), and longer
+// rows go in pieces.
 const frameBytesMax = 32 << 20
 
 const streamBufferBytes = 256 << 10
 
-// ErrSnapshot says that bytes are no snapshot: truncated, damaged, oversized, of another group or a newer version.
+// ErrSnapshot says that bytes are no snapshot: truncated, damaged, oversized, of another group or a
+// newer version.
 var ErrSnapshot = errors.New("unreadable snapshot")
 
 // streamWriter writes a snapshot's bytes and sums them up.
@@ -65,7 +68,8 @@ func (s *streamWriter) write(b []byte) {
 	}
 	s.sum.Write(b) // never fails
 	n, err := s.w.Write(b)
-	s.bytes, s.err = s.bytes+int64(n), err
+	s.bytes += int64(n)
+	s.err = err
 }
 
 // frame writes a frame whose payload is head and body.

@@ -10,9 +10,10 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Study loads the machine of a group as the newest checkpoint in folder dir has it, with the index of its last entry, and
-// changes nothing there. Entries after that may be applied to the machine, which is the caller's. It is for a store that
-// no process has open. Errors: no store there, or one that Open would refuse.
+// Study loads the machine of a group as the newest checkpoint in folder dir has it, with the index
+// of its last entry, and changes nothing there. Entries after that may be applied to the machine,
+// which is the caller's. It is for a store that no process has open. Errors: no store there, or one
+// that Open would refuse.
 func Study(fs vfs.FS, dir string, group uint64) (m *core.Machine, applied uint64, err error) {
 	p, err := toStudy(fs, dir)
 	if err != nil {
@@ -29,9 +30,15 @@ func Study(fs vfs.FS, dir string, group uint64) (m *core.Machine, applied uint64
 
 // toStudy opens a store to be read only.
 func toStudy(fs vfs.FS, dir string) (*pebble.DB, error) {
-	return pebble.Open(dir, &pebble.Options{FS: fs, ReadOnly: true, ErrorIfNotExists: true, Logger: quiet{}, EventListener: &pebble.EventListener{
-		DataCorruption: func(pebble.DataCorruptionInfo) {}, // whoever reads it gets an error
-	}})
+	return pebble.Open(dir, &pebble.Options{
+		FS:               fs,
+		ReadOnly:         true,
+		ErrorIfNotExists: true,
+		Logger:           quiet{},
+		EventListener: &pebble.EventListener{
+			DataCorruption: func(pebble.DataCorruptionInfo) {}, // whoever reads it gets an error
+		},
+	})
 }
 
 // quiet has Pebble say nothing.

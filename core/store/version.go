@@ -11,16 +11,19 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 )
 
-// Format is a format of the store's: the newest that was written, 0 for none, and the newest that this code reads.
+// Format is a format of the store's: the newest that was written, 0 for none, and the newest that
+// this code reads.
 type Format struct{ Written, Reads uint64 }
 
 // Newer says whether this code cannot read what was written.
 func (f Format) Newer() bool { return f.Written > f.Reads }
 
-// Formats answers in which formats the store in dir was written, and the memberships in it. Rows are looked at only where Pebble's own
-// files can be read. It changes nothing, and is for a store that no process has open.
+// Formats answers in which formats the store in dir was written, and the memberships in it. Rows
+// are looked at only where Pebble's own files can be read. It changes nothing, and is for a store
+// that no process has open.
 func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, members [][]byte, err error) {
-	files, rows = Format{Reads: uint64(pebble.FormatNewest)}, Format{Reads: formatVersion}
+	files = Format{Reads: uint64(pebble.FormatNewest)}
+	rows = Format{Reads: formatVersion}
 	value, err := atomicfs.ReadMarker(disk, dir, "format-version")
 	if errors.Is(err, fs.ErrNotExist) || err == nil && value == "" {
 		return files, rows, nil, nil
@@ -57,7 +60,8 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 	return files, rows, members, nil
 }
 
-// formatOf answers the format of a stateMeta row, 0 where there is none, and the membership in one that this code can read.
+// formatOf answers the format of a stateMeta row, 0 where there is none, and the membership in one
+// that this code can read.
 func formatOf(r pebble.Reader, group uint64, name string) (written uint64, conf []byte, err error) {
 	b, closer, err := r.Get(metaKey(group, name))
 	if errors.Is(err, pebble.ErrNotFound) {

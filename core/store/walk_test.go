@@ -18,10 +18,12 @@ import (
 
 var walks = coretest.NewWalks("walk", "./core/store -run TestTheStoreKeepsWhateverTheMachineRefersTo", 2_000, 250)
 
-// TestTheStoreKeepsWhateverTheMachineRefersTo drives a group of the real machine with random commands about all that gives a content another
-// reference or takes one (dead letters, delays, transactions, resumes, limits, pieces of big messages, deletions in pieces), and in between
-// with all that moves contents and states: checkpoints, restarts, evacuations, and snapshots that another store goes on from. A plain machine
-// beside it, which only applies, has the same fingerprint after every entry; every content can be read; in the end nothing is left.
+// TestTheStoreKeepsWhateverTheMachineRefersTo drives a group of the real machine with random
+// commands about all that gives a content another reference or takes one (dead letters, delays,
+// transactions, resumes, limits, pieces of big messages, deletions in pieces), and in between with
+// all that moves contents and states: checkpoints, restarts, evacuations, and snapshots that
+// another store goes on from. A plain machine beside it, which only applies, has the same
+// fingerprint after every entry; every content can be read; in the end nothing is left.
 func TestTheStoreKeepsWhateverTheMachineRefersTo(t *testing.T) {
 	walks.Run(func(seed uint64, operations int) { newWalk(t, seed).run(operations) })
 }
@@ -40,7 +42,14 @@ type walk struct {
 }
 
 func newWalk(t *testing.T, seed uint64) *walk {
-	return &walk{t: t, broker: newBroker(t, vfs.NewMem()), seed: seed, r: newRNG(seed), plain: core.New(brokerGroup), tags: map[entry.Ref][]uint64{}}
+	return &walk{
+		t:      t,
+		broker: newBroker(t, vfs.NewMem()),
+		seed:   seed,
+		r:      newRNG(seed),
+		plain:  core.New(brokerGroup),
+		tags:   map[entry.Ref][]uint64{},
+	}
 }
 
 func one[T any](w *walk, list ...T) T { return list[w.r.IntN(len(list))] }
@@ -125,8 +134,16 @@ func (w *walk) declare(ref entry.Ref, name string) {
 	for _, x := range []struct {
 		key   string
 		value any
-	}{{"x-message-ttl", int32(40)}, {"x-max-length", int32(3)}, {"x-overflow", "reject-publish-dlx"}, {"x-max-priority", int32(3)}, {"x-delivery-limit", int32(1)},
-		{"x-delayed-retry-type", "all"}, {"x-delayed-retry-min", int32(30)}, {"x-expires", int32(5000)}} {
+	}{
+		{"x-message-ttl", int32(40)},
+		{"x-max-length", int32(3)},
+		{"x-overflow", "reject-publish-dlx"},
+		{"x-max-priority", int32(3)},
+		{"x-delivery-limit", int32(1)},
+		{"x-delayed-retry-type", "all"},
+		{"x-delayed-retry-min", int32(30)},
+		{"x-expires", int32(5000)},
+	} {
 		if w.coin(4) {
 			list = append(list, x.key, x.value)
 		}
@@ -155,14 +172,21 @@ func (w *walk) command() {
 	case 6, 7:
 		w.send(ref, &entry.Get{Ref: ref, Queue: queue, NoAck: w.coin(4)})
 	case 8:
-		w.send(ref, &entry.Qos{Ref: ref, Prefetch: uint32(1 + w.r.IntN(3))}, &entry.Consume{Ref: ref, Queue: queue, Tag: fmt.Sprint("c", w.stamp), NoAck: w.coin(3)})
+		w.send(ref, &entry.Qos{Ref: ref, Prefetch: uint32(1 + w.r.IntN(3))}, &entry.Consume{
+			Ref:   ref,
+			Queue: queue,
+			Tag:   fmt.Sprint("c", w.stamp),
+			NoAck: w.coin(3),
+		})
 	case 9, 10, 11, 12:
 		if tags := w.tags[ref]; len(tags) > 0 {
 			tag := one(w, tags[max(0, len(tags)-6):]...)
 			w.send(ref, &entry.Settle{Ref: ref, Outcome: entry.Outcome(w.r.IntN(4)), First: tag, Last: tag, Multiple: w.coin(3)})
 		}
 	case 13:
-		w.send(ref, one[entry.Command](w, &entry.TxCommit{Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 2}}, &entry.TxRollback{Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 2}}))
+		w.send(ref, one[entry.Command](w, &entry.TxCommit{
+			Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 2},
+		}, &entry.TxRollback{Ref: entry.Ref{Session: ref.Session, Epoch: ref.Epoch, Channel: 2}}))
 	case 14:
 		w.send(ref, &entry.Written{Ref: ref, Tag: 1 << 20})
 	case 15:
@@ -181,7 +205,13 @@ func (w *walk) command() {
 		w.stamp += one(w, int64(10), 40, 200, 6_000, 70_000)
 		w.control(&entry.Tick{})
 	case 22:
-		w.control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: queue, ApplyTo: "queues", Definition: fields("max-length", int32(w.r.IntN(4)), "delivery-limit", int32(w.r.IntN(3)))})
+		w.control(&entry.PolicySet{
+			Vhost:      "/",
+			Name:       "p",
+			Pattern:    queue,
+			ApplyTo:    "queues",
+			Definition: fields("max-length", int32(w.r.IntN(4)), "delivery-limit", int32(w.r.IntN(3))),
+		})
 	case 23:
 		if w.coin(6) {
 			w.newVhost()
@@ -201,7 +231,11 @@ func (w *walk) publish(ref entry.Ref, queue string) (cmds []entry.Command) {
 		if exchange == "later" {
 			p.Set, p.Headers = p.Set|message.PropHeaders, fields("x-delay", int32(50*w.r.IntN(3)), "CC", []any{one(w, brokerQueues...)})
 		}
-		x := &entry.Publish{Ref: ref, Record: coretest.RecordWith(&p, exchange, queue, fmt.Sprint("body ", w.bodies)), DedupID: fmt.Append(nil, w.r.IntN(30))}
+		x := &entry.Publish{
+			Ref:     ref,
+			Record:  coretest.RecordWith(&p, exchange, queue, fmt.Sprint("body ", w.bodies)),
+			DedupID: fmt.Append(nil, w.r.IntN(30)),
+		}
 		for w.coin(4) {
 			cmds = append(cmds, &entry.Fragment{Ref: ref, Piece: fmt.Append(nil, "piece ", len(cmds), " of ", w.bodies)})
 			x.Fragmented = true

@@ -217,9 +217,11 @@ func (fs *FS) load(path string, writable bool, open func() (vfs.File, error)) (*
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	if c != nil {
-		n.headed, n.end = true, foreign
+		n.headed = true
+		n.end = foreign
 		if known, ok := fs.ends[path]; ok && known.header == c.header {
-			n.end, n.continued = known.offset, true
+			n.end = known.offset
+			n.continued = true
 		}
 	}
 	delete(fs.ends, path)
@@ -279,7 +281,8 @@ func (fs *FS) RemoveAll(name string) error {
 
 // Rename implements vfs.FS.
 func (fs *FS) Rename(from, to string) error {
-	from, to = filepath.Clean(from), filepath.Clean(to)
+	from = filepath.Clean(from)
+	to = filepath.Clean(to)
 	defer fs.claim(from, to)()
 	err := fs.FS.Rename(from, to)
 	if err == nil && from != to {

@@ -57,7 +57,8 @@ func create(t *testing.T, fs vfs.FS, name string, content []byte) vfs.File {
 func noStep(int64) error { return nil }
 
 func TestCallersSeePlainBytesAndTheDiskDoesNot(t *testing.T) {
-	fs, name := atrest.New(vfs.Default, atrest.NewKey()), filepath.Join(t.TempDir(), "f")
+	fs := atrest.New(vfs.Default, atrest.NewKey())
+	name := filepath.Join(t.TempDir(), "f")
 	for _, size := range []int{0, 1, 63, 64, 65, 256<<10 - 64, 256 << 10, 600_001} {
 		want := text(size)
 		f := create(t, fs, name, want)
@@ -179,8 +180,14 @@ func TestARewriteYieldsToWhatHappensToTheFileMeanwhile(t *testing.T) {
 		busy      bool
 		want      string // of /f, or "" if it is gone
 	}{
-		"appended":    {func(_ *atrest.FS, f vfs.File) error { _, err := f.Write([]byte("+")); return err }, false, "old+"},
-		"overwritten": {func(_ *atrest.FS, f vfs.File) error { _, err := f.WriteAt([]byte("O"), 0); return err }, true, "Old"},
+		"appended": {func(_ *atrest.FS, f vfs.File) error {
+			_, err := f.Write([]byte("+"))
+			return err
+		}, false, "old+"},
+		"overwritten": {func(_ *atrest.FS, f vfs.File) error {
+			_, err := f.WriteAt([]byte("O"), 0)
+			return err
+		}, true, "Old"},
 		"removed":     {func(fs *atrest.FS, _ vfs.File) error { return fs.Remove("/d/f") }, true, ""},
 		"renamed":     {func(fs *atrest.FS, _ vfs.File) error { return fs.Rename("/d/f", "/d/g") }, true, ""},
 		"moved":       {func(fs *atrest.FS, _ vfs.File) error { return fs.Rename("/d", "/e") }, true, ""},
@@ -196,7 +203,8 @@ func TestARewriteYieldsToWhatHappensToTheFileMeanwhile(t *testing.T) {
 			if c.busy != errors.Is(err, atrest.ErrBusy) || !c.busy && err != nil {
 				t.Fatalf("got %v", err)
 			}
-			if _, err := fs.Stat("/d/f"); c.want == "" && !errors.Is(err, os.ErrNotExist) || c.want != "" && string(read(t, fs, "/d/f")) != c.want {
+			if _, err := fs.Stat("/d/f"); c.want == "" && !errors.Is(err, os.ErrNotExist) ||
+				c.want != "" && string(read(t, fs, "/d/f")) != c.want {
 				t.Errorf("the file is not %q: %v", c.want, err)
 			}
 		})
@@ -204,7 +212,8 @@ func TestARewriteYieldsToWhatHappensToTheFileMeanwhile(t *testing.T) {
 }
 
 func TestWritersAndReadersContinueThroughRewrites(t *testing.T) {
-	fs, name := atrest.New(atresttest.NewLedger(t.Errorf).Wrap(vfs.Default), atrest.Key{}), filepath.Join(t.TempDir(), "f")
+	fs := atrest.New(atresttest.NewLedger(t.Errorf).Wrap(vfs.Default), atrest.Key{})
+	name := filepath.Join(t.TempDir(), "f")
 	w := create(t, fs, name, text(16))
 	r, err := fs.Open(name)
 	must(t, err)
@@ -267,7 +276,10 @@ func TestARecycledFileGetsANewKeystreamAndIsRewrittenOnceSealed(t *testing.T) {
 	ledger, disk := atresttest.NewLedger(t.Errorf), vfs.NewMem()
 	fs := atrest.New(ledger.Wrap(disk), atrest.NewKey())
 	f := create(t, fs, "/f", nil).(*atrest.File)
-	must(t, f.Reserve(4096, func(raw vfs.File, size int64) error { _, err := raw.WriteAt([]byte{0}, size-1); return err }))
+	must(t, f.Reserve(4096, func(raw vfs.File, size int64) error {
+		_, err := raw.WriteAt([]byte{0}, size-1)
+		return err
+	}))
 	first := fs.Current()
 	fs.Use(atrest.NewKey())
 	for _, content := range []string{"the first use", "the second"} {
@@ -290,7 +302,9 @@ func TestARecycledFileGetsANewKeystreamAndIsRewrittenOnceSealed(t *testing.T) {
 // Random operations on a few names behave as on a plain file system, through crashes and rotations.
 func TestRandomOperationsMatchAModel(t *testing.T) {
 	for seed := range uint64(30) {
-		rng, disk, ledger := rand.New(rand.NewPCG(seed, 0)), vfs.NewMem(), atresttest.NewLedger(t.Errorf)
+		rng := rand.New(rand.NewPCG(seed, 0))
+		disk := vfs.NewMem()
+		ledger := atresttest.NewLedger(t.Errorf)
 		keys, model := []atrest.Key{atrest.NewKey()}, map[string][]byte{}
 		fs := atrest.New(ledger.Wrap(disk), keys[0])
 		for range 150 {

@@ -126,7 +126,9 @@ func (c *fileCopy) extend(end int64) error {
 // The handles move only after the rename is durable. Until then a power loss may bring back the old
 // file, so the owner's syncs must still reach that.
 func (c *fileCopy) finish() error {
-	n, to, fs := c.from, c.to.inode, c.from.fs
+	n := c.from
+	to := c.to.inode
+	fs := c.from.fs
 	info, err := n.Stat()
 	if err == nil {
 		err = c.extend(info.Size())
@@ -152,8 +154,13 @@ func (c *fileCopy) finish() error {
 	n.swap.Lock()
 	defer n.swap.Unlock()
 	n.raw, to.raw = to.raw, n.raw // closing the copy's handle closes the old file
-	n.codec, n.writable, n.broken = to.codec, true, errors.Join(n.broken, err)
-	n.end, n.stream, n.headed, n.failed = to.end, to.stream, to.headed, nil
+	n.codec = to.codec
+	n.writable = true
+	n.broken = errors.Join(n.broken, err)
+	n.end = to.end
+	n.stream = to.stream
+	n.headed = to.headed
+	n.failed = nil
 	return err
 }
 

@@ -66,9 +66,11 @@ func (f *File) WritePieces(pieces [][]byte, offset int64) error {
 	if err := f.admit(pieces, offset); err != nil {
 		return err
 	}
-	f.lowest, f.continued = min(f.lowest, offset), f.continued || f.mode != created
+	f.lowest = min(f.lowest, offset)
+	f.continued = f.continued || f.mode != created
 	err := f.put(pieces, offset)
-	f.end, f.failed = offset+size, nil
+	f.end = offset + size
+	f.failed = nil
 	if err != nil {
 		f.stream, f.failed = nil, new(describeWrite(pieces, offset))
 	}
@@ -169,7 +171,8 @@ func (f *File) Recycle() {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	f.start(f.fs.keys.Load().all[f.header().key])
-	f.inUse, f.lowest = true, -1
+	f.inUse = true
+	f.lowest = -1
 }
 
 // Seal declares that a recycled file is complete.

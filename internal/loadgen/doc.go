@@ -2,8 +2,8 @@
 // `understudy bench` and the project's own benchmarks.
 //
 // Guarantees: every message is persistent, confirmed, consumed and acknowledged. A wrong order or
-// body size, a nack or a lost connection fails the measurement. At a fixed rate, latency counts from
-// the time at which a publish was due, so that a stall is not hidden.
+// body size, a nack or a lost connection fails the measurement. At a fixed rate, latency counts
+// from the time at which a publish was due, so that a stall is not hidden.
 //
 // Not guaranteed: that the broker is the bottleneck. The client library often is.
 //

@@ -103,7 +103,8 @@ func (x Traffic) Produce(ctx context.Context, m *Meter, url string, keys []strin
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
-		w, acks := NewWindow(x.Window), ch.NotifyPublish(make(chan amqp.Confirmation, x.Window))
+		w := NewWindow(x.Window)
+		acks := ch.NotifyPublish(make(chan amqp.Confirmation, x.Window))
 		confirms.Go(func() { x.countConfirms(m, acks, w) })
 		return x.publish(ctx, m, ch, w, keys)
 	})
@@ -192,7 +193,12 @@ func Awaited(i, n int) bool { return i == n-1 || i%50 == 49 }
 func consumeAll(ctx context.Context, ch *amqp.Channel, queues []string) (<-chan amqp.Delivery, error) {
 	all := make(chan amqp.Delivery)
 	var open sync.WaitGroup
-	defer func() { go func() { open.Wait(); close(all) }() }()
+	defer func() {
+		go func() {
+			open.Wait()
+			close(all)
+		}()
+	}()
 	for i, queue := range queues {
 		one, err := ch.Consume(queue, "", false, false, false, !Awaited(i, len(queues)), nil)
 		if err != nil || len(queues) == 1 {

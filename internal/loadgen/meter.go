@@ -71,7 +71,10 @@ func (m *Meter) sample(to *[]time.Duration, d time.Duration) {
 func (m *Meter) Samples() (confirms, deliveries []time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	confirms, deliveries, m.confirms, m.deliveries = m.confirms, m.deliveries, nil, nil
+	confirms = m.confirms
+	deliveries = m.deliveries
+	m.confirms = nil
+	m.deliveries = nil
 	return confirms, deliveries
 }
 

@@ -40,7 +40,8 @@ const (
 // Error implements error.
 func (e *Error) Error() string { return "panic: " + e.Value }
 
-// Report logs the result of recover with the stack of the panic. Call it from the deferred function.
+// Report logs the result of recover with the stack of the panic. Call it from the deferred
+// function.
 func Report(log *slog.Logger, scope Scope, value any) *Error {
 	e := &Error{Scope: scope, Value: fmt.Sprintf("%.*s", valueRunesMax, fmt.Sprint(value))}
 	if log != nil {
@@ -54,7 +55,10 @@ func Recover(log *slog.Logger, scope Scope, cleanup func()) {
 	if value := recover(); value != nil {
 		_ = Report(log, scope, value)
 		if cleanup != nil {
-			_ = Try(log, scope, func() error { cleanup(); return nil })
+			_ = Try(log, scope, func() error {
+				cleanup()
+				return nil
+			})
 		}
 	}
 }
@@ -80,7 +84,10 @@ const (
 func Restart(ctx context.Context, log *slog.Logger, scope Scope, task func(context.Context)) {
 	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
 		run, cancel := context.WithCancel(ctx)
-		err := Try(log, scope, func() error { task(run); return nil })
+		err := Try(log, scope, func() error {
+			task(run)
+			return nil
+		})
 		cancel()
 		if err == nil {
 			return

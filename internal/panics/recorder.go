@@ -18,8 +18,8 @@ type Summary struct {
 // Recording returns a logger that writes to log and counts the panics that are logged to it.
 func Recording(log *slog.Logger) *slog.Logger { return slog.New(handler{log.Handler(), new(recorder)}) }
 
-// Recorded returns the summary of each scope that has had a panic. It returns nil unless log derives
-// from Recording.
+// Recorded returns the summary of each scope that has had a panic. It returns nil unless log
+// derives from Recording.
 func Recorded(log *slog.Logger) map[Scope]Summary {
 	h, ok := log.Handler().(handler)
 	if !ok {

@@ -226,7 +226,8 @@ func (h *Host) dialTCP(ctx context.Context, address string) (*conn, error) {
 // roundTrip waits until both directions to a machine have been open for their delays.
 func (h *Host) roundTrip(ctx context.Context, to *machine) error {
 	n := h.network
-	there, back := n.path(h.machine, to), n.path(to, h.machine)
+	there := n.path(h.machine, to)
+	back := n.path(to, h.machine)
 	giveUp := time.Now().Add(connectTimeout)
 	var answered time.Time
 	for {

@@ -115,7 +115,8 @@ func (n *Network) Partition(side, other []string) (heal func()) {
 func (n *Network) Reset(a, b string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	there, back := n.path(n.machine(a), n.machine(b)), n.path(n.machine(b), n.machine(a))
+	there := n.path(n.machine(a), n.machine(b))
+	back := n.path(n.machine(b), n.machine(a))
 	for s := range n.streams {
 		if s.path == there || s.path == back {
 			s.receiver.fail(errReset)

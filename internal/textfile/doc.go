@@ -3,8 +3,8 @@
 // Guarantees: the result is UTF-8 without a byte order mark, and every line ends with LF. The input
 // may be UTF-8, UTF-16 or UTF-32, with LF, CRLF or CR line ends. Line numbers are preserved.
 //
-// Not guaranteed: other encodings. Their bytes pass through unchanged, so that the caller can report
-// the line that is not UTF-8.
+// Not guaranteed: other encodings. Their bytes pass through unchanged, so that the caller can
+// report the line that is not UTF-8.
 //
 // Concurrency: the functions may be called from any goroutine.
 package textfile

@@ -24,7 +24,8 @@ func Decode(raw []byte) []byte {
 	return text
 }
 
-// toUTF8 recognizes UTF-32 by its byte order mark, and UTF-16 also by a zero in the first two bytes.
+// toUTF8 recognizes UTF-32 by its byte order mark, and UTF-16 also by a zero in the first two
+// bytes.
 func toUTF8(raw []byte) []byte {
 	starts := func(mark string) bool { return bytes.HasPrefix(raw, []byte(mark)) }
 	switch {

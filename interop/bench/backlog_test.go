@@ -12,17 +12,23 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/bench -run Backlog -count=1 -timeout 90m -v -args -measure [-messages=10000000] [-only=backlog,backlog-3] [-rabbitmq]
+// go test ./interop/bench -run Backlog -count=1 -timeout 90m -v -args -measure [-messages=10000000]
+// [-only=backlog,backlog-3] [-rabbitmq]
 var messages = flag.Int("messages", 10_000_000, "how many messages wait in the backlog")
 
 // rabbitDrains is how many of them RabbitMQ is waited for.
 const rabbitDrains = 1_000_000
 
-// TestABacklogIsFilledRestartedAndDrained measures a long queue: what it takes in memory, how soon a node serves again, and how fast it is drained
-// while more comes; with -rabbitmq that of RabbitMQ first. Without -measure it shows that this can be measured.
+// TestABacklogIsFilledRestartedAndDrained measures a long queue: what it takes in memory, how soon
+// a node serves again, and how fast it is drained while more comes; with -rabbitmq that of RabbitMQ
+// first. Without -measure it shows that this can be measured.
 func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 	for _, l := range []load{{name: "backlog", nodes: 1}, {name: "backlog-3", nodes: 3}} {
-		l.queues, l.bytes, l.window, l.prefetch, l.ackEvery = 1, 100, 5000, 5000, 100
+		l.queues = 1
+		l.bytes = 100
+		l.window = 5000
+		l.prefetch = 5000
+		l.ackEvery = 100
 		b := backlog{load: l, length: 2000, span: 100 * time.Millisecond}
 		if *measuring {
 			b.length, b.span = int64(*messages), *duration/2
@@ -43,7 +49,10 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 			b.broker, b.arguments = c, nil
 			b.fill(t)
 			c.Node(1).Kill9()
-			b.restart(t, func() { must(t, c.Node(1).Start()); must(t, c.WaitReady(harness.Patience)) })
+			b.restart(t, func() {
+				must(t, c.Node(1).Start())
+				must(t, c.WaitReady(harness.Patience))
+			})
 			b.drain(t, b.length)
 		})
 	}
@@ -93,7 +102,9 @@ func (b *backlog) drain(t *testing.T, n int64) {
 	t.Logf("at half, %d/s: confirm %v", rate, confirm)
 	m := newMeter()
 	m.Consuming.Add(1)
-	b.until(t, "drained while more came", m, m.Consumed.Load, n, func(ctx context.Context) { rawConsume(ctx, b.load, m, b.url(), b.names()) })
+	b.until(t, "drained while more came", m, m.Consumed.Load, n, func(ctx context.Context) {
+		rawConsume(ctx, b.load, m, b.url(), b.names())
+	})
 }
 
 // publish adds to the queue for a span, by the client library.

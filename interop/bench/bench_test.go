@@ -11,12 +11,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/bench -count=1 -timeout 40m -v -args -measure [-duration=10s] [-only=NAME] [-url=URL,... [-pid=PID]]
+// go test ./interop/bench -count=1 -timeout 40m -v -args -measure [-duration=10s] [-only=NAME]
+// [-url=URL,... [-pid=PID]]
 var (
-	measuring  = flag.Bool("measure", false, "measure all loads for -duration each")
-	duration   = flag.Duration("duration", 10*time.Second, "measured time per load")
-	only       = flag.String("only", "", "only the loads of these names, with commas between them")
-	urls       = flag.String("url", "", "measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
+	measuring = flag.Bool("measure", false, "measure all loads for -duration each")
+	duration  = flag.Duration("duration", 10*time.Second, "measured time per load")
+	only      = flag.String("only", "", "only the loads of these names, with commas between them")
+	urls      = flag.String("url", "",
+		"measure the broker that serves at these amqp:// URLs, with quorum queues, instead of nodes of ours")
 	rabbit     = flag.Bool("rabbitmq", false, "measure the RabbitMQ that is installed, with quorum queues, instead of nodes of ours")
 	withRabbit = flag.Bool("with-rabbitmq", true, "measure RabbitMQ too under the conditions that it can meet")
 	pid        = flag.Int("pid", 0, "the process whose processor time is that broker's")
@@ -62,7 +64,9 @@ var loads = []load{
 // TestLoadsRunToTheirEnd runs each kind of driver for a moment; with -measure all loads for long.
 func TestLoadsRunToTheirEnd(t *testing.T) {
 	few := load{name: "few", nodes: 1, queues: 6, share: 3, fanout: true, halved: true, bytes: 256, window: 10, prefetch: 10, ackEvery: 1}
-	chosen, warmup, lasts := []load{loads[0], loads[3], loads[4], few}, 200*time.Millisecond, 500*time.Millisecond
+	chosen := []load{loads[0], loads[3], loads[4], few}
+	warmup := 200 * time.Millisecond
+	lasts := 500 * time.Millisecond
 	if *measuring {
 		chosen, warmup, lasts = loads, 3*time.Second, *duration
 	}

@@ -22,14 +22,19 @@ var (
 	guide  = flag.String("guide", "", "the file that the profile for the compiler is written to")
 )
 
-// go test ./interop/bench -run Change -count=1 -timeout 40m -v -args -measure -before=BINARY -only=NAME,... [-rounds=10]
+// go test ./interop/bench -run Change -count=1 -timeout 40m -v -args -measure -before=BINARY
+// -only=NAME,... [-rounds=10]
 //
-// TestWhatAChangeCosts puts loads on this version and on another binary, in turns so short that a few percent show. Without -measure it shows
-// that this can be measured.
+// TestWhatAChangeCosts puts loads on this version and on another binary, in turns so short that a
+// few percent show. Without -measure it shows that this can be measured.
 //
-// One binary against itself differs by up to 6 % between starts of the clusters. To see less, average ten runs.
+// One binary against itself differs by up to 6 % between starts of the clusters. To see less,
+// average ten runs.
 func TestWhatAChangeCosts(t *testing.T) {
-	chosen, times, warmup, lasts := []load{named("raw")}, 1, spell, spell
+	chosen := []load{named("raw")}
+	times := 1
+	warmup := spell
+	lasts := spell
 	if *measuring && *before != "" {
 		chosen, times, warmup, lasts = loads, *rounds, 3*time.Second, time.Second
 	}
@@ -51,10 +56,13 @@ func TestWhatAChangeCosts(t *testing.T) {
 // guideLoads are what the compiler is told that nodes do.
 var guideLoads = []string{"lib", "lib-4096", "lib3-500", "raw", "raw10", "raw3-4", "raw10-3", "fan-out"}
 
-// TestAProfileGuidesTheCompiler takes profiles of nodes under load and makes one of them, for `make profile`. Without -guide it shows that this
-// can be done.
+// TestAProfileGuidesTheCompiler takes profiles of nodes under load and makes one of them, for `make
+// profile`. Without -guide it shows that this can be done.
 func TestAProfileGuidesTheCompiler(t *testing.T) {
-	names, warmup, seconds, file := guideLoads, 2*time.Second, "5", *guide
+	names := guideLoads
+	warmup := 2 * time.Second
+	seconds := "5"
+	file := *guide
 	if file == "" {
 		names, warmup, seconds, file = []string{"raw"}, 0, "1", filepath.Join(t.TempDir(), "default.pgo")
 	}
@@ -67,7 +75,8 @@ func TestAProfileGuidesTheCompiler(t *testing.T) {
 	}
 	merged, err := profile.Merge(all)
 	must(t, err)
-	// The compiler wants the names of functions and the lines of calls. Paths are those of whoever made the profile.
+	// The compiler wants the names of functions and the lines of calls. Paths are those of whoever
+	// made the profile.
 	must(t, merged.Aggregate(true, true, false, true, false, false))
 	merged.Mapping = nil
 	for _, l := range merged.Location {

@@ -26,7 +26,9 @@ type condition struct {
 
 // alternate measures the conditions in turn, round after round, and logs the medians.
 func alternate(t *testing.T, all ...*condition) {
-	times, warmup, lasts := 1, 100*time.Millisecond, 200*time.Millisecond
+	times := 1
+	warmup := 100 * time.Millisecond
+	lasts := 200 * time.Millisecond
 	if *measuring {
 		times, warmup, lasts = *rounds, 2*time.Second, *duration
 	}
@@ -108,7 +110,11 @@ func TestSlowSyncs(t *testing.T) {
 			c := harness.Start(t, harness.Options{Nodes: l.nodes, Direct: true, Binary: v[1], Wrap: always(disk.wrap)})
 			all = append(all, &condition{name: disk.name + ", " + v[0], load: l, broker: nodes{c}})
 		}
-		all = append(all, &condition{name: disk.name + ", minimal broker", load: l.undeclared(), broker: startMinimal(t, l.nodes, 0, disk.wrap)})
+		all = append(all, &condition{
+			name:   disk.name + ", minimal broker",
+			load:   l.undeclared(),
+			broker: startMinimal(t, l.nodes, 0, disk.wrap),
+		})
 		if *withRabbit {
 			all = append(all, wrappedRabbitMQ(t, disk.name, l, disk.wrap))
 		}
@@ -187,8 +193,8 @@ func (l load) fill(t *testing.T, b broker, messages int) {
 	}
 }
 
-// read consumes the load's queues until end is called, which logs the rate. It uses plain sockets: a
-// client library's garbage would delay the measured client, which is in the same process.
+// read consumes the load's queues until end is called, which logs the rate. It uses plain sockets:
+// a client library's garbage would delay the measured client, which is in the same process.
 func (l load) read(t *testing.T, b broker, name string) (end func()) {
 	m, began := newMeter(), time.Now()
 	var consumers []func(context.Context)

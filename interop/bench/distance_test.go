@@ -51,7 +51,10 @@ func TestDistantSites(t *testing.T) {
 					l.null = null
 					all = append(all, &condition{
 						name: fmt.Sprintf("%s, %d ms, %.1f %% loss, %s", l.name, millis, float64(loss)/10, name), load: l, broker: b,
-						during: func() func() { wan.SetLoss(loss); return func() {} },
+						during: func() func() {
+							wan.SetLoss(loss)
+							return func() {}
+						},
 					})
 				}
 				if add(full, 0); millis == 40 {
@@ -73,13 +76,17 @@ func TestDistantSites(t *testing.T) {
 func TestLargeState(t *testing.T) {
 	state := load{name: "state", queues: 4, bytes: 4096, window: 1000}
 	outage := load{name: "outage", queues: 1, bytes: 256, window: 1000}
-	stored, missed, timeout := 100, 100, harness.Patience
+	stored := 100
+	missed := 100
+	timeout := harness.Patience
 	var wan *harness.WAN
 	if *measuring {
 		if !wanted(state.name) || !harness.InNamespace(t) {
 			return
 		}
-		stored, missed, timeout = int(*stateBytes)/state.bytes, 3600*1000, 30*time.Minute
+		stored = int(*stateBytes) / state.bytes
+		missed = 3600 * 1000
+		timeout = 30 * time.Minute
 		wan = harness.StartWAN(t)
 		wan.SetRoundTrip(40 * time.Millisecond)
 	}

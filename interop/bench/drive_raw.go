@@ -61,7 +61,10 @@ func rawProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 		defer w.End()
 		rawConfirms(ctx, m, conn, w)
 	}()
-	stop := context.AfterFunc(ctx, func() { _ = conn.Close(); w.End() })
+	stop := context.AfterFunc(ctx, func() {
+		_ = conn.Close()
+		w.End()
+	})
 	defer stop()
 	flush := func() { _ = conn.Flush() } // an error comes to the reader too
 	for tag := uint64(1); w.Enter(flush); tag++ {
@@ -114,7 +117,9 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 	}
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
 	defer stop()
-	traffic, newest, n := l.traffic(), int64(0), 0
+	traffic := l.traffic()
+	newest := int64(0)
+	n := 0
 	for {
 		d, err := conn.Next()
 		if err != nil {

@@ -11,7 +11,8 @@ import (
 // TestDurabilityClasses compares the confirms of the memory class with those of the durable class,
 // on disks whose syncs take 4 ms longer.
 func TestDurabilityClasses(t *testing.T) {
-	l, o := named("lib3-500"), harness.Options{Direct: true, Wrap: always(harness.Delaying("fsync,fdatasync", 4*time.Millisecond))}
+	l := named("lib3-500")
+	o := harness.Options{Direct: true, Wrap: always(harness.Delaying("fsync,fdatasync", 4*time.Millisecond))}
 	classes := []string{"memory"}
 	if *measuring {
 		o.Nodes, classes = l.nodes, []string{"disk", "memory"}

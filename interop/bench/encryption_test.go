@@ -12,12 +12,16 @@ import (
 // encryptionLosses are the shares of throughput that encryption may cost, by the size of a body.
 var encryptionLosses = map[int]float64{256: 0.10, 4096: 0.25}
 
-// go test ./interop/bench -run EncryptionCost -count=1 -timeout 40m -v -args -measure [-before=BINARY] [-rounds=10] [-only=NAME]
+// go test ./interop/bench -run EncryptionCost -count=1 -timeout 40m -v -args -measure
+// [-before=BINARY] [-rounds=10] [-only=NAME]
 //
 // TestEncryptionCost measures nodes with a key against nodes without one, and those against the
 // binary of -before. Without -measure it shows that this can be measured.
 func TestEncryptionCost(t *testing.T) {
-	chosen, times, warmup, lasts := []load{named("raw")}, 1, spell, spell
+	chosen := []load{named("raw")}
+	times := 1
+	warmup := spell
+	lasts := spell
 	if *measuring {
 		chosen, times, warmup, lasts = []load{named("lib"), named("lib-4096")}, *rounds, 2*time.Second, time.Second
 		for _, name := range []string{"raw", "raw3"} {
@@ -35,7 +39,8 @@ func TestEncryptionCost(t *testing.T) {
 				o.Nodes, o.Direct = l.nodes, true
 				return &side{name: name, against: against, load: l, broker: nodes{harness.Start(t, o)}}
 			}
-			off, on := start("off", "before", harness.Options{}), start("on", "off", harness.Options{Args: encrypted.NewKeys(t).Args()})
+			off := start("off", "before", harness.Options{})
+			on := start("on", "off", harness.Options{Args: encrypted.NewKeys(t).Args()})
 			all := sides{off, on}
 			if *before != "" {
 				all = append(all, start("before", "", harness.Options{Binary: *before}))
@@ -46,8 +51,10 @@ func TestEncryptionCost(t *testing.T) {
 				losses = append(losses, 1-on.rounds[i].consumeRate/off.rounds[i].consumeRate)
 			}
 			slices.Sort(losses)
-			loss, allowed := (losses[(times-1)/2]+losses[times/2])/2, encryptionLosses[l.bytes]
-			t.Logf("%s, %d bytes, %d rounds: encryption costs %.1f %% of throughput, and may cost %.0f %%%v", l.name, l.bytes, times, 100*loss, 100*allowed, all)
+			loss := (losses[(times-1)/2] + losses[times/2]) / 2
+			allowed := encryptionLosses[l.bytes]
+			t.Logf("%s, %d bytes, %d rounds: encryption costs %.1f %% of throughput, and may cost %.0f %%%v",
+				l.name, l.bytes, times, 100*loss, 100*allowed, all)
 			if *measuring && loss > allowed {
 				t.Error("that is too much")
 			}

@@ -17,10 +17,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/bench -run Footprint -count=1 -v -args -measure [-only=idle,idle-tls,empty-queue]
+// go test ./interop/bench -run Footprint -count=1 -v -args -measure
+// [-only=idle,idle-tls,empty-queue]
 //
-// TestTheFootprintOfWhatIsIdle measures by how much a node's memory grows for a connection with a channel, and for an empty queue. Without -measure
-// it shows that this can be measured.
+// TestTheFootprintOfWhatIsIdle measures by how much a node's memory grows for a connection with a
+// channel, and for an empty queue. Without -measure it shows that this can be measured.
 func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 	for _, x := range []struct {
 		name                string
@@ -29,7 +30,9 @@ func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 	}{{"idle", 10_000, 0, false}, {"idle-tls", 10_000, 0, true}, {"empty-queue", 0, 100_000, false}} {
 		calm := 85 * time.Second // for the first heartbeats, and then for the node to find itself quiet
 		if !*measuring {
-			x.connections, x.queues, calm = x.connections/1000, x.queues/1000, 0
+			x.connections = x.connections / 1000
+			x.queues = x.queues / 1000
+			calm = 0
 		}
 		if !wanted(x.name) {
 			continue
@@ -38,7 +41,9 @@ func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 			address := loopback.Addresses(t, 1)[0]
 			file, trust := certificate(t)
 			c := harness.Start(t, harness.Options{Direct: true, Args: []string{"--amqps", address, "--tls-cert", file, "--tls-key", file}})
-			url, l, before := c.URLs()[0], load{name: x.name, queues: x.queues}, resident(t, c.Node(1))
+			url := c.URLs()[0]
+			l := load{name: x.name, queues: x.queues}
+			before := resident(t, c.Node(1))
 			must(t, l.arrange(url, l.declare))
 			if x.secure {
 				url = "amqps://guest:guest@" + address
@@ -63,7 +68,8 @@ func resident(t *testing.T, n *harness.Node) int64 {
 	return bytes
 }
 
-// certificate answers a file with net/http's certificate for tests and its key, and what a client needs to trust it.
+// certificate answers a file with net/http's certificate for tests and its key, and what a client
+// needs to trust it.
 func certificate(t *testing.T) (file string, trust *tls.Config) {
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()

@@ -31,7 +31,9 @@ const (
 // every group; and then the cost of idle groups with and without a replica. Without -measure it
 // shows that this can be measured.
 func TestGrowthCost(t *testing.T) {
-	sizes, counts, lasts := []int{3}, []int(nil), 3*burstEvery
+	sizes := []int{3}
+	counts := []int(nil)
+	lasts := 3 * burstEvery
 	if *measuring {
 		sizes, counts, lasts = []int{3, 5, 7}, []int{3, 63}, *duration
 	}
@@ -259,7 +261,8 @@ func (f *flow) burst(ctx context.Context) error {
 	for i := range burstMessages {
 		body[0] = byte(i)
 		f.socket.holding.Store(i < burstMessages-1)
-		if err := f.publisher.PublishWithContext(ctx, "", "q", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}); err != nil {
+		if err := f.publisher.PublishWithContext(ctx, "", "q", false, false,
+			amqp.Publishing{DeliveryMode: amqp.Persistent, Body: body}); err != nil {
 			return err
 		}
 	}

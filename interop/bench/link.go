@@ -14,14 +14,16 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// comparison is what a source spends under one load without its standby and with it, measured in turn.
+// comparison is what a source spends under one load without its standby and with it, measured in
+// turn.
 type comparison struct{ without, with []figures }
 
 // settles is how long the pair is left alone before the source is measured.
 const settles = 500 * time.Millisecond
 
-// attach starts a pair. Where its source is measured its standby gives way to others on the machine's processors: what that costs is not the
-// question. Otherwise it does not: on a busy machine it would get none.
+// attach starts a pair. Where its source is measured its standby gives way to others on the
+// machine's processors: what that costs is not the question. Otherwise it does not: on a busy
+// machine it would get none.
 func attach(t testing.TB, o harness.PairOptions, measured bool) (*harness.Pair, error) {
 	const nice = 19 // the least urgent
 	p := harness.StartPair(t, o)
@@ -96,8 +98,9 @@ func (l load) half(p *harness.Pair, warmup, duration time.Duration) (load, error
 	return l, errors.Join(err, each(p.Standby, (*harness.Node).Resume), p.WaitCaughtUp(harness.Patience))
 }
 
-// String is a table: each round, the medians, and how the two sides compare. How publishes fall together decides how many syncs
-// they take, and most of the processor time: so it is also told what a message costs more at equally many syncs.
+// String is a table: each round, the medians, and how the two sides compare. How publishes fall
+// together decides how many syncs they take, and most of the processor time: so it is also told
+// what a message costs more at equally many syncs.
 func (c comparison) String() string {
 	text := ""
 	for i := range c.with {
@@ -109,8 +112,9 @@ func (c comparison) String() string {
 		short(a), short(b), b.cpu/a.cpu, 1+extra/a.cpu, extra, b.syncs/a.syncs, b.consumeRate/a.consumeRate)
 }
 
-// extra is how many microseconds a message costs more with a standby, less what the difference in syncs explains: the means'
-// distance from the line that both sides' rounds have in common (an analysis of covariance).
+// extra is how many microseconds a message costs more with a standby, less what the difference in
+// syncs explains: the means' distance from the line that both sides' rounds have in common (an
+// analysis of covariance).
 func (c comparison) extra() float64 {
 	var both, syncs float64
 	for _, side := range [][]figures{c.without, c.with} {
@@ -120,7 +124,9 @@ func (c comparison) extra() float64 {
 			syncs += (f.syncs - m.syncs) * (f.syncs - m.syncs)
 		}
 	}
-	a, b, slope := means(c.without), means(c.with), 0.0
+	a := means(c.without)
+	b := means(c.with)
+	slope := 0.0
 	if syncs > 0 {
 		slope = both / syncs
 	}

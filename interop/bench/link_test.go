@@ -13,10 +13,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/bench -run LinkCost -count=1 -timeout 40m -v -args -measure [-duration=2s] [-rounds=20] [-only=NAME]
+// go test ./interop/bench -run LinkCost -count=1 -timeout 40m -v -args -measure [-duration=2s]
+// [-rounds=20] [-only=NAME]
 var rounds = flag.Int("rounds", 10, "how often each side of a comparison is measured")
 
-// linkLoads are those under which a source is measured. Those without a rate are put on at half of what the source carries.
+// linkLoads are those under which a source is measured. Those without a rate are put on at half of
+// what the source carries.
 var linkLoads = []load{
 	{name: "link-500", nodes: 1, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 500},
 	{name: "link-2000", nodes: 1, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 2000},
@@ -25,9 +27,13 @@ var linkLoads = []load{
 	{name: "link3-half", nodes: 3, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 }
 
-// TestLinkCost measures what a standby costs its source; without -measure it shows that this can be measured.
+// TestLinkCost measures what a standby costs its source; without -measure it shows that this can be
+// measured.
 func TestLinkCost(t *testing.T) {
-	chosen, warmup, lasts, times := linkLoads[:1], 200*time.Millisecond, 500*time.Millisecond, 1
+	chosen := linkLoads[:1]
+	warmup := 200 * time.Millisecond
+	lasts := 500 * time.Millisecond
+	times := 1
 	if *measuring {
 		chosen, warmup, lasts, times = linkLoads, 3*time.Second, *duration, *rounds
 	}
@@ -52,7 +58,8 @@ func TestLinkCost(t *testing.T) {
 	}
 }
 
-// What a standby asks makes no entry of the source's log: as many syncs, of publishes that wait for one another, as without.
+// What a standby asks makes no entry of the source's log: as many syncs, of publishes that wait for
+// one another, as without.
 func TestAStandbyCostsItsSourceNoSyncs(t *testing.T) {
 	const publishes, slack = 300, 15
 	p := harness.StartPair(t, harness.PairOptions{Direct: true})
@@ -87,7 +94,8 @@ func syncsOf(t *testing.T, c *harness.Cluster, n int) int {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*harness.Patience)
 	defer cancel()
 	for i := range n {
-		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent})
+		confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queue, false,
+			false, amqp.Publishing{DeliveryMode: amqp.Persistent})
 		if err != nil {
 			t.Fatal(err)
 		}

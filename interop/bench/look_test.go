@@ -31,10 +31,12 @@ var looks = []struct{ name, path string }{
 
 // go test ./interop/bench -run Looks -count=1 -v -args -measure [-duration=20s]
 //
-// TestLooksAreAnsweredWhileOneSteadilyPublishes measures answers and confirms with 100,000 queues; without -measure it shows that this can be
-// measured.
+// TestLooksAreAnsweredWhileOneSteadilyPublishes measures answers and confirms with 100,000 queues;
+// without -measure it shows that this can be measured.
 func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
-	queues, lasts, pause := 300, 100*time.Millisecond, 10*time.Millisecond
+	queues := 300
+	lasts := 100 * time.Millisecond
+	pause := 10 * time.Millisecond
 	if *measuring {
 		queues, lasts, pause = 100_000, *duration, time.Second
 	}
@@ -89,13 +91,14 @@ func ask(ctx context.Context, url string, pause time.Duration) (took []time.Dura
 	return took
 }
 
-// publishSteadily publishes to one queue after the other until ctx is done, each message 5 ms after the last one's confirm, and answers how
-// long these took.
+// publishSteadily publishes to one queue after the other until ctx is done, each message 5 ms after
+// the last one's confirm, and answers how long these took.
 func publishSteadily(ctx context.Context, t *testing.T, ch *amqp.Channel, queues int) (took []time.Duration) {
 	t.Helper()
 	for i := 0; ctx.Err() == nil; i++ {
 		began := time.Now()
-		confirm, err := ch.PublishWithDeferredConfirm("", harness.QueueName(i%queues), true, false, amqp.Publishing{Body: make([]byte, 256)})
+		confirm, err := ch.PublishWithDeferredConfirm("", harness.QueueName(i%queues),
+			true, false, amqp.Publishing{Body: make([]byte, 256)})
 		if err != nil {
 			t.Fatal(err)
 		}

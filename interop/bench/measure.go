@@ -35,7 +35,15 @@ type load struct {
 }
 
 func (l load) traffic() loadgen.Traffic {
-	return loadgen.Traffic{Exchange: l.exchange(), Bytes: l.bytes, Window: l.window, Prefetch: l.prefetch, AckEvery: l.ackEvery, Rate: l.rate, Headers: l.headers}
+	return loadgen.Traffic{
+		Exchange: l.exchange(),
+		Bytes:    l.bytes,
+		Window:   l.window,
+		Prefetch: l.prefetch,
+		AckEvery: l.ackEvery,
+		Rate:     l.rate,
+		Headers:  l.headers,
+	}
 }
 
 func libProduce(ctx context.Context, l load, m *meter, url string, queues []string) {
@@ -57,7 +65,8 @@ type nodes struct{ *harness.Cluster }
 
 func (n nodes) spent() (counters, error) { return count(n.Cluster) }
 
-// figures are what was measured. Counters of the broker are summed over its nodes and divided by the messages consumed.
+// figures are what was measured. Counters of the broker are summed over its nodes and divided by
+// the messages consumed.
 type figures struct {
 	publishRate, consumeRate float64 // messages per second
 	cpu                      float64 // microseconds per message
@@ -96,14 +105,16 @@ func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, erro
 	return f, err
 }
 
-// span is what the cluster spends and its clients do in a duration, or until something is consumed where a disk stalls for longer; latencies
-// apart.
+// span is what the cluster spends and its clients do in a duration, or until something is consumed
+// where a disk stalls for longer; latencies apart.
 func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 	before, err := c.spent()
 	if err != nil {
 		return figures{}, err
 	}
-	confirmed, consumed, begin := m.Confirmed.Load(), m.Consumed.Load(), time.Now()
+	confirmed := m.Confirmed.Load()
+	consumed := m.Consumed.Load()
+	begin := time.Now()
 	if err := m.hold(duration); err != nil {
 		return figures{}, err
 	}
@@ -122,7 +133,8 @@ func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 		return figures{}, errors.New("nothing was consumed")
 	}
 	f := after.minus(before).per(float64(consumed))
-	f.publishRate, f.consumeRate = float64(confirmed)/took, float64(consumed)/took
+	f.publishRate = float64(confirmed) / took
+	f.consumeRate = float64(consumed) / took
 	return f, nil
 }
 
@@ -136,7 +148,8 @@ func (m *meter) hold(d time.Duration) error {
 	}
 }
 
-// start declares the queues and starts the drivers, spread over the nodes: producers once all consumers are there.
+// start declares the queues and starts the drivers, spread over the nodes: producers once all
+// consumers are there.
 func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitGroup) error {
 	if err := l.arrange(urls[0], l.declare); err != nil {
 		return err
@@ -190,7 +203,8 @@ func (l load) declare(ch *amqp.Channel) (err error) {
 		err = ch.ExchangeDeclare(l.exchange(), amqp.ExchangeFanout, true, false, false, false, nil)
 	}
 	for i := 0; i < l.queues && err == nil; i++ {
-		queue, last := l.queue(i), loadgen.Awaited(i, l.queues)
+		queue := l.queue(i)
+		last := loadgen.Awaited(i, l.queues)
 		if _, err = ch.QueueDeclare(queue, true, false, false, !last, l.arguments); err == nil && l.fanout {
 			err = ch.QueueBind(queue, "", l.exchange(), !last, nil)
 		}

@@ -35,8 +35,8 @@ func percentilesOf(ds []time.Duration) (x percentiles) {
 	return percentiles{at(500), at(900), at(990), at(999), ds}
 }
 
-// confirmsOf are the latencies of all rounds together. A broker that stands still now and then does so in a few rounds only, which a
-// median of the rounds would leave out.
+// confirmsOf are the latencies of all rounds together. A broker that stands still now and then does
+// so in a few rounds only, which a median of the rounds would leave out.
 func confirmsOf(rounds []figures) percentiles {
 	var all []time.Duration
 	for _, f := range rounds {

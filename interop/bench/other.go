@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// other is a broker of another making, which somebody has started: its processor time is that of a process and of all that it has begun.
+// other is a broker of another making, which somebody has started: its processor time is that of a
+// process and of all that it has begun.
 type other struct {
 	urls []string
 	pids []int

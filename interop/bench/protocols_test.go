@@ -12,10 +12,12 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1, and go-amqp beside what it reaches with
-// a null broker. Without -measure it shows that the latter can be measured.
+// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1, and go-amqp beside
+// what it reaches with a null broker. Without -measure it shows that the latter can be measured.
 func TestProtocols(t *testing.T) {
-	warmup, lasts, times := 100*time.Millisecond, 200*time.Millisecond, 1
+	warmup := 100 * time.Millisecond
+	lasts := 200 * time.Millisecond
+	times := 1
 	if *measuring {
 		warmup, lasts, times = time.Second/2, *duration/5, *rounds
 	}

@@ -49,7 +49,8 @@ func TestTheLeadersCPUWithClientsAtAProxy(t *testing.T) {
 		}
 		c.Stop()
 		cpu[i] = f.cpu
-		t.Logf("%d clients at %s: %.0f messages/s, the leader's CPU %.1f us per message, confirm %v", 2*l.queues, place, f.consumeRate, f.cpu, f.confirm)
+		t.Logf("%d clients at %s: %.0f messages/s, the leader's CPU %.1f us per message, confirm %v",
+			2*l.queues, place, f.consumeRate, f.cpu, f.confirm)
 	}
 	if t.Logf("ratio %.2f", cpu[1]/cpu[0]); *measuring && cpu[1] > 0.6*cpu[0] {
 		t.Error("a proxy saves the leader less than 40 % of its CPU time per message")

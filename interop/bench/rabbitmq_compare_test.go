@@ -8,16 +8,20 @@ import (
 	"time"
 )
 
-// comparedLoads are compared unless -only names others. RabbitMQ takes minutes to declare the queues of those that have thousands.
+// comparedLoads are compared unless -only names others. RabbitMQ takes minutes to declare the
+// queues of those that have thousands.
 var comparedLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half-3"}
 
-// crowd is how many queues keep RabbitMQ busy even while nothing is published: it must not run while another broker is measured.
+// crowd is how many queues keep RabbitMQ busy even while nothing is published: it must not run
+// while another broker is measured.
 const crowd = 1000
 
-// go test ./interop/bench -run Beside -count=1 -timeout 90m -v -args -measure [-rounds=5] [-only=NAME,...]
+// go test ./interop/bench -run Beside -count=1 -timeout 90m -v -args -measure [-rounds=5]
+// [-only=NAME,...]
 //
-// TestBesideOthers puts a load on RabbitMQ, on our nodes and on a null broker: first as it is, then at half of what RabbitMQ has carried, since
-// latencies compare at the same rate only. Without -measure it shows that this can be measured, with a null broker for RabbitMQ.
+// TestBesideOthers puts a load on RabbitMQ, on our nodes and on a null broker: first as it is, then
+// at half of what RabbitMQ has carried, since latencies compare at the same rate only. Without
+// -measure it shows that this can be measured, with a null broker for RabbitMQ.
 func TestBesideOthers(t *testing.T) {
 	if !*measuring {
 		for _, fanout := range []bool{false, true} {
@@ -105,7 +109,8 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 	}
 	for range c.rounds {
 		for _, s := range taken {
-			// RabbitMQ writes its log out after every 512 MB, so rounds have to be long. A null broker puts nothing off.
+			// RabbitMQ writes its log out after every 512 MB, so rounds have to be long. A null broker puts
+			// nothing off.
 			warmup, lasts := c.warmup, c.duration
 			if s.load.null {
 				warmup, lasts = warmup/5, lasts/5

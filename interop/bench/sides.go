@@ -55,18 +55,24 @@ func ratios(a, b []figures) string {
 		n := len(list)
 		return fmt.Sprintf("%s %.3f (%.3f to %.3f)", name, (list[(n-1)/2]+list[n/2])/2, list[n/4], list[(n-1)*3/4])
 	}
-	text := tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 { return f.consumeRate })
+	text := tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 {
+		return f.consumeRate
+	})
 	if b[0].allocations > 0 { // other brokers do not tell
 		text += "  " + tell("allocations", func(f figures) float64 { return f.allocations })
 	}
 	if b[0].confirm.p99 > 0 {
-		text += fmt.Sprintf("  p99 of all confirms %.3f, ", confirmsOf(a).p99/confirmsOf(b).p99) + tell("of a round's", func(f figures) float64 { return f.confirm.p99 })
+		text += fmt.Sprintf("  p99 of all confirms %.3f, ",
+			confirmsOf(a).p99/confirmsOf(b).p99) + tell("of a round's", func(f figures) float64 {
+			return f.confirm.p99
+		})
 	}
 	return text
 }
 
-// spell is how long one side works before the next one does. The speed of a virtual machine changes by a third from one second to the
-// next: sides that took whole rounds in turn could not be told apart by a few percent.
+// spell is how long one side works before the next one does. The speed of a virtual machine changes
+// by a third from one second to the next: sides that took whole rounds in turn could not be told
+// apart by a few percent.
 const spell = 100 * time.Millisecond
 
 // take measures so many rounds, in each of which every side works for the duration.
@@ -111,7 +117,9 @@ func (all sides) round(duration time.Duration) error {
 		consumed := s.meter.Consumed.Load()
 		f := spent.minus(s.spent).per(float64(consumed - s.consumed))
 		f.consumeRate = float64(consumed-s.consumed) / took[i].Seconds()
-		s.rounds, s.spent, s.consumed = append(s.rounds, f), spent, consumed
+		s.rounds = append(s.rounds, f)
+		s.spent = spent
+		s.consumed = consumed
 	}
 	return nil
 }

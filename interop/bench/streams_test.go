@@ -16,8 +16,9 @@ import (
 
 const streamReaders = 5
 
-// TestStreams fills a stream with -messages, has five readers read it from its first message on while a publisher goes on, and does the
-// same with RabbitMQ. Without -measure it shows that this can be measured.
+// TestStreams fills a stream with -messages, has five readers read it from its first message on
+// while a publisher goes on, and does the same with RabbitMQ. Without -measure it shows that this
+// can be measured.
 func TestStreams(t *testing.T) {
 	n, lasts := int64(2000), 100*time.Millisecond
 	if *measuring {
@@ -45,8 +46,19 @@ type streamPace struct{ publisher, readers float64 }
 
 // measureStream answers how many messages a second the readers got at the last pace.
 func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces []streamPace, look func()) (read float64) {
-	l := load{name: "stream", raw: true, queues: 1, bytes: 100, window: 1000, prefetch: 1000, ackEvery: 100, arguments: amqp.Table{"x-queue-type": "stream"}}
-	url, m, queues := b.URLs()[0], newMeter(), []string{l.queue(0)}
+	l := load{
+		name:      "stream",
+		raw:       true,
+		queues:    1,
+		bytes:     100,
+		window:    1000,
+		prefetch:  1000,
+		ackEvery:  100,
+		arguments: amqp.Table{"x-queue-type": "stream"},
+	}
+	url := b.URLs()[0]
+	m := newMeter()
+	queues := []string{l.queue(0)}
 	must(t, l.arrange(url, l.declare))
 	for _, part := range []int64{n / 5, n} {
 		stop := drive(t, func(ctx context.Context) { rawProduce(ctx, l, m, url, queues) })
@@ -69,7 +81,9 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces [
 				}
 			}
 		}
-		stop := drive(t, append(slices.Repeat([]func(context.Context){reader}, streamReaders), func(ctx context.Context) { libProduce(ctx, l, m, url, queues) })...)
+		stop := drive(t, append(slices.Repeat([]func(context.Context){reader}, streamReaders), func(ctx context.Context) {
+			libProduce(ctx, l, m, url, queues)
+		})...)
 		var published, took [2]float64 // beside readers, and alone
 		for range max(lasts/(2*spell), 1) {
 			for i, turn := range []func(){readers.Resume, readers.Pause} {
@@ -81,7 +95,8 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces [
 			}
 		}
 		read = float64(readers.Consumed.Load()) / took[0]
-		t.Logf("at %.0f: %d readers get %.0f messages/s; the publisher makes %.0f/s beside them, %.0f/s alone", pace, streamReaders, read, published[0]/took[0], published[1]/took[1])
+		t.Logf("at %.0f: %d readers get %.0f messages/s; the publisher makes %.0f/s beside them, %.0f/s alone",
+			pace, streamReaders, read, published[0]/took[0], published[1]/took[1])
 		look()
 		stop()
 	}
@@ -95,10 +110,14 @@ func drive(t *testing.T, clients ...func(context.Context)) (stop func()) {
 	for _, f := range clients {
 		wg.Go(func() { f(ctx) })
 	}
-	return func() { cancel(); wg.Wait() }
+	return func() {
+		cancel()
+		wg.Wait()
+	}
 }
 
-// readStream reads the first n messages of the load's stream, so many a second or with 0 as fast as it can.
+// readStream reads the first n messages of the load's stream, so many a second or with 0 as fast as
+// it can.
 func readStream(ctx context.Context, l load, m *meter, url string, n int64, rate float64) error {
 	conn, err := rawclient.Dial(url)
 	if err != nil {

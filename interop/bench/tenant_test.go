@@ -75,7 +75,10 @@ var costlyInputs = []struct {
 		return x.publish("ring", 10, nil)
 	}},
 	{"initial offset", func(x *noisy) error {
-		_, err := x.ch.QueueDeclare("last", true, false, false, false, amqp091.Table{"x-queue-type": "stream", "x-stream-initial-offset": int64(1<<63 - 1)})
+		_, err := x.ch.QueueDeclare("last", true, false, false, false, amqp091.Table{
+			"x-queue-type":            "stream",
+			"x-stream-initial-offset": int64(1<<63 - 1),
+		})
 		return err
 	}},
 	{"many links", func(x *noisy) error {
@@ -83,7 +86,8 @@ var costlyInputs = []struct {
 	}},
 	{"borrowed authority", func(x *noisy) error {
 		return errors.Join(
-			x.parameter("shovel", `{"src-uri":"amqp://`+x.node.AMQP+`/%2F","src-queue":"quiet","dest-uri":"amqp:///noisy","dest-queue":"taken"}`),
+			x.parameter("shovel",
+				`{"src-uri":"amqp://`+x.node.AMQP+`/%2F","src-queue":"quiet","dest-uri":"amqp:///noisy","dest-queue":"taken"}`),
 			x.parameter("federation-upstream", `{"uri":"amqp:///%2F","queue":"quiet"}`),
 			x.parameter("federation-upstream-set", `[{"upstream":"p","queue":"quiet"}]`))
 	}},
@@ -112,7 +116,8 @@ var costlyInputs = []struct {
 	}},
 	{"many definitions", func(x *noisy) error {
 		const one = `{"name":"d","type":"direct","durable":true}`
-		_, err := x.node.Do(x.ctx, http.MethodPost, "/api/definitions/"+noisyVhost, strings.NewReader(`{"exchanges":[`+strings.Repeat(one+",\n", 20_000)+one+`]}`))
+		_, err := x.node.Do(x.ctx, http.MethodPost, "/api/definitions/"+noisyVhost,
+			strings.NewReader(`{"exchanges":[`+strings.Repeat(one+",\n", 20_000)+one+`]}`))
 		return err
 	}},
 }
@@ -211,7 +216,10 @@ func (x *noisy) session10(work func(*amqp10.Session) error) error {
 		return err
 	}
 	defer socket.Close()
-	conn, err := amqp10.NewConn(x.ctx, arrayConn{socket}, &amqp10.ConnOptions{HostName: "vhost:" + noisyVhost, SASLType: amqp10.SASLTypePlain("guest", "guest")})
+	conn, err := amqp10.NewConn(x.ctx, arrayConn{socket}, &amqp10.ConnOptions{
+		HostName: "vhost:" + noisyVhost,
+		SASLType: amqp10.SASLTypePlain("guest", "guest"),
+	})
 	if err != nil {
 		return err
 	}
@@ -236,7 +244,9 @@ func (x *noisy) roundTrip10(m *amqp10.Message) error {
 		if err != nil {
 			return err
 		}
-		in, err := s.NewReceiver(x.ctx, "/queues/echo", &amqp10.ReceiverOptions{RequestedSenderSettleMode: amqp10.SenderSettleModeSettled.Ptr()})
+		in, err := s.NewReceiver(x.ctx, "/queues/echo", &amqp10.ReceiverOptions{
+			RequestedSenderSettleMode: amqp10.SenderSettleModeSettled.Ptr(),
+		})
 		if err == nil {
 			_, err = in.Receive(x.ctx, nil)
 		}
@@ -244,7 +254,8 @@ func (x *noisy) roundTrip10(m *amqp10.Message) error {
 	})
 }
 
-// run sends the inputs in turn, from the first one given, until ctx ends. It notes each one's last answer.
+// run sends the inputs in turn, from the first one given, until ctx ends. It notes each one's last
+// answer.
 func (x *noisy) run(first int, answers *sync.Map) (err error) {
 	for i := first; x.ctx.Err() == nil; i++ {
 		if x.conn, err = amqp091.Dial(x.node.URL() + noisyVhost); err != nil {
@@ -264,7 +275,8 @@ func (x *noisy) run(first int, answers *sync.Map) (err error) {
 	return nil
 }
 
-// confirmTimes publishes a message every 10 ms until ctx ends. Each time runs from when the message was due.
+// confirmTimes publishes a message every 10 ms until ctx ends. Each time runs from when the message
+// was due.
 func confirmTimes(ctx context.Context, node *harness.Node) (times []time.Duration, err error) {
 	conn, err := amqp091.Dial(node.URL())
 	if err != nil {
@@ -338,7 +350,8 @@ func TestANoisyTenantDoesNotHoldUpAnother(t *testing.T) {
 	}
 	sorted := slices.Sorted(slices.Values(slices.Concat(times...)))
 	p99 := sorted[len(sorted)*99/100]
-	t.Logf("the other tenant: %d confirms, p50 %v, p99 %v (goal: below %v), longest %v", len(sorted), sorted[len(sorted)/2], p99, tenantGoal, sorted[len(sorted)-1])
+	t.Logf("the other tenant: %d confirms, p50 %v, p99 %v (goal: below %v), longest %v",
+		len(sorted), sorted[len(sorted)/2], p99, tenantGoal, sorted[len(sorted)-1])
 	if sorted[len(sorted)-1] == time.Hour {
 		t.Error("a message of the other tenant was not confirmed")
 	}

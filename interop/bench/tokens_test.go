@@ -37,7 +37,14 @@ func largeToken(t *testing.T, team, id int) string {
 		scopes[i] = fmt.Sprintf("read:*/*a%04d-%04d*", team, i)
 	}
 	scopes[len(scopes)-1] = "read:*/queue-*"
-	claims := map[string]any{"aud": "r", "sub": fmt.Sprint("team", team), "jti": fmt.Sprintf("%08d", id), "exp": int64(1) << 32, "scope": scopes, "pad": ""}
+	claims := map[string]any{
+		"aud":   "r",
+		"sub":   fmt.Sprint("team", team),
+		"jti":   fmt.Sprintf("%08d", id),
+		"exp":   int64(1) << 32,
+		"scope": scopes,
+		"pad":   "",
+	}
 	unpadded, _ := json.Marshal(claims)
 	const headerAndSignature = 70
 	claims["pad"] = strings.Repeat("x", (largestToken-headerAndSignature)*3/4-len(unpadded))
@@ -78,7 +85,9 @@ func TestLargeTokensDelayNoOtherClient(t *testing.T) {
 func measureTokens(t *testing.T, connections int, token func(connection, generation int) string) {
 	node := harness.Start(t, harness.Options{Nodes: 1, Direct: true}).Running()[0]
 	must(t, node.DeclareQueues(t.Context(), 2))
-	must(t, harness.Await(time.Minute, func(ctx context.Context) error { return node.Put(ctx, "/api/global-parameters/oauth2", tokenRules(0)) }))
+	must(t, harness.Await(time.Minute, func(ctx context.Context) error {
+		return node.Put(ctx, "/api/global-parameters/oauth2", tokenRules(0))
+	}))
 	other, ch, err := loadgen.Dial(node.URL())
 	must(t, err)
 	defer other.Close()
@@ -125,8 +134,8 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 	}
 }
 
-// awaitIdle waits for the work that follows an answer: until the node uses under a quarter of a core
-// for a second, or for five minutes.
+// awaitIdle waits for the work that follows an answer: until the node uses under a quarter of a
+// core for a second, or for five minutes.
 func awaitIdle(node *harness.Node) {
 	for range 300 {
 		before, _ := node.CPU()

@@ -21,8 +21,9 @@ const returns = 10 * time.Second
 
 // go test ./interop/bench -run TracingCost -count=1 -timeout 40m -v -args -measure
 //
-// TestTracingCost measures what tracing costs: turned off, against the first release; on, with one message of 100 sampled; and with collectors
-// that hang, refuse or are not there, against one that is (case 16 of the design). Without -measure it shows that this can be measured.
+// TestTracingCost measures what tracing costs: turned off, against the first release; on, with one
+// message of 100 sampled; and with collectors that hang, refuse or are not there, against one that
+// is (case 16 of the design). Without -measure it shows that this can be measured.
 func TestTracingCost(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1000")
 	for _, name := range []string{"lib", "raw"} {
@@ -34,7 +35,9 @@ func TestTracingCost(t *testing.T) {
 }
 
 func tracingCost(t *testing.T, l load) {
-	warmup, lasts, times := 200*time.Millisecond, 300*time.Millisecond, 1
+	warmup := 200 * time.Millisecond
+	lasts := 300 * time.Millisecond
+	times := 1
 	receivers := map[string]*spans.Receiver{}
 	start := func(name, against string, o harness.Options) *side {
 		o.Direct = true
@@ -57,7 +60,9 @@ func tracingCost(t *testing.T, l load) {
 	}
 	if *failing && *measuring {
 		all = append(all, tracing("absent", "on", nil),
-			tracing("refuses", "on", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) })))
+			tracing("refuses", "on", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			})))
 		_ = receivers["absent"].Close()
 	}
 	if *measuring { // the collector shares a process with the clients: what it reads and keeps would slow them

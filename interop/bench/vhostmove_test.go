@@ -73,7 +73,8 @@ func moveUnderLoad(t *testing.T, c *harness.Cluster, flags string) {
 		t.Errorf("%s: %q", flags, r.Examples)
 	}
 	confirms, deliveries := longestPauses(l.History)
-	t.Logf("%s%s took %.1f s; confirms paused for %.2f s, and deliveries for %.2f s\n%v", out, flags, took.Seconds(), confirms.Seconds(), deliveries.Seconds(), r)
+	t.Logf("%s%s took %.1f s; confirms paused for %.2f s, and deliveries for %.2f s\n%v",
+		out, flags, took.Seconds(), confirms.Seconds(), deliveries.Seconds(), r)
 }
 
 func awaitConfirm(t *testing.T, h *checker.History) {

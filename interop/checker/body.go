@@ -6,12 +6,14 @@ import (
 	"math/rand/v2"
 )
 
-// HeaderBytes is what a body carries before its filling: the id, the producer and the sequence number.
+// HeaderBytes is what a body carries before its filling: the id, the producer and the sequence
+// number.
 const HeaderBytes = 16 + 8 + 8
 
 var table = crc64.MakeTable(crc64.ECMA)
 
-// Body builds the body of a message: size bytes (at least HeaderBytes), all of which follow from the arguments.
+// Body builds the body of a message: size bytes (at least HeaderBytes), all of which follow from
+// the arguments.
 func Body(id ID, producer int, seq uint64, size int) []byte {
 	body := make([]byte, max(size, HeaderBytes))
 	copy(body, id[:])

@@ -13,12 +13,13 @@ type Report struct {
 	Lost int `json:"lost"`
 	// Phantom: delivered although it was refused, or delivered or confirmed but never published.
 	Phantom int `json:"phantom"`
-	// Copies: the same message delivered again with redelivered=false, or again after its ack was known to be
-	// committed (to a consumer that was heard of afterwards, see the package comment), or acknowledged twice for sure,
-	// or twice in the drain.
+	// Copies: the same message delivered again with redelivered=false, or again after its ack was
+	// known to be committed (to a consumer that was heard of afterwards, see the package comment), or
+	// acknowledged twice for sure, or twice in the drain.
 	Copies int `json:"copies"`
-	// Disorder: messages of one producer's connection came to a consumer, or to the consumers of a queue that has one
-	// at a time, in another order than they were published, redelivered ones excepted.
+	// Disorder: messages of one producer's connection came to a consumer, or to the consumers of a
+	// queue that has one at a time, in another order than they were published, redelivered ones
+	// excepted.
 	Disorder int `json:"disorder"`
 	// Corrupt: the body is not the one that was published.
 	Corrupt int `json:"corrupt"`
@@ -32,8 +33,8 @@ type Report struct {
 	Redelivered int `json:"redelivered"`
 	Drained     int `json:"drained"`
 	Stale       int `json:"stale"` // came after the ack was committed, to a consumer never heard of again
-	// Crossed: came before a message that the same producer had sent on an earlier connection (AMQP orders a channel,
-	// not a producer's life; no fault).
+	// Crossed: came before a message that the same producer had sent on an earlier connection (AMQP
+	// orders a channel, not a producer's life; no fault).
 	Crossed int `json:"crossed"`
 
 	// Examples are the first faults of each kind in words.
@@ -48,7 +49,8 @@ func (r *Report) OK() bool {
 // String is the report in one line.
 func (r *Report) String() string {
 	return fmt.Sprintf("lost %d, phantom %d, copies %d, disorder %d, corrupt %d (confirmed %d of %d, unknown %d of which %d came, refused %d, deliveries %d, redelivered %d, drained %d, stale %d)",
-		r.Lost, r.Phantom, r.Copies, r.Disorder, r.Corrupt, r.Confirmed, r.Attempts, r.Unknown, r.UnknownCame, r.Refused, r.Deliveries, r.Redelivered, r.Drained, r.Stale)
+		r.Lost, r.Phantom, r.Copies, r.Disorder, r.Corrupt, r.Confirmed, r.Attempts, r.Unknown,
+		r.UnknownCame, r.Refused, r.Deliveries, r.Redelivered, r.Drained, r.Stale)
 }
 
 // JSON is the report as one JSON object.
@@ -81,7 +83,8 @@ type trial struct {
 	unordered  map[string]bool // by queue
 }
 
-// Check judges a history. single names the queues that never had two consumers at a time; nil means all of them.
+// Check judges a history. single names the queues that never had two consumers at a time; nil means
+// all of them.
 func Check(h *History, single func(queue string) bool) *Report {
 	t := &trial{attempts: map[ID]*Attempt{}, consumers: h.Consumers, lastHeard: map[int]Time{}, drain: map[int]bool{}}
 	t.collect(h)
@@ -208,7 +211,8 @@ type lane struct {
 	priority uint8
 }
 
-// stream is what is ordered: what one connection of a producer sent to one queue, as one taker sees it.
+// stream is what is ordered: what one connection of a producer sent to one queue, as one taker sees
+// it.
 type stream struct {
 	producer, conn int
 	lane           lane

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// scene is a history in the making: two producers, one queue, a consumer that dies and one that takes over.
+// scene is a history in the making: two producers, one queue, a consumer that dies and one that
+// takes over.
 type scene struct {
 	*History
 	clock     Time
@@ -24,7 +25,10 @@ func id(producer int, seq uint64) ID {
 	return id
 }
 
-func (s *scene) tick() Time { s.clock++; return s.clock }
+func (s *scene) tick() Time {
+	s.clock++
+	return s.clock
+}
 
 func (s *scene) publish(p int, conn int, seq uint64, outcome Fate) {
 	producer, number := s.producers[p], s.numbers[p]
@@ -36,11 +40,19 @@ func (s *scene) publish(p int, conn int, seq uint64, outcome Fate) {
 }
 
 func (s *scene) delivery(number int, seq uint64, redelivered bool) Delivery {
-	return Delivery{ID: id(number, seq), Queue: "q", Sum: Sum(Body(id(number, seq), number, seq, 64)), Redelivered: redelivered, At: s.tick(), AckSent: true}
+	return Delivery{
+		ID:          id(number, seq),
+		Queue:       "q",
+		Sum:         Sum(Body(id(number, seq), number, seq, 64)),
+		Redelivered: redelivered,
+		At:          s.tick(),
+		AckSent:     true,
+	}
 }
 
-// good plays a history in which everything is as it should be: twenty confirmed, one refused, two unknown of which one
-// came; five delivered to a consumer that dies with the last three acks lost, which come again, marked; two in the drain.
+// good plays a history in which everything is as it should be: twenty confirmed, one refused, two
+// unknown of which one came; five delivered to a consumer that dies with the last three acks lost,
+// which come again, marked; two in the drain.
 func good() *scene {
 	s := &scene{History: NewHistory()}
 	for range 2 {
@@ -164,11 +176,20 @@ func TestEachFaultInAGoodHistoryIsFound(t *testing.T) {
 			d[5].At, d[6].At = d[6].At, d[5].At
 		}, Report{Disorder: 1}},
 		{"two messages swapped over two consumers of one queue", func(s *scene) {
-			s.old.Deliver(Delivery{ID: id(2, 3), Queue: "q", Sum: s.next.Deliveries[10].Sum, At: s.old.Deliveries[0].At, AckSent: true, Committed: s.old.Deliveries[0].Committed})
+			s.old.Deliver(Delivery{
+				ID:        id(2, 3),
+				Queue:     "q",
+				Sum:       s.next.Deliveries[10].Sum,
+				At:        s.old.Deliveries[0].At,
+				AckSent:   true,
+				Committed: s.old.Deliveries[0].Committed,
+			})
 			drop(s.next, 10)
 		}, Report{Disorder: 2}},
 		{"a body spoilt", func(s *scene) { s.next.Deliveries[9].Sum++ }, Report{Corrupt: 1}},
-		{"a body too short for an id", func(s *scene) { s.next.Deliver(Delivery{Malformed: true, Queue: "q", At: s.tick()}) }, Report{Corrupt: 1}},
+		{"a body too short for an id", func(s *scene) {
+			s.next.Deliver(Delivery{Malformed: true, Queue: "q", At: s.tick()})
+		}, Report{Corrupt: 1}},
 		{"a message that nobody published", func(s *scene) { s.next.Deliver(s.delivery(9, 1, false)) }, Report{Phantom: 1}},
 		{"a message that was refused", func(s *scene) { s.next.Deliver(s.delivery(1, 11, false)) }, Report{Phantom: 1, Disorder: 1}},
 		{"a message from another queue", func(s *scene) { s.next.Deliveries[3].Queue = "r" }, Report{Phantom: 1}},
@@ -205,7 +226,14 @@ func TestStaleDeliveryToAConsumerNeverHeardOfAgainIsExcused(t *testing.T) {
 
 func TestOrderOverTwoConsumersCountsOnlyForSingleConsumerQueues(t *testing.T) {
 	s := good()
-	s.old.Deliver(Delivery{ID: id(2, 3), Queue: "q", Sum: s.next.Deliveries[10].Sum, At: s.old.Deliveries[0].At, AckSent: true, Committed: s.old.Deliveries[0].Committed})
+	s.old.Deliver(Delivery{
+		ID:        id(2, 3),
+		Queue:     "q",
+		Sum:       s.next.Deliveries[10].Sum,
+		At:        s.old.Deliveries[0].At,
+		AckSent:   true,
+		Committed: s.old.Deliveries[0].Committed,
+	})
 	drop(s.next, 10)
 	if r := Check(s.History, func(string) bool { return false }); !r.OK() {
 		t.Fatalf("%s\n%s", r, strings.Join(r.Examples, "\n"))

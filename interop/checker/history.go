@@ -80,13 +80,15 @@ func (p *Producer) Settle(i int, outcome Fate, at Time) {
 		p.surplus = append(p.surplus, at)
 		return
 	}
-	p.Attempts[i].Fate, p.Attempts[i].FateAt = outcome, at
+	p.Attempts[i].Fate = outcome
+	p.Attempts[i].FateAt = at
 	if outcome == Confirmed {
 		p.confirmed.Add(1)
 	}
 }
 
-// Consumer records the deliveries to one consumer, from its basic.consume to the end of its connection.
+// Consumer records the deliveries to one consumer, from its basic.consume to the end of its
+// connection.
 type Consumer struct {
 	Number     int
 	Drain      bool // of the final drain, when nothing else consumes
@@ -111,7 +113,8 @@ func (c *Consumer) Ack() {
 	}
 }
 
-// Barrier records that a synchronous reply came behind all acks sent so far on this channel: they are committed.
+// Barrier records that a synchronous reply came behind all acks sent so far on this channel: they
+// are committed.
 func (c *Consumer) Barrier(at Time) {
 	for ; c.committed < len(c.Deliveries); c.committed++ {
 		if d := &c.Deliveries[c.committed]; d.AckSent {
@@ -162,7 +165,8 @@ func (h *History) Consumer(drain bool) *Consumer {
 func (h *History) LoseSite() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.siteLost, h.siteConsumers = h.Now(), len(h.Consumers)
+	h.siteLost = h.Now()
+	h.siteConsumers = len(h.Consumers)
 }
 
 // forgetUnreplicatedAcks marks the lost site's last acks as not committed. The standby has every
@@ -240,7 +244,8 @@ func (h *History) Delivered() int64 {
 	return n
 }
 
-// Outstanding counts the confirmed messages that nobody has acknowledged. Only when producers and consumers rest.
+// Outstanding counts the confirmed messages that nobody has acknowledged. Only when producers and
+// consumers rest.
 func (h *History) Outstanding() int {
 	acked := map[ID]bool{}
 	for _, c := range h.Consumers {

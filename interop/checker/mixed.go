@@ -13,7 +13,8 @@ type Rule struct {
 	Deaths []string
 	// TTL is how long they live at least, where they may die of age; 0 for none.
 	TTL time.Duration
-	// Keeps is how many of the newest are there for sure where older ones may be dropped without a trace; 0 where none may.
+	// Keeps is how many of the newest are there for sure where older ones may be dropped without a
+	// trace; 0 where none may.
 	Keeps int
 	// Priorities: the drain takes them by priority.
 	Priorities bool
@@ -41,12 +42,13 @@ func (r Rules) shortestLife(rule Rule, sent Time) time.Duration {
 	return rule.TTL * 9 / 10
 }
 
-// MixedReport is the account of a mixed load. The faults of Report count for both lives of a message, before its death
-// and after, each by itself; beside them:
+// MixedReport is the account of a mixed load. The faults of Report count for both lives of a
+// message, before its death and after, each by itself; beside them:
 type MixedReport struct {
 	Report
-	// WrongDeath: a dead letter whose x-death says something that did not happen, or too early: another queue or a
-	// reason that its queue has not, more deaths than one, rejected though no consumer did so.
+	// WrongDeath: a dead letter whose x-death says something that did not happen, or too early:
+	// another queue or a reason that its queue has not, more deaths than one, rejected though no
+	// consumer did so.
 	WrongDeath int `json:"wrong_death"`
 	// Undead: in a consumer's hands for good (the ack is known to be committed) and yet a dead letter.
 	Undead int `json:"undead"`
@@ -94,8 +96,9 @@ type mixedTrial struct {
 	died   map[ID][]*Delivery // and as a dead letter
 }
 
-// CheckMixed judges the history of a mixed load: each message that was confirmed was consumed, or is a dead letter for a
-// reason that its queue has, or was dropped for newer ones where that may be.
+// CheckMixed judges the history of a mixed load: each message that was confirmed was consumed, or
+// is a dead letter for a reason that its queue has, or was dropped for newer ones where that may
+// be.
 func CheckMixed(h *History, rules Rules) *MixedReport {
 	t := &mixedTrial{rules: rules}
 	t.trial = trial{attempts: map[ID]*Attempt{}, consumers: h.Consumers, lastHeard: map[int]Time{}, drain: map[int]bool{}}
@@ -121,7 +124,8 @@ func CheckMixed(h *History, rules Rules) *MixedReport {
 	return &t.report
 }
 
-// separate tells a message's two lives apart. What has no place in its queue's rules stays where Report's faults find it.
+// separate tells a message's two lives apart. What has no place in its queue's rules stays where
+// Report's faults find it.
 func (t *mixedTrial) separate() {
 	var living, dead []*Delivery
 	for _, d := range t.deliveries {
@@ -152,7 +156,8 @@ func (t *mixedTrial) fault(count *int, kind, format string, args ...any) {
 
 func acked(d *Delivery) bool { return d.AckSent }
 
-// checkOutcome counts what was published, and finds what is lost. What may have been dropped is judged by its queue.
+// checkOutcome counts what was published, and finds what is lost. What may have been dropped is
+// judged by its queue.
 func (t *mixedTrial) checkOutcome(a *Attempt, lived, died []*Delivery) {
 	r := &t.trial.report
 	switch a.Fate {
@@ -198,8 +203,9 @@ func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 	}
 }
 
-// checkDrops finds what is lost of the queues that may drop their oldest. What is missing must have had as many newer ones
-// as the queue keeps; ones whose outcome is unknown may have entered at any time.
+// checkDrops finds what is lost of the queues that may drop their oldest. What is missing must have
+// had as many newer ones as the queue keeps; ones whose outcome is unknown may have entered at any
+// time.
 func (t *mixedTrial) checkDrops() {
 	byQueue := map[string][]*Attempt{}
 	for _, a := range t.attempts {
@@ -242,7 +248,8 @@ func (t *mixedTrial) checkBatches() {
 		producer int
 		batch    uint64
 	}
-	came, missing := map[key]*Attempt{}, map[key]*Attempt{}
+	came := map[key]*Attempt{}
+	missing := map[key]*Attempt{}
 	for id, a := range t.attempts {
 		if a.Batch == 0 || a.Fate == Refused {
 			continue
@@ -262,7 +269,8 @@ func (t *mixedTrial) checkBatches() {
 	}
 }
 
-// checkPriorities looks at what each drain got of a queue: what was not delivered before comes by priority.
+// checkPriorities looks at what each drain got of a queue: what was not delivered before comes by
+// priority.
 func (t *mixedTrial) checkPriorities() {
 	type key struct {
 		consumer int
@@ -276,7 +284,8 @@ func (t *mixedTrial) checkPriorities() {
 		}
 		k := key{d.Consumer, d.Queue}
 		if last := lowest[k]; last != nil && last.Priority < a.Priority {
-			t.fault(&t.report.Inversion, "inversion", "%s of priority %d came behind %s of %d", a.name(), a.Priority, last.name(), last.Priority)
+			t.fault(&t.report.Inversion, "inversion", "%s of priority %d came behind %s of %d",
+				a.name(), a.Priority, last.name(), last.Priority)
 		}
 		lowest[k] = a
 	}

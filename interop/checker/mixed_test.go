@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// mixedScene is a good mixed history: aged dies of age, small drops without a trace, fair knows priorities, picky rejects, and
-// tx-a and tx-b take transactions.
+// mixedScene is a good mixed history: aged dies of age, small drops without a trace, fair knows
+// priorities, picky rejects, and tx-a and tx-b take transactions.
 type mixedScene struct {
 	*History
 	clock   Time
@@ -29,9 +29,13 @@ var mixedRules = Rules{
 	},
 }
 
-func (s *mixedScene) tick() Time { s.clock++; return s.clock }
+func (s *mixedScene) tick() Time {
+	s.clock++
+	return s.clock
+}
 
-// publish adds a message of sequence number seq to a queue; change may alter it before its fate is noted.
+// publish adds a message of sequence number seq to a queue; change may alter it before its fate is
+// noted.
 func (s *mixedScene) publish(seq uint64, queue string, outcome Fate, change func(*Attempt)) {
 	a := Attempt{ID: id(1, seq), Producer: 1, Conn: 1, Seq: seq, Queue: queue, Sum: Sum(Body(id(1, seq), 1, seq, 64)), At: s.tick()}
 	if change != nil {
@@ -147,8 +151,12 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 		{"a dead letter lost", func(s *mixedScene) { without(s.dead, 2) }, MixedReport{Report: Report{Lost: 1}}},
 		{"a rejected message lost", func(s *mixedScene) { without(s.dead, 31) }, MixedReport{Report: Report{Lost: 1}}},
 		{"a message dropped that had room", func(s *mixedScene) { without(s.drained, 14) }, MixedReport{Report: Report{Lost: 1}}},
-		{"a message dropped with one newer where two are kept", func(s *mixedScene) { without(s.drained, 13) }, MixedReport{Report: Report{Lost: 1}}},
-		{"a message lost of a queue that drops nothing", func(s *mixedScene) { without(s.drained, 21) }, MixedReport{Report: Report{Lost: 1}}},
+		{"a message dropped with one newer where two are kept", func(s *mixedScene) {
+			without(s.drained, 13)
+		}, MixedReport{Report: Report{Lost: 1}}},
+		{"a message lost of a queue that drops nothing", func(s *mixedScene) {
+			without(s.drained, 21)
+		}, MixedReport{Report: Report{Lost: 1}}},
 		{"another reason than its queue has", func(s *mixedScene) { s.deadLetter(2).Death.Reason = "maxlen" }, MixedReport{WrongDeath: 1}},
 		{"a death in another queue", func(s *mixedScene) { s.deadLetter(2).Death.Queue = "picky" }, MixedReport{WrongDeath: 1}},
 		{"a dead letter without x-death", func(s *mixedScene) { s.deadLetter(2).Death = nil }, MixedReport{WrongDeath: 1}},
@@ -166,7 +174,9 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 			s.live.Barrier(s.tick())
 			s.live.Deliveries[len(s.live.Deliveries)-2].Committed = 0
 		}, MixedReport{Undead: 1}},
-		{"two dead letters of one message", func(s *mixedScene) { s.die(32, "picky", "delivery_limit") }, MixedReport{Report: Report{Copies: 1}}},
+		{"two dead letters of one message", func(s *mixedScene) {
+			s.die(32, "picky", "delivery_limit")
+		}, MixedReport{Report: Report{Copies: 1}}},
 		{"a dead letter again after its ack was committed", func(s *mixedScene) {
 			s.die(2, "aged", "expired")
 			s.dead.Deliveries[len(s.dead.Deliveries)-1].Redelivered = true
@@ -178,8 +188,12 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 			s.clock += 20
 			s.die(3, "aged", "expired")
 		}, MixedReport{Report: Report{Phantom: 1}}},
-		{"a message that was rolled back", func(s *mixedScene) { s.take(s.live, 43, "tx-a") }, MixedReport{Report: Report{Phantom: 1, Disorder: 1}}},
-		{"half of a committed transaction lost", func(s *mixedScene) { without(s.live, 42) }, MixedReport{Report: Report{Lost: 1}, Torn: 1}},
+		{"a message that was rolled back", func(s *mixedScene) {
+			s.take(s.live, 43, "tx-a")
+		}, MixedReport{Report: Report{Phantom: 1, Disorder: 1}}},
+		{"half of a committed transaction lost", func(s *mixedScene) {
+			without(s.live, 42)
+		}, MixedReport{Report: Report{Lost: 1}, Torn: 1}},
 		{"half of a transaction whose outcome is not known", func(s *mixedScene) { without(s.live, 45) }, MixedReport{Torn: 1}},
 		{"a lower priority first", func(s *mixedScene) {
 			d := s.drained.Deliveries
@@ -189,7 +203,9 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 			d := s.drained.Deliveries
 			d[2].At, d[3].At = d[3].At, d[2].At
 		}, MixedReport{Report: Report{Disorder: 1}}},
-		{"a message of another queue", func(s *mixedScene) { s.live.Deliveries[0].Queue = "picky" }, MixedReport{Report: Report{Phantom: 1}}},
+		{"a message of another queue", func(s *mixedScene) {
+			s.live.Deliveries[0].Queue = "picky"
+		}, MixedReport{Report: Report{Phantom: 1}}},
 		{"a dead letter of nobody", func(s *mixedScene) { s.die(99, "aged", "expired") }, MixedReport{Report: Report{Phantom: 1}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {

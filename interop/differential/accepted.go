@@ -7,14 +7,16 @@ import (
 	"strings"
 )
 
-// accepted are lines in which the brokers differ and may. The walk does not go where these would be met all the time:
-// reject-publish in a fan-out, what a full priority queue drops (both in interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind a
-// message that lives, consumers that need not acknowledge beside a common prefetch, and a length limit of 0.
+// accepted are lines in which the brokers differ and may. The walk does not go where these would be
+// met all the time: reject-publish in a fan-out, what a full priority queue drops (both in
+// interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind a message that lives, consumers
+// that need not acknowledge beside a common prefetch, and a length limit of 0.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
 	subject      string // of its row in the table of docs/rabbitmq.md
 }{
-	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"), regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "Error texts"},
+	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"),
+		regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "Error texts"},
 	{regexp.MustCompile("invalid x-match field"), regexp.MustCompile("Invalid x-match field"), "Error texts"},
 	{regexp.MustCompile("406 .* inequivalent arg"), regexp.MustCompile("406 .* inequivalent arg"), "Error texts"},
 	{regexp.MustCompile("^channel.close 405 .* 50 50$"), regexp.MustCompile("^queue.unbind-ok$"), "Errors"},
@@ -42,7 +44,8 @@ func isAccepted(b both) bool {
 func isRequeuedIntoFullQueue(b both, moves []move) bool {
 	redelivered := func(lines []string) int { return strings.Count(strings.Join(lines, "\n"), " redelivered=true ") }
 	for key, ours := range b[0].said {
-		if _, queue, ok := strings.Cut(key, " from "); ok && redelivered(ours) > redelivered(b[1].said[key]) && mayHaveLengthLimit(queue, moves) {
+		if _, queue, ok := strings.Cut(key, " from "); ok && redelivered(ours) > redelivered(b[1].said[key]) &&
+			mayHaveLengthLimit(queue, moves) {
 			return true
 		}
 	}
@@ -57,8 +60,10 @@ func mayHaveLengthLimit(queue string, moves []move) bool {
 			if s.method != "queue.declare" {
 				continue
 			}
-			name, arguments := strings.TrimSuffix(s.arguments[0].(string), markPlace), s.arguments[6].(table)
-			if (queue == "" || name == queue || name == "" && queue == "amq.gen") && (arguments["x-max-length"] != nil || arguments["x-max-length-bytes"] != nil) {
+			name := strings.TrimSuffix(s.arguments[0].(string), markPlace)
+			arguments := s.arguments[6].(table)
+			if (queue == "" || name == queue || name == "" && queue == "amq.gen") &&
+				(arguments["x-max-length"] != nil || arguments["x-max-length-bytes"] != nil) {
 				return true
 			}
 		}
@@ -66,8 +71,9 @@ func mayHaveLengthLimit(queue string, moves []move) bool {
 	return false
 }
 
-// isRaced says whether RabbitMQ went on with what was sent behind a step that it refused: its connection learns from its channel that it
-// is to discard the rest. Up to there both have to say the same.
+// isRaced says whether RabbitMQ went on with what was sent behind a step that it refused: its
+// connection learns from its channel that it is to discard the rest. Up to there both have to say
+// the same.
 func isRaced(b both, m move) bool {
 	if len(m.steps) < 2 {
 		return false

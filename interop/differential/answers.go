@@ -50,7 +50,8 @@ func (s *side) take(c *conn, e *rawclient.Event) error {
 		s.declared(e.Text(0))
 		s.say(key, "%s", e)
 	case "tx.commit-ok":
-		ch.awaiting, ch.committing = ch.awaiting-1, false
+		ch.awaiting--
+		ch.committing = false
 		s.say(key, "%s", e)
 	default:
 		s.say(key, "%s", e)
@@ -80,7 +81,8 @@ func (s *side) declared(queue string) {
 
 // probed takes an answer about a queue; the newest counts.
 func (s *side) probed(c *conn, e *rawclient.Event) error {
-	ch, name := c.channels[e.Channel], s.name(queueNames[e.Channel-probeChannel])
+	ch := c.channels[e.Channel]
+	name := s.name(queueNames[e.Channel-probeChannel])
 	key := fmt.Sprintf("%d of queue %s", c.number, s.plain(name))
 	ch.awaiting--
 	switch e.Name {
@@ -109,7 +111,8 @@ func (s *side) delivered(key string, ch *channel, e *rawclient.Event) {
 		s.say(key, "for nobody: %s", e)
 	}
 	s.turns[key] = append(s.turns[key], from.queue)
-	s.say(key+" from "+from.queue, "%s redelivered=%v %q %q %s%s", e.Text(0), e.Arguments[2], e.Text(3), e.Text(4), content(e), ch.counted(e.Number(1)))
+	s.say(key+" from "+from.queue, "%s redelivered=%v %q %q %s%s",
+		e.Text(0), e.Arguments[2], e.Text(3), e.Text(4), content(e), ch.counted(e.Number(1)))
 	if !from.noAck {
 		ch.held = append(ch.held, held{e.Number(1), from.queue + " " + string(e.Body)})
 	}
@@ -136,7 +139,8 @@ func (s *side) answered(key string, ch *channel, e *rawclient.Event) {
 	case "basic.consume-ok":
 		ch.consumers[e.Text(0)] = what
 	case "basic.get-ok":
-		s.say(key, "got redelivered=%v %q %q left=%d %s%s", e.Arguments[1], e.Text(2), e.Text(3), e.Number(4), content(e), ch.counted(e.Number(0)))
+		s.say(key, "got redelivered=%v %q %q left=%d %s%s",
+			e.Arguments[1], e.Text(2), e.Text(3), e.Number(4), content(e), ch.counted(e.Number(0)))
 		if !what.noAck {
 			ch.held = append(ch.held, held{e.Number(0), what.queue + " " + string(e.Body)})
 		}
@@ -147,7 +151,8 @@ func (s *side) answered(key string, ch *channel, e *rawclient.Event) {
 
 // confirmed takes confirms, each of the publishes apart.
 func (s *side) confirmed(key string, ch *channel, e *rawclient.Event) {
-	last, multiple := e.Number(0), e.Arguments[1] == true
+	last := e.Number(0)
+	multiple := e.Arguments[1] == true
 	for n := uint64(1); n <= last; n++ {
 		if n == last || multiple && !ch.confirmed[n] {
 			s.say(key+" confirms", "%s %d", e.Name, n)
@@ -157,7 +162,8 @@ func (s *side) confirmed(key string, ch *channel, e *rawclient.Event) {
 	slices.Sort(s.said[key+" confirms"])
 }
 
-// content is a message's properties and body, without times in what the broker writes and without what newer brokers write.
+// content is a message's properties and body, without times in what the broker writes and without
+// what newer brokers write.
 func content(e *rawclient.Event) string {
 	p := e.Properties
 	deaths, ok := p.Headers["x-death"].(list)
@@ -176,7 +182,8 @@ func content(e *rawclient.Event) string {
 	if p.Priority != nil {
 		priority = int(*p.Priority)
 	}
-	p.Raw, p.Priority = nil, nil
+	p.Raw = nil
+	p.Priority = nil
 	return fmt.Sprintf("%.40q %+v priority=%d", e.Body, p, priority)
 }
 

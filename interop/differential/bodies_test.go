@@ -33,7 +33,8 @@ var validUser = `"password_hash":"` + anyHash + `","hashing_algorithm":"rabbit_p
 var requestForms = []form{
 	{"PUT /queues/{vhost}/{queue}", validQueue, "GET /queues/{vhost}/{queue}", nil},
 	{"PUT /exchanges/{vhost}/{exchange}", validExchange, "GET /exchanges/{vhost}/{exchange}", nil},
-	{"POST /bindings/{vhost}/e/amq.topic/q/{queue}", `"routing_key":"k","arguments":{"a":1}`, "GET /queues/{vhost}/{queue}/bindings", []int{needsQueue}},
+	{"POST /bindings/{vhost}/e/amq.topic/q/{queue}", `"routing_key":"k","arguments":{"a":1}`,
+		"GET /queues/{vhost}/{queue}/bindings", []int{needsQueue}},
 	{"PUT /policies/{vhost}/{policy}", validPolicy, "GET /policies/{vhost}/{policy}", nil},
 	{"PUT /operator-policies/{vhost}/{policy}", validPolicy, "GET /operator-policies/{vhost}/{policy}", nil},
 	{"PUT /users/{user}", validUser, "GET /users/{user}", nil},
@@ -44,12 +45,14 @@ var requestForms = []form{
 	{"PUT /vhost-limits/{other}/max-queues", `"value":5`, "GET /vhost-limits/{other}", nil},
 	{"PUT /vhosts/{other}", validVhost, "GET /vhosts/{other}", nil},
 	{"PUT /global-parameters/{parameter}", `"value":{"a":1}`, "GET /global-parameters/{parameter}", nil},
-	{"PUT /parameters/federation-upstream/{vhost}/{parameter}", `"value":{"uri":"amqp://"}`, "GET /parameters/federation-upstream/{vhost}/{parameter}", nil},
+	{"PUT /parameters/federation-upstream/{vhost}/{parameter}", `"value":{"uri":"amqp://"}`,
+		"GET /parameters/federation-upstream/{vhost}/{parameter}", nil},
 	{"POST /users/bulk-delete", `"users":["{user}"]`, "GET /users/{user}", []int{needsUser}},
 	{"POST /exchanges/{vhost}/amq.default/publish",
 		`"routing_key":"{queue}","payload":"p","payload_encoding":"string","properties":{"delivery_mode":2,"headers":{"a":1},"message_id":"m","timestamp":5}`,
 		"POST /queues/{vhost}/{queue}/get", []int{needsQueue}},
-	{"POST /queues/{vhost}/{queue}/get", `"count":1,"ackmode":"ack_requeue_false","encoding":"auto","truncate":9`, "POST /queues/{vhost}/{queue}/get", []int{needsQueue}},
+	{"POST /queues/{vhost}/{queue}/get", `"count":1,"ackmode":"ack_requeue_false","encoding":"auto","truncate":9`,
+		"POST /queues/{vhost}/{queue}/get", []int{needsQueue}},
 }
 
 var definitionForms = []form{
@@ -63,8 +66,10 @@ var definitionForms = []form{
 	{"permissions", `"user":"{user}","vhost":"{vhost}",` + validAccess, "GET /permissions/{vhost}/{user}", []int{needsUser}},
 	{"topic_permissions", `"user":"{user}","vhost":"{vhost}",` + validTopic, "GET /topic-permissions/{vhost}/{user}", []int{needsUser}},
 	{"global_parameters", `"name":"{parameter}","value":{"a":1}`, "GET /global-parameters/{parameter}", nil},
-	{"parameters", `"name":"limits","vhost":"{other}","component":"vhost-limits","value":{"max-queues":5}`, "GET /vhost-limits/{other}", nil},
-	{"parameters", `"name":"{policy}","vhost":"{vhost}","component":"operator_policy","value":{` + validPolicy + `}`, "GET /operator-policies/{vhost}/{policy}", nil},
+	{"parameters", `"name":"limits","vhost":"{other}","component":"vhost-limits","value":{"max-queues":5}`,
+		"GET /vhost-limits/{other}", nil},
+	{"parameters", `"name":"{policy}","vhost":"{vhost}","component":"operator_policy","value":{` + validPolicy + `}`,
+		"GET /operator-policies/{vhost}/{policy}", nil},
 }
 
 // replacements take the place of a key's value. They are tried in pairs, so that the recorded
@@ -164,7 +169,8 @@ func (v *visit) prepareFor(f form) {
 		v.prepare(creations[i].route, creations[i].bodies[0])
 	}
 	if strings.HasSuffix(f.route, "/get") {
-		v.prepare("POST /exchanges/{vhost}/amq.default/publish", `{"routing_key":"{queue}","payload":"p","payload_encoding":"string","properties":{}}`)
+		v.prepare("POST /exchanges/{vhost}/amq.default/publish",
+			`{"routing_key":"{queue}","payload":"p","payload_encoding":"string","properties":{}}`)
 	}
 	if strings.Contains(f.effect, "{other}") {
 		v.removeLater("vhosts", v.names["other"])

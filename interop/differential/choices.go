@@ -42,7 +42,9 @@ var choices = []choice{
 	{2, "queue.purge", false, func(w *walk, s *step, _ int) { s.arguments = list{w.lately(), w.chance(8)} }},
 	{6, "exchange.declare", false, func(w *walk, s *step, _ int) {
 		x := w.exchange()
-		s.arguments = list{x, pick(w, exchangeTypes), x != "" && w.chance(15), w.chance(70), w.chance(15), w.chance(8), w.chance(8), w.exchangeArguments()}
+		s.arguments = list{
+			x, pick(w, exchangeTypes), x != "" && w.chance(15), w.chance(70), w.chance(15), w.chance(8), w.chance(8), w.exchangeArguments(),
+		}
 	}},
 	{4, "exchange.bind", false, func(w *walk, s *step, _ int) {
 		s.arguments = list{w.exchange(), w.exchange(), pick(w, keys), w.chance(8), w.bindingArguments()}
@@ -66,11 +68,13 @@ var weights = func() (sum int) {
 }()
 
 var (
-	queueNames     = []string{"q0<mark>", "q1<mark>", "q2<mark>", "q3<mark>", namedPlace}
-	exchangeNames  = []string{"x0<mark>", "x1<mark>", "x2<mark>", "", "amq.direct", "amq.topic", "amq.fanout", "amq.headers", "amq.match"}
-	oddNames       = []string{"nope", "amq.nope", "amq.gen-nope", "q\r\n4<mark>", strings.Repeat("n", 240), "ü ß€<mark>", "amq.", "amq"}
-	exchangeTypes  = []string{"direct", "fanout", "topic", "headers"}
-	keys           = []string{"a", "a.b", "a.b.c", "", "a.*", "#", "a.#", "*.b", "*", "#.c", "q0<mark>", "q1<mark>", "q2<mark>", namedPlace, "."}
+	queueNames    = []string{"q0<mark>", "q1<mark>", "q2<mark>", "q3<mark>", namedPlace}
+	exchangeNames = []string{"x0<mark>", "x1<mark>", "x2<mark>", "", "amq.direct", "amq.topic", "amq.fanout", "amq.headers", "amq.match"}
+	oddNames      = []string{"nope", "amq.nope", "amq.gen-nope", "q\r\n4<mark>", strings.Repeat("n", 240), "ü ß€<mark>", "amq.", "amq"}
+	exchangeTypes = []string{"direct", "fanout", "topic", "headers"}
+	keys          = []string{
+		"a", "a.b", "a.b.c", "", "a.*", "#", "a.#", "*.b", "*", "#.c", "q0<mark>", "q1<mark>", "q2<mark>", namedPlace, ".",
+	}
 	consumerTags   = []string{"t0", "t1", "t2", ""}
 	expirations    = []string{"600000", "1000000", "4294967296"}
 	badExpirations = []string{"-1", "abc", "1.5", " 1", "315360000001"}

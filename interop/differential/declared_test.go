@@ -25,11 +25,13 @@ var amqpDeclarations = []declaration{
 	{"Errors", `^(attach \w+|transfer) (limited|writer) /\w+/missing`, `amqp:unauthorized-access$`, `amqp:not-found$`, false},
 	{"Errors", `^PUT /exchanges/X limited .*type:nope`, `amqp:unauthorized-access$`, `^400$`, false},
 	{"Invalid ages and offsets", `max-age:soon|offset nope`, `^(40[06]|540)`, `^(500|541 INTERNAL_ERROR)$`, false},
-	{"Missing permission over AMQP 1.0", `^(attach|transfer)`, `^(link|rejected) amqp:unauthorized-access$`, `^session amqp:unauthorized-access$`, false},
+	{"Missing permission over AMQP 1.0", `^(attach|transfer)`, `^(link|rejected) amqp:unauthorized-access$`,
+		`^session amqp:unauthorized-access$`, false},
 	{"Passive declare", `^queue.declare passive`, `^403 `, `^ok$`, false},
 	{"Passive declare", `^GET /(bindings|queues/Q) limited`, `^session amqp:unauthorized-access$`, `^(200|404)$`, true},
 	{"Errors", `^queue.declare .*x-.*x-`, `^406 .* invalid (arg|property) `, `^406 .* invalid arg `, false},
-	{"Argument types", `^queue.declare again classic map.x-(delivery-limit|dead-letter-strategy|quorum-initial-group-size)`, `^406 .*inequivalent`, `^ok$`, false},
+	{"Argument types", `^queue.declare again classic map.x-(delivery-limit|dead-letter-strategy|quorum-initial-group-size)`,
+		`^406 .*inequivalent`, `^ok$`, false},
 	{"`modified` outcome", ` annotation quorum x-opt-b`, `^\[\]string \[c\]$`, `^\[\]interface \{\} \[c\]$`, false},
 	{"Placement arguments", `^queue.declare map.*(locator:nope|group-size:0)`, `^ok$`, `^406 .*(locator|group-size)`, true},
 	{"Operator policies", `^operator-policies .*max-age`, `^201$`, `^400$`, true},
@@ -56,7 +58,8 @@ func matches(pattern, text string) bool {
 
 func declaredFor(ours, theirs line) *declaration {
 	for i, x := range declarations {
-		if ours.question() == theirs.question() && matches(x.question, ours.question()) && matches(x.ours, ours.answer) && matches(x.theirs, theirs.answer) {
+		if ours.question() == theirs.question() && matches(x.question, ours.question()) &&
+			matches(x.ours, ours.answer) && matches(x.theirs, theirs.answer) {
 			return &declarations[i]
 		}
 	}

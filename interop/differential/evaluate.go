@@ -18,7 +18,8 @@ type Broker struct {
 	Distort func(*rawclient.Event) // changes what it says, to see that this is found; nil for nothing
 }
 
-// Pair is two brokers to compare. What the conversation goes by where it has a choice is what Theirs says.
+// Pair is two brokers to compare. What the conversation goes by where it has a choice is what
+// Theirs says.
 type Pair struct {
 	Ours, Theirs Broker
 	Patience     time.Duration // how long they may take to say the same
@@ -139,7 +140,8 @@ func (p *Pair) agree(b both, r *Result) {
 	end := time.Now().Add(p.Patience)
 	for round := 1; ; round++ {
 		if err := b.each((*side).settle); err != nil {
-			r.Difference, r.kind = err.Error(), "no answer"
+			r.Difference = err.Error()
+			r.kind = "no answer"
 			return
 		}
 		if b.same() {
@@ -156,7 +158,8 @@ func (p *Pair) agree(b both, r *Result) {
 
 // differ notes what only one of them said, if that is no accepted difference.
 func (r *Result) differ(b both) {
-	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]) || isRequeuedIntoFullQueue(b, r.moves); r.Unclear {
+	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]) ||
+		isRequeuedIntoFullQueue(b, r.moves); r.Unclear {
 		return
 	}
 	keys := maps.Clone(b[0].said)

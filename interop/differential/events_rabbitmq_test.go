@@ -37,7 +37,9 @@ func TestEventsTracesAndLogLinesHaveRabbitMQsHeaders(t *testing.T) {
 	n := harness.Start(t, harness.Options{Args: []string{"--log-exchange"}}).Node(1)
 	theirReports := reportsOf(t, target{fmt.Sprintf("%s:%d", uri.Host, uri.Port), admin})
 	ourReports := reportsOf(t, target{n.AMQP, "http://" + n.Admin})
-	ours, theirs, limit := map[string]bool{}, map[string]bool{}, time.After(dialogueLimit)
+	ours := map[string]bool{}
+	theirs := map[string]bool{}
+	limit := time.After(dialogueLimit)
 	for over := false; !over; {
 		select {
 		case d := <-theirReports:
@@ -95,7 +97,8 @@ func reportsOf(t *testing.T, b target) <-chan amqp.Delivery {
 	must(err)
 	_, err = ch.QueueDeclare("reports", false, false, true, false, nil)
 	must(err, ch.QueueBind("reports", "#", "amq.rabbitmq.event", false, nil), ch.QueueBind("reports", "#", "amq.rabbitmq.log", false, nil),
-		ch.QueueBind("reports", "publish.#", "amq.rabbitmq.trace", false, nil), ch.QueueBind("reports", "deliver.q", "amq.rabbitmq.trace", false, nil))
+		ch.QueueBind("reports", "publish.#", "amq.rabbitmq.trace", false, nil),
+		ch.QueueBind("reports", "deliver.q", "amq.rabbitmq.trace", false, nil))
 	reports, err := ch.Consume("reports", "", true, false, false, false, nil)
 	must(err)
 	causeReports(t, b, must)
@@ -140,8 +143,19 @@ func causeReports(t *testing.T, b target, must func(...error)) {
 	must(err, ch.ExchangeDeclare("x", "topic", true, false, false, false, nil), ch.QueueBind("q", "k", "x", false, nil))
 	deliveries, err := ch.Consume("q", "tag", true, false, false, false, nil)
 	must(err, ch.Publish("x", "k", false, false, amqp.Publishing{
-		Headers: amqp.Table{"CC": list{"c"}, "BCC": list{"b"}}, ContentType: "t", ContentEncoding: "e", DeliveryMode: 2, Priority: 3, CorrelationId: "c",
-		ReplyTo: "r", Expiration: "100000", MessageId: "m", Timestamp: time.Unix(1700000000, 0), Type: "y", UserId: "guest", AppId: "a",
+		Headers:         amqp.Table{"CC": list{"c"}, "BCC": list{"b"}},
+		ContentType:     "t",
+		ContentEncoding: "e",
+		DeliveryMode:    2,
+		Priority:        3,
+		CorrelationId:   "c",
+		ReplyTo:         "r",
+		Expiration:      "100000",
+		MessageId:       "m",
+		Timestamp:       time.Unix(1700000000, 0),
+		Type:            "y",
+		UserId:          "guest",
+		AppId:           "a",
 	}))
 	<-deliveries
 	for request := range strings.SplitSeq(reportedRequests, "\n") {

@@ -8,7 +8,9 @@ import (
 )
 
 // releases are versions of RabbitMQ whose exports differ in form, oldest first.
-var releases = []string{"3.5.7", "3.6.0", "3.6.16", "3.7.28", "3.8.35", "3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.0.9", "4.1.8", "4.2.5"}
+var releases = []string{
+	"3.5.7", "3.6.0", "3.6.16", "3.7.28", "3.8.35", "3.9.29", "3.10.25", "3.11.28", "3.12.14", "3.13.7", "4.0.9", "4.1.8", "4.2.5",
+}
 
 // export writes definitions as one release does.
 type export struct {
@@ -25,7 +27,8 @@ func (e export) since(release string) bool {
 func playExports(d *dialogue) {
 	e := export{visit: d.visit(""), release: releases[(d.seed-1)%uint64(len(releases))]}
 	e.byCtl = e.since("3.8.35") && d.chance(50)
-	route, file := oneOf(d, "POST /definitions", "POST /definitions", "POST /all-configuration"), e.cluster()
+	route := oneOf(d, "POST /definitions", "POST /definitions", "POST /all-configuration")
+	file := e.cluster()
 	whole := !e.since("3.6.16") || d.chance(75)
 	if !whole {
 		e.prepare("PUT /vhosts/{vhost}", nil)
@@ -42,25 +45,47 @@ func playExports(d *dialogue) {
 
 func (e export) cluster() jsonObject {
 	file := jsonObject{
-		"rabbit_version": e.release, "users": list{e.account()}, "vhosts": list{e.vhost()}, "parameters": e.parameters(), "policies": list{e.policy()},
-		"permissions": list{jsonObject{"user": "{user}", "vhost": "{vhost}", "configure": "", "write": ".*", "read": "^a"}},
-		"queues":      list{e.queue()}, "exchanges": e.exchanges(),
+		"rabbit_version": e.release,
+		"users":          list{e.account()},
+		"vhosts":         list{e.vhost()},
+		"parameters":     e.parameters(),
+		"policies":       list{e.policy()},
+		"permissions":    list{jsonObject{"user": "{user}", "vhost": "{vhost}", "configure": "", "write": ".*", "read": "^a"}},
+		"queues":         list{e.queue()},
+		"exchanges":      e.exchanges(),
 		"bindings": list{
-			jsonObject{"source": "{exchange}", "vhost": "{vhost}", "destination": "{queue}", "destination_type": "queue", "routing_key": oneOf(e.dialogue, oddTexts...), "arguments": e.noArguments()},
-			jsonObject{"source": "amq.match", "vhost": "{vhost}", "destination": "{exchange}", "destination_type": "exchange", "routing_key": "", "arguments": jsonObject{"x-match": "any", "a": 1}},
+			jsonObject{
+				"source":           "{exchange}",
+				"vhost":            "{vhost}",
+				"destination":      "{queue}",
+				"destination_type": "queue",
+				"routing_key":      oneOf(e.dialogue, oddTexts...),
+				"arguments":        e.noArguments(),
+			},
+			jsonObject{
+				"source":           "amq.match",
+				"vhost":            "{vhost}",
+				"destination":      "{exchange}",
+				"destination_type": "exchange",
+				"routing_key":      "",
+				"arguments":        jsonObject{"x-match": "any", "a": 1},
+			},
 		},
 	}
 	if e.since("3.6.16") {
 		file["global_parameters"] = list{jsonObject{"name": "{parameter}", "value": oneOf[any](e.dialogue, "text", jsonObject{"a": 1})}}
 	}
 	if e.since("3.7.28") {
-		file["topic_permissions"] = list{jsonObject{"user": "{user}", "vhost": "{vhost}", "exchange": "amq.topic", "write": "^a", "read": ".*"}}
+		file["topic_permissions"] = list{
+			jsonObject{"user": "{user}", "vhost": "{vhost}", "exchange": "amq.topic", "write": "^a", "read": ".*"},
+		}
 	}
 	if e.since("3.8.35") {
 		file["rabbitmq_version"], file["product_name"], file["product_version"] = e.release, "RabbitMQ", e.release
 	}
 	if e.since("4.1.8") && !e.byCtl {
-		file["rabbitmq_definition_format"], file["original_cluster_name"], file["explanation"] = "cluster", "rabbit@a", "Definitions of cluster 'rabbit@a'"
+		file["rabbitmq_definition_format"], file["original_cluster_name"], file["explanation"] = "cluster",
+			"rabbit@a", "Definitions of cluster 'rabbit@a'"
 	}
 	return file
 }
@@ -107,7 +132,8 @@ func (e export) account() jsonObject {
 }
 
 func (e export) vhost() jsonObject {
-	vhost, metadata := jsonObject{"name": "{vhost}"}, jsonObject{"description": "é", "tags": list{"a"}}
+	vhost := jsonObject{"name": "{vhost}"}
+	metadata := jsonObject{"description": "é", "tags": list{"a"}}
 	if e.since("3.11.28") {
 		metadata["default_queue_type"] = "classic"
 	}
@@ -121,9 +147,21 @@ func (e export) vhost() jsonObject {
 }
 
 func (e export) parameters() list {
-	all := list{jsonObject{"component": "federation-upstream", "vhost": "{vhost}", "name": "u", "value": jsonObject{"uri": "amqp://", "ack-mode": "on-confirm", "trust-user-id": false}}}
+	all := list{
+		jsonObject{
+			"component": "federation-upstream",
+			"vhost":     "{vhost}",
+			"name":      "u",
+			"value":     jsonObject{"uri": "amqp://", "ack-mode": "on-confirm", "trust-user-id": false},
+		},
+	}
 	if e.since("3.7.28") {
-		all = append(all, jsonObject{"component": "vhost-limits", "vhost": "{vhost}", "name": "limits", "value": jsonObject{"max-queues": 9}},
+		all = append(all, jsonObject{
+			"component": "vhost-limits",
+			"vhost":     "{vhost}",
+			"name":      "limits",
+			"value":     jsonObject{"max-queues": 9},
+		},
 			jsonObject{"component": "operator_policy", "vhost": "{vhost}", "name": "o", "value": parseJSON("{" + validPolicy + "}")})
 	}
 	return all
@@ -137,16 +175,35 @@ func (e export) policy() jsonObject {
 	if !e.since("4.0.9") && e.seed > uint64(len(releases)) && e.chance(10) {
 		definition["ha-mode"], definition["ha-sync-mode"] = "all", "automatic"
 	}
-	return jsonObject{"vhost": "{vhost}", "name": "p", "pattern": "^q", "apply-to": oneOf(e.dialogue, "all", "queues"), "definition": definition, "priority": 0}
+	return jsonObject{
+		"vhost":      "{vhost}",
+		"name":       "p",
+		"pattern":    "^q",
+		"apply-to":   oneOf(e.dialogue, "all", "queues"),
+		"definition": definition,
+		"priority":   0,
+	}
 }
 
 func (e export) queue() jsonObject {
-	arguments := e.some(2, []option{{"x-max-priority", list{5}}, {"x-dead-letter-exchange", list{"", "dead"}}, {"x-expires", list{3600000}}, {"x-queue-mode", list{"lazy"}}})
+	arguments := e.some(2, []option{
+		{"x-max-priority", list{5}},
+		{"x-dead-letter-exchange", list{"", "dead"}},
+		{"x-expires", list{3600000}},
+		{"x-queue-mode", list{"lazy"}},
+	})
 	kind := "classic"
 	if e.since("3.8.35") && e.chance(20) {
-		kind, arguments = "quorum", jsonObject{"x-queue-type": "quorum", "x-delivery-limit": 5}
+		kind = "quorum"
+		arguments = jsonObject{"x-queue-type": "quorum", "x-delivery-limit": 5}
 	}
-	queue := jsonObject{"name": "{queue}", "vhost": "{vhost}", "durable": kind != "classic" || e.chance(80), "auto_delete": false, "arguments": arguments}
+	queue := jsonObject{
+		"name":        "{queue}",
+		"vhost":       "{vhost}",
+		"durable":     kind != "classic" || e.chance(80),
+		"auto_delete": false,
+		"arguments":   arguments,
+	}
 	if e.byCtl {
 		queue["type"] = kind
 	}
@@ -154,12 +211,29 @@ func (e export) queue() jsonObject {
 }
 
 func (e export) exchanges() list {
-	all := list{jsonObject{"name": "{exchange}", "vhost": "{vhost}", "type": oneOf(e.dialogue, "direct", "topic"), "durable": e.chance(80), "auto_delete": false, "arguments": e.noArguments()}}
+	all := list{
+		jsonObject{
+			"name":        "{exchange}",
+			"vhost":       "{vhost}",
+			"type":        oneOf(e.dialogue, "direct", "topic"),
+			"durable":     e.chance(80),
+			"auto_delete": false,
+			"arguments":   e.noArguments(),
+		},
+	}
 	if !e.byCtl {
 		all[0].(jsonObject)["internal"] = e.chance(20)
 	}
 	if e.chance(30) { // of a plugin
-		all = append(all, jsonObject{"name": "amq.plugin", "vhost": "{vhost}", "type": "topic", "durable": true, "auto_delete": false, "internal": true, "arguments": jsonObject{}})
+		all = append(all, jsonObject{
+			"name":        "amq.plugin",
+			"vhost":       "{vhost}",
+			"type":        "topic",
+			"durable":     true,
+			"auto_delete": false,
+			"internal":    true,
+			"arguments":   jsonObject{},
+		})
 	}
 	return all
 }

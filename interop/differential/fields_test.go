@@ -58,7 +58,11 @@ func playFields(d *dialogue) {
 
 // busyVhost sets up the vhost, and returns the names of its objects.
 func (v *visit) busyVhost() map[string]string {
-	v.names = map[string]string{"vhost": "v" + busyMark, "bridges": "bridges-of-fields", "port": v.address[strings.LastIndex(v.address, ":")+1:]}
+	v.names = map[string]string{
+		"vhost":   "v" + busyMark,
+		"bridges": "bridges-of-fields",
+		"port":    v.address[strings.LastIndex(v.address, ":")+1:],
+	}
 	for _, vhost := range []string{"{vhost}", "{bridges}"} {
 		_, _ = v.send("DELETE /vhosts/"+vhost, nil) // of an earlier run
 		v.prepare("PUT /vhosts/"+vhost, nil)
@@ -71,10 +75,17 @@ func (v *visit) busyVhost() map[string]string {
 	v.prepare("PUT /policies/{bridges}/p", `{"pattern":"^amq.direct$","definition":{"federation-upstream":"busy"},"apply-to":"exchanges"}`)
 	v.makeTraffic()
 	for _, wait := range [][2]string{
-		{"/queues/{vhost}/classic", `"ack":1`}, {"/queues/{vhost}/quorum", `"ack":1`}, {"/queues/{vhost}/stream", `"consumers":1`},
-		{"/queues/{vhost}/classic", `"messages":2`}, {"/queues/{vhost}/quorum", `"messages":2`}, {"/queues/{vhost}/stream", `"messages":3`},
-		{"/vhosts/{vhost}/connections", `"recv_oct"`}, {"/vhosts/{vhost}/channels", `"consumer_count":3`}, {"/exchanges/{vhost}/x", `"publish_in":3`},
-		{"/shovels/{bridges}", `"running"`}, {"/federation-links/{bridges}", `"running"`},
+		{"/queues/{vhost}/classic", `"ack":1`},
+		{"/queues/{vhost}/quorum", `"ack":1`},
+		{"/queues/{vhost}/stream", `"consumers":1`},
+		{"/queues/{vhost}/classic", `"messages":2`},
+		{"/queues/{vhost}/quorum", `"messages":2`},
+		{"/queues/{vhost}/stream", `"messages":3`},
+		{"/vhosts/{vhost}/connections", `"recv_oct"`},
+		{"/vhosts/{vhost}/channels", `"consumer_count":3`},
+		{"/exchanges/{vhost}/x", `"publish_in":3`},
+		{"/shovels/{bridges}", `"running"`},
+		{"/federation-links/{bridges}", `"running"`},
 	} {
 		for !strings.Contains(v.prepare("GET "+wait[0], nil), wait[1]) {
 			time.Sleep(50 * time.Millisecond)
@@ -103,7 +114,10 @@ func (v *visit) makeTraffic() {
 		v.must(ch.QueueBind(kind, "", "x", false, nil))
 	}
 	for range 3 {
-		confirm, err := ch.PublishWithDeferredConfirm("x", "", false, false, amqp091.Publishing{Timestamp: time.Unix(5, 0), Body: []byte("m")})
+		confirm, err := ch.PublishWithDeferredConfirm("x", "", false, false, amqp091.Publishing{
+			Timestamp: time.Unix(5, 0),
+			Body:      []byte("m"),
+		})
 		v.must(err)
 		_, err = confirm.WaitContext(v.ctx)
 		v.must(err)

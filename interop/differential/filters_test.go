@@ -16,9 +16,11 @@ func (d *dialogue) condition(depth int) string {
 		a, b := d.condition(depth-1), d.condition(depth-1)
 		return oneOf(d, a+" AND "+b, a+" OR "+b, "NOT "+a, "NOT ("+a+" OR "+b+")")
 	}
-	name := oneOf(d, "a", "b", "[a]", "a.b", "application_properties.a", "p.subject", "properties.message_id", "h.priority", "p.creation_time", "none")
+	name := oneOf(d, "a", "b", "[a]", "a.b", "application_properties.a", "p.subject",
+		"properties.message_id", "h.priority", "p.creation_time", "none")
 	value := func() string {
-		return oneOf(d, "'eu'", `"us"`, "'order.new'", "1", "2", "2.5", "-1", "TRUE", "0x6575", "b", "UTC()", "5 / 2", "b + 1", "b * 2 - 2", "b % 2")
+		return oneOf(d, "'eu'", `"us"`, "'order.new'", "1", "2", "2.5", "-1", "TRUE",
+			"0x6575", "b", "UTC()", "5 / 2", "b + 1", "b * 2 - 2", "b % 2")
 	}
 	return name + " " + oneOf(d,
 		oneOf(d, "=", "<>", "!=", "<", "<=", ">", ">=")+" "+value(), "= "+value(),
@@ -34,9 +36,12 @@ func (d *dialogue) expressions(body string) (filters []amqp10.LinkFilter, topic,
 		last.ApplicationProperties = map[string]any{"last": body}
 		return []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, sql+" OR last = '"+body+"'")}, "sql-filter", sql, last
 	}
-	key, pair := oneOf(d, "a", "b"), oneOf(d, list{"eu", "eu"}, list{"&p:eu", "eu"}, list{"&s:s", "s"}, list{"&&x", "&x"}, list{int64(1), 1.0}, list{2.0, 2.0}, list{true, true}, list{nil, "any"})
+	key := oneOf(d, "a", "b")
+	pair := oneOf(d, list{"eu", "eu"}, list{"&p:eu", "eu"}, list{"&s:s", "s"}, list{"&&x", "&x"},
+		list{int64(1), 1.0}, list{2.0, 2.0}, list{true, true}, list{nil, "any"})
 	application, subject := map[string]any{key: pair[0]}, "order.new"
-	last.ApplicationProperties, last.Properties = map[string]any{key: pair[1]}, &amqp10.MessageProperties{Subject: &subject, MessageID: "eu", CreationTime: &moment}
+	last.ApplicationProperties = map[string]any{key: pair[1]}
+	last.Properties = &amqp10.MessageProperties{Subject: &subject, MessageID: "eu", CreationTime: &moment}
 	properties := oneOf(d, map[amqp10.Symbol]any{"subject": "&p:order."}, map[amqp10.Symbol]any{"subject": subject},
 		map[amqp10.Symbol]any{"message-id": "eu"}, map[amqp10.Symbol]any{"creation-time": moment, "subject": "&s:new"})
 	if d.chance(70) {
@@ -54,7 +59,8 @@ func playFilters(d *dialogue) {
 	stream := c.queue("s", amqp.Table{"x-queue-type": "stream"})
 	sender := d.sender(s, queueAddress(stream))
 	for i := range 12 {
-		body, fields := fmt.Append(nil, i), d.some(4, []option{{"a", filterValues}, {"b", filterValues}})
+		body := fmt.Append(nil, i)
+		fields := d.some(4, []option{{"a", filterValues}, {"b", filterValues}})
 		if d.chance(25) {
 			_, err := c.publish("", stream, amqp.Publishing{Body: body, Headers: fields, MessageId: "eu"})
 			d.must(err)
@@ -62,8 +68,14 @@ func playFilters(d *dialogue) {
 		}
 		subject := oneOf(d, "order.new", "order.paid", "refund")
 		d.send(sender, &amqp10.Message{
-			Data: [][]byte{body}, ApplicationProperties: fields, Header: &amqp10.MessageHeader{Durable: true, Priority: oneOf[uint8](d, 1, 2, 4)},
-			Properties: &amqp10.MessageProperties{Subject: &subject, MessageID: oneOf[any](d, nil, "eu", uint64(2)), CreationTime: oneOf(d, nil, &moment)},
+			Data:                  [][]byte{body},
+			ApplicationProperties: fields,
+			Header:                &amqp10.MessageHeader{Durable: true, Priority: oneOf[uint8](d, 1, 2, 4)},
+			Properties: &amqp10.MessageProperties{
+				Subject:      &subject,
+				MessageID:    oneOf[any](d, nil, "eu", uint64(2)),
+				CreationTime: oneOf(d, nil, &moment),
+			},
 		})
 	}
 	for i := range 5 {

@@ -34,7 +34,8 @@ func checkEveryRouteWasAsked(t *testing.T) {
 	reached, all := 0, 0
 	for _, row := range rows {
 		for _, method := range strings.Fields(strings.ReplaceAll(row[2], "`", "")) {
-			route, asked := regexp.MustCompile("^"+method+" "+placeholder.ReplaceAllString(row[1], "[^/]+")+"$"), false
+			route := regexp.MustCompile("^" + method + " " + placeholder.ReplaceAllString(row[1], "[^/]+") + "$")
+			asked := false
 			routesAsked.Range(func(key, _ any) bool {
 				asked = route.MatchString(key.(string))
 				return !asked

@@ -74,7 +74,9 @@ func (v *visit) comparable(route string, body any) any {
 // identity returns the fields that tell a row from the others in its list.
 func identity(row any) (text string) {
 	fields, _ := row.(jsonObject)
-	for _, name := range []string{"component", "name", "user", "exchange", "source", "destination_type", "destination", "routing_key", "arguments"} {
+	for _, name := range []string{
+		"component", "name", "user", "exchange", "source", "destination_type", "destination", "routing_key", "arguments",
+	} {
 		text += jsonText(fields[name])
 	}
 	return text
@@ -165,9 +167,11 @@ func byField(ours, theirs []line) (a, b []line) {
 			a, b = append(a, o), append(b, t)
 			continue
 		}
-		a, b = append(a, line{t.topic, t.detail, status}), append(b, line{t.topic, t.detail, status})
+		a = append(a, line{t.topic, t.detail, status})
+		b = append(b, line{t.topic, t.detail, status})
 		walkFields("", parseJSON(ourText), parseJSON(text), strings.Contains(t.detail, "columns="), func(path, our, their string) {
-			a, b = append(a, line{"field " + path, "of " + t.question(), our}), append(b, line{"field " + path, "of " + t.question(), their})
+			a, b = append(a, line{"field " + path, "of " + t.question(), our}),
+				append(b, line{"field " + path, "of " + t.question(), their})
 		})
 	}
 	n := min(len(ours), len(theirs))

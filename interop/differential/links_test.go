@@ -84,10 +84,12 @@ func (d *dialogue) receive(r *amqp10.Receiver) *amqp10.Message {
 // playLinks attaches senders and receivers with random addresses, fields and permissions.
 func playLinks(d *dialogue) {
 	owner := d.client("guest")
-	q, x := owner.queue(d.permitted("q"), nil), d.later("exchanges", d.permitted("x")+d.mark)
+	q := owner.queue(d.permitted("q"), nil)
+	x := d.later("exchanges", d.permitted("x")+d.mark)
 	d.must(errors.Join(owner.ch.ExchangeDeclare(x, "direct", true, false, false, false, nil), owner.ch.QueueBind(q, "k", x, false, nil)))
 	for range 4 {
-		user, exchange := oneOf(d, "guest", "guest", limited, writer), "/exchanges/"+url.QueryEscape(x)
+		user := oneOf(d, "guest", "guest", limited, writer)
+		exchange := "/exchanges/" + url.QueryEscape(x)
 		if d.chance(60) {
 			d.attachSender(user, oneOf(d, queueAddress(q), queueAddress(q), exchange+"/k", exchange+"/other", exchange,
 				"/queues/missing%2Bc%2Bw", "/exchanges/missing%2Bw/k", "/exchanges/", "/queues/", "/exchanges/amq.default/k"))
@@ -111,7 +113,9 @@ func (d *dialogue) attachSender(user, address string) {
 	}
 	detail, target := user+" "+address, address
 	if anonymous {
-		m.Properties, target, detail = &amqp10.MessageProperties{To: &address}, "", detail+" by to"
+		m.Properties = &amqp10.MessageProperties{To: &address}
+		target = ""
+		detail = detail + " by to"
 	}
 	s, err := d.session(user).NewSender(d.ctx, target, options)
 	if d.note("attach sender", detail, verdict(err)); err == nil {
@@ -142,7 +146,10 @@ func (d *dialogue) attachReceiver(user, address string) {
 func (d *dialogue) priorities(owner *client) {
 	q, s := owner.queue("priorities", nil), d.session("guest")
 	attach := func(priority int32) *amqp10.Receiver {
-		r, err := s.NewReceiver(d.ctx, queueAddress(q), &amqp10.ReceiverOptions{Credit: 10, Properties: map[string]any{"rabbitmq:priority": priority}})
+		r, err := s.NewReceiver(d.ctx, queueAddress(q), &amqp10.ReceiverOptions{
+			Credit:     10,
+			Properties: map[string]any{"rabbitmq:priority": priority},
+		})
 		d.must(err)
 		return r
 	}
@@ -157,7 +164,8 @@ func (d *dialogue) priorities(owner *client) {
 	}
 }
 
-// annotationOptions lack the types that RabbitMQ 4.2.5 crashes on or garbles, such as double and UUID.
+// annotationOptions lack the types that RabbitMQ 4.2.5 crashes on or garbles, such as double and
+// UUID.
 var annotationOptions = []option{
 	{"x-opt-a", list{"text", int32(1), int64(2), true, []string{"a", "b"}, list{"a", int32(1)}, map[string]any{"k": "v"}}},
 	{"x-opt-b", list{"text", []string{"c"}, list{"c"}}},
@@ -169,12 +177,17 @@ func playOutcomes(d *dialogue) {
 	dead := owner.queue("dead", nil)
 	q := owner.queue("q", amqp.Table{"x-queue-type": kind, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
 	s := d.session("guest")
-	d.note("transfer", kind, d.send(d.sender(s, queueAddress(q)), &amqp10.Message{Header: &amqp10.MessageHeader{Durable: true, Priority: 4}, Value: "m"}))
+	d.note("transfer", kind,
+		d.send(d.sender(s, queueAddress(q)), &amqp10.Message{Header: &amqp10.MessageHeader{Durable: true, Priority: 4}, Value: "m"}))
 	for r := d.receiver(s, q); ; {
 		m := d.receive(r)
 		d.redelivery("delivery", kind, m)
 		outcome := oneOf(d, "accepted", "rejected", "released", "modified", "modified", "modified")
-		options := &amqp10.ModifyMessageOptions{DeliveryFailed: d.chance(50), UndeliverableHere: d.chance(25), Annotations: amqp10.Annotations{}}
+		options := &amqp10.ModifyMessageOptions{
+			DeliveryFailed:    d.chance(50),
+			UndeliverableHere: d.chance(25),
+			Annotations:       amqp10.Annotations{},
+		}
 		for key, value := range d.some(2, annotationOptions) {
 			options.Annotations[key] = value
 		}

@@ -21,12 +21,21 @@ func (m *manager) attach() {
 	s, settled := d.session(m.user), amqp10.SenderSettleModeSettled.Ptr()
 	var err error
 	m.replies, err = s.NewReceiver(d.ctx, "/management", &amqp10.ReceiverOptions{
-		Name: "pair", Properties: paired, RequestedSenderSettleMode: settled, SettlementMode: amqp10.ReceiverSettleModeFirst.Ptr(), Credit: 100, TargetAddress: "/management",
+		Name:                      "pair",
+		Properties:                paired,
+		RequestedSenderSettleMode: settled,
+		SettlementMode:            amqp10.ReceiverSettleModeFirst.Ptr(),
+		Credit:                    100,
+		TargetAddress:             "/management",
 	})
 	d.must(err)
 	time.Sleep(20 * time.Millisecond) // go-amqp grants credit in the background, and RabbitMQ needs it before a request
 	m.requests, err = s.NewSender(d.ctx, "/management", &amqp10.SenderOptions{
-		Name: "pair", Properties: paired, SettlementMode: settled, RequestedReceiverSettleMode: amqp10.ReceiverSettleModeFirst.Ptr(), SourceAddress: "/management",
+		Name:                        "pair",
+		Properties:                  paired,
+		SettlementMode:              settled,
+		RequestedReceiverSettleMode: amqp10.ReceiverSettleModeFirst.Ptr(),
+		SourceAddress:               "/management",
 	})
 	d.must(err)
 }
@@ -34,7 +43,10 @@ func (m *manager) attach() {
 // ask notes the status of a request, and the body of a successful reply.
 func (m *manager) ask(method, route, path string, body any) {
 	d, me := m.d, "$me"
-	request := &amqp10.Message{Properties: &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method, ReplyTo: &me}, Value: body}
+	request := &amqp10.Message{
+		Properties: &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method, ReplyTo: &me},
+		Value:      body,
+	}
 	if body == nil {
 		request.Value = amqp10.Null{}
 	}
@@ -54,7 +66,9 @@ func (m *manager) ask(method, route, path string, body any) {
 		return
 	}
 	if fields, ok := reply.Value.(map[string]any); ok {
-		for _, key := range []string{"name", "vhost", "durable", "auto_delete", "exclusive", "type", "arguments", "message_count", "consumer_count"} {
+		for _, key := range []string{
+			"name", "vhost", "durable", "auto_delete", "exclusive", "type", "arguments", "message_count", "consumer_count",
+		} {
 			d.note("reply field "+key, topic, typed(fields[key]))
 		}
 		return
@@ -66,17 +80,31 @@ func (m *manager) ask(method, route, path string, body any) {
 func playManagement(d *dialogue) {
 	m := &manager{d: d, user: oneOf(d, "guest", "guest", "guest", limited)}
 	m.attach()
-	q, x := d.later("queues", d.permitted("q")+d.mark), d.later("exchanges", d.permitted("x")+d.mark)
+	q := d.later("queues", d.permitted("q")+d.mark)
+	x := d.later("exchanges", d.permitted("x")+d.mark)
 	queue, exchange := url.QueryEscape(q), url.QueryEscape(x)
 	type object = map[string]any
 	requests := []func(){
 		func() {
-			arguments := d.some(1, []option{{"x-max-length", list{int64(5), "5"}}, {"x-max-age", list{"1h"}}, {"x-message-ttl", list{int64(60000)}}})
+			arguments := d.some(1, []option{
+				{"x-max-length", list{int64(5), "5"}},
+				{"x-max-age", list{"1h"}},
+				{"x-message-ttl", list{int64(60000)}},
+			})
 			arguments["x-queue-type"] = oneOf(d, "classic", "classic", "classic", "quorum")
-			m.ask("PUT", "/queues/Q", "/queues/"+queue, object{"durable": true, "exclusive": false, "auto_delete": false, "arguments": arguments})
+			m.ask("PUT", "/queues/Q", "/queues/"+queue, object{
+				"durable":     true,
+				"exclusive":   false,
+				"auto_delete": false,
+				"arguments":   arguments,
+			})
 		},
 		func() {
-			m.ask("PUT", "/exchanges/X", "/exchanges/"+exchange, object{"type": oneOf(d, "direct", "direct", "topic", "nope"), "durable": true, "internal": d.chance(10)})
+			m.ask("PUT", "/exchanges/X", "/exchanges/"+exchange, object{
+				"type":     oneOf(d, "direct", "direct", "topic", "nope"),
+				"durable":  true,
+				"internal": d.chance(10),
+			})
 		},
 		func() {
 			m.ask("POST", "/bindings", "/bindings", object{"source": x, "destination_queue": q, "binding_key": "k", "arguments": object{}})

@@ -105,12 +105,17 @@ var (
 
 // policy perhaps sets a policy for a queue that is not declared yet, and returns its definition.
 func (d *dialogue) policy(queue string) map[string]any {
-	definition, to := d.some(2, policyOptions), oneOf(d, "all", "queues", "classic_queues", "quorum_queues", "streams", "exchanges")
+	definition := d.some(2, policyOptions)
+	to := oneOf(d, "all", "queues", "classic_queues", "quorum_queues", "streams", "exchanges")
 	if len(definition) == 0 {
 		return nil
 	}
 	kind := oneOf(d, "policies", "policies", "operator-policies")
-	status, err := d.call(d.ctx, http.MethodPut, kind+"/%2F/"+d.later(kind, queue), map[string]any{"pattern": "^" + queue + "$", "apply-to": to, "definition": definition})
+	status, err := d.call(d.ctx, http.MethodPut, kind+"/%2F/"+d.later(kind, queue), map[string]any{
+		"pattern":    "^" + queue + "$",
+		"apply-to":   to,
+		"definition": definition,
+	})
 	d.must(err)
 	d.note(kind, fmt.Sprint(to, " ", definition), status)
 	return definition
@@ -196,9 +201,12 @@ var streamOptions = []option{
 // playStreams fills a stream and reads it from an offset.
 func playStreams(d *dialogue) {
 	c, stream := d.client("guest"), d.later("queues", "s"+d.mark)
-	arguments, durable, autoDelete := amqp.Table(d.some(1, streamOptions)), d.chance(95), d.chance(5)
+	arguments := amqp.Table(d.some(1, streamOptions))
+	durable := d.chance(95)
+	autoDelete := d.chance(5)
 	arguments["x-queue-type"] = "stream"
-	if _, err := c.ch.QueueDeclare(stream, durable, autoDelete, false, false, arguments); !c.did("queue.declare", fmt.Sprint(durable, autoDelete, arguments), err) {
+	if _, err := c.ch.QueueDeclare(stream, durable, autoDelete, false, false, arguments); !c.did("queue.declare",
+		fmt.Sprint(durable, autoDelete, arguments), err) {
 		return
 	}
 	publish := func(body string) {
@@ -213,7 +221,9 @@ func playStreams(d *dialogue) {
 		c.did("queue.purge", "stream", err)
 		return
 	}
-	offset, prefetch, noAck := oneOf[any](d, "first", "last", "next", 0, 2, int64(1), time.Unix(1, 0).UTC(), "1h", "nope"), oneOf(d, 0, 1, 2, 10, 10, 10), d.chance(5)
+	offset := oneOf[any](d, "first", "last", "next", 0, 2, int64(1), time.Unix(1, 0).UTC(), "1h", "nope")
+	prefetch := oneOf(d, 0, 1, 2, 10, 10, 10)
+	noAck := d.chance(5)
 	d.must(c.ch.Qos(prefetch, 0, false))
 	deliveries, err := c.ch.ConsumeWithContext(d.ctx, stream, "c", noAck, false, false, false, amqp.Table{"x-stream-offset": offset})
 	if !c.did("basic.consume", fmt.Sprint("offset ", offset, " prefetch ", prefetch, " no-ack ", noAck), err) {
@@ -242,9 +252,11 @@ func (d *dialogue) permitted(name string) string {
 func playPermissions(d *dialogue) {
 	owner, user := d.client("guest"), oneOf(d, limited, writer)
 	c, q := d.client(user), owner.queue(d.permitted("q"), nil)
-	x, y := d.later("exchanges", d.permitted("x")+d.mark), d.later("exchanges", d.permitted("y")+d.mark)
+	x := d.later("exchanges", d.permitted("x")+d.mark)
+	y := d.later("exchanges", d.permitted("y")+d.mark)
 	fresh := d.later("queues", d.later("exchanges", d.permitted("new")+d.mark))
-	d.must(errors.Join(owner.ch.ExchangeDeclare(x, "topic", true, false, false, false, nil), owner.ch.ExchangeDeclare(y, "fanout", true, false, false, false, nil)))
+	d.must(errors.Join(owner.ch.ExchangeDeclare(x, "topic", true, false, false, false, nil),
+		owner.ch.ExchangeDeclare(y, "fanout", true, false, false, false, nil)))
 	second := func(_ any, err error) error { return err }
 	methods := map[string]func() error{
 		"queue.declare": func() error { return second(c.ch.QueueDeclare(q, true, false, false, false, nil)) },
@@ -265,8 +277,11 @@ func playPermissions(d *dialogue) {
 		"basic.publish":         func() error { return second(c.publish(x, "none", amqp.Publishing{})) },
 		"basic.publish default": func() error { return second(c.publish("", "none", amqp.Publishing{})) },
 		"basic.publish user-id": func() error { return second(c.publish(x, "none", amqp.Publishing{UserId: "guest"})) },
-		"basic.get":             func() error { _, _, err := c.ch.Get(q, true); return err },
-		"basic.consume":         func() error { return second(c.ch.Consume(q, "", true, false, false, false, nil)) },
+		"basic.get": func() error {
+			_, _, err := c.ch.Get(q, true)
+			return err
+		},
+		"basic.consume": func() error { return second(c.ch.Consume(q, "", true, false, false, false, nil)) },
 	}
 	for range 10 {
 		method := oneOf(d, slices.Sorted(maps.Keys(methods))...)

@@ -74,7 +74,8 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	t.Logf("%d walks are complete, and %d ended at a declared difference or an open order. They reached: %s", complete.Load(), abandoned.Load(), &reached)
+	t.Logf("%d walks are complete, and %d ended at a declared difference or an open order. They reached: %s",
+		complete.Load(), abandoned.Load(), &reached)
 	if *runs < seedsForAll || t.Failed() {
 		return
 	}

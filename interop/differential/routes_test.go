@@ -39,21 +39,35 @@ var bindingBodies = []string{`{"routing_key":"{key}"}`, `{"routing_key":"{key}"}
 // creations make the objects of a dialogue, in an order in which all succeed. A topic permission
 // names an exchange that is never deleted, because RabbitMQ deletes the permission with it.
 var creations = []request{
-	{"PUT /queues/{vhost}/{queue}", []string{`{"durable":true}`, `{"durable":true,"arguments":{"x-max-length":5,"a":[1,"b",{"c":1.5}]}}`, `{"durable":false,"auto_delete":true}`}},
-	{"PUT /exchanges/{vhost}/{exchange}", []string{`{"type":"direct","durable":true}`, `{"type":"topic","durable":true}`, `{"type":"fanout","durable":false,"arguments":{"alternate-exchange":"x"}}`}},
+	{"PUT /queues/{vhost}/{queue}",
+		[]string{
+			`{"durable":true}`, `{"durable":true,"arguments":{"x-max-length":5,"a":[1,"b",{"c":1.5}]}}`,
+			`{"durable":false,"auto_delete":true}`,
+		}},
+	{"PUT /exchanges/{vhost}/{exchange}",
+		[]string{
+			`{"type":"direct","durable":true}`, `{"type":"topic","durable":true}`,
+			`{"type":"fanout","durable":false,"arguments":{"alternate-exchange":"x"}}`,
+		}},
 	{"PUT /exchanges/{vhost}/{other}", []string{`{"type":"fanout","durable":true}`, `{"type":"headers","durable":true,"internal":true}`}},
 	{"POST " + toQueue, bindingBodies},
 	{"POST " + toExchange, bindingBodies},
 	{"PUT /users/{user}", []string{`{"password_hash":"` + anyHash + `","tags":"management, x"}`, `{"password_hash":"","tags":[]}`}},
 	{"PUT /permissions/{vhost}/{user}", []string{allAccess, `{"configure":"","write":"^a","read":"b$"}`}},
-	{"PUT /topic-permissions/{vhost}/{user}", []string{`{"exchange":"{policy}","write":"^a","read":""}`, `{"exchange":"amq.topic","write":".*","read":".*"}`}},
+	{"PUT /topic-permissions/{vhost}/{user}",
+		[]string{`{"exchange":"{policy}","write":"^a","read":""}`, `{"exchange":"amq.topic","write":".*","read":".*"}`}},
 	{"PUT /user-limits/{user}/max-channels", []string{`{"value":10}`, `{"value":0}`}},
 	{"PUT /vhost-limits/{vhost}/max-queues", []string{`{"value":10}`, `{"value":20}`}},
-	{"PUT /policies/{vhost}/{policy}", []string{`{"pattern":"^z","definition":{"max-length":5}}`, `{"pattern":"z","definition":{"alternate-exchange":"a"},"priority":3,"apply-to":"exchanges"}`}},
+	{"PUT /policies/{vhost}/{policy}",
+		[]string{
+			`{"pattern":"^z","definition":{"max-length":5}}`,
+			`{"pattern":"z","definition":{"alternate-exchange":"a"},"priority":3,"apply-to":"exchanges"}`,
+		}},
 	{"PUT /operator-policies/{vhost}/{policy}", []string{`{"pattern":"^z","definition":{"message-ttl":60000},"apply-to":"queues"}`}},
 	{"PUT /global-parameters/{parameter}", []string{`{"value":{"a":[1,"b"]}}`, `{"value":"text"}`, `{"value":5}`}},
 	{"PUT /parameters/federation-upstream/{vhost}/{parameter}", []string{`{"value":{"uri":"amqp://","expires":1000}}`}},
-	{"POST /exchanges/{vhost}/{exchange}/publish", []string{`{"routing_key":"{key}","payload":"é","payload_encoding":"string","properties":{}}`}},
+	{"POST /exchanges/{vhost}/{exchange}/publish",
+		[]string{`{"routing_key":"{key}","payload":"é","payload_encoding":"string","properties":{}}`}},
 	{"POST /exchanges/{vhost}/amq.default/publish", []string{
 		`{"routing_key":"{queue}","payload":"/wA=","payload_encoding":"base64","properties":{"delivery_mode":2,"priority":1,"timestamp":5,"headers":{"a":{"b":[1]}}}}`,
 		`{"routing_key":"{queue}","payload":"text","payload_encoding":"string","properties":{"message_id":"m"}}`}},
@@ -61,9 +75,11 @@ var creations = []request{
 
 // changes are the other requests that may change something.
 var changes = []request{
-	{"PUT /vhosts/{vhost}", []string{``, `{"description":"é","tags":"a,b"}`, `{"description":"d","tags":["a"],"default_queue_type":"classic"}`}},
+	{"PUT /vhosts/{vhost}",
+		[]string{``, `{"description":"é","tags":"a,b"}`, `{"description":"d","tags":["a"],"default_queue_type":"classic"}`}},
 	{"POST /queues/{vhost}/{queue}/get", []string{
-		`{"count":5,"ackmode":"ack_requeue_false","encoding":"auto"}`, `{"count":1,"ackmode":"reject_requeue_false","encoding":"base64","truncate":1}`}},
+		`{"count":5,"ackmode":"ack_requeue_false","encoding":"auto"}`,
+		`{"count":1,"ackmode":"reject_requeue_false","encoding":"base64","truncate":1}`}},
 	{"POST /users/bulk-delete", []string{`{"users":["{user}","nobody"]}`}},
 	{"PUT /exchanges/{vhost}/amq.new", []string{`{"type":"direct","durable":true}`}},
 	{"PUT /queues/{vhost}/amq.new", []string{`{"durable":true}`}},
@@ -109,15 +125,23 @@ func routesOf(text string) (routes []string) {
 }
 
 var listOptions = []option{
-	{"page", list{1, 1, 1, 2, 3, 0, "x"}}, {"page_size", list{1, 2, 500, 501, 0}}, {"name", list{"", "Q", "^b", "nothing"}}, {"use_regex", list{true, false}},
-	{"sort", list{"name", "auto_delete", "nothing"}}, {"sort_reverse", list{true, false}}, {"columns", list{"name", "name,durable", "name,nothing"}},
-	{"disable_stats", list{true}}, {"enable_queue_totals", list{true}}, {"pagination", list{true}},
+	{"page", list{1, 1, 1, 2, 3, 0, "x"}},
+	{"page_size", list{1, 2, 500, 501, 0}},
+	{"name", list{"", "Q", "^b", "nothing"}},
+	{"use_regex", list{true, false}},
+	{"sort", list{"name", "auto_delete", "nothing"}},
+	{"sort_reverse", list{true, false}},
+	{"columns", list{"name", "name,durable", "name,nothing"}},
+	{"disable_stats", list{true}},
+	{"enable_queue_totals", list{true}},
+	{"pagination", list{true}},
 }
 
 // playRoutes creates objects with odd names, and reads, changes and deletes them as several users.
 func playRoutes(d *dialogue) {
 	v := d.visit(oneOf(d, oddTexts...))
-	v.escape, v.names["key"] = oneOf(d, escapes...), oddTexts[d.seed%uint64(len(oddTexts))]
+	v.escape = oneOf(d, escapes...)
+	v.names["key"] = oddTexts[d.seed%uint64(len(oddTexts))]
 	d.note("names", "", v.names["vhost"]+" "+v.escape("a+b")+" "+v.names["key"])
 	v.ask("PUT /vhosts/{vhost}", nil)
 	other := v.taggedUser(oneOf(d, "management", "policymaker", "monitoring"))

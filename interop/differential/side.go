@@ -13,13 +13,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// Channels of a connection: the conversation's are below barrierChannel, which asks for nothing in particular; each above it asks for a queue.
+// Channels of a connection: the conversation's are below barrierChannel, which asks for nothing in
+// particular; each above it asks for a queue.
 const (
 	barrierChannel = 10
 	probeChannel   = 11
 )
 
-// side is a broker in a conversation: what the client has to know of it, and what it has said since the last move.
+// side is a broker in a conversation: what the client has to know of it, and what it has said since
+// the last move.
 type side struct {
 	Broker
 	vhost string
@@ -91,9 +93,13 @@ func (s *side) close() (err error) {
 }
 
 // forget begins a move.
-func (s *side) forget() { s.said, s.turns = map[string][]string{}, map[string][]string{} }
+func (s *side) forget() {
+	s.said = map[string][]string{}
+	s.turns = map[string][]string{}
+}
 
-// connect opens a connection and its channels. The first one wants to be told of cancels by the broker.
+// connect opens a connection and its channels. The first one wants to be told of cancels by the
+// broker.
 func (s *side) connect(i int) error {
 	capabilities := table{"consumer_cancel_notify": i == 0, "basic.nack": true, "publisher_confirms": true}
 	f, err := rawclient.DialFrames(s.URL, rawclient.Handshake{Properties: table{"capabilities": capabilities}})
@@ -163,14 +169,20 @@ func (s *side) resolve(ch *channel, a any) any {
 		if int(a) >= len(ch.held) {
 			return 1000 + int(a) // of nothing
 		}
-		return slices.SortedFunc(slices.Values(ch.held), func(a, b held) int { return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.tag, b.tag)) })[a].tag
+		return slices.SortedFunc(slices.Values(ch.held), func(a, b held) int {
+			return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.tag, b.tag))
+		})[a].tag
 	}
 	return a
 }
 
-// expect notes what a request means for the answers and deliveries to come and for those that are held.
+// expect notes what a request means for the answers and deliveries to come and for those that are
+// held.
 func (s *side) expect(ch *channel, method string, arguments list) {
-	is := func(i int) bool { v, _ := arguments[i].(bool); return v }
+	is := func(i int) bool {
+		v, _ := arguments[i].(bool)
+		return v
+	}
 	switch method {
 	case "basic.get":
 		ch.asked = append(ch.asked, consumer{s.plain(arguments[0].(string)), is(1)})
@@ -207,8 +219,8 @@ func (s *side) plain(text string) string {
 	return given.ReplaceAllString(text, "amq.$1")
 }
 
-// settle is a round of questions whose answers stand behind what a move has caused, as far as a client can tell: first the channels that
-// walk, then the queues, then the channels again.
+// settle is a round of questions whose answers stand behind what a move has caused, as far as a
+// client can tell: first the channels that walk, then the queues, then the channels again.
 func (s *side) settle() error {
 	for _, probe := range []bool{false, true, false} {
 		for _, c := range s.conns {

@@ -51,7 +51,8 @@ var endings = []func(*dialogue){
 		f, _ := d.started()
 		told := d.chance(70)
 		properties := table{"capabilities": table{"authentication_failure_close": told}}
-		d.note("login", fmt.Sprint("wrong password, failure close ", told), d.reply(f, 0, "connection.start-ok", properties, "PLAIN", "\x00"+limited+"\x00wrong", "en_US"))
+		d.note("login", fmt.Sprint("wrong password, failure close ", told),
+			d.reply(f, 0, "connection.start-ok", properties, "PLAIN", "\x00"+limited+"\x00wrong", "en_US"))
 	},
 	func(d *dialogue) {
 		f := d.bare()
@@ -74,7 +75,10 @@ var endings = []func(*dialogue){
 	},
 	close10,
 	func(d *dialogue) {
-		_, err := amqp10.Dial(d.ctx, "amqp://"+d.address, &amqp10.ConnOptions{HostName: "vhost:missing", SASLType: amqp10.SASLTypeAnonymous()})
+		_, err := amqp10.Dial(d.ctx, "amqp://"+d.address, &amqp10.ConnOptions{
+			HostName: "vhost:missing",
+			SASLType: amqp10.SASLTypeAnonymous(),
+		})
 		d.note("open", "missing vhost ends the socket without a frame", err != nil && !strings.HasPrefix(verdict(err), "connection amqp:"))
 	},
 }
@@ -84,7 +88,8 @@ func playSocket(d *dialogue) { endings[d.seed%uint64(len(endings))](d) }
 // lingering is how long a socket must stay open to count as left to the client.
 const lingering = 200 * time.Millisecond
 
-// closeTimeout is less than the time after which a broker closes a socket that the client left open.
+// closeTimeout is less than the time after which a broker closes a socket that the client left
+// open.
 const closeTimeout = 2 * time.Second
 
 // socketState returns the state of a socket whose client began to close at the given time.
@@ -103,7 +108,8 @@ func (d *dialogue) identity(properties map[string]any) {
 	d.note("server property", "version is 4.N.N", regexp.MustCompile(`^4\.\d+\.\d+$`).MatchString(fmt.Sprint(properties["version"])))
 }
 
-// close10 opens and closes a connection of AMQP 1.0 with literal frames, since libraries hide the socket.
+// close10 opens and closes a connection of AMQP 1.0 with literal frames, since libraries hide the
+// socket.
 func close10(d *dialogue) {
 	nc, err := net.Dial("tcp", d.address)
 	d.must(err)

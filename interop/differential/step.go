@@ -18,7 +18,8 @@ const (
 	namedPlace = "<named>"
 )
 
-// tagOf stands for the delivery tag of one of the channel's unsettled deliveries, counted in the order of queue and body.
+// tagOf stands for the delivery tag of one of the channel's unsettled deliveries, counted in the
+// order of queue and body.
 type tagOf int
 
 // step is a method, with what of a message goes with it.

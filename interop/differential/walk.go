@@ -38,7 +38,10 @@ func pick[T any](w *walk, from []T) T { return from[w.IntN(len(from))] }
 func (w *walk) open() {
 	for i, x := range exchangeNames[:3] {
 		if w.chance(80) {
-			w.begin(step{method: "exchange.declare", arguments: list{x, exchangeTypes[(i+w.IntN(4))%4], false, true, false, false, false, w.exchangeArguments()}})
+			w.begin(step{
+				method:    "exchange.declare",
+				arguments: list{x, exchangeTypes[(i+w.IntN(4))%4], false, true, false, false, false, w.exchangeArguments()},
+			})
 		}
 	}
 	for _, q := range queueNames[:4] {
@@ -61,7 +64,8 @@ func (w *walk) begin(s step) {
 func (w *walk) move(v view) move {
 	m := move{conn: w.IntN(5) / 4, channel: uint16(1 + w.IntN(2))}
 	if len(w.opening) > 0 {
-		m, w.opening = w.opening[0], w.opening[1:]
+		m = w.opening[0]
+		w.opening = w.opening[1:]
 		if v.isOpen(m.conn, m.channel) && len(m.steps) > 1 {
 			m.steps = m.steps[1:]
 		}
@@ -87,8 +91,9 @@ func (w *walk) move(v view) move {
 	return m
 }
 
-// alone says whether nothing is to be sent with a step: RabbitMQ goes on with what is behind it before the queue has answered, or the
-// connection ends for it and what was before it has no answer.
+// alone says whether nothing is to be sent with a step: RabbitMQ goes on with what is behind it
+// before the queue has answered, or the connection ends for it and what was before it has no
+// answer.
 func (s *step) alone() bool {
 	switch s.method {
 	case "queue.declare", "basic.consume", "basic.cancel", "basic.recover", "tx.commit", "channel.close", "channel.flow":
@@ -172,7 +177,8 @@ func (w *walk) publish(s *step) {
 		p.Priority = &v
 	}
 	if w.chance(10) {
-		p.ContentType, p.MessageID = "text/plain", "id"
+		p.ContentType = "text/plain"
+		p.MessageID = "id"
 	}
 	if !slices.Contains(exchangeNames[3:], exchange) {
 		return // RabbitMQ looks for the exchange before it judges the rest
@@ -183,6 +189,7 @@ func (w *walk) publish(s *step) {
 	case w.wrong():
 		p.UserID = "nope"
 	case w.chance(10):
-		p.Expiration, p.UserID = pick(w, expirations), "guest"
+		p.Expiration = pick(w, expirations)
+		p.UserID = "guest"
 	}
 }

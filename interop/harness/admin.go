@@ -99,13 +99,15 @@ func ask(ctx context.Context, method, url string, body io.Reader) ([]byte, error
 	return answer, nil
 }
 
-// MakeVhost makes a vhost for guest over the HTTP API at an admin URL, be it this broker's or RabbitMQ's. A disk that stalls is waited for.
+// MakeVhost makes a vhost for guest over the HTTP API at an admin URL, be it this broker's or
+// RabbitMQ's. A disk that stalls is waited for.
 func MakeVhost(admin, vhost string) error {
 	return Await(Patience, func(ctx context.Context) error {
 		if _, err := ask(ctx, http.MethodPut, admin+"/api/vhosts/"+vhost, strings.NewReader("{}")); err != nil {
 			return err
 		}
-		_, err := ask(ctx, http.MethodPut, admin+"/api/permissions/"+vhost+"/guest", strings.NewReader(`{"configure":".*","write":".*","read":".*"}`))
+		_, err := ask(ctx, http.MethodPut, admin+"/api/permissions/"+vhost+"/guest",
+			strings.NewReader(`{"configure":".*","write":".*","read":".*"}`))
 		return err
 	})
 }
@@ -149,7 +151,8 @@ func (n *Node) Queue(ctx context.Context, name string) (Queue, error) {
 	return Queue{}, fmt.Errorf("node %d: no queue %s in vhost /", n.ID, url.QueryEscape(name))
 }
 
-// Metrics reads /metrics: each sample's value by its name with labels as written; and summed over labels by bare name.
+// Metrics reads /metrics: each sample's value by its name with labels as written; and summed over
+// labels by bare name.
 func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	body, err := n.Do(ctx, http.MethodGet, "/metrics", nil)
 	if err != nil {
@@ -186,7 +189,8 @@ func (n *Node) DeclareQueues(ctx context.Context, count int) error {
 		list[i] = fmt.Sprintf(`{"vhost":"/","name":%q,"durable":true}`, QueueName(i))
 	}
 	for some := range slices.Chunk(list, 10_000) {
-		if _, err := n.Do(ctx, http.MethodPost, "/api/definitions", strings.NewReader(`{"queues":[`+strings.Join(some, ",")+`]}`)); err != nil {
+		if _, err := n.Do(ctx, http.MethodPost,
+			"/api/definitions", strings.NewReader(`{"queues":[`+strings.Join(some, ",")+`]}`)); err != nil {
 			return err
 		}
 	}

@@ -18,7 +18,8 @@ var (
 	})
 )
 
-// Binary answers the path of the broker's binary, built on first use. UNDERSTUDY_BINARY names a ready one instead.
+// Binary answers the path of the broker's binary, built on first use. UNDERSTUDY_BINARY names a
+// ready one instead.
 func Binary(t testing.TB) string {
 	t.Helper()
 	path, err := buildOnce()
@@ -28,8 +29,8 @@ func Binary(t testing.TB) string {
 	return path
 }
 
-// cuttable is the binary of nodes whose power can be cut: it differs from the shipped one in its file system alone.
-// UNDERSTUDY_POWERCUT_BINARY names a ready one.
+// cuttable is the binary of nodes whose power can be cut: it differs from the shipped one in its
+// file system alone. UNDERSTUDY_POWERCUT_BINARY names a ready one.
 func cuttable(t testing.TB) string {
 	t.Helper()
 	path, err := buildCuttableOnce()
@@ -39,7 +40,8 @@ func cuttable(t testing.TB) string {
 	return path
 }
 
-// Main runs a package's tests and removes the binary afterwards: func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }.
+// Main runs a package's tests and removes the binary afterwards: func TestMain(m *testing.M) {
+// os.Exit(harness.Main(m)) }.
 func Main(m *testing.M) int {
 	code := m.Run()
 	Clean()

@@ -27,8 +27,8 @@ type Options struct {
 	Binary string
 	// Cuttable nodes can lose their power (CutPower): they run a binary with another file system.
 	Cuttable bool
-	// Spare nodes get ports, a data folder and proxies but are not members and are not started. One that joins later is reached by its
-	// peers without proxies.
+	// Spare nodes get ports, a data folder and proxies but are not members and are not started. One
+	// that joins later is reached by its peers without proxies.
 	Spare int
 	// LinkTokens is a file of tokens with which standbys may read and fence the cluster; "" for none.
 	LinkTokens string
@@ -72,7 +72,8 @@ func (c *Cluster) startAll() error {
 	return c.WaitReady(Patience)
 }
 
-// JoinSpares has the spare nodes join the first member and makes voters of them: they are members from then on.
+// JoinSpares has the spare nodes join the first member and makes voters of them: they are members
+// from then on.
 func (c *Cluster) JoinSpares(ctx context.Context) error { return c.joinUpTo(ctx, len(c.nodes)) }
 
 func (c *Cluster) joinUpTo(ctx context.Context, last int) error {
@@ -201,9 +202,13 @@ func (c *Cluster) connect() {
 	}
 }
 
-// serve are a node's arguments. Its own address in --cluster is its own listener; the others' are its proxies to them.
+// serve are a node's arguments. Its own address in --cluster is its own listener; the others' are
+// its proxies to them.
 func (c *Cluster) serve(n *Node) []string {
-	args := []string{"serve", "--disk-free-min", "0", "--node-id", fmt.Sprint(n.ID), "--data", n.Data, "--amqp", n.AMQP, "--admin", n.Admin, "--peer", n.Peer}
+	args := []string{
+		"serve", "--disk-free-min", "0", "--node-id", fmt.Sprint(n.ID), "--data", n.Data,
+		"--amqp", n.AMQP, "--admin", n.Admin, "--peer", n.Peer,
+	}
 	if len(c.nodes) > 1 && n.ID <= c.opts.Nodes {
 		var members []string
 		for _, m := range c.Members() {
@@ -212,7 +217,8 @@ func (c *Cluster) serve(n *Node) []string {
 		args = append(args, "--cluster", strings.Join(members, ","))
 	}
 	if c.opts.LinkTokens != "" {
-		args = append(args, "--link", n.Link, "--link-hold-disk-percent", "100", "--link-serve-token-file", c.opts.LinkTokens, "--link-fence-token-file", c.opts.LinkTokens)
+		args = append(args, "--link", n.Link, "--link-hold-disk-percent", "100",
+			"--link-serve-token-file", c.opts.LinkTokens, "--link-fence-token-file", c.opts.LinkTokens)
 	}
 	if zones := c.opts.Zones; len(zones) > 0 {
 		args = append(args, "--zone", zones[(n.ID-1)%len(zones)])
@@ -281,7 +287,8 @@ func kill9(nodes []*Node) {
 	wg.Wait()
 }
 
-// Stop ends the cluster before its test ends. Unless the test has failed so far, what the nodes left is removed.
+// Stop ends the cluster before its test ends. Unless the test has failed so far, what the nodes
+// left is removed.
 func (c *Cluster) Stop() { c.stopped.Do(c.stop) }
 
 func (c *Cluster) stop() {

@@ -30,6 +30,9 @@ func (c *Cluster) Delay(from, to int, d time.Duration) {
 // Heal ends all cuts and delays.
 func (c *Cluster) Heal() {
 	for _, g := range c.gates {
-		g.set(func(g *gate) { g.cut, g.delay = false, 0 })
+		g.set(func(g *gate) {
+			g.cut = false
+			g.delay = 0
+		})
 	}
 }

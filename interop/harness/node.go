@@ -59,13 +59,16 @@ func (n *Node) start() error {
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = append(os.Environ(), "GOGC=") // the tests' own is not for nodes
 	cmd.Env = append(cmd.Env, n.env...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("node %d: %w", n.ID, err)
 	}
 	exited := make(chan struct{})
-	n.cmd, n.exited, n.paused = cmd, exited, false
+	n.cmd = cmd
+	n.exited = exited
+	n.paused = false
 	go func() {
 		_ = cmd.Wait() // the exit code stays in ProcessState
 		close(exited)
@@ -124,7 +127,8 @@ func (n *Node) signal(s syscall.Signal) error {
 	return nil
 }
 
-// Kill9 ends the process with SIGKILL and waits until it is gone. A node that does not run is left alone.
+// Kill9 ends the process with SIGKILL and waits until it is gone. A node that does not run is left
+// alone.
 func (n *Node) Kill9() {
 	if n.Pid() == 0 {
 		return
@@ -133,7 +137,8 @@ func (n *Node) Kill9() {
 	_, _ = n.wait(context.Background())
 }
 
-// Terminate asks the process to end (SIGTERM) and answers its exit code, or an error if it has not ended with ctx.
+// Terminate asks the process to end (SIGTERM) and answers its exit code, or an error if it has not
+// ended with ctx.
 func (n *Node) Terminate(ctx context.Context) (int, error) {
 	if err := n.signal(syscall.SIGTERM); err != nil {
 		return -1, err
@@ -157,12 +162,15 @@ func (n *Node) wait(ctx context.Context) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.cmd == cmd {
-		n.cmd, n.exited, n.paused = nil, nil, false
+		n.cmd = nil
+		n.exited = nil
+		n.paused = false
 	}
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// Pause stops the process with SIGSTOP, and waits until each of its threads stands still; Resume lets it go on.
+// Pause stops the process with SIGSTOP, and waits until each of its threads stands still; Resume
+// lets it go on.
 func (n *Node) Pause() error {
 	if err := n.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -192,8 +200,8 @@ func standsStill(pid int) error {
 // Resume undoes Pause.
 func (n *Node) Resume() error { return n.signal(syscall.SIGCONT) }
 
-// Start starts a spare node or one that was killed or has ended, with its data and ports. Further arguments of serve
-// hold for later starts too.
+// Start starts a spare node or one that was killed or has ended, with its data and ports. Further
+// arguments of serve hold for later starts too.
 func (n *Node) Start(args ...string) error {
 	n.args = append(n.args, args...)
 	if !n.Running() && n.Pid() != 0 {

@@ -55,11 +55,20 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 	}
 	p := &Pair{t: t, Token: token, asks: map[pair]*gate{}, answers: map[pair]*gate{}}
 	p.Source = New(t, Options{
-		Nodes: o.Nodes, Spare: o.SourceSpare, Fronts: o.Fronts, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.SourceBinary, LinkTokens: token,
-		Args: append(append([]string{}, o.Args...), o.SourceArgs...),
+		Nodes:      o.Nodes,
+		Spare:      o.SourceSpare,
+		Fronts:     o.Fronts,
+		Zones:      o.Zones,
+		Direct:     o.Direct,
+		Cuttable:   o.Cuttable,
+		Binary:     o.SourceBinary,
+		LinkTokens: token,
+		Args:       append(append([]string{}, o.Args...), o.SourceArgs...),
 	})
 	p.standbyNodes = cmp.Or(o.StandbyNodes, o.Nodes, 1)
-	roles, nodes, spare := o.StandbyArgs, p.standbyNodes, 0
+	roles := o.StandbyArgs
+	nodes := p.standbyNodes
+	spare := 0
 	switch {
 	case o.Seeded:
 		roles, nodes, spare = append(roles, "--link-seed", "1"), 1, nodes-1
@@ -67,9 +76,15 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 		roles = []string{"--standby"}
 	}
 	p.Standby = New(t, Options{
-		Nodes: nodes, Spare: spare + o.StandbySpare, Zones: o.Zones, Direct: o.Direct, Cuttable: o.Cuttable, Binary: o.StandbyBinary, LinkTokens: token,
-		Args:     append(append([]string{"--link-token-file", token}, o.Args...), roles...),
-		NodeArgs: func(n *Node) []string { return []string{"--link-source", p.addresses(n, o)} },
+		Nodes:      nodes,
+		Spare:      spare + o.StandbySpare,
+		Zones:      o.Zones,
+		Direct:     o.Direct,
+		Cuttable:   o.Cuttable,
+		Binary:     o.StandbyBinary,
+		LinkTokens: token,
+		Args:       append(append([]string{"--link-token-file", token}, o.Args...), roles...),
+		NodeArgs:   func(n *Node) []string { return []string{"--link-source", p.addresses(n, o)} },
 	})
 	t.Cleanup(func() {
 		for _, x := range p.proxies {
@@ -96,8 +111,8 @@ func StartPair(t testing.TB, o PairOptions) *Pair {
 // StartSource starts the source and waits until it is ready.
 func (p *Pair) StartSource() error { return p.Source.startAll() }
 
-// StartStandby starts the standby and waits until it is ready: all nodes at once, or of a seeded one the first and then those that
-// join it.
+// StartStandby starts the standby and waits until it is ready: all nodes at once, or of a seeded
+// one the first and then those that join it.
 func (p *Pair) StartStandby(ctx context.Context) error {
 	if err := p.Standby.startAll(); err != nil {
 		return err
@@ -142,7 +157,8 @@ func (p *Pair) CutAnswers() {
 	}
 }
 
-// CutAsks holds all that the standby says to the source; what it has been asked already the source goes on answering.
+// CutAsks holds all that the standby says to the source; what it has been asked already the source
+// goes on answering.
 func (p *Pair) CutAsks() {
 	for _, g := range p.asks {
 		g.set(cutGate)
@@ -321,7 +337,8 @@ func (n *Node) takeOver(ctx context.Context, how string, body io.Reader) (Promot
 	return p, json.NewDecoder(resp.Body).Decode(&p)
 }
 
-// CaughtUp is nil if the standby has replayed, in every group, what the source's nodes have applied.
+// CaughtUp is nil if the standby has replayed, in every group, what the source's nodes have
+// applied.
 func (p *Pair) CaughtUp(ctx context.Context) error { return p.Within(ctx, 0) }
 
 // Within is nil if every node of the standby is at most so many entries behind, in every group.
@@ -346,7 +363,8 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 		}
 		for _, g := range l.Groups {
 			if g.Position.Index+entries < limit[g.Group] {
-				return fmt.Errorf("standby node %d is at entry %d of group %d, the source at %d: %s", n.ID, g.Position.Index, g.Group, limit[g.Group], g.stands())
+				return fmt.Errorf("standby node %d is at entry %d of group %d, the source at %d: %s",
+					n.ID, g.Position.Index, g.Group, limit[g.Group], g.stands())
 			}
 		}
 	}
@@ -356,7 +374,8 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 // WaitCaughtUp waits for CaughtUp.
 func (p *Pair) WaitCaughtUp(timeout time.Duration) error { return Await(timeout, p.CaughtUp) }
 
-// WaitCaughtUpWithin waits, under load, until the standby is at most so many entries behind in every group.
+// WaitCaughtUpWithin waits, under load, until the standby is at most so many entries behind in
+// every group.
 func (p *Pair) WaitCaughtUpWithin(entries uint64, timeout time.Duration) error {
 	return Await(timeout, func(ctx context.Context) error { return p.Within(ctx, entries) })
 }

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// gate rules one direction of traffic between two nodes: bytes from a to b, whichever of the two dialled.
+// gate rules one direction of traffic between two nodes: bytes from a to b, whichever of the two
+// dialled.
 type gate struct {
 	mu    sync.Mutex
 	cut   bool
@@ -108,8 +109,14 @@ func (p *proxy) serve(accepted net.Conn) {
 	done := make(chan struct{})
 	var once sync.Once
 	over := func() { once.Do(func() { close(done) }) }
-	p.wg.Go(func() { defer over(); p.pump(far, near, out, done) })
-	p.wg.Go(func() { defer over(); p.pump(near, far, in, done) })
+	p.wg.Go(func() {
+		defer over()
+		p.pump(far, near, out, done)
+	})
+	p.wg.Go(func() {
+		defer over()
+		p.pump(near, far, in, done)
+	})
 	select {
 	case <-done:
 	case <-p.end:
@@ -122,8 +129,8 @@ type chunk struct {
 	data []byte
 }
 
-// pump moves bytes from src to dst through the gate. Reading and writing are apart, so that a delay costs latency and
-// not bandwidth; what is under way is bounded by the channel.
+// pump moves bytes from src to dst through the gate. Reading and writing are apart, so that a delay
+// costs latency and not bandwidth; what is under way is bounded by the channel.
 func (p *proxy) pump(dst io.Writer, src io.Reader, g *gate, done <-chan struct{}) {
 	under := make(chan chunk, 64)
 	p.wg.Go(func() {

@@ -21,7 +21,10 @@ func echoed(t *testing.T) (conn net.Conn, out, in *gate) {
 			if err != nil {
 				return
 			}
-			go func() { _, _ = io.Copy(c, c); _ = c.Close() }()
+			go func() {
+				_, _ = io.Copy(c, c)
+				_ = c.Close()
+			}()
 		}
 	}()
 	out, in = newGate(), newGate()

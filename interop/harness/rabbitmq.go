@@ -18,7 +18,8 @@ import (
 // rabbitMQBoot is how long RabbitMQ may take to start on a busy machine.
 const rabbitMQBoot = 10 * time.Minute
 
-// RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends with the test.
+// RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends
+// with the test.
 type RabbitMQ struct {
 	Admin, URL string   // of its HTTP API and of its AMQP port
 	Wrap       []string // a command that runs the server from the next Start on
@@ -30,7 +31,8 @@ type RabbitMQ struct {
 	cmd  *exec.Cmd // nil while it does not run
 }
 
-// StartRabbitMQ starts a RabbitMQ of one node, and answers the URLs of its HTTP API and of its AMQP port.
+// StartRabbitMQ starts a RabbitMQ of one node, and answers the URLs of its HTTP API and of its AMQP
+// port.
 func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
 	t.Helper()
 	r := StartRabbitMQs(t, 1, plugins...)[0]
@@ -54,7 +56,8 @@ func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 }
 
 // StartRabbitMQs starts a cluster of RabbitMQ 4.2.5 with the management plugin and the named ones.
-// The first use installs conda-forge's package in the user's cache directory, which needs micromamba.
+// The first use installs conda-forge's package in the user's cache directory, which needs
+// micromamba.
 func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -64,7 +67,8 @@ func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 	home := filepath.Join(cache, "rabbitmq-4.2.5")
 	sbin := filepath.Join(home, "lib", "rabbitmq", "sbin")
 	if _, err := os.Stat(filepath.Join(sbin, "rabbitmq-server")); err != nil {
-		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", home, "-c", "conda-forge", "rabbitmq-server=4.2.5").CombinedOutput(); err != nil {
+		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", home, "-c",
+			"conda-forge", "rabbitmq-server=4.2.5").CombinedOutput(); err != nil {
 			t.Fatalf("installing RabbitMQ 4.2.5 with micromamba: %v\n%s", err, out)
 		}
 	}
@@ -73,16 +77,23 @@ func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 
 func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string) (all []*RabbitMQ) {
 	t.Helper()
-	home, epmd := t.TempDir(), port(loopback.Addresses(t, 1)[0])
+	home := t.TempDir()
+	epmd := port(loopback.Addresses(t, 1)[0])
 	t.Cleanup(func() { _ = exec.Command("env", "PATH="+path, "epmd", "-port", epmd, "-kill").Run() })
 	for i := range nodes {
-		dir, addresses, name := t.TempDir(), loopback.Addresses(t, 3), "tools"
-		settings := fmt.Sprintf("listeners.tcp.1 = %s\ndistribution.listener.interface = 127.0.0.1\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1]))
+		dir := t.TempDir()
+		addresses := loopback.Addresses(t, 3)
+		name := "tools"
+		settings := fmt.Sprintf(
+			"listeners.tcp.1 = %s\ndistribution.listener.interface = 127.0.0.1\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = %s\n", addresses[0], port(addresses[1]))
 		if i > 0 {
 			name = fmt.Sprint(name, i)
 			settings += "cluster_formation.peer_discovery_backend = classic_config\ncluster_formation.classic_config.nodes.1 = tools@localhost\n"
 		}
-		for file, text := range map[string]string{"rabbitmq.conf": settings, "enabled_plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].\n"} {
+		for file, text := range map[string]string{
+			"rabbitmq.conf":   settings,
+			"enabled_plugins": "[" + strings.Join(append(plugins, "rabbitmq_management"), ",") + "].\n",
+		} {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o644); err != nil {
 				t.Fatal(err)
 			}
@@ -92,7 +103,8 @@ func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string
 			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
 			"RABBITMQ_DIST_PORT="+port(addresses[2]), "ERL_EPMD_PORT="+epmd, "ERL_EPMD_ADDRESS=127.0.0.1",
-			// It sets files aside for each quorum queue that it does not open, and with thousands of those would accept no client.
+			// It sets files aside for each quorum queue that it does not open, and with thousands of those
+			// would accept no client.
 			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit file_handles_high_watermark 1000000",
 			"ERL_EPMD_RELAXED_COMMAND_CHECK=1") // epmd, which is in no group, is to end although it thinks that RabbitMQ lives
 		t.Cleanup(r.Kill9)
@@ -111,9 +123,12 @@ func (r *RabbitMQ) Start() {
 		t.Fatal(err)
 	}
 	defer log.Close()
-	argv := slices.Concat([]string{"-c", `ulimit -n "$(ulimit -Hn)"; exec "$@"`, "sh"}, r.Wrap, []string{filepath.Join(r.sbin, "rabbitmq-server")})
+	argv := slices.Concat([]string{"-c", `ulimit -n "$(ulimit -Hn)"; exec "$@"`, "sh"},
+		r.Wrap, []string{filepath.Join(r.sbin, "rabbitmq-server")})
 	cmd := exec.Command("sh", argv...) // some loads have thousands of clients
-	cmd.Stdout, cmd.Stderr, cmd.Env = log, log, r.env
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = r.env
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

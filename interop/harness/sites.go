@@ -20,14 +20,18 @@ import (
 func StartWitness(t testing.TB) (args []string, kill func()) {
 	t.Helper()
 	addresses := loopback.Addresses(t, 2)
-	url, peer := "http://"+addresses[0], "http://"+addresses[1]
+	url := "http://" + addresses[0]
+	peer := "http://" + addresses[1]
 	etcd := exec.Command("etcd", "--data-dir", t.TempDir(), "--listen-client-urls", url, "--advertise-client-urls", url,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
 	etcd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := etcd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	kill = func() { _ = etcd.Process.Kill(); _ = etcd.Wait() }
+	kill = func() {
+		_ = etcd.Process.Kill()
+		_ = etcd.Wait()
+	}
 	t.Cleanup(kill)
 	return []string{"--witness", "etcd+" + url + "/mq"}, kill
 }
@@ -85,7 +89,8 @@ func (p *Pair) WaitEqual(timeout time.Duration) error {
 		}
 		for id, g := range source {
 			if string(g.Fingerprint) != string(standby[id].Fingerprint) {
-				return fmt.Errorf("group %d has the fingerprint %s at one site, and %s at the other", id, g.Fingerprint, standby[id].Fingerprint)
+				return fmt.Errorf("group %d has the fingerprint %s at one site, and %s at the other",
+					id, g.Fingerprint, standby[id].Fingerprint)
 			}
 		}
 		return nil

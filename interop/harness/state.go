@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Leader is the node that leads the group, by the word of the running node with the newest term; 0 if none does.
+// Leader is the node that leads the group, by the word of the running node with the newest term; 0
+// if none does.
 func (c *Cluster) Leader(ctx context.Context, group uint64) (leader int, term uint64) {
 	for _, n := range c.Running() {
 		if n.Paused() {
@@ -77,8 +78,8 @@ func (c *Cluster) Applied(ctx context.Context, id int, group uint64) uint64 {
 	return groups[group].Applied
 }
 
-// Fingerprints waits until all running nodes have applied the same entries of every group and fails if their states
-// differ there.
+// Fingerprints waits until all running nodes have applied the same entries of every group and fails
+// if their states differ there.
 func (c *Cluster) Fingerprints(timeout time.Duration) error {
 	return Await(timeout, func(ctx context.Context) error {
 		nodes := c.Running()
@@ -112,7 +113,8 @@ func sameGroups(a int, mine map[uint64]Group, b int, other map[uint64]Group) err
 			return fmt.Errorf("group %d: node %d applied %d, node %d applied %d", id, a, g.Applied, b, o.Applied)
 		}
 		if string(g.Fingerprint) != string(o.Fingerprint) {
-			return fmt.Errorf("group %d at %d: node %d has fingerprint %s, node %d has %s", id, g.Applied, a, g.Fingerprint, b, o.Fingerprint)
+			return fmt.Errorf("group %d at %d: node %d has fingerprint %s, node %d has %s",
+				id, g.Applied, a, g.Fingerprint, b, o.Fingerprint)
 		}
 	}
 	return nil

@@ -52,7 +52,8 @@ func InNamespace(t *testing.T) bool {
 	args := slices.Concat(os.Args[1:len(os.Args)-flag.NArg()], []string{"-test.run=^" + t.Name() + "$"})
 	self := exec.CommandContext(t.Context(), os.Args[0], args...)
 	self.Env = append(os.Environ(), namespaceVariable+"=1", "UNDERSTUDY_BINARY="+Binary(t))
-	self.Stdout, self.Stderr = os.Stdout, os.Stderr
+	self.Stdout = os.Stdout
+	self.Stderr = os.Stderr
 	self.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
 	if err := self.Run(); err != nil {
 		t.Fatalf("the test in a network namespace, which needs root: %v", err)

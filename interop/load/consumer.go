@@ -11,13 +11,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// A consumer asks for a synchronous reply behind its acks after so many deliveries, or when it has been idle.
+// A consumer asks for a synchronous reply behind its acks after so many deliveries, or when it has
+// been idle.
 const (
 	barrierEvery = 100
 	barrierIdle  = 100 * time.Millisecond
 )
 
-// One first delivery in requeueEvery is given back. Every other consumer acknowledges ackTogether deliveries at once.
+// One first delivery in requeueEvery is given back. Every other consumer acknowledges ackTogether
+// deliveries at once.
 const (
 	requeueEvery = 200
 	ackTogether  = 10
@@ -48,7 +50,9 @@ func (l *Load) consumeForever(ctx context.Context, queue Queue, n int, rng *rand
 		c.ackEvery = ackTogether
 	}
 	l.visit(ctx, n, rng, func(node int) (connected, useful bool) {
-		c.node, c.unsettled, c.sinceReply = node, nil, 0
+		c.node = node
+		c.unsettled = nil
+		c.sinceReply = 0
 		if l.speaksV10(n) {
 			return l.onV10(node, func(s *sessionV10) bool {
 				in, err := s.inlet(ctx, queue.Name, l.Prefetch)
@@ -189,7 +193,8 @@ func (i *channelInlet) refuse(m message, how Verdict) error {
 	return d.Reject(how == Return)
 }
 
-// barrier waits for a reply behind all acks: basic.qos is answered in their order, and concerns new consumers only.
+// barrier waits for a reply behind all acks: basic.qos is answered in their order, and concerns new
+// consumers only.
 func (i *channelInlet) barrier() error { return i.ch.Qos(i.prefetch, 0, false) }
 
 // delivery is what is written down of a delivery.
@@ -230,9 +235,9 @@ func (l *Load) WaitEmpty(ctx context.Context) error {
 	}
 }
 
-// Drain empties the queues with basic.get once producers and consumers have ended. It asks again until everything
-// confirmed was seen, since deliveries of consumers that died return late, or until ctx ends (the checker says then what
-// is missing).
+// Drain empties the queues with basic.get once producers and consumers have ended. It asks again
+// until everything confirmed was seen, since deliveries of consumers that died return late, or
+// until ctx ends (the checker says then what is missing).
 func (l *Load) Drain(ctx context.Context) error {
 	for first := true; ; first = false {
 		// After the first round, the checker reports the messages that are missing.

@@ -39,7 +39,8 @@ type Options struct {
 	Heartbeat time.Duration
 	// Rules say what may become of the messages of a mixed load; nil for a plain one.
 	Rules *checker.Rules
-	// BothProtocols has half of the clients speak AMQP 1.0, by the seed; but for those with transactions.
+	// BothProtocols has half of the clients speak AMQP 1.0, by the seed; but for those with
+	// transactions.
 	BothProtocols bool
 	// Offset shifts the URLs at which the clients begin: each takes the next, from URLs[Offset+1] on.
 	Offset int
@@ -106,7 +107,8 @@ func (o Options) withDefaults() Options {
 
 func (l *Load) rng(n int) *rand.Rand { return rand.New(rand.NewPCG(l.Seed, uint64(n))) }
 
-// Single says whether a queue has one consumer at a time, which is what the checker's order rule needs to know.
+// Single says whether a queue has one consumer at a time, which is what the checker's order rule
+// needs to know.
 func (l *Load) Single(queue string) bool {
 	for _, q := range l.Queues {
 		if q.Name == queue {
@@ -119,7 +121,8 @@ func (l *Load) Single(queue string) bool {
 // Breaks counts the connections that ended without being asked to.
 func (l *Load) Breaks() int64 { return l.breaks.Load() }
 
-// StopProducers lets every producer wait for its outstanding confirms (until its connection breaks) and end.
+// StopProducers lets every producer wait for its outstanding confirms (until its connection breaks)
+// and end.
 func (l *Load) StopProducers() {
 	l.stopProducers()
 	l.producing.Wait()
@@ -152,7 +155,8 @@ func (l *Load) connect(address string, timeout time.Duration) (net.Conn, error) 
 	return conn, nil
 }
 
-// dial opens a connection and a channel to URL i. The whole handshake is bounded: a stopped node accepts and is silent.
+// dial opens a connection and a channel to URL i. The whole handshake is bounded: a stopped node
+// accepts and is silent.
 func (l *Load) dial(i int) (*amqp.Connection, *amqp.Channel, error) {
 	conn, err := amqp.DialConfig(l.URLs[i], amqp.Config{Heartbeat: l.Heartbeat, Dial: func(_, address string) (net.Conn, error) {
 		return l.connect(address, 3*time.Second)
@@ -167,8 +171,9 @@ func (l *Load) dial(i int) (*amqp.Connection, *amqp.Channel, error) {
 	return conn, ch, nil
 }
 
-// visit goes to one node after the other until ctx ends, from the given one on and with back-off. There, work connects and
-// does what it is for. It answers whether it was connected, and whether that was of use, which resets the back-off.
+// visit goes to one node after the other until ctx ends, from the given one on and with back-off.
+// There, work connects and does what it is for. It answers whether it was connected, and whether
+// that was of use, which resets the back-off.
 func (l *Load) visit(ctx context.Context, at int, rng *rand.Rand, work func(node int) (connected, useful bool)) {
 	wait := 20 * time.Millisecond
 	for ; ctx.Err() == nil; at++ {

@@ -17,7 +17,13 @@ func TestALoadGoesOnOverAKilledNodeAndItsHistoryIsGood(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*harness.Patience)
 	defer cancel()
-	l, err := Start(ctx, Options{URLs: []string{node.URL()}, Rate: 500, Seed: 1, BothProtocols: true, Queues: []Queue{{Name: "one", Producers: 2, Consumers: 1}, {Name: "two", Producers: 1, Consumers: 2}}})
+	l, err := Start(ctx, Options{
+		URLs:          []string{node.URL()},
+		Rate:          500,
+		Seed:          1,
+		BothProtocols: true,
+		Queues:        []Queue{{Name: "one", Producers: 2, Consumers: 1}, {Name: "two", Producers: 1, Consumers: 2}},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +73,15 @@ func TestAMixedLoadGoesOnOverAKilledNodeAndItsHistoryIsGood(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*harness.Patience)
 	defer cancel()
 	queues, rules := Mixture("test")
-	l, err := Start(ctx, Options{URLs: []string{node.URL()}, Rate: 60, Prefetch: 10, Seed: 2, BothProtocols: true, Queues: queues, Rules: rules})
+	l, err := Start(ctx, Options{
+		URLs:          []string{node.URL()},
+		Rate:          60,
+		Prefetch:      10,
+		Seed:          2,
+		BothProtocols: true,
+		Queues:        queues,
+		Rules:         rules,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,8 +103,13 @@ func TestAMixedLoadGoesOnOverAKilledNodeAndItsHistoryIsGood(t *testing.T) {
 		t.Error(strings.Join(report.Examples, "\n"))
 	}
 	for what, n := range map[string]int{
-		"expired": report.Deaths["expired"], "maxlen": report.Deaths["maxlen"], "rejected": report.Deaths["rejected"],
-		"delivery_limit": report.Deaths["delivery_limit"], "dropped": report.Dropped, "refused": report.Refused, "transactions": report.Batches,
+		"expired":        report.Deaths["expired"],
+		"maxlen":         report.Deaths["maxlen"],
+		"rejected":       report.Deaths["rejected"],
+		"delivery_limit": report.Deaths["delivery_limit"],
+		"dropped":        report.Dropped,
+		"refused":        report.Refused,
+		"transactions":   report.Batches,
 	} {
 		if n < 10 {
 			t.Errorf("%s: %d, too few to show anything", what, n)

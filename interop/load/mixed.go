@@ -11,9 +11,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// Manner is how a queue's producers and consumers go about it. The zero value confirms and acknowledges.
+// Manner is how a queue's producers and consumers go about it. The zero value confirms and
+// acknowledges.
 type Manner struct {
-	// Transactions names a second queue: publishes come in transactions of batchSize, to either in turn. "" for confirms.
+	// Transactions names a second queue: publishes come in transactions of batchSize, to either in
+	// turn. "" for confirms.
 	Transactions string
 	// TransactionPace is the time between two transactions; 30 ms if 0.
 	TransactionPace time.Duration
@@ -40,8 +42,9 @@ const (
 	batchPace     = 30 * time.Millisecond
 )
 
-// Mixture is a load of all that makes messages end otherwise than by being consumed: age, limits, rejection, a delivery
-// limit, transactions; and priorities. All dead letters come to one queue. Names end with suffix.
+// Mixture is a load of all that makes messages end otherwise than by being consumed: age, limits,
+// rejection, a delivery limit, transactions; and priorities. All dead letters come to one queue.
+// Names end with suffix.
 func Mixture(suffix string) ([]Queue, *checker.Rules) {
 	const ttl = 400 * time.Millisecond
 	name := func(s string) string { return s + "-" + suffix }
@@ -59,9 +62,27 @@ func Mixture(suffix string) ([]Queue, *checker.Rules) {
 		{Name: name("aged"), Producers: 1, Consumers: 1, Manner: slow, Arguments: letters(amqp.Table{"x-message-ttl": ttl.Milliseconds()})},
 		{Name: name("short"), Producers: 1, Consumers: 1, Manner: slow, Arguments: letters(amqp.Table{"x-max-length": int64(20)})},
 		{Name: name("small"), Producers: 1, Consumers: 1, Manner: slow, Arguments: amqp.Table{"x-max-length": int64(20)}},
-		{Name: name("full"), Producers: 1, Consumers: 1, Manner: slow, Arguments: amqp.Table{"x-max-length": int64(20), "x-overflow": "reject-publish"}},
-		{Name: name("picky"), Producers: 1, Consumers: 1, Manner: picky, Arguments: letters(amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": int64(3)})},
-		{Name: name("fair"), Producers: 1, Consumers: 1, Manner: Manner{Priorities: 5, Slow: 50 * time.Millisecond}, Arguments: amqp.Table{"x-max-priority": int64(5)}},
+		{
+			Name:      name("full"),
+			Producers: 1,
+			Consumers: 1,
+			Manner:    slow,
+			Arguments: amqp.Table{"x-max-length": int64(20), "x-overflow": "reject-publish"},
+		},
+		{
+			Name:      name("picky"),
+			Producers: 1,
+			Consumers: 1,
+			Manner:    picky,
+			Arguments: letters(amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": int64(3)}),
+		},
+		{
+			Name:      name("fair"),
+			Producers: 1,
+			Consumers: 1,
+			Manner:    Manner{Priorities: 5, Slow: 50 * time.Millisecond},
+			Arguments: amqp.Table{"x-max-priority": int64(5)},
+		},
 		{Name: name("tx-a"), Producers: 1, Consumers: 1, Manner: Manner{Transactions: name("tx-b")}},
 		{Name: name("tx-b"), Consumers: 1},
 		{Name: dead, Consumers: 1},
@@ -81,8 +102,8 @@ func Mixture(suffix string) ([]Queue, *checker.Rules) {
 // Mixed is the account of a load with Rules.
 func (l *Load) Mixed() *checker.MixedReport { return checker.CheckMixed(l.History, *l.Rules) }
 
-// left is how many messages are missing, as far as the history tells; with Rules also those that may still be on their way
-// from one queue to another.
+// left is how many messages are missing, as far as the history tells; with Rules also those that
+// may still be on their way from one queue to another.
 func (l *Load) left() int {
 	if l.Rules == nil {
 		return l.History.Outstanding()
@@ -114,7 +135,8 @@ func (c *consumer) classify(seen *checker.Delivery, m message) Verdict {
 	case !m.redelivered && c.rng.IntN(requeueEvery) == 0:
 		verdict = Release
 	}
-	seen.Rejected, seen.Requeued = verdict == Reject, verdict == Return || verdict == Release
+	seen.Rejected = verdict == Reject
+	seen.Requeued = verdict == Return || verdict == Release
 	return verdict
 }
 
@@ -129,8 +151,8 @@ func (c *consumer) rest(ctx context.Context) {
 	}
 }
 
-// transact publishes in transactions until its channel fails, and answers how many it committed. What was published and
-// never followed by a commit was refused, as far as the broker is concerned.
+// transact publishes in transactions until its channel fails, and answers how many it committed.
+// What was published and never followed by a commit was refused, as far as the broker is concerned.
 func (p *producer) transact(ctx context.Context, node int, out channelOutlet) (committed int) {
 	ch := out.ch
 	if ch.Tx() != nil {

@@ -31,7 +31,8 @@ type producer struct {
 
 // outlet is what a producer publishes to, whichever the protocol.
 type outlet interface {
-	// publish does not wait for the broker's word. After an error it is unknown whether the broker has the message.
+	// publish does not wait for the broker's word. After an error it is unknown whether the broker has
+	// the message.
 	publish(queue string, body []byte, priority uint8) error
 	// words are the broker's on what was published. They end with the connection.
 	words() <-chan word
@@ -64,11 +65,16 @@ func (p *producer) run(ctx context.Context) {
 	})
 }
 
-// produce publishes on one connection until it breaks or ctx ends, and answers how many publishes were confirmed.
+// produce publishes on one connection until it breaks or ctx ends, and answers how many publishes
+// were confirmed.
 func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed int) {
 	p.conns++
-	first, sent, open := len(p.record.Attempts), 0, 0
-	begin, stopping, last := time.Now(), ctx.Done(), (<-chan time.Time)(nil)
+	first := len(p.record.Attempts)
+	sent := 0
+	open := 0
+	begin := time.Now()
+	stopping := ctx.Done()
+	last := (<-chan time.Time)(nil)
 	tick := time.NewTicker(p.interval())
 	defer tick.Stop()
 	for {
@@ -110,8 +116,8 @@ func (p *producer) interval() time.Duration {
 	return max(pace, time.Second/time.Duration(p.load.Rate)+time.Microsecond) // due rounds down
 }
 
-// behindMax is how many messages of a plain load may wait for consumers that are slow: on a machine that has other work, a queue would
-// grow for minutes, and a test wait as long for it to be empty.
+// behindMax is how many messages of a plain load may wait for consumers that are slow: on a machine
+// that has other work, a queue would grow for minutes, and a test wait as long for it to be empty.
 const behindMax = 2000
 
 // due is how many publishes the rate asks for now.
@@ -125,7 +131,8 @@ func (p *producer) due(begin time.Time, sent int) int {
 	return int(time.Since(begin).Seconds()*float64(p.load.Rate)) - sent
 }
 
-// publish sends the next message; false if the connection is gone (whether the broker has the message is unknown then).
+// publish sends the next message; false if the connection is gone (whether the broker has the
+// message is unknown then).
 func (p *producer) publish(node int, out outlet, queue string, batch uint64) bool {
 	p.seq++
 	var id checker.ID
@@ -161,10 +168,11 @@ type channelOutlet struct {
 	heard chan word
 }
 
-// newChannelOutlet takes a channel in confirm mode. The buffers hold every confirm that can be under way, so the library's reader never
-// waits for us.
+// newChannelOutlet takes a channel in confirm mode. The buffers hold every confirm that can be
+// under way, so the library's reader never waits for us.
 func newChannelOutlet(ch *amqp.Channel, window int) channelOutlet {
-	acks, heard := ch.NotifyPublish(make(chan amqp.Confirmation, window)), make(chan word, window)
+	acks := ch.NotifyPublish(make(chan amqp.Confirmation, window))
+	heard := make(chan word, window)
 	go func() {
 		defer close(heard)
 		for a := range acks {

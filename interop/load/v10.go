@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// handshake bounds what a client of AMQP 1.0 waits for while it connects: a stopped node accepts and is silent.
+// handshake bounds what a client of AMQP 1.0 waits for while it connects: a stopped node accepts
+// and is silent.
 const handshake = 3 * time.Second
 
 // sessionV10 is a session on a connection of its own.
@@ -116,7 +117,8 @@ func (o *linkOutlet) publish(_ string, body []byte, priority uint8) error {
 
 func (o *linkOutlet) words() <-chan word { return o.heard }
 
-// linkInlet is a receiver of AMQP 1.0 that settles second: the broker's answer to a settlement says that it is committed.
+// linkInlet is a receiver of AMQP 1.0 that settles second: the broker's answer to a settlement says
+// that it is committed.
 type linkInlet struct {
 	receiver *amqp.Receiver
 	in       chan message

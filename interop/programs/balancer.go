@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// Forward listens on the address and forwards each connection to the first of the targets that takes it, until the test
-// ends. It answers where it listens. Where a client knows a single address, it stands for the load balancer that people
-// put before a cluster.
+// Forward listens on the address and forwards each connection to the first of the targets that
+// takes it, until the test ends. It answers where it listens. Where a client knows a single
+// address, it stands for the load balancer that people put before a cluster.
 func Forward(t testing.TB, address string, targets ...string) string {
 	t.Helper()
 	return forwardUntil(t, &loss{}, address, targets...)
@@ -67,7 +67,10 @@ func forward(near net.Conn, targets []string, r *recorder, lost *loss) {
 			continue
 		}
 		client := near.RemoteAddr().String()
-		go func() { r.copy(client+" > "+target, far, near); _ = far.Close() }()
+		go func() {
+			r.copy(client+" > "+target, far, near)
+			_ = far.Close()
+		}()
 		r.copy(client+" < "+target, answers{near, lost}, far)
 		_ = far.Close()
 		return

@@ -43,8 +43,8 @@ var transcript = []string{
 	"closed",
 }
 
-// Basics runs program "basics" and compares it with the transcript. Lacks names the headers whose type the library
-// cannot write or read, by their key; the program leaves them out.
+// Basics runs program "basics" and compares it with the transcript. Lacks names the headers whose
+// type the library cannot write or read, by their key; the program leaves them out.
 func (c Client) Basics(t *testing.T, url string, missing ...string) {
 	t.Helper()
 	c.Prints(t, url, "basics", without(transcript, missing)...)

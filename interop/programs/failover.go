@@ -18,10 +18,12 @@ const (
 	failoverQueue = "failover.q"
 )
 
-// Failover runs program "failover" against three nodes and kills the one that it is attached to, for good, after 300
-// confirms. The program connects to one of AMQP_URLS, or to AMQP_BALANCED if its library knows one address only; it declares the durable queue failover.q, publishes persistent messages
-// 1 to COUNT there with confirms, few at a time, and consumes them with a prefetch of 20 or so, acking each. It loses
-// its connection, reconnects by the library's own means, publishes again what was not confirmed, and goes on. It prints
+// Failover runs program "failover" against three nodes and kills the one that it is attached to,
+// for good, after 300 confirms. The program connects to one of AMQP_URLS, or to AMQP_BALANCED if
+// its library knows one address only; it declares the durable queue failover.q, publishes
+// persistent messages 1 to COUNT there with confirms, few at a time, and consumes them with a
+// prefetch of 20 or so, acking each. It loses its connection, reconnects by the library's own
+// means, publishes again what was not confirmed, and goes on. It prints
 //
 //	confirmed N          a confirm came
 //	published N again    N is published once more
@@ -83,7 +85,8 @@ func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env 
 		p.noted(l, line)
 		if done < len(kills) && len(l.confirmed) >= (done+1)*killAfter {
 			kills[done]()
-			l.killed, done = true, done+1
+			l.killed = true
+			done++
 		}
 	}
 	awaitEmpty(t, cluster, failoverQueue)
@@ -113,7 +116,8 @@ func addressesOf(t testing.TB, nodes []*harness.Node) []string {
 	t.Helper()
 	var urls, targets []string
 	for _, n := range nodes {
-		urls, targets = append(urls, watched(t, n)), append(targets, n.AMQP)
+		urls = append(urls, watched(t, n))
+		targets = append(targets, n.AMQP)
 	}
 	return []string{
 		"AMQP_URL=" + urls[0],
@@ -122,7 +126,8 @@ func addressesOf(t testing.TB, nodes []*harness.Node) []string {
 	}
 }
 
-// KillAttached kills the node with the most client connections, but for those named, and answers it.
+// KillAttached kills the node with the most client connections, but for those named, and answers
+// it.
 func KillAttached(t testing.TB, c *harness.Cluster, but ...*harness.Node) *harness.Node {
 	t.Helper()
 	limit, attached := 0, (*harness.Node)(nil)
@@ -181,7 +186,14 @@ type ledger struct {
 }
 
 func newLedger(count int) *ledger {
-	return &ledger{count: count, confirmed: map[int]int{}, republished: map[int]int{}, seen: map[int]int{}, fresh: map[int]int{}, anew: map[int]int{}}
+	return &ledger{
+		count:       count,
+		confirmed:   map[int]int{},
+		republished: map[int]int{},
+		seen:        map[int]int{},
+		fresh:       map[int]int{},
+		anew:        map[int]int{},
+	}
 }
 
 // note takes a line; it refuses what no program should print.
@@ -220,8 +232,9 @@ func (l *ledger) note(line string) error {
 	return nil
 }
 
-// faults is what the run shows that must not be: a message neither confirmed nor received, one delivered twice though it
-// was published once and is not marked as redelivered, and a run in which the kill was not felt.
+// faults is what the run shows that must not be: a message neither confirmed nor received, one
+// delivered twice though it was published once and is not marked as redelivered, and a run in which
+// the kill was not felt.
 func (l *ledger) faults() []string {
 	var faults []string
 	for n := 1; n <= l.count; n++ {
@@ -237,7 +250,9 @@ func (l *ledger) faults() []string {
 		}
 	}
 	if !l.killed || l.reconnects == 0 || l.lateConfirms < 100 {
-		faults = append(faults, fmt.Sprintf("the kill was not felt: killed %v, reconnected %d times, %d confirms after it", l.killed, l.reconnects, l.lateConfirms))
+		faults = append(faults,
+			fmt.Sprintf("the kill was not felt: killed %v, reconnected %d times, %d confirms after it",
+				l.killed, l.reconnects, l.lateConfirms))
 	}
 	if len(faults) > 10 {
 		faults = append(slices.Clip(faults[:10]), fmt.Sprintf("and %d more", len(faults)-10))

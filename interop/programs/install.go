@@ -15,8 +15,9 @@ import (
 // tries is how often an installation is begun.
 const tries = 3
 
-// Install answers the folder of what a family needs, kept in the user's cache under the key (which holds the pinned
-// versions), and fills it on first use. The folder goes to fill empty; if fill fails three times the test does.
+// Install answers the folder of what a family needs, kept in the user's cache under the key (which
+// holds the pinned versions), and fills it on first use. The folder goes to fill empty; if fill
+// fails three times the test does.
 func Install(t testing.TB, key string, fill func(dir string) error) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -75,8 +76,8 @@ func Run(dir, name string, args ...string) error {
 	return nil
 }
 
-// Python answers a client that runs the .py files in the folder programs of the test's package, with the packages
-// (name==version) and what they depend on in a virtual environment.
+// Python answers a client that runs the .py files in the folder programs of the test's package,
+// with the packages (name==version) and what they depend on in a virtual environment.
 func Python(t testing.TB, key string, packages ...string) Client {
 	t.Helper()
 	dir := Install(t, key, func(dir string) error {
@@ -86,7 +87,8 @@ func Python(t testing.TB, key string, packages ...string) Client {
 		return Run(dir, "bin/python", append([]string{"-m", "pip", "install", "--quiet", "--disable-pip-version-check"}, packages...)...)
 	})
 	return func(program string, args ...string) *exec.Cmd {
-		cmd := exec.Command(filepath.Join(dir, "bin", "python"), append([]string{"-u", filepath.Join("programs", program+".py")}, args...)...)
+		cmd := exec.Command(filepath.Join(dir, "bin", "python"),
+			append([]string{"-u", filepath.Join("programs", program+".py")}, args...)...)
 		cmd.Env = append(os.Environ(), "PYTHONDONTWRITEBYTECODE=1")
 		return cmd
 	}
@@ -132,8 +134,9 @@ func Maven(t testing.TB, pom string) string {
 	}) + "/*"
 }
 
-// Java answers a client that runs the classes in the folder programs of the test's package, with the libraries that its pom.xml pins. A program is
-// a class with its name, each word with a capital.
+// Java answers a client that runs the classes in the folder programs of the test's package, with
+// the libraries that its pom.xml pins. A program is a class with its name, each word with a
+// capital.
 func Java(t testing.TB) Client {
 	t.Helper()
 	return JavaWith(t, "programs/pom.xml")
@@ -148,7 +151,8 @@ func JavaWith(t testing.TB, pom string) Client {
 		t.Fatal(err)
 	}
 	classes := t.TempDir()
-	if err := Run(".", "javac", append([]string{"-Xlint:all,-try,-classfile", "-Werror", "-cp", path, "-d", classes}, sources...)...); err != nil {
+	if err := Run(".", "javac",
+		append([]string{"-Xlint:all,-try,-classfile", "-Werror", "-cp", path, "-d", classes}, sources...)...); err != nil {
 		t.Fatal(err)
 	}
 	return func(program string, args ...string) *exec.Cmd {
@@ -160,8 +164,8 @@ func JavaWith(t testing.TB, pom string) Client {
 	}
 }
 
-// Node answers a client that runs the .js files in the folder programs of the test's package, with the npm packages
-// (name@version) and what they depend on.
+// Node answers a client that runs the .js files in the folder programs of the test's package, with
+// the npm packages (name@version) and what they depend on.
 func Node(t testing.TB, key string, packages ...string) Client {
 	t.Helper()
 	dir := NodeModules(t, key, packages...)
@@ -176,6 +180,7 @@ func Node(t testing.TB, key string, packages ...string) Client {
 func NodeModules(t testing.TB, key string, packages ...string) string {
 	t.Helper()
 	return Install(t, key, func(dir string) error {
-		return Run(dir, "npm", append([]string{"install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"}, packages...)...)
+		return Run(dir, "npm",
+			append([]string{"install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"}, packages...)...)
 	})
 }

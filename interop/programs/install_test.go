@@ -21,7 +21,10 @@ func TestHalfDoneInstallationIsMadeAnew(t *testing.T) {
 	}
 	fills := 0
 	for range 2 {
-		if err := fillOnce(dir, func(string) error { fills++; return nil }); err != nil {
+		if err := fillOnce(dir, func(string) error {
+			fills++
+			return nil
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -23,16 +23,16 @@ const timeout = harness.Patience
 // lineMax bounds what a program may print in one line.
 const lineMax = 1 << 20
 
-// A program that prints is stopped by its full pipe once it is this far ahead of its test: so many bytes on their way and
-// so many lines read. What the test does at a line, the kill of a node say, is done while the program has most of its work
-// before it, however fast it is.
+// A program that prints is stopped by its full pipe once it is this far ahead of its test: so many
+// bytes on their way and so many lines read. What the test does at a line, the kill of a node say,
+// is done while the program has most of its work before it, however fast it is.
 const (
 	pipeBytes  = 4096
 	linesAhead = 100
 )
 
-// Client makes the command for a family's program: an interpreter with a file, or a binary. Its environment gains what
-// the package doc says.
+// Client makes the command for a family's program: an interpreter with a file, or a binary. Its
+// environment gains what the package doc says.
 type Client func(program string, args ...string) *exec.Cmd
 
 // Program is a running one.
@@ -45,8 +45,9 @@ type Program struct {
 	ahead []string // deliveries told of before what was waited for
 }
 
-// Start starts the family's program with the environment variables (KEY=VALUE) added. It is killed when the test ends, and
-// waits wherever it prints once it is about 700 short lines ahead of what the test has read.
+// Start starts the family's program with the environment variables (KEY=VALUE) added. It is killed
+// when the test ends, and waits wherever it prints once it is about 700 short lines ahead of what
+// the test has read.
 func (c Client) Start(t testing.TB, env []string, program string, args ...string) *Program {
 	t.Helper()
 	cmd := c(program, args...)

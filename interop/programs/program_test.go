@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// A program that could be done in a moment must have most of its work before it when its test acts upon a line.
+// A program that could be done in a moment must have most of its work before it when its test acts
+// upon a line.
 func TestAFastProgramWaitsUntilItsLinesAreRead(t *testing.T) {
 	const lines = 2000
 	ended := filepath.Join(t.TempDir(), "ended")

@@ -13,8 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// framesFolder is the variable that names a folder in which every frame between clients and nodes is written down: a file
-// per address that clients are given, a line per frame with its time, its connection, its direction and what it says.
+// framesFolder is the variable that names a folder in which every frame between clients and nodes
+// is written down: a file per address that clients are given, a line per frame with its time, its
+// connection, its direction and what it says.
 const framesFolder = "INTEROP_FRAMES"
 
 // recorder writes frames down; a nil one does not.
@@ -44,7 +45,8 @@ func recording(t testing.TB) *recorder {
 	return r
 }
 
-// watched is the node's URL for clients, by way of a balancer of its own where frames are written down.
+// watched is the node's URL for clients, by way of a balancer of its own where frames are written
+// down.
 func watched(t testing.TB, n *harness.Node) string {
 	t.Helper()
 	if os.Getenv(framesFolder) == "" {

@@ -41,7 +41,8 @@ func TestFramesOfBothDirectionsAreWrittenDownWhereAFolderIsNamed(t *testing.T) {
 	}
 }
 
-// answering listens as a node that reads something of its one client, answers and closes; it tells where.
+// answering listens as a node that reads something of its one client, answers and closes; it tells
+// where.
 func answering(t *testing.T, answer []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

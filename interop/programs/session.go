@@ -19,8 +19,9 @@ const (
 	sessionQueue  = "session.q"
 )
 
-// Session runs program "session" against three nodes. Its library is configured with the session id of AMQP_SESSION (in
-// client properties, or as connection_name's suffix), and with nothing else of sessions. The program
+// Session runs program "session" against three nodes. Its library is configured with the session id
+// of AMQP_SESSION (in client properties, or as connection_name's suffix), and with nothing else of
+// sessions. The program
 //
 //   - declares the exclusive queue session.own and publishes one message there
 //   - declares the durable queue session.q, publishes 1 to 100 there with confirms and the header x-dedup-id, and says
@@ -28,13 +29,15 @@ const (
 //   - consumes session.q with a prefetch of 100, acks nothing and says "held N TAG" or "held N TAG again" for each delivery,
 //     where TAG is its delivery tag on the wire
 //
-// whereupon the node that it is attached to is killed with -9. It reconnects by the library's own means, or its own loop
-// where the library has none, declares session.own again and says "own N", N being the messages there; publishes 1 to 100
-// again and says "published"; consumes again. The dead node comes back, and the attached one is killed once more. When the
-// program holds all 100 for the third time, it acks each and says "settled".
+// whereupon the node that it is attached to is killed with -9. It reconnects by the library's own
+// means, or its own loop where the library has none, declares session.own again and says "own N", N
+// being the messages there; publishes 1 to 100 again and says "published"; consumes again. The dead
+// node comes back, and the attached one is killed once more. When the program holds all 100 for the
+// third time, it acks each and says "settled".
 //
-// It must hold the same messages under the same tags every time, marked as redelivered; a rival consumer on another node
-// gets none of them meanwhile, neither by expiry of the lost connection nor as a duplicate; and the acks empty the queue.
+// It must hold the same messages under the same tags every time, marked as redelivered; a rival
+// consumer on another node gets none of them meanwhile, neither by expiry of the lost connection
+// nor as a duplicate; and the acks empty the queue.
 func (c Client) Session(t *testing.T) {
 	t.Helper()
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
@@ -43,7 +46,8 @@ func (c Client) Session(t *testing.T) {
 	tags := p.holds(nil)
 	for range sessionCycles {
 		rival := StartRival(t, cluster, sessionQueue)
-		dead, killed := KillAttached(t, cluster, rival.node), time.Now()
+		dead := KillAttached(t, cluster, rival.node)
+		killed := time.Now()
 		p.mustSay("own 1")
 		p.mustSay("published")
 		p.holds(tags)
@@ -75,8 +79,8 @@ func (p *Program) mustSay(want string) {
 	}
 }
 
-// holds waits until the program holds all messages, and answers their tags by message. If it held them before, under these
-// tags, they must be the same and say that they come again.
+// holds waits until the program holds all messages, and answers their tags by message. If it held
+// them before, under these tags, they must be the same and say that they come again.
 func (p *Program) holds(before map[string]string) map[string]string {
 	p.t.Helper()
 	tags := map[string]string{}

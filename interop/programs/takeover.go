@@ -18,14 +18,16 @@ const (
 	tailEach  = 20 // messages that the standby has, and as many that only the source has
 )
 
-// TakeOver runs program "session", as Session does, against a source and its standby: AMQP_URLS has the addresses of both, the
-// balancer knows both, and nothing in the program knows which is which. In its first cycle the whole source is killed with -9 and started again;
-// the standby lets nobody in meanwhile. In the second the source is killed for good, while the link is cut, and the standby is
-// promoted.
+// TakeOver runs program "session", as Session does, against a source and its standby: AMQP_URLS has
+// the addresses of both, the balancer knows both, and nothing in the program knows which is which.
+// In its first cycle the whole source is killed with -9 and started again; the standby lets nobody
+// in meanwhile. In the second the source is killed for good, while the link is cut, and the standby
+// is promoted.
 //
-// The program must find everything at the promoted cluster as it was, under the same tags, its exclusive queue its own, what
-// it publishes again recognised; a rival that is there before it gets nothing. Of another client's messages exactly
-// those are missing that only the source had, and the report says from when on something may be.
+// The program must find everything at the promoted cluster as it was, under the same tags, its
+// exclusive queue its own, what it publishes again recognised; a rival that is there before it gets
+// nothing. Of another client's messages exactly those are missing that only the source had, and the
+// report says from when on something may be.
 func (c Client) TakeOver(t *testing.T) {
 	t.Helper()
 	pair := harness.StartPair(t, harness.PairOptions{Nodes: takeOverNodes, Args: []string{"--groups", "2"}})
@@ -61,8 +63,8 @@ func (c Client) TakeOver(t *testing.T) {
 	checkTail(t, pair.Standby.Node(1), report, since)
 }
 
-// loseTail has a client publish messages that the standby gets and, with the link cut, some that it does not; then the source
-// is killed. It answers when the first of the latter was sent.
+// loseTail has a client publish messages that the standby gets and, with the link cut, some that it
+// does not; then the source is killed. It answers when the first of the latter was sent.
 func loseTail(t testing.TB, pair *harness.Pair) (since time.Time) {
 	t.Helper()
 	publishTail(t, pair.Source.Node(1), 1)
@@ -98,7 +100,8 @@ func publishTail(t testing.TB, n *harness.Node, first int) {
 	}
 }
 
-// checkTail wants all that the standby had, in order, and no more; and the report must have told of the loss.
+// checkTail wants all that the standby had, in order, and no more; and the report must have told of
+// the loss.
 func checkTail(t testing.TB, n *harness.Node, report harness.Promotion, since time.Time) {
 	t.Helper()
 	ch, stop := channelAt(t, n)

@@ -2,7 +2,8 @@ package programs
 
 import "testing"
 
-// Tutorials runs a family's programs of RabbitMQ's tutorials against the broker, one tutorial after the other:
+// Tutorials runs a family's programs of RabbitMQ's tutorials against the broker, one tutorial after
+// the other:
 //
 //	hello send | receive
 //	work task TEXT... | worker [die]          a dot in a task is a tenth of a second of work; one told to die does so with
@@ -51,7 +52,8 @@ func (s school) workQueues(t *testing.T) {
 }
 
 func (s school) publishSubscribe(t *testing.T) {
-	one, two := s.start(t, "logs", "receive", "fanout"), s.start(t, "logs", "receive", "fanout")
+	one := s.start(t, "logs", "receive", "fanout")
+	two := s.start(t, "logs", "receive", "fanout")
 	one.Says(" [*] Waiting for logs")
 	two.Says(" [*] Waiting for logs")
 	s.start(t, "logs", "emit", "fanout", "", "info").Says(" [x] Sent :info")
@@ -60,7 +62,8 @@ func (s school) publishSubscribe(t *testing.T) {
 }
 
 func (s school) routing(t *testing.T) {
-	all, errors := s.start(t, "logs", "receive", "direct", "info", "error"), s.start(t, "logs", "receive", "direct", "error")
+	all := s.start(t, "logs", "receive", "direct", "info", "error")
+	errors := s.start(t, "logs", "receive", "direct", "error")
 	all.Says(" [*] Waiting for logs")
 	errors.Says(" [*] Waiting for logs")
 	for _, key := range []string{"info", "debug", "error"} {

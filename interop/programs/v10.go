@@ -44,8 +44,9 @@ var transcript10 = []string{
 	"closed",
 }
 
-// Basics10 runs program "basics" of a client of AMQP 1.0 and compares it with the transcript. Lacks names the properties that the
-// library cannot write or read, by their key; the program leaves them out.
+// Basics10 runs program "basics" of a client of AMQP 1.0 and compares it with the transcript. Lacks
+// names the properties that the library cannot write or read, by their key; the program leaves them
+// out.
 func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
 	node := harness.StartNode(t, harness.Options{})
@@ -83,9 +84,20 @@ func assist(t *testing.T, n *harness.Node) {
 	}
 	each("basics.over091", func(d amqp.Delivery) error {
 		return ch.Publish("", "basics.q", true, false, amqp.Publishing{
-			Headers: d.Headers, ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode, Priority: d.Priority,
-			CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo, Expiration: d.Expiration, MessageId: d.MessageId, Timestamp: d.Timestamp, Type: d.Type,
-			UserId: d.UserId, AppId: d.AppId, Body: d.Body,
+			Headers:         d.Headers,
+			ContentType:     d.ContentType,
+			ContentEncoding: d.ContentEncoding,
+			DeliveryMode:    d.DeliveryMode,
+			Priority:        d.Priority,
+			CorrelationId:   d.CorrelationId,
+			ReplyTo:         d.ReplyTo,
+			Expiration:      d.Expiration,
+			MessageId:       d.MessageId,
+			Timestamp:       d.Timestamp,
+			Type:            d.Type,
+			UserId:          d.UserId,
+			AppId:           d.AppId,
+			Body:            d.Body,
 		})
 	})
 	each("basics.delete", func(d amqp.Delivery) error {
@@ -94,17 +106,19 @@ func assist(t *testing.T, n *harness.Node) {
 	})
 }
 
-// Failover10 runs program "failover" of a client of AMQP 1.0 as Failover does, over three nodes, and over one that is started again.
-// What the node says last goes lost, so that the client has to send again what is in the queue, and gets again what it never had.
-// A delivery comes again if it is not its first-acquirer's.
+// Failover10 runs program "failover" of a client of AMQP 1.0 as Failover does, over three nodes,
+// and over one that is started again. What the node says last goes lost, so that the client has to
+// send again what is in the queue, and gets again what it never had. A delivery comes again if it
+// is not its first-acquirer's.
 func (c Client) Failover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, false)
 }
 
-// SessionFailover10 is Failover10 of a program that gives the session AMQP_SESSION in the properties of its open frames, and each message
-// its number as x-opt-dedup-id; or that has AMQP_SESSION for its container-id, by which a policy gives it a session that knows messages by their
-// message-id. What it sends again must not come twice.
+// SessionFailover10 is Failover10 of a program that gives the session AMQP_SESSION in the
+// properties of its open frames, and each message its number as x-opt-dedup-id; or that has
+// AMQP_SESSION for its container-id, by which a policy gives it a session that knows messages by
+// their message-id. What it sends again must not come twice.
 func (c Client) SessionFailover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, true, sessionName)
@@ -122,13 +136,16 @@ func nameSessions(t *testing.T, n *harness.Node) {
 	}
 }
 
-// TakeOver10 runs program "failover", as SessionFailover10 does, against a source and its standby, whose addresses it has all. Once the
-// source is killed and the standby promoted, once they change roles by a switchover.
+// TakeOver10 runs program "failover", as SessionFailover10 does, against a source and its standby,
+// whose addresses it has all. Once the source is killed and the standby promoted, once they change
+// roles by a switchover.
 func (c Client) TakeOver10(t *testing.T) {
 	t.Helper()
 	for name, take := range map[string]func(*testing.T, *harness.Pair, *loss){"promotion": promote10, "switchover": switch10} {
 		t.Run(name, func(t *testing.T) {
-			pair, lost, l := harness.StartPair(t, harness.PairOptions{Nodes: takeOverNodes, Args: []string{"--groups", "2"}}), &loss{}, newLedger(failoverCount)
+			pair := harness.StartPair(t, harness.PairOptions{Nodes: takeOverNodes, Args: []string{"--groups", "2"}})
+			lost := &loss{}
+			l := newLedger(failoverCount)
 			l.known = true
 			nameSessions(t, pair.Source.Node(1))
 			env := behind(t, slices.Concat(pair.Source.Members(), pair.Standby.Members()), lost)
@@ -137,7 +154,8 @@ func (c Client) TakeOver10(t *testing.T) {
 	}
 }
 
-// promote10 kills the source when it has told its clients nothing of its last steps, and the standby knows of them.
+// promote10 kills the source when it has told its clients nothing of its last steps, and the
+// standby knows of them.
 func promote10(t *testing.T, pair *harness.Pair, lost *loss) {
 	t.Helper()
 	lost.all(t)
@@ -163,7 +181,9 @@ func (c Client) failovers10(t *testing.T, known bool, env ...string) {
 	t.Helper()
 	for name, nodes := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
-			cluster, lost, l := harness.Start(t, harness.Options{Nodes: nodes}), &loss{}, newLedger(failoverCount)
+			cluster := harness.Start(t, harness.Options{Nodes: nodes})
+			lost := &loss{}
+			l := newLedger(failoverCount)
 			l.known = known
 			nameSessions(t, cluster.Node(1))
 			c.failover(t, cluster, l, append(env, behind(t, cluster.Members(), lost)...), func() {
@@ -190,7 +210,8 @@ func behind(t *testing.T, members []*harness.Node, lost *loss) []string {
 	}
 	var urls, targets []string
 	for _, n := range members {
-		urls, targets = append(urls, url(n.AMQP)), append(targets, n.AMQP)
+		urls = append(urls, url(n.AMQP))
+		targets = append(targets, n.AMQP)
 	}
 	return []string{"AMQP_URL=" + urls[0], "AMQP_URLS=" + strings.Join(urls, ","), "AMQP_BALANCED=" + url(targets...)}
 }

@@ -95,7 +95,8 @@ func (c *Conn) Close() error { return c.nc.Close() }
 // Flush sends what is buffered.
 func (c *Conn) Flush() error { return c.w.Flush() }
 
-// Pending says whether a part of another frame has been read already, so that an ack may wait for more.
+// Pending says whether a part of another frame has been read already, so that an ack may wait for
+// more.
 func (c *Conn) Pending() bool { return c.r.Buffered() > 0 }
 
 // DeclareQueue declares a durable queue.
@@ -158,7 +159,8 @@ func methodOf(p []byte) method {
 	return method{binary.BigEndian.Uint16(p), binary.BigEndian.Uint16(p[2:])}
 }
 
-// frame reads the next frame; its payload is valid until the next call. A close of the broker's is an error.
+// frame reads the next frame; its payload is valid until the next call. A close of the broker's is
+// an error.
 func (c *Conn) frame() (kind byte, payload []byte, err error) {
 	var head [7]byte
 	if _, err = io.ReadFull(c.r, head[:]); err != nil {

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// Frames is a connection on which nothing happens by itself: each method and each octet is the caller's. What comes is
-// read as events, a message with its content as one.
+// Frames is a connection on which nothing happens by itself: each method and each octet is the
+// caller's. What comes is read as events, a message with its content as one.
 type Frames struct {
 	nc       net.Conn
 	r        *bufio.Reader
@@ -31,7 +31,8 @@ type Handshake struct {
 	Heartbeat  int   // seconds, 0 for none
 }
 
-// Event is a method that came, with its content if it has any, a heartbeat, or the end of the connection.
+// Event is a method that came, with its content if it has any, a heartbeat, or the end of the
+// connection.
 type Event struct {
 	Channel    uint16
 	Name       string // queue.declare-ok, heartbeat, end
@@ -112,8 +113,8 @@ func (f *Frames) Write(b []byte) error {
 	return err
 }
 
-// Send sends a method. Arguments are int, uint64, string, bool and Table, without the reserved ones; those at the end
-// that are left out are zero.
+// Send sends a method. Arguments are int, uint64, string, bool and Table, without the reserved
+// ones; those at the end that are left out are zero.
 func (f *Frames) Send(channel uint16, name string, arguments ...any) error {
 	return f.Write(AppendCall(nil, channel, name, arguments...))
 }
@@ -208,7 +209,8 @@ func AppendFrame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(append(appendHead(b, kind, channel, len(payload)), payload...), frameEnd)
 }
 
-// Next reads the next event. A connection that ended is an event as well; nothing within Patience is an error.
+// Next reads the next event. A connection that ended is an event as well; nothing within Patience
+// is an error.
 func (f *Frames) Next() (*Event, error) {
 	_ = f.nc.SetReadDeadline(time.Now().Add(f.Patience))
 	kind, channel, p, err := f.read()
@@ -290,7 +292,8 @@ func (f *Frames) content(e *Event) error {
 	for c.err == nil && uint64(len(e.Body)) < size {
 		kind, channel, p, err = f.read()
 		if err != nil || kind != frameBody || channel != e.Channel || len(p) == 0 {
-			return errors.Join(fmt.Errorf("a frame of type %d on channel %d came with %d octets, not a body on %d", kind, channel, len(p), e.Channel), err)
+			return errors.Join(fmt.Errorf("a frame of type %d on channel %d came with %d octets, not a body on %d",
+				kind, channel, len(p), e.Channel), err)
 		}
 		e.Body = append(e.Body, p...)
 	}
@@ -314,7 +317,8 @@ func (f *Frames) read() (kind byte, channel uint16, payload []byte, err error) {
 	return head[0], binary.BigEndian.Uint16(head[1:]), p[:size], err
 }
 
-// ReadRaw reads up to n octets as they come, for what is not a frame; at the connection's end it answers what came.
+// ReadRaw reads up to n octets as they come, for what is not a frame; at the connection's end it
+// answers what came.
 func (f *Frames) ReadRaw(n int) ([]byte, error) {
 	_ = f.nc.SetReadDeadline(time.Now().Add(f.Patience))
 	b := make([]byte, n)
@@ -343,7 +347,13 @@ func called(name string, arguments []any) string {
 }
 
 // Text is the i-th argument, reserved ones not counted.
-func (e *Event) Text(i int) string { s, _ := e.Arguments[i].(string); return s }
+func (e *Event) Text(i int) string {
+	s, _ := e.Arguments[i].(string)
+	return s
+}
 
 // Number is the i-th argument.
-func (e *Event) Number(i int) uint64 { n, _ := e.Arguments[i].(uint64); return n }
+func (e *Event) Number(i int) uint64 {
+	n, _ := e.Arguments[i].(uint64)
+	return n
+}

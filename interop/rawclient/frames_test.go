@@ -7,8 +7,19 @@ import (
 )
 
 func TestTablesComeBackAsTheyWere(t *testing.T) {
-	want := Table{"void": nil, "bool": true, "octet": int8(-3), "short": int16(-300), "int": int32(7), "long": int64(-1 << 40), "double": 2.5,
-		"text": "t", "time": Timestamp(9), "table": Table{"empty": Table{}}, "array": []any{"a", int32(1), []any{}}}
+	want := Table{
+		"void":   nil,
+		"bool":   true,
+		"octet":  int8(-3),
+		"short":  int16(-300),
+		"int":    int32(7),
+		"long":   int64(-1 << 40),
+		"double": 2.5,
+		"text":   "t",
+		"time":   Timestamp(9),
+		"table":  Table{"empty": Table{}},
+		"array":  []any{"a", int32(1), []any{}},
+	}
 	c := &cursor{b: AppendTable(nil, want)}
 	if got := c.table(); c.err != nil || len(c.b) != 0 || !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %v, %v, %d octets left", got, c.err, len(c.b))
@@ -39,8 +50,22 @@ func TestBitsShareAnOctetAndReservedArgumentsAreFilledIn(t *testing.T) {
 
 func TestPropertiesComeBackAsTheyWere(t *testing.T) {
 	priority, at := byte(0), uint64(1<<63)
-	p := Properties{ContentType: "a", ContentEncoding: "b", Headers: Table{"k": "v"}, DeliveryMode: 2, Priority: &priority, CorrelationID: "c",
-		ReplyTo: "d", Expiration: "e", MessageID: "f", Timestamp: &at, Type: "g", UserID: "h", AppID: "i", ReservedID: "j"}
+	p := Properties{
+		ContentType:     "a",
+		ContentEncoding: "b",
+		Headers:         Table{"k": "v"},
+		DeliveryMode:    2,
+		Priority:        &priority,
+		CorrelationID:   "c",
+		ReplyTo:         "d",
+		Expiration:      "e",
+		MessageID:       "f",
+		Timestamp:       &at,
+		Type:            "g",
+		UserID:          "h",
+		AppID:           "i",
+		ReservedID:      "j",
+	}
 	want := p.Append(nil)
 	var got Properties
 	c := &cursor{b: want}

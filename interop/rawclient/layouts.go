@@ -1,7 +1,8 @@
 package rawclient
 
-// layout is a method's numbers and its arguments in order: o octet, h short, l long, q longlong, s short string, S long
-// string, t field table, b bit. Reserved ones, which a caller leaves out, are r (short), z (short string) and i (bit).
+// layout is a method's numbers and its arguments in order: o octet, h short, l long, q longlong, s
+// short string, S long string, t field table, b bit. Reserved ones, which a caller leaves out, are
+// r (short), z (short string) and i (bit).
 type layout struct {
 	class, id uint16
 	arguments string

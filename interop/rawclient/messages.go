@@ -55,7 +55,8 @@ func (p *Publisher) Publish() error {
 	return err
 }
 
-// Confirm reads the next confirm: the publish it is for, and all before it if multiple. A nack is an error.
+// Confirm reads the next confirm: the publish it is for, and all before it if multiple. A nack is
+// an error.
 func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 	for {
 		kind, p, err := c.frame()
@@ -109,7 +110,8 @@ func (c *Conn) Next() (Delivery, error) {
 			if len(p) < at+9 {
 				return d, errors.New("a basic.deliver that is too short")
 			}
-			d.Tag, d.Redelivered = binary.BigEndian.Uint64(p[at:]), p[at+8]&1 == 1
+			d.Tag = binary.BigEndian.Uint64(p[at:])
+			d.Redelivered = p[at+8]&1 == 1
 		case kind == frameHeader && len(p) >= 12:
 			left = int(binary.BigEndian.Uint64(p[4:]))
 		case kind == frameBody:
@@ -136,8 +138,8 @@ func (c *Conn) Ack(tag uint64, multiple bool) {
 	_, _ = c.w.Write(append(b, bit, frameEnd)) // an error comes with Flush
 }
 
-// Barrier waits for a synchronous reply: all acks before it are committed. Deliveries that come meanwhile are dropped,
-// so it belongs behind the last one.
+// Barrier waits for a synchronous reply: all acks before it are committed. Deliveries that come
+// meanwhile are dropped, so it belongs behind the last one.
 func (c *Conn) Barrier() error {
 	return c.call(basicQosOk, basicQos, u32(0), []byte{0, 1, 0})
 }

@@ -8,8 +8,9 @@ import (
 	"sync"
 )
 
-// ServeNull is a broker that stores nothing, until the listener is closed: it confirms each message at once and writes it to the newest
-// consumer of its queue, whatever that one has acknowledged. Each exchange with a name leads to all queues; a connection has channel 1.
+// ServeNull is a broker that stores nothing, until the listener is closed: it confirms each message
+// at once and writes it to the newest consumer of its queue, whatever that one has acknowledged.
+// Each exchange with a name leads to all queues; a connection has channel 1.
 func ServeNull(l net.Listener) error {
 	return ServeStored(l, nil)
 }
@@ -23,7 +24,11 @@ func ServeStored(l net.Listener, store func(messages []byte, confirm func())) er
 		if err != nil {
 			return err
 		}
-		c := &nullConn{Conn: Conn{nc: nc, r: bufio.NewReaderSize(nc, 32<<10), w: bufio.NewWriterSize(nc, 32<<10)}, queues: &queues, store: store}
+		c := &nullConn{
+			Conn:   Conn{nc: nc, r: bufio.NewReaderSize(nc, 32<<10), w: bufio.NewWriterSize(nc, 32<<10)},
+			queues: &queues,
+			store:  store,
+		}
 		go c.serve()
 	}
 }
@@ -92,7 +97,8 @@ func (c *nullConn) consume(e *Event) {
 
 // publish reads the content of a message and hands it on.
 func (c *nullConn) publish(arguments *cursor) error {
-	exchange, key := arguments.short(), arguments.short()
+	exchange := arguments.short()
+	key := arguments.short()
 	c.msg = c.msg[:0]
 	for left := -1; left != 0; {
 		kind, p, err := c.frame()
@@ -111,7 +117,10 @@ func (c *nullConn) publish(arguments *cursor) error {
 		c.unstored = append(c.unstored, c.msg...)
 	}
 	if exchange != "" {
-		c.queues.Range(func(_, to any) bool { c.deliver(to.(*nullConsumer)); return true })
+		c.queues.Range(func(_, to any) bool {
+			c.deliver(to.(*nullConsumer))
+			return true
+		})
 	} else if to, ok := c.queues.Load(key); ok {
 		c.deliver(to.(*nullConsumer))
 	}

@@ -63,7 +63,8 @@ func TestPublishesAreConfirmedAndComeBackInOrder(t *testing.T) {
 		d, err := in.Next()
 		must(t, err)
 		if d.Tag != i+1 || d.Redelivered || len(d.Body) != size || binary.BigEndian.Uint64(d.Body) != i {
-			t.Fatalf("delivery %d: tag %d, redelivered %v, %d bytes, number %d", i, d.Tag, d.Redelivered, len(d.Body), binary.BigEndian.Uint64(d.Body))
+			t.Fatalf("delivery %d: tag %d, redelivered %v, %d bytes, number %d",
+				i, d.Tag, d.Redelivered, len(d.Body), binary.BigEndian.Uint64(d.Body))
 		}
 		if i%50 == 49 || i == n-1 {
 			in.Ack(d.Tag, true)

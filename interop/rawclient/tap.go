@@ -6,9 +6,10 @@ import (
 	"fmt"
 )
 
-// Tap is an io.Writer that is given one direction of a connection as it passes and says a line for each whole frame: the
-// channel, and the method with its arguments, the size of the content or the begin of its octets. At what is no frame it
-// says so and falls silent; it never fails, so it can stand beside a connection without being a part of it.
+// Tap is an io.Writer that is given one direction of a connection as it passes and says a line for
+// each whole frame: the channel, and the method with its arguments, the size of the content or the
+// begin of its octets. At what is no frame it says so and falls silent; it never fails, so it can
+// stand beside a connection without being a part of it.
 type Tap struct {
 	Say     func(line string)
 	rest    []byte // a frame whose end has not passed yet
@@ -33,7 +34,9 @@ func (t *Tap) next() bool {
 	if bytes.HasPrefix(t.rest, []byte("AMQP")) {
 		return t.said(greeting, fmt.Sprintf("%q", t.rest[:greeting]))
 	}
-	kind, channel, size := t.rest[0], binary.BigEndian.Uint16(t.rest[1:]), int(binary.BigEndian.Uint32(t.rest[3:]))
+	kind := t.rest[0]
+	channel := binary.BigEndian.Uint16(t.rest[1:])
+	size := int(binary.BigEndian.Uint32(t.rest[3:]))
 	switch {
 	case kind == 0 || kind > frameHeartbeat || size > frameBytesMax:
 		t.foreign = true

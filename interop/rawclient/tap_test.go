@@ -13,7 +13,8 @@ func TestATapSaysEachFrameOnceHoweverItsOctetsCome(t *testing.T) {
 	octets = AppendContent(octets, 3, 4096, &Properties{}, []byte("a body"))
 	octets = AppendFrame(octets, frameHeartbeat, 0, nil)
 	octets = AppendFrame(octets, frameMethod, 1, []byte{0, 99, 0, 1})
-	whole := []string{`"AMQP\x00\x00\t\x01"`, "3 queue.declare q false true false false false map[]", "0 connection.open /", "3 basic.publish  q true false",
+	whole := []string{`"AMQP\x00\x00\t\x01"`, "3 queue.declare q false true false false false map[]",
+		"0 connection.open /", "3 basic.publish  q true false",
 		"3 header of 6 octets", `3 body "a body"`, "0 heartbeat", "1 method 99.1"}
 	for _, at := range []int{1, 7, 8, 9, len(octets)} {
 		var said []string

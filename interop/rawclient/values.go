@@ -9,8 +9,8 @@ import (
 	"slices"
 )
 
-// Table is a field table. Values are nil, bool, int8, int16, int32, int64, float64, string, Timestamp, Table and []any;
-// an int is written as int32.
+// Table is a field table. Values are nil, bool, int8, int16, int32, int64, float64, string,
+// Timestamp, Table and []any; an int is written as int32.
 type Table map[string]any
 
 // Timestamp is a field's or a message's time in seconds.

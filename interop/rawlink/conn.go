@@ -124,7 +124,8 @@ func (c *Conn) Flush() error {
 	return c.w.Flush()
 }
 
-// Pending says whether a part of another frame has been read already, so that an ack may wait for more.
+// Pending says whether a part of another frame has been read already, so that an ack may wait for
+// more.
 func (c *Conn) Pending() bool { return c.r.Buffered() > 0 }
 
 // send buffers a frame; an error of the buffer comes with the next Flush.
@@ -151,7 +152,8 @@ func (c *Conn) expect(want byte) (fields, error) {
 	}
 }
 
-// frame reads the next performative and what follows it; both are valid until the next call. What the broker ends is an error.
+// frame reads the next performative and what follows it; both are valid until the next call. What
+// the broker ends is an error.
 func (c *Conn) frame() (performative byte, f fields, payload []byte, err error) {
 	for {
 		head, err := c.r.Peek(4)

@@ -17,7 +17,8 @@ type Publisher struct {
 	sent  uint32
 }
 
-// idAt is where the frame of a transferHead has the delivery's id: behind the frame's head, the list's and the handle.
+// idAt is where the frame of a transferHead has the delivery's id: behind the frame's head, the
+// list's and the handle.
 const idAt = 8 + 12 + 5 + 1
 
 func transferHead() []byte {
@@ -43,7 +44,8 @@ func (c *Conn) Publisher(queue string, bodyBytes int) (*Publisher, error) {
 // Body is where the next message's body is to be written.
 func (p *Publisher) Body() []byte { return p.body }
 
-// Publish buffers a message with the body as it stands, once there is credit; Conn.Flush sends it at last.
+// Publish buffers a message with the body as it stands, once there is credit; Conn.Flush sends it
+// at last.
 func (p *Publisher) Publish() error {
 	binary.BigEndian.PutUint32(p.frame[p.id:], p.sent)
 	binary.BigEndian.PutUint32(p.frame[p.id+4+2:], p.sent)
@@ -64,7 +66,8 @@ func (p *Publisher) Publish() error {
 	return err
 }
 
-// granted reads how much may be sent: the link's credit, or the session's window where that is less.
+// granted reads how much may be sent: the link's credit, or the session's window where that is
+// less.
 func (c *Conn) granted(f fields) {
 	next, _ := f.number()
 	window, _ := f.number()
@@ -80,8 +83,8 @@ func (c *Conn) granted(f fields) {
 	c.moved.Broadcast()
 }
 
-// Confirm reads the next outcome: the last publish that it is for, counted from 1. It stands for all before it. Anything but accepted,
-// and what comes out of turn, is an error.
+// Confirm reads the next outcome: the last publish that it is for, counted from 1. It stands for
+// all before it. Anything but accepted, and what comes out of turn, is an error.
 func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 	defer func() {
 		if err != nil {
@@ -171,7 +174,8 @@ func (c *Conn) Next() (rawclient.Delivery, error) {
 	}
 }
 
-// Ack buffers an acceptance of a delivery, and of all before it if multiple, and gives credit for as many; Flush sends it.
+// Ack buffers an acceptance of a delivery, and of all before it if multiple, and gives credit for
+// as many; Flush sends it.
 func (c *Conn) Ack(tag uint64, multiple bool) {
 	first, last := uint32(tag-1), uint32(tag-1)
 	if multiple {
@@ -180,6 +184,7 @@ func (c *Conn) Ack(tag uint64, multiple bool) {
 	c.settled = uint32(tag)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_, _ = c.w.Write(frameOf(0, composite(nil, disposition, boolean(true), uint32Of(first), uint32Of(last), boolean(true), composite(nil, accepted))))
+	_, _ = c.w.Write(frameOf(0,
+		composite(nil, disposition, boolean(true), uint32Of(first), uint32Of(last), boolean(true), composite(nil, accepted))))
 	c.grant(uint32(tag))
 }

@@ -9,8 +9,9 @@ import (
 // nullBacklog is how many messages a null broker holds before it stops reading its publishers.
 const nullBacklog = 10_000
 
-// ServeNull is a broker that stores nothing, until the listener is closed: it accepts each message at once, and hands it to whoever
-// receives. A client can go no faster with any other. It has one queue, and a connection has one link.
+// ServeNull is a broker that stores nothing, until the listener is closed: it accepts each message
+// at once, and hands it to whoever receives. A client can go no faster with any other. It has one
+// queue, and a connection has one link.
 func ServeNull(l net.Listener) error {
 	queue := make(chan []byte, nullBacklog)
 	for {
@@ -56,7 +57,8 @@ func (c *Conn) serve(queue chan []byte) error {
 	f.skip(1)
 	role, _ := f.next()
 	receives := role == boolean(true)[0]
-	c.send(0, composite(nil, attach, text(string(name)), uint32Of(0), boolean(!receives), null, null, composite(nil, source), composite(nil, target), null, null, uint32Of(0)))
+	c.send(0, composite(nil, attach, text(string(name)), uint32Of(0), boolean(!receives), null, null,
+		composite(nil, source), composite(nil, target), null, null, uint32Of(0)))
 	if !receives {
 		return c.accept(queue)
 	}
@@ -74,7 +76,8 @@ func (c *Conn) accept(queue chan<- []byte) error {
 	for {
 		if !c.Pending() || c.received-c.settled >= 100 {
 			if c.received != c.settled {
-				c.send(0, composite(nil, disposition, boolean(true), uint32Of(c.settled), uint32Of(c.received-1), boolean(true), composite(nil, accepted)))
+				c.send(0, composite(nil, disposition, boolean(true), uint32Of(c.settled),
+					uint32Of(c.received-1), boolean(true), composite(nil, accepted)))
 				c.settled = c.received
 			}
 			if err := c.Flush(); err != nil {

@@ -82,7 +82,8 @@ func split(b []byte) (code byte, value, rest []byte, err error) {
 		if len(b) < 4 {
 			return 0, nil, nil, errShort
 		}
-		size, b = uint64(binary.BigEndian.Uint32(b)), b[4:]
+		size = uint64(binary.BigEndian.Uint32(b))
+		b = b[4:]
 	}
 	if uint64(len(b)) < size {
 		return 0, nil, nil, errShort

@@ -9,7 +9,8 @@ import (
 // Descriptors of transactions, and of a body that is a value.
 const coordinator, declare, discharge, declared, transactional, value = 0x30, 0x31, 0x32, 0x33, 0x34, 0x77
 
-// Worker moves messages between queues in transactions, one at a time. It is one goroutine's, and sends less than the credit that a link begins with.
+// Worker moves messages between queues in transactions, one at a time. It is one goroutine's, and
+// sends less than the credit that a link begins with.
 type Worker struct {
 	conn        *Conn
 	handles     uint32            // of links; 0 is the coordinator's
@@ -34,7 +35,8 @@ func (c *Conn) Worker() (*Worker, error) {
 }
 
 func (w *Worker) attach(name string, receives bool, from, to []byte) error {
-	w.conn.send(0, composite(nil, attach, text(name), uint32Of(w.handles), boolean(receives), ubyte(2), ubyte(0), from, to, null, null, uint32Of(0)))
+	w.conn.send(0, composite(nil, attach, text(name), uint32Of(w.handles), boolean(receives),
+		ubyte(2), ubyte(0), from, to, null, null, uint32Of(0)))
 	w.handles++
 	if receives {
 		return w.until(attach)
@@ -48,7 +50,8 @@ func (w *Worker) SendsTo(queue string) error {
 	return w.attach("to "+queue, false, composite(nil, source), composite(nil, target, text("/queues/"+queue)))
 }
 
-// ReceivesFrom attaches a link from a queue, which gets so many messages in all. What it holds outlives its connection by so many seconds.
+// ReceivesFrom attaches a link from a queue, which gets so many messages in all. What it holds
+// outlives its connection by so many seconds.
 func (w *Worker) ReceivesFrom(queue string, credit, seconds uint32) error {
 	handle := w.handles
 	w.from[handle] = queue
@@ -56,7 +59,8 @@ func (w *Worker) ReceivesFrom(queue string, credit, seconds uint32) error {
 	if err := w.attach("from "+queue, true, from, composite(nil, target)); err != nil {
 		return err
 	}
-	w.conn.send(0, composite(nil, flow, uint32Of(0), uint32Of(windowMax), uint32Of(w.sent), uint32Of(windowMax), uint32Of(handle), uint32Of(0), uint32Of(credit)))
+	w.conn.send(0, composite(nil, flow, uint32Of(0), uint32Of(windowMax), uint32Of(w.sent),
+		uint32Of(windowMax), uint32Of(handle), uint32Of(0), uint32Of(credit)))
 	return w.conn.Flush()
 }
 
@@ -128,7 +132,8 @@ func (w *Worker) Next() (d Received, err error) {
 func (w *Worker) send(handle uint32, state, payload []byte) (id uint32) {
 	id = w.sent
 	w.sent++
-	w.conn.send(0, append(composite(nil, transfer, uint32Of(handle), uint32Of(id), binaryOf(fmt.Sprint(id)), uint32Of(0), boolean(false), boolean(false), null, state), payload...))
+	w.conn.send(0, append(composite(nil, transfer, uint32Of(handle), uint32Of(id), binaryOf(fmt.Sprint(id)),
+		uint32Of(0), boolean(false), boolean(false), null, state), payload...))
 	return id
 }
 

@@ -16,7 +16,8 @@ func (r Release) hasBackups() bool { return r.Version != "0.1.0" }
 // takeBackup has the release back up the pair's source into testdata.
 func (r Release) takeBackup(t testing.TB, p *harness.Pair) error {
 	dir := t.TempDir()
-	if err := programs.Run(dir, r.Binary(t), "backup", "run", "--source", p.Source.Node(1).Link, "--link-token-file", p.Token, "--to", dir); err != nil {
+	if err := programs.Run(dir, r.Binary(t), "backup", "run", "--source", p.Source.Node(1).Link,
+		"--link-token-file", p.Token, "--to", dir); err != nil {
 		return err
 	}
 	return pack(t, dir, r.file("backup", ".tar.gz"))
@@ -35,7 +36,8 @@ func (r Release) recordBackup(t testing.TB) error {
 func (r Release) restore(t testing.TB, binary string) (string, error) {
 	p := r.newPair(t, versions{binary, binary})
 	defer p.Source.Stop()
-	n, dir := p.Source.Node(1), filepath.Join(t.TempDir(), "backup")
+	n := p.Source.Node(1)
+	dir := filepath.Join(t.TempDir(), "backup")
 	if err := unpack(r.file("backup", ".tar.gz"), dir); err != nil {
 		return "", err
 	}

@@ -32,8 +32,11 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 	refuses := func(binary string, code int, words string, more ...string) {
 		t.Helper()
 		before := encrypted.Files(t, source.Data, "")
-		args := append([]string{"serve", "--data", source.Data, "--amqp", source.AMQP, "--admin", source.Admin, "--peer", source.Peer}, more...)
-		if got, text := encrypted.Run(t, binary, args...); got != code || !strings.Contains(text, words) || !maps.Equal(before, encrypted.Files(t, source.Data, "")) {
+		args := append([]string{
+			"serve", "--data", source.Data, "--amqp", source.AMQP, "--admin", source.Admin, "--peer", source.Peer,
+		}, more...)
+		if got, text := encrypted.Run(t, binary, args...); got != code || !strings.Contains(text, words) ||
+			!maps.Equal(before, encrypted.Files(t, source.Data, "")) {
 			t.Fatalf("want exit code %d, %q and no change; got %d: %s", code, words, got, text)
 		}
 	}
@@ -54,7 +57,11 @@ func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *t
 	})
 	must(t, p.WaitCaughtUp(harness.Patience))
 
-	l, err := load.Start(t.Context(), load.Options{URLs: p.Source.URLs(), Queues: []load.Queue{{Name: "work", Producers: 1, Consumers: 1}}, Rate: *loadRate})
+	l, err := load.Start(t.Context(), load.Options{
+		URLs:   p.Source.URLs(),
+		Queues: []load.Queue{{Name: "work", Producers: 1, Consumers: 1}},
+		Rate:   *loadRate,
+	})
 	must(t, err)
 	defer l.Stop()
 	rewrite := func(n *harness.Node) encrypted.Status {

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// folders are those that each release left in testdata: of a source that was killed and of one that was closed, and of the standby
-// that had followed the first.
+// folders are those that each release left in testdata: of a source that was killed and of one that
+// was closed, and of the standby that had followed the first.
 var folders = []string{"killed", "closed", "standby"}
 
 // dataGroups is how many they have at their first start.
@@ -71,7 +71,9 @@ func (r Release) leave(t testing.TB) error {
 		}
 	}()
 	if err == nil {
-		err = errors.Join(harness.Await(harness.Patience, func(ctx context.Context) error { return furnished(ctx, source) }), p.WaitCaughtUp(harness.Patience))
+		err = errors.Join(harness.Await(harness.Patience, func(ctx context.Context) error {
+			return furnished(ctx, source)
+		}), p.WaitCaughtUp(harness.Patience))
 	}
 	if err == nil && r.hasBackups() {
 		err = errors.Join(r.takeBackup(t, p), r.recordBackup(t), p.WaitCaughtUp(harness.Patience))
@@ -113,8 +115,9 @@ func closeWell(ctx context.Context, n *harness.Node) error {
 	return nil
 }
 
-// open has versions open one of the release's folders, and answers what they say of it: the fingerprints of the log's end, which is
-// replayed for that, and what clients find. The standby takes over first.
+// open has versions open one of the release's folders, and answers what they say of it: the
+// fingerprints of the log's end, which is replayed for that, and what clients find. The standby
+// takes over first.
 func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	p := r.newPair(t, v)
 	defer p.Source.Stop()
@@ -158,7 +161,8 @@ func takeOver(ctx context.Context, p *harness.Pair) error {
 	return err
 }
 
-// pack keeps a data folder. A log's files are as long as they will ever be, and nearly empty yet: their copies have holes for that.
+// pack keeps a data folder. A log's files are as long as they will ever be, and nearly empty yet:
+// their copies have holes for that.
 func pack(t testing.TB, dir, file string) error {
 	path, err := filepath.Abs(file)
 	if err != nil {

@@ -12,9 +12,10 @@ import (
 // go test ./interop/upgrade -run FolderOfEachRelease -args -leave=0.1.0
 var leave = flag.String("leave", "", "have this release leave its data folders in testdata first")
 
-// A folder that a release left is the same to this version: its log replays to the fingerprints that the release printed, sessions go on with
-// their deliveries in flight, and every message is there. So it is on a standby that has taken over, also where only one of the two
-// clusters is of this version.
+// A folder that a release left is the same to this version: its log replays to the fingerprints
+// that the release printed, sessions go on with their deliveries in flight, and every message is
+// there. So it is on a standby that has taken over, also where only one of the two clusters is of
+// this version.
 func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
 	for _, r := range Releases(t) {
 		if *leave == r.Version {

@@ -47,12 +47,17 @@ var exchanges = []struct {
 // queues of the first vhost.
 var queues = map[string]amqp.Table{
 	"plain": nil, "big": nil, "other": nil, "stray": nil, "letters": nil, "late": nil, "batch": nil, "once": nil, "spent": nil,
-	"urgent":  {"x-max-priority": int64(5)},
-	"aged":    {"x-message-ttl": int64(1), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "letters"},
-	"short":   {"x-max-length": int64(1)},
-	"picky":   {"x-single-active-consumer": true},
-	"limited": {"x-queue-type": "quorum", "x-delivery-limit": int64(0), "x-dead-letter-exchange": "topics", "x-dead-letter-routing-key": "a.dead"},
-	"again":   {"x-delayed-retry-type": "all", "x-delayed-retry-min": decade},
+	"urgent": {"x-max-priority": int64(5)},
+	"aged":   {"x-message-ttl": int64(1), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "letters"},
+	"short":  {"x-max-length": int64(1)},
+	"picky":  {"x-single-active-consumer": true},
+	"limited": {
+		"x-queue-type":              "quorum",
+		"x-delivery-limit":          int64(0),
+		"x-dead-letter-exchange":    "topics",
+		"x-dead-letter-routing-key": "a.dead",
+	},
+	"again": {"x-delayed-retry-type": "all", "x-delayed-retry-min": decade},
 }
 
 // bindings of the first vhost: exchange, key, queue, arguments.
@@ -64,8 +69,8 @@ var bindings = []struct {
 	{"marks", "", "other", amqp.Table{"x-match": "any", "colour": "blue"}}, {"shares", "1", "plain", nil}, {"shares", "2", "other", nil},
 }
 
-// furnish puts into a source some of all that a data folder can hold, and answers connections that are to stay open while the
-// folder is taken.
+// furnish puts into a source some of all that a data folder can hold, and answers connections that
+// are to stay open while the folder is taken.
 func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err error) {
 	for _, s := range settings {
 		if s.body == "" {
@@ -152,25 +157,50 @@ func publish(ch *amqp.Channel, exchange, key string, p amqp.Publishing) error {
 // fill publishes messages of every kind that simply wait.
 func fill(ch *amqp.Channel) error {
 	full := amqp.Publishing{
-		Headers:     amqp.Table{"n": int64(1), "s": "text", "t": amqp.Table{"deep": true}, "l": []any{int32(1), "two"}, "b": []byte{0, 255}},
-		ContentType: "text/plain", ContentEncoding: "identity", DeliveryMode: 2, CorrelationId: "c", ReplyTo: "r", MessageId: "m",
-		Timestamp: time.Unix(1_700_000_000, 0), Type: "t", UserId: "guest", AppId: "a", Expiration: fmt.Sprint(decade), Body: []byte("all properties"),
+		Headers: amqp.Table{
+			"n": int64(1),
+			"s": "text",
+			"t": amqp.Table{"deep": true},
+			"l": []any{int32(1), "two"},
+			"b": []byte{0, 255},
+		},
+		ContentType:     "text/plain",
+		ContentEncoding: "identity",
+		DeliveryMode:    2,
+		CorrelationId:   "c",
+		ReplyTo:         "r",
+		MessageId:       "m",
+		Timestamp:       time.Unix(1_700_000_000, 0),
+		Type:            "t",
+		UserId:          "guest",
+		AppId:           "a",
+		Expiration:      fmt.Sprint(decade),
+		Body:            []byte("all properties"),
 	}
 	big := []byte(strings.Repeat("over a mebibyte, in fragments; ", 80_000))
 	for _, m := range []struct {
 		exchange, key string
 		p             amqp.Publishing
 	}{
-		{"", "plain", full}, {"", "plain", amqp.Publishing{}}, {"", "big", amqp.Publishing{Body: big}}, {"", "big", amqp.Publishing{Body: []byte("behind")}},
-		{"topics", "a.b", amqp.Publishing{Body: []byte("to two queues")}}, {"topics", "nowhere", amqp.Publishing{Body: []byte("astray")}},
+		{"", "plain", full},
+		{"", "plain", amqp.Publishing{}},
+		{"", "big", amqp.Publishing{Body: big}},
+		{"", "big", amqp.Publishing{Body: []byte("behind")}},
+		{"topics", "a.b", amqp.Publishing{Body: []byte("to two queues")}},
+		{"topics", "nowhere", amqp.Publishing{Body: []byte("astray")}},
 		{"topics", "c.d", amqp.Publishing{Body: []byte("over a binding of exchanges")}},
 		{"marks", "", amqp.Publishing{Headers: amqp.Table{"colour": "blue"}, Body: []byte("by its header")}},
-		{"shares", "one", amqp.Publishing{Body: []byte("by the hash of one")}}, {"shares", "two", amqp.Publishing{Body: []byte("by the hash of two")}},
+		{"shares", "one", amqp.Publishing{Body: []byte("by the hash of one")}},
+		{"shares", "two", amqp.Publishing{Body: []byte("by the hash of two")}},
 		{"later", "late", amqp.Publishing{Headers: amqp.Table{"x-delay": decade}, Body: []byte("in ten years")}},
 		{"later", "late", amqp.Publishing{Headers: amqp.Table{"x-delay": int64(1)}, Body: []byte("in a moment")}},
-		{"", "spent", amqp.Publishing{}}, {"", "spent", amqp.Publishing{}}, {"", "spent", amqp.Publishing{}},
-		{"", "urgent", amqp.Publishing{Priority: 0, Body: []byte("0")}}, {"", "urgent", amqp.Publishing{Priority: 5, Body: []byte("5")}},
-		{"", "urgent", amqp.Publishing{Priority: 2, Body: []byte("2")}}, {"", "urgent", amqp.Publishing{Priority: 5, Body: []byte("5 too")}},
+		{"", "spent", amqp.Publishing{}},
+		{"", "spent", amqp.Publishing{}},
+		{"", "spent", amqp.Publishing{}},
+		{"", "urgent", amqp.Publishing{Priority: 0, Body: []byte("0")}},
+		{"", "urgent", amqp.Publishing{Priority: 5, Body: []byte("5")}},
+		{"", "urgent", amqp.Publishing{Priority: 2, Body: []byte("2")}},
+		{"", "urgent", amqp.Publishing{Priority: 5, Body: []byte("5 too")}},
 	} {
 		if err := publish(ch, m.exchange, m.key, m.p); err != nil {
 			return err
@@ -182,7 +212,10 @@ func fill(ch *amqp.Channel) error {
 // deadLetterMessages has messages die of each cause, and one wait for its next try.
 func deadLetterMessages(ch *amqp.Channel) error {
 	for _, queue := range []string{"aged", "short", "short", "picky", "limited", "again"} {
-		if err := publish(ch, "", queue, amqp.Publishing{Headers: amqp.Table{"CC": []any{"plain"}}, Body: []byte("from " + queue)}); err != nil {
+		if err := publish(ch, "", queue, amqp.Publishing{
+			Headers: amqp.Table{"CC": []any{"plain"}},
+			Body:    []byte("from " + queue),
+		}); err != nil {
 			return err
 		}
 	}
@@ -227,7 +260,8 @@ func hold(ch *amqp.Channel) error {
 	return nil
 }
 
-// furnished says whether all that takes its time has come: messages that die of their age, and one that is delayed for a moment.
+// furnished says whether all that takes its time has come: messages that die of their age, and one
+// that is delayed for a moment.
 func furnished(ctx context.Context, n *harness.Node) error {
 	for queue, want := range map[string]int64{"letters": 5, "late": 1} {
 		q, err := n.Queue(ctx, queue)

@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// inventory takes everything out of a broker that furnish has put into one, as its clients would, and answers what they were told, a
-// line each.
+// inventory takes everything out of a broker that furnish has put into one, as its clients would,
+// and answers what they were told, a line each.
 func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder
 	tell := func(format string, arguments ...any) { fmt.Fprintf(&told, format+"\n", arguments...) }
@@ -86,17 +86,31 @@ func empty(conn *amqp.Connection, queue string, tell func(format string, argumen
 	}
 }
 
-// properties are all that a message says, without what is empty; times as seconds, a long body as its hash.
+// properties are all that a message says, without what is empty; times as seconds, a long body as
+// its hash.
 func properties(d amqp.Delivery) map[string]any {
 	body := string(d.Body)
 	if len(body) > 100 {
 		body = fmt.Sprintf("%d bytes, SHA-256 %x", len(body), sha256.Sum256(d.Body))
 	}
 	all := map[string]any{
-		"exchange": d.Exchange, "key": d.RoutingKey, "redelivered": d.Redelivered, "headers": plain(d.Headers), "content-type": d.ContentType,
-		"content-encoding": d.ContentEncoding, "mode": d.DeliveryMode, "priority": d.Priority, "correlation-id": d.CorrelationId,
-		"reply-to": d.ReplyTo, "expiration": d.Expiration, "message-id": d.MessageId, "timestamp": plain(d.Timestamp), "type": d.Type,
-		"user-id": d.UserId, "app-id": d.AppId, "body": body,
+		"exchange":         d.Exchange,
+		"key":              d.RoutingKey,
+		"redelivered":      d.Redelivered,
+		"headers":          plain(d.Headers),
+		"content-type":     d.ContentType,
+		"content-encoding": d.ContentEncoding,
+		"mode":             d.DeliveryMode,
+		"priority":         d.Priority,
+		"correlation-id":   d.CorrelationId,
+		"reply-to":         d.ReplyTo,
+		"expiration":       d.Expiration,
+		"message-id":       d.MessageId,
+		"timestamp":        plain(d.Timestamp),
+		"type":             d.Type,
+		"user-id":          d.UserId,
+		"app-id":           d.AppId,
+		"body":             body,
 	}
 	maps.DeleteFunc(all, func(_ string, v any) bool { return slices.Contains([]string{"", "0", "false", "map[]"}, fmt.Sprint(v)) })
 	return all

@@ -17,7 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// newer builds a binary that differs from this version's in what it reads: a feature level more, which it answers.
+// newer builds a binary that differs from this version's in what it reads: a feature level more,
+// which it answers.
 func newer(t *testing.T) (binary string, level int) {
 	t.Helper()
 	root, err := filepath.Abs(filepath.Join("..", ".."))
@@ -36,7 +37,8 @@ func newer(t *testing.T) (binary string, level int) {
 		t.Fatalf("core/entry/level.go has no constant Level, or %s none that says 'newer = 0'", name)
 	}
 	level, _ = strconv.Atoi(string(found[1]))
-	changed, overlay := filepath.Join(dir, "newer.go"), filepath.Join(dir, "overlay.json")
+	changed := filepath.Join(dir, "newer.go")
+	overlay := filepath.Join(dir, "overlay.json")
 	binary = filepath.Join(dir, "understudy")
 	replace, err := json.Marshal(map[string]any{"Replace": map[string]string{name: changed}})
 	source = constant.ReplaceAll(source, []byte("const newer = 1"))
@@ -72,7 +74,8 @@ func roll(t *testing.T, binary string, nodes ...*harness.Node) {
 	}
 }
 
-// holds waits until the node names the others as those of an older version, which is what the page shows of an upgrade.
+// holds waits until the node names the others as those of an older version, which is what the page
+// shows of an upgrade.
 func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	t.Helper()
 	want := []string{}
@@ -93,7 +96,8 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	})
 }
 
-// Three nodes of each release come to a version that reads more, and all of them can go back, until somebody finishes the upgrade.
+// Three nodes of each release come to a version that reads more, and all of them can go back, until
+// somebody finishes the upgrade.
 func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 	next, level := newer(t)
 	for _, r := range built(t) {

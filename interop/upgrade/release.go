@@ -64,7 +64,8 @@ func (r Release) Binary(t testing.TB) string {
 
 // build leaves the binary in the folder.
 func (r Release) build(dir string) error {
-	packed, source := filepath.Join(dir, "source.tar.gz"), filepath.Join(dir, "source")
+	packed := filepath.Join(dir, "source.tar.gz")
+	source := filepath.Join(dir, "source")
 	b, err := r.source()
 	if err := errors.Join(err, os.WriteFile(packed, b, 0o600), os.Mkdir(source, 0o755)); err != nil {
 		return err
@@ -94,8 +95,8 @@ func (r Release) stamp(source string) error {
 	return os.WriteFile(path, []byte(stamped), 0o644)
 }
 
-// share gives the release's source this version's golang.org/x, which has no part in what a broker writes: so what stands on it, such as
-// the store's library, is not compiled once more.
+// share gives the release's source this version's golang.org/x, which has no part in what a broker
+// writes: so what stands on it, such as the store's library, is not compiled once more.
 func share(source string) error {
 	require, err := exec.Command("go", "list", "-m", "-f", "-require={{.Path}}@{{.Version}}",
 		"golang.org/x/exp", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text").Output()

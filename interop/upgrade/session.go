@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// named is a session that a folder holds: a consumer with some deliveries in flight, an exclusive queue, and what it has published.
+// named is a session that a folder holds: a consumer with some deliveries in flight, an exclusive
+// queue, and what it has published.
 type named struct {
 	id       string
 	inflight string // x-session-inflight
@@ -45,7 +46,8 @@ func (s named) dial(url string) (*amqp.Connection, *amqp.Channel, error) {
 	return conn, ch, err
 }
 
-// publishOnce publishes something that counts once, however often it is sent: when the session begins, and when it is resumed.
+// publishOnce publishes something that counts once, however often it is sent: when the session
+// begins, and when it is resumed.
 func (s named) publishOnce(ch *amqp.Channel) error {
 	headers := amqp.Table{"x-pub-name": "counter", "x-pub-seq": int64(7)}
 	return publish(ch, "", "once", amqp.Publishing{Headers: headers, Body: []byte("once, of " + s.id)})

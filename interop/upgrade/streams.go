@@ -37,7 +37,8 @@ func addStreamAndShovel(ctx context.Context, n *harness.Node, conn *amqp.Connect
 		}
 	}
 	return errors.Join(
-		n.Put(ctx, "/api/policies/%2F/journal", `{"pattern":"^journal$","definition":{"max-length-bytes":1000000000},"apply-to":"streams"}`),
+		n.Put(ctx, "/api/policies/%2F/journal",
+			`{"pattern":"^journal$","definition":{"max-length-bytes":1000000000},"apply-to":"streams"}`),
 		n.Put(ctx, "/api/parameters/shovel/%2F/mover", shovel),
 		shovelOne(ctx, n, ch, 1),
 	)
@@ -64,7 +65,8 @@ func useStreamAndShovel(ctx context.Context, n *harness.Node, conn *amqp.Connect
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(shovelOne(ctx, n, ch, 2), publish(ch, "", stream, amqp.Publishing{Body: []byte("appended")}), ch.Qos(10, 0, false)); err != nil {
+	if err := errors.Join(shovelOne(ctx, n, ch, 2), publish(ch, "", stream, amqp.Publishing{Body: []byte("appended")}),
+		ch.Qos(10, 0, false)); err != nil {
 		return err
 	}
 	events, err := ch.Consume(stream, "", false, false, false, false, amqp.Table{"x-stream-offset": "first"})

@@ -14,7 +14,8 @@ import (
 )
 
 // A cluster of the newest release keeps its feature level until the upgrade is finalized. Meanwhile
-// this version offers all of the release's features, and stores them so that the release reads them.
+// this version offers all of the release's features, and stores them so that the release reads
+// them.
 func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t *testing.T) {
 	all := Releases(t)
 	r := all[len(all)-1]

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/link"
 )
 
-// Run lets the pair live through trouble, has the standby take over in the way that the seed says, and audits what came of
-// it.
+// Run lets the pair live through trouble, has the standby take over in the way that the seed says,
+// and audits what came of it.
 func (w *World) Run() error {
 	defer w.stop()
 	w.live(time.Duration(2+w.rng.IntN(8)) * time.Second)
@@ -37,7 +37,9 @@ func (w *World) Run() error {
 	}
 	w.heal()
 	return errors.Join(
-		w.await("the former primary is fenced", func() bool { return w.source[0].by.Number > 0 && w.source[len(w.source)-1].by.Number > 0 }),
+		w.await("the former primary is fenced", func() bool {
+			return w.source[0].by.Number > 0 && w.source[len(w.source)-1].by.Number > 0
+		}),
 		w.prefix())
 }
 
@@ -110,8 +112,8 @@ func (w *World) cancelled() error {
 	return errors.Join(err, w.follows())
 }
 
-// planned is a switchover while trouble goes on; it is asked for again where it is cancelled. It has lost nothing of
-// the clients'.
+// planned is a switchover while trouble goes on; it is asked for again where it is cancelled. It
+// has lost nothing of the clients'.
 func (w *World) planned() error {
 	if _, already := w.promoted(); already {
 		return nil
@@ -146,7 +148,8 @@ func (w *World) planned() error {
 	for i, g := range w.source {
 		for _, e := range g.entries[len(w.standby[i].replayed):] {
 			if strings.HasPrefix(string(e.data), messageMark) {
-				return fmt.Errorf("planned switch: group %d was cut at entry %d, clients have entry %d", i, w.standby[i].now.Position.Index, e.Index)
+				return fmt.Errorf("planned switch: group %d was cut at entry %d, clients have entry %d",
+					i, w.standby[i].now.Position.Index, e.Index)
 			}
 		}
 	}
@@ -159,7 +162,8 @@ func (w *World) promoted() (int, bool) {
 	return w.promotedGroup()
 }
 
-// forced: the source is gone, some nodes of the standby are asked to promote it, while nothing of it reaches the source.
+// forced: the source is gone, some nodes of the standby are asked to promote it, while nothing of
+// it reaches the source.
 func (w *World) forced() error {
 	if _, already := w.promoted(); already {
 		return nil
@@ -196,8 +200,9 @@ func (w *World) forced() error {
 	return w.bounded()
 }
 
-// lagging leaves nothing of the source to be reached but a node that does not know what the others commit: it is slow, or cut off from
-// them, or it was stopped, and answers what waited before it hears anything.
+// lagging leaves nothing of the source to be reached but a node that does not know what the others
+// commit: it is slow, or cut off from them, or it was stopped, and answers what waited before it
+// hears anything.
 func (w *World) lagging() {
 	w.heal()
 	w.cutOff()
@@ -206,12 +211,14 @@ func (w *World) lagging() {
 	far, kind := w.rng.IntN(nodes), w.seed%3
 	w.Met[[...]string{"slow nodes", "deposed leaders", "stopped leaders"}[kind]]++
 	w.lags[far] = []time.Duration{time.Minute, 0, 0}[kind]
-	w.alone[far], w.stopped[far] = kind > 0, kind == 2
+	w.alone[far] = kind > 0
+	w.stopped[far] = kind == 2
 	for n := range nodes {
 		w.network.set(road{n, far}, false)
 	}
 	w.mu.Unlock()
-	for end := time.Now().Add(time.Duration(w.rng.IntN(5000)) * time.Millisecond); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(time.Duration(w.rng.IntN(5000)) * time.Millisecond); time.Now().Before(
+		end); time.Sleep(20 * time.Millisecond) {
 		w.mu.Lock()
 		w.publish(uint64(w.rng.IntN(len(w.source))))
 		w.mu.Unlock()
@@ -222,7 +229,8 @@ func (w *World) lagging() {
 	time.Sleep(time.Duration(w.rng.IntN(100)) * time.Millisecond)
 }
 
-// bounded checks what each node would report: everything that was committed before the moment that its lag names is here.
+// bounded checks what each node would report: everything that was committed before the moment that
+// its lag names is here.
 func (w *World) bounded() error {
 	for node, l := range w.links {
 		for _, f := range l.Followers() {
@@ -232,7 +240,8 @@ func (w *World) bounded() error {
 			}
 			w.Met["bounds"]++
 			w.mu.Lock()
-			g, cut := w.source[f.Group], len(w.standby[f.Group].replayed)
+			g := w.source[f.Group]
+			cut := len(w.standby[f.Group].replayed)
 			for _, e := range g.entries[cut:] {
 				if e.at.Before(since) {
 					w.fail("group %d: entry %d is missing, which was committed %v before the moment that node %d names",

@@ -11,8 +11,9 @@ var (
 	runsFlag = flag.Uint64("runs", 40, "how many seeds to run")
 )
 
-// TestSimulatedPairLosesNothingThatItMayNotLose is the whole of package link under partitions, broken connections, slow nodes
-// and changes of leaders, to the end of a switchover or of a promotion.
+// TestSimulatedPairLosesNothingThatItMayNotLose is the whole of package link under partitions,
+// broken connections, slow nodes and changes of leaders, to the end of a switchover or of a
+// promotion.
 func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
@@ -34,7 +35,8 @@ func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
 		})
 	}
 	t.Log(met)
-	for _, what := range []string{"planned switches", "forced promotions", "cancelled switches", "cut roads", "new leaders", "single roads", "slow nodes",
+	for _, what := range []string{"planned switches", "forced promotions", "cancelled switches",
+		"cut roads", "new leaders", "single roads", "slow nodes",
 		"deposed leaders", "stopped leaders", "source nodes alone", "source nodes stopped", "bounds", "entries lost",
 		"moves at the primary", "moves at the standby", "relayed reads", "added groups"} {
 		if *seedFlag == 0 && met[what] == 0 {

@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// What entries of the source begin with: a fence, that it is taken back, one for good, and a client's.
+// What entries of the source begin with: a fence, that it is taken back, one for good, and a
+// client's.
 const (
 	fenceMark   = "fence:"
 	openMark    = "open:"
@@ -44,7 +45,8 @@ type sourceGroup struct {
 func newSourceGroup() *sourceGroup {
 	g := &sourceGroup{without: noNode}
 	for i := range g.moved {
-		g.applied[i], g.moved[i] = 1, make(chan struct{})
+		g.applied[i] = 1
+		g.moved[i] = make(chan struct{})
 	}
 	return g
 }
@@ -72,7 +74,8 @@ func (w *World) commit(group uint64, data string) {
 	}
 }
 
-// reach has a node of the source apply a group up to an entry, or once it hears of the others again. w.mu is held.
+// reach has a node of the source apply a group up to an entry, or once it hears of the others
+// again. w.mu is held.
 func (w *World) reach(g *sourceGroup, node int, index uint64) {
 	if w.alone[node] || w.stopped[node] {
 		g.owed[node] = max(g.owed[node], index)
@@ -85,7 +88,8 @@ func (w *World) reach(g *sourceGroup, node int, index uint64) {
 
 // rejoin ends what is wrong with a node of the source. w.mu is held.
 func (w *World) rejoin(node int) {
-	w.alone[node], w.stopped[node] = false, false
+	w.alone[node] = false
+	w.stopped[node] = false
 	for _, g := range w.source {
 		w.reach(g, node, g.owed[node])
 	}
@@ -151,13 +155,15 @@ func (l sourceLog) Status() replication.Status {
 	return replication.Status{Applied: g.applied[l.node], Leader: 1, Remote: l.node == g.without}
 }
 
-// Committed is what a majority says is committed; a node that is cut off from the others does not hear it.
+// Committed is what a majority says is committed; a node that is cut off from the others does not
+// hear it.
 func (l sourceLog) Committed(ctx context.Context) (uint64, error) {
 	for {
 		l.w.pause(5 * time.Millisecond)
 		l.w.runs(l.node)
 		l.w.mu.Lock()
-		alone, index := l.w.alone[l.node], uint64(len(l.w.source[l.group].entries)+1)
+		alone := l.w.alone[l.node]
+		index := uint64(len(l.w.source[l.group].entries) + 1)
 		l.w.mu.Unlock()
 		if !alone {
 			l.w.pause(5 * time.Millisecond)

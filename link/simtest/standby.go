@@ -26,7 +26,8 @@ type standbyGroup struct {
 func newStandbyGroup(leader int) *standbyGroup {
 	g := &standbyGroup{now: link.Standing{Role: link.Primary, Position: entry.Origin()}, leader: leader, without: noNode}
 	for i := range g.moved {
-		g.seen[i], g.moved[i] = g.now, make(chan struct{})
+		g.seen[i] = g.now
+		g.moved[i] = make(chan struct{})
 	}
 	return g
 }
@@ -34,11 +35,14 @@ func newStandbyGroup(leader int) *standbyGroup {
 // spread has every node see the group as it is now, its leader at once. w.mu is held.
 func (w *World) spread(g *standbyGroup) {
 	g.version++
-	now, version, listed := g.now, g.version, len(w.standby)
+	now := g.now
+	version := g.version
+	listed := len(w.standby)
 	for node := range g.seen {
 		see := func() {
 			if version > g.versions[node] { // words may overtake one another
-				g.seen[node], g.versions[node] = now, version
+				g.seen[node] = now
+				g.versions[node] = version
 				if g == w.standby[0] {
 					w.listed[node] = listed
 				}
@@ -63,13 +67,15 @@ func (w *World) takes(group uint64, e entry.Replay) {
 	if g.now.Role != link.Standby || e.Source != sourceID || g.now.Position.Next(e.Position.Term, e.Inner) != e.Position {
 		return
 	}
-	g.now.Position, g.now.Source = e.Position, e.Source
+	g.now.Position = e.Position
+	g.now.Source = e.Source
 	g.replayed = append(g.replayed, e.Inner)
 	switch data := string(e.Inner); {
 	case strings.HasPrefix(data, fenceMark):
 		g.now.Fence = data[len(fenceMark):]
 	case strings.HasPrefix(data, openMark):
-		g.now.Fence, g.now.Undone = "", data[len(openMark):]
+		g.now.Fence = ""
+		g.now.Undone = data[len(openMark):]
 	case data == groupMark:
 		w.openGroup()
 	}
@@ -85,17 +91,22 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 		if s.Role != link.Primary {
 			return
 		}
-		s.Role, s.Source = link.Standby, x.Source
+		s.Role = link.Standby
+		s.Source = x.Source
 	case *entry.LinkAccept:
 		if s.Role != link.Standby || s.Switch == x.Switch && (s.Accepted || s.Cancelled) {
 			return
 		}
-		s.Switch, s.Accepted, s.Cancelled = x.Switch, true, false
+		s.Switch = x.Switch
+		s.Accepted = true
+		s.Cancelled = false
 	case *entry.LinkCancel:
 		if s.Role != link.Standby || s.Switch == x.Switch && s.Cancelled {
 			return
 		}
-		s.Switch, s.Accepted, s.Cancelled = x.Switch, false, true
+		s.Switch = x.Switch
+		s.Accepted = false
+		s.Cancelled = true
 	case *entry.LinkPromote:
 		if s.Role != link.Standby || x.Switch != "" && s.Switch == x.Switch && s.Cancelled {
 			return
@@ -103,12 +114,15 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 		if x.Switch != "" {
 			w.closedAt(x.Switch)
 		}
-		s.Role, s.Generation, g.cut = link.Promoted, x.Generation, time.Now()
+		s.Role = link.Promoted
+		s.Generation = x.Generation
+		g.cut = time.Now()
 	}
 	w.spread(g)
 }
 
-// closedAt fails where a standby promotes itself for a switchover and the source is open. w.mu is held.
+// closedAt fails where a standby promotes itself for a switchover and the source is open. w.mu is
+// held.
 func (w *World) closedAt(id string) {
 	for group, g := range w.source {
 		if g.fence != id {
@@ -144,7 +158,8 @@ func (m member) Standing(group uint64) link.Standing {
 	defer m.w.mu.Unlock()
 	g := m.w.standby[group]
 	s := g.seen[m.node]
-	s.Leads, s.Remote = g.leader == m.node, g.without == m.node
+	s.Leads = g.leader == m.node
+	s.Remote = g.without == m.node
 	return s
 }
 
@@ -192,7 +207,8 @@ type replica struct {
 
 func (r replica) Standing() link.Standing { return r.member.Standing(r.group) }
 
-// Replay hands entries to the group's leader. They are lost where it cannot be reached, or is no longer the leader when they come.
+// Replay hands entries to the group's leader. They are lost where it cannot be reached, or is no
+// longer the leader when they come.
 func (r replica) Replay(entries []entry.Replay) error {
 	r.w.mu.Lock()
 	defer r.w.mu.Unlock()
@@ -216,7 +232,8 @@ func (r replica) Wait(ctx context.Context, index uint64) {
 	for {
 		r.w.mu.Lock()
 		g := r.w.standby[r.group]
-		there, moved := g.seen[r.node].Position.Index >= index, g.moved[r.node]
+		there := g.seen[r.node].Position.Index >= index
+		moved := g.moved[r.node]
 		r.w.mu.Unlock()
 		if there {
 			return

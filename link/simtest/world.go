@@ -25,7 +25,8 @@ const (
 	sourceID  = "the-source"
 	standbyID = "the-standby"
 
-	// lagMax is how many milliseconds later a source node that does not lead (all but the first) may see an entry.
+	// lagMax is how many milliseconds later a source node that does not lead (all but the first) may
+	// see an entry.
 	lagMax = 4000
 
 	// timeout bounds, in simulated time, how long the standby may take for what it can do.
@@ -62,8 +63,12 @@ type World struct {
 // New starts both clusters; dir is a folder for the run's files.
 func New(seed uint64, dir string) (*World, error) {
 	w := &World{
-		seed: seed, rng: rand.New(rand.NewPCG(seed, 1)), jitter: rand.New(rand.NewPCG(seed, 2)), network: newNetwork(), apart: map[[2]int]bool{},
-		Met: map[string]int{},
+		seed:    seed,
+		rng:     rand.New(rand.NewPCG(seed, 1)),
+		jitter:  rand.New(rand.NewPCG(seed, 2)),
+		network: newNetwork(),
+		apart:   map[[2]int]bool{},
+		Met:     map[string]int{},
 	}
 	for i := range groups {
 		w.source = append(w.source, newSourceGroup())
@@ -112,7 +117,8 @@ func (w *World) start(token string) error {
 			Groups: m.Groups(), Replicas: replicas, Active: func() bool { return m.Standing(0).Role != link.Promoted }, Logger: quiet,
 		})
 		c := link.NewConductor(m, l, quiet)
-		w.links, w.conductors = append(w.links, l), append(w.conductors, c)
+		w.links = append(w.links, l)
+		w.conductors = append(w.conductors, c)
 		running.Go(func() { l.Run(ctx) })
 		running.Go(func() { c.Run(ctx) })
 	}
@@ -211,7 +217,8 @@ func (w *World) injectFault() {
 	}
 }
 
-// minority cuts a node of the source off from the others, or stops it: one at a time, so that a majority goes on. w.mu is held.
+// minority cuts a node of the source off from the others, or stops it: one at a time, so that a
+// majority goes on. w.mu is held.
 func (w *World) minority() {
 	for n := range nodes {
 		w.rejoin(n)

@@ -3,8 +3,8 @@ package source
 import "time"
 
 // now returns the time by which backups are dated: the earliest cluster time of the logs that have
-// one, and else the wall clock. With a wall clock that is ahead, a backup would claim moments that it
-// does not have, and a restore would stop reading too early.
+// one, and else the wall clock. With a wall clock that is ahead, a backup would claim moments that
+// it does not have, and a restore would stop reading too early.
 func (s *Server) now() time.Time {
 	var earliest time.Time
 	for _, log := range s.o.CurrentLogs() {

@@ -141,7 +141,8 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 		if log.Status().Remote { // the group's own nodes report why it is unavailable
 			level = slog.LevelDebug
 		}
-		s.o.Logger.Log(context.Background(), level, "the log cannot be read for a standby", "group", at.Group, "after", at.Index, "error", err)
+		s.o.Logger.Log(context.Background(), level, "the log cannot be read for a standby",
+			"group", at.Group, "after", at.Index, "error", err)
 		return wire.Head{}, nil, err
 	}
 	head := wire.Head{
@@ -149,9 +150,11 @@ func (s *Server) begin(log Log, q wire.ReadRequest) (wire.Head, []replication.Li
 		Applied: first.Applied, Stamp: first.Stamp, First: first.First, Term: first.Term, Hash: first.Hash,
 	}
 	if q.Cluster != "" && q.Cluster != id.Cluster {
-		head.Status, first.Entries = wire.Mismatch, nil
+		head.Status = wire.Mismatch
+		first.Entries = nil
 	} else if s.outgrown(q) {
-		head.Status, first.Entries = wire.Purged, nil
+		head.Status = wire.Purged
+		first.Entries = nil
 	}
 	return head, first.Entries, nil
 }
@@ -175,7 +178,9 @@ var statuses = map[replication.ReadStatus]wire.Status{
 
 // writeEntries completes an answer with entries and those after them, up to the request's limit in
 // bytes or the applied index. It calls sending before each entry, and returns the last position.
-func writeEntries(out *wire.Writer, log Log, q wire.ReadRequest, entries []replication.LinkEntry, sending func(index uint64)) entry.Position {
+func writeEntries(
+	out *wire.Writer, log Log, q wire.ReadRequest, entries []replication.LinkEntry, sending func(index uint64),
+) entry.Position {
 	last, left := q.After.Position, answerBytes(q)
 	for len(entries) > 0 {
 		for _, e := range entries {
@@ -230,8 +235,17 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 		s.contacts.noteStorage(time.Now(), &q)
 		proven = s.prove(r.Context(), q)
 	}
-	a := wire.BeatAnswer{Cluster: id.Cluster, Generation: id.Generation, Node: s.o.Node, Role: id.Role, Fenced: id.Fenced, Hold: s.o.Notes.Held(q.Reader),
-		Backups: true, Former: id.Former, Now: now}
+	a := wire.BeatAnswer{
+		Cluster:    id.Cluster,
+		Generation: id.Generation,
+		Node:       s.o.Node,
+		Role:       id.Role,
+		Fenced:     id.Fenced,
+		Hold:       s.o.Notes.Held(q.Reader),
+		Backups:    true,
+		Former:     id.Former,
+		Now:        now,
+	}
 	if paired {
 		a.Failover = s.o.Failover.Answer()
 	}
@@ -240,7 +254,13 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	for g, log := range s.o.CurrentLogs() {
 		now := log.Status()
-		a.Groups = append(a.Groups, wire.GroupBeat{Group: g, Applied: now.Applied, Leads: now.Leader == s.o.Node, Committed: proven[g], Relayed: now.Remote})
+		a.Groups = append(a.Groups, wire.GroupBeat{
+			Group:     g,
+			Applied:   now.Applied,
+			Leads:     now.Leader == s.o.Node,
+			Committed: proven[g],
+			Relayed:   now.Remote,
+		})
 	}
 	wire.WriteJSON(w, http.StatusOK, a)
 }

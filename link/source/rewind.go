@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// rewind answers where a former source was cut, and keeps the log from there on under the name that it will read with.
+// rewind answers where a former source was cut, and keeps the log from there on under the name that
+// it will read with.
 func (s *Server) rewind(w http.ResponseWriter, r *http.Request) {
 	var q wire.RewindRequest
 	if !s.decode(w, r, &q) {

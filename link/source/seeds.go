@@ -37,10 +37,12 @@ type Exporter interface {
 	Export(ctx context.Context) (*replication.Export, error)
 }
 
-// Seeds are snapshots of the whole cluster that wait for their standbys, as files of this node. They are not synced: no start
-// takes them up, and a standby whose download a power cut broke off begins with another seed.
+// Seeds are snapshots of the whole cluster that wait for their standbys, as files of this node.
+// They are not synced: no start takes them up, and a standby whose download a power cut broke off
+// begins with another seed.
 type Seeds struct {
-	// Room says why there is no room for another seed on this node's disk, nil if there is. Nil is not asked.
+	// Room says why there is no room for another seed on this node's disk, nil if there is. Nil is not
+	// asked.
 	Room func() error
 	// Groups returns the groups of a seed: at first those that the Seeds were opened with.
 	Groups func() map[uint64]Exporter
@@ -113,7 +115,8 @@ func (s *Seeds) expire() {
 	}
 }
 
-// drop removes a reader's seed, unless it is still being made: that one goes when nobody asks for it.
+// drop removes a reader's seed, unless it is still being made: that one goes when nobody asks for
+// it.
 func (s *Seeds) drop(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,8 +222,8 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, p.Seed)
 }
 
-// hold keeps the log from before the snapshot on, under the name that the standby will read with. While the snapshot is
-// fetched each request renews it.
+// hold keeps the log from before the snapshot on, under the name that the standby will read with.
+// While the snapshot is fetched each request renews it.
 func (s *Server) hold(reader, standby string) {
 	s.mu.Lock()
 	known := s.readers[reader]

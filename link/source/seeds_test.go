@@ -114,7 +114,8 @@ func TestASeedIsServedInPartsWithItsChecksum(t *testing.T) {
 		t.Fatalf("status %d, %+v", status, s)
 	}
 	f, sum := s.Files[0], sha256.Sum256([]byte("the whole state"))
-	if f.SHA256 != hex.EncodeToString(sum[:]) || f.Bytes != 15 || f.Fingerprint != 8 || f.Position.Index != 5 || f.Position.Term != 2 || f.Position.Hash != 9 {
+	if f.SHA256 != hex.EncodeToString(sum[:]) || f.Bytes != 15 || f.Fingerprint != 8 ||
+		f.Position.Index != 5 || f.Position.Term != 2 || f.Position.Hash != 9 {
 		t.Errorf("file %+v", f)
 	}
 	path := wire.PathSeed + "/" + s.ID + "/1"
@@ -139,7 +140,8 @@ func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
 		p := &picture{text: "state", ready: make(chan struct{})}
 		r, _ := seeding(t, p)
 		begin := time.Now()
-		if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusAccepted || time.Since(begin) != seedTimeout {
+		if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusAccepted ||
+			time.Since(begin) != seedTimeout {
 			t.Errorf("status %d after %v", w.Code, time.Since(begin))
 		}
 		close(p.ready)
@@ -152,7 +154,8 @@ func TestASeedThatTakesLongIsAskedForAgain(t *testing.T) {
 func TestASeedThatCannotBeMadeSaysWhyAndIsTriedAgain(t *testing.T) {
 	p := &picture{text: "state", err: errors.New("no room")}
 	r, s := seeding(t, p)
-	if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "group 1: no room") {
+	if w := r.post(wire.PathSeed, "", wire.SeedRequest{Reader: "reader"}); w.Code != http.StatusServiceUnavailable ||
+		!strings.Contains(w.Body.String(), "group 1: no room") {
 		t.Errorf("status %d: %s", w.Code, w.Body)
 	}
 	p.err = nil
@@ -161,7 +164,8 @@ func TestASeedThatCannotBeMadeSaysWhyAndIsTriedAgain(t *testing.T) {
 	}
 }
 
-// Snapshots take the room of the state: few are kept, and those that nobody asks for go, files and all.
+// Snapshots take the room of the state: few are kept, and those that nobody asks for go, files and
+// all.
 func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
 	r, s := seeding(t, &picture{text: "state"})
 	now := time.Unix(1_700_000_000, 0)
@@ -185,8 +189,8 @@ func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
 	}
 }
 
-// The hold is of the standby's name and at the place where the log ends before the snapshot is cut; asking again, while the
-// snapshot is fetched, leaves it there.
+// The hold is of the standby's name and at the place where the log ends before the snapshot is cut;
+// asking again, while the snapshot is fetched, leaves it there.
 func TestASeedsHoldStaysWhereItBegan(t *testing.T) {
 	r, _ := seeding(t, &picture{text: "state"})
 	r.seedFor("reader")

@@ -19,7 +19,8 @@ type Log interface {
 	// ReadLink reads what this node has applied after a place, at least one entry if there is any.
 	ReadLink(index, term, hash uint64, bytesMax int) (replication.LinkRead, error)
 	Status() replication.Status
-	// Committed is an entry beyond which nothing was committed anywhere when it was called; an error once ctx ends.
+	// Committed is an entry beyond which nothing was committed anywhere when it was called; an error
+	// once ctx ends.
 	Committed(ctx context.Context) (index uint64, err error)
 	// Changed is closed when something of Status has changed.
 	Changed() <-chan struct{}
@@ -50,7 +51,8 @@ type Identity struct {
 
 // Notes takes down how far readers are.
 type Notes interface {
-	// Note says that a reader has everything up to these positions, and the feature level that its members can read.
+	// Note says that a reader has everything up to these positions, and the feature level that its
+	// members can read.
 	Note(reader, standby string, level uint64, positions []wire.Position)
 	// Done says that a reader needs nothing any more.
 	Done(reader string)
@@ -58,7 +60,8 @@ type Notes interface {
 	Returned(former string)
 	// Held is what this node's log keeps for a reader; nil for nothing.
 	Held(reader string) *wire.Hold
-	// Hurried says whether somebody waits for the reader's next position (a confirm mode), so that nothing is to be gathered.
+	// Hurried says whether somebody waits for the reader's next position (a confirm mode), so that
+	// nothing is to be gathered.
 	Hurried(group uint64) bool
 }
 
@@ -81,8 +84,8 @@ type Options struct {
 	Notes       Notes
 	Switch      Switch // what drains and fences
 	Seeds       *Seeds // nil: no seed is served
-	// Cuts are where the former source, a cluster's UUID, was cut at this cluster's promotion, with the log that follows still
-	// here; nil: there was none. Errors that wrap ErrConflict do not pass.
+	// Cuts are where the former source, a cluster's UUID, was cut at this cluster's promotion, with
+	// the log that follows still here; nil: there was none. Errors that wrap ErrConflict do not pass.
 	Cuts   func(former string) ([]wire.Cut, error)
 	Read   *Tokens // who may read; nil with Open
 	Fence  *Tokens // who may also fence
@@ -190,12 +193,14 @@ func bearer(r *http.Request) string {
 }
 
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
-	s.o.Logger.Log(r.Context(), s.gravity(status), "link request refused", "path", r.URL.Path, "from", r.RemoteAddr, "status", status, "reason", reason)
+	s.o.Logger.Log(r.Context(), s.gravity(status), "link request refused", "path", r.URL.Path,
+		"from", r.RemoteAddr, "status", status, "reason", reason)
 	s.contacts.noteRefusal(time.Now(), r, status)
 	wire.WriteJSON(w, status, wire.Refusal{Reason: reason})
 }
 
-// warnEvery is how often the log tells of tokens that are refused: who has a wrong one shows it several times a second.
+// warnEvery is how often the log tells of tokens that are refused: who has a wrong one shows it
+// several times a second.
 const warnEvery = time.Minute
 
 // gravity is how loudly a refusal is logged.
@@ -259,7 +264,9 @@ func (s *Server) note(reader, standby string, level uint64, positions []wire.Pos
 		r = &Reader{Name: reader, Positions: map[uint64]wire.Position{}, answers: map[uint64]time.Time{}}
 		s.readers[reader] = r
 	}
-	r.Standby, r.Level, r.Seen = standby, level, time.Now()
+	r.Standby = standby
+	r.Level = level
+	r.Seen = time.Now()
 	for _, p := range positions {
 		if s.o.CurrentLogs()[p.Group] != nil {
 			r.Positions[p.Group] = p
@@ -296,7 +303,8 @@ func (s *Server) Readers() []Reader {
 	list := make([]Reader, 0, len(s.readers))
 	for _, r := range s.readers {
 		c := *r
-		c.Positions, c.answers = maps.Clone(r.Positions), nil
+		c.Positions = maps.Clone(r.Positions)
+		c.answers = nil
 		list = append(list, c)
 	}
 	return list

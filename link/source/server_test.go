@@ -86,8 +86,11 @@ const seedless = http.StatusNotFound
 // What each token opens, on every route: nothing but what it is for.
 func TestATokenOpensWhatItIsForOnEveryRoute(t *testing.T) {
 	reading := map[string]string{
-		"POST " + wire.PathRead: `{"reader":"r","after":{"Group":1}}`, "POST " + wire.PathBeat: `{"reader":"r"}`,
-		"POST " + wire.PathRewind: `{"reader":"r","cluster":"former"}`, "POST " + wire.PathSeed: `{"reader":"r"}`, "GET " + wire.PathSeed + "/x/1": "",
+		"POST " + wire.PathRead:         `{"reader":"r","after":{"Group":1}}`,
+		"POST " + wire.PathBeat:         `{"reader":"r"}`,
+		"POST " + wire.PathRewind:       `{"reader":"r","cluster":"former"}`,
+		"POST " + wire.PathSeed:         `{"reader":"r"}`,
+		"GET " + wire.PathSeed + "/x/1": "",
 	}
 	fencing := map[string]string{"POST " + wire.PathDrain: "{}", "POST " + wire.PathFence: "{}"}
 	for name, c := range map[string]struct {

@@ -255,7 +255,8 @@ func TestALogThatCannotBeReadEndsTheAnswer(t *testing.T) {
 	if _, items := r.read(q); len(items) == 0 || len(items) == 1<<20 {
 		t.Errorf("%d entries", len(items))
 	}
-	if w := r.post(wire.PathRead, "", ask(1)); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "the disk is broken") {
+	if w := r.post(wire.PathRead, "", ask(1)); w.Code != http.StatusServiceUnavailable ||
+		!strings.Contains(w.Body.String(), "the disk is broken") {
 		t.Errorf("status %d: %s", w.Code, w.Body)
 	}
 }
@@ -295,9 +296,15 @@ func TestAClusterThatIsNoSourceSaysSo(t *testing.T) {
 func TestEveryReadAndBeatIsNoted(t *testing.T) {
 	r := newRig(t, 5, nil)
 	r.read(ask(2))
-	w := r.post(wire.PathBeat, "", wire.Beat{Reader: "reader", Standby: "standby", Level: 4, Positions: []wire.Position{{Group: 1}, {Group: 77}}})
+	w := r.post(wire.PathBeat, "", wire.Beat{
+		Reader:    "reader",
+		Standby:   "standby",
+		Level:     4,
+		Positions: []wire.Position{{Group: 1}, {Group: 77}},
+	})
 	var a wire.BeatAnswer
-	if err := wire.ReadJSON(w.Body, &a); err != nil || len(a.Groups) != 1 || a.Groups[0] != (wire.GroupBeat{Group: 1, Applied: 5, Leads: true}) {
+	if err := wire.ReadJSON(w.Body, &a); err != nil || len(a.Groups) != 1 ||
+		a.Groups[0] != (wire.GroupBeat{Group: 1, Applied: 5, Leads: true}) {
 		t.Errorf("answered %+v, %v", a, err)
 	}
 	if a.Hold == nil || *a.Hold != *r.notes.Held("reader") {
@@ -321,12 +328,17 @@ func TestABeatProvesWhatIsCommittedOnlyWhereThatIsAskedForAndIsTheStandbysHistor
 		wantProven   uint64
 		wantAnswered time.Duration
 	}{
-		"asked for":                 {beat: wire.Beat{Positions: here, Prove: []uint64{1, 1, 77}}, asked: 1, wantProven: 7},
-		"not asked for":             {beat: wire.Beat{Positions: here}},
-		"of no position":            {beat: wire.Beat{Prove: []uint64{1}}},
-		"of another cluster":        {beat: wire.Beat{Cluster: "another", Positions: here, Prove: []uint64{1}}},
-		"of another history":        {beat: wire.Beat{Positions: here, Prove: []uint64{1}}, other: true, asked: 1},
-		"of a node without company": {beat: wire.Beat{Positions: here, Prove: []uint64{1}}, lone: true, asked: 1, wantAnswered: proveTimeout},
+		"asked for":          {beat: wire.Beat{Positions: here, Prove: []uint64{1, 1, 77}}, asked: 1, wantProven: 7},
+		"not asked for":      {beat: wire.Beat{Positions: here}},
+		"of no position":     {beat: wire.Beat{Prove: []uint64{1}}},
+		"of another cluster": {beat: wire.Beat{Cluster: "another", Positions: here, Prove: []uint64{1}}},
+		"of another history": {beat: wire.Beat{Positions: here, Prove: []uint64{1}}, other: true, asked: 1},
+		"of a node without company": {
+			beat:         wire.Beat{Positions: here, Prove: []uint64{1}},
+			lone:         true,
+			asked:        1,
+			wantAnswered: proveTimeout,
+		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := newRig(t, 5, nil)
@@ -355,7 +367,8 @@ func TestWhatIsKeptForABackupIsWhatItsBeatsSayUntilItIsDone(t *testing.T) {
 		t.Errorf("its read of %d entries was noted: %+v", len(items), r.notes.list)
 	}
 	b := wire.Beat{Reader: q.Reader, Positions: []wire.Position{q.After}}
-	if w := r.post(wire.PathBeat, "", b); len(r.notes.list) != 1 || len(r.Readers()) != 1 || !strings.Contains(w.Body.String(), `"backups":true`) {
+	if w := r.post(wire.PathBeat, "", b); len(r.notes.list) != 1 || len(r.Readers()) != 1 ||
+		!strings.Contains(w.Body.String(), `"backups":true`) {
 		t.Errorf("its beat was not noted: %s", w.Body)
 	}
 	b.Done = true

@@ -111,8 +111,8 @@ func (x *stream) serve(acks io.Reader) {
 	}
 }
 
-// receiveAcks records the reader's positions until the connection fails. An acknowledgement releases
-// confirms, so one for an entry that was not sent ends the stream.
+// receiveAcks records the reader's positions until the connection fails. An acknowledgement
+// releases confirms, so one for an entry that was not sent ends the stream.
 func (x *stream) receiveAcks(r io.Reader, q wire.ReadRequest) {
 	for {
 		ack, err := duplex.ReadAck(r)
@@ -159,7 +159,8 @@ func (x *stream) send(ctx context.Context) error {
 	}
 }
 
-// accept answers the upgrade. It returns the writer for the answers, and a function that sends them.
+// accept answers the upgrade. It returns the writer for the answers, and a function that sends
+// them.
 func (x *stream) accept() (out io.Writer, flush func() error, err error) {
 	response := "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: " + duplex.Protocol + "\r\n"
 	w := bufio.NewWriterSize(x.conn, 64<<10)

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/tokenfile"
 )
 
-// tokensMax is how many tokens a file may hold: the present one and, while it is being replaced, its successor.
+// tokensMax is how many tokens a file may hold: the present one and, while it is being replaced,
+// its successor.
 const tokensMax = 2
 
 // tokenBytesMin is the length that a new token must have.
@@ -35,7 +36,8 @@ type stamp struct {
 	size int64
 }
 
-// OpenTokens reads the file of tokens at path. Errors: a file that cannot be read, or holds more than two.
+// OpenTokens reads the file of tokens at path. Errors: a file that cannot be read, or holds more
+// than two.
 func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 	return OpenTokensOn(platform.Host{}, path, logger)
 }
@@ -47,7 +49,8 @@ func OpenTokensOn(host platform.Host, path string, logger *slog.Logger) (*Tokens
 	if err != nil {
 		return nil, err
 	}
-	t.seen, t.hashes = seen, hashes
+	t.seen = seen
+	t.hashes = hashes
 	return t, nil
 }
 
@@ -76,7 +79,8 @@ func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, er
 		case starting || slices.Contains(t.hashes, hash):
 			t.logger.Warn("a link token is short: replace it with one from openssl rand -hex 32", "file", path, "minimum", tokenBytesMin)
 		default:
-			t.logger.Error("a new link token is refused because it is too short: use openssl rand -hex 32", "file", path, "minimum", tokenBytesMin)
+			t.logger.Error("a new link token is refused because it is too short: use openssl rand -hex 32",
+				"file", path, "minimum", tokenBytesMin)
 			continue
 		}
 		hashes = append(hashes, hash)
@@ -84,7 +88,8 @@ func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, er
 	return stamp{info.ModTime(), info.Size()}, hashes, nil
 }
 
-// any says whether there is a token at all; without one the routes do not exist. A nil Tokens has none.
+// any says whether there is a token at all; without one the routes do not exist. A nil Tokens has
+// none.
 func (t *Tokens) any() bool { return len(t.now()) > 0 }
 
 // has says whether presented is one of them.
@@ -115,7 +120,8 @@ func (t *Tokens) now() [][sha256.Size]byte {
 		t.seen = stamp{}
 	case err == nil:
 		t.logger.Info("the link tokens were reloaded", "file", t.path, "tokens", len(hashes))
-		t.seen, t.hashes = seen, hashes
+		t.seen = seen
+		t.hashes = hashes
 	}
 	return t.hashes
 }

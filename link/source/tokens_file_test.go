@@ -29,7 +29,8 @@ func TestCommentsAreNoTokensAndNewTokensMustBeLong(t *testing.T) {
 		t.Errorf("a new short token is not refused alone: %s", &log)
 	}
 	write("0123456789abcdef\n")
-	if !tokens.has("0123456789abcdef") || tokens.has("q7z") || strings.Contains(log.String(), "q7z") || strings.Contains(log.String(), "short-k9") {
+	if !tokens.has("0123456789abcdef") || tokens.has("q7z") || strings.Contains(log.String(), "q7z") ||
+		strings.Contains(log.String(), "short-k9") {
 		t.Errorf("the token was not replaced, or is in the log: %s", &log)
 	}
 }

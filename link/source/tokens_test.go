@@ -95,7 +95,11 @@ func (fencer) Fence(_ context.Context, f wire.Fence) (wire.FenceAnswer, error) {
 func TestACertificateOpensReadingAndNoMore(t *testing.T) {
 	fence, _ := tokens(t, "fences")
 	for token, want := range map[string]int{"": http.StatusForbidden, "other": http.StatusForbidden, "fences": http.StatusOK} {
-		r := newRig(t, 5, func(o *Options) { o.Switch, o.Open, o.Fence = fencer{}, true, fence })
+		r := newRig(t, 5, func(o *Options) {
+			o.Switch = fencer{}
+			o.Open = true
+			o.Fence = fence
+		})
 		if w := r.post(wire.PathRead, token, ask(0)); w.Code != http.StatusOK {
 			t.Errorf("token %q: a read has status %d", token, w.Code)
 		}
@@ -110,7 +114,11 @@ func TestACertificateOpensReadingAndNoMore(t *testing.T) {
 func TestWhatASwitchSaysIsPassedOn(t *testing.T) {
 	fence, _ := tokens(t, "fences")
 	r := newRig(t, 5, func(o *Options) { o.Switch, o.Fence = fencer{}, fence })
-	for cluster, want := range map[string]int{"source": http.StatusOK, "another": http.StatusConflict, "busy": http.StatusServiceUnavailable} {
+	for cluster, want := range map[string]int{
+		"source":  http.StatusOK,
+		"another": http.StatusConflict,
+		"busy":    http.StatusServiceUnavailable,
+	} {
 		if w := r.post(wire.PathFence, "fences", wire.Fence{Cluster: cluster}); w.Code != want {
 			t.Errorf("%s: status %d, want %d: %s", cluster, w.Code, want, w.Body)
 		}

@@ -6,11 +6,11 @@
 // frame is detected at that frame. A stream without its end frame is incomplete.
 //
 // Guarantees: a Reader allocates in proportion to the bytes received, never panics, refuses a frame
-// over FrameBytesMax, and returns an item only after checking everything up to it. It reads whatever
-// a Writer writes. The data of entries is sent unchanged.
+// over FrameBytesMax, and returns an item only after checking everything up to it. It reads
+// whatever a Writer writes. The data of entries is sent unchanged.
 //
-// Not guaranteed: secrecy or authenticity, which TLS and tokens provide. That the items continue the
-// reader's state, which the state machine validates.
+// Not guaranteed: secrecy or authenticity, which TLS and tokens provide. That the items continue
+// the reader's state, which the state machine validates.
 //
 // Concurrency: a Reader or a Writer belongs to one goroutine. The other types are values.
 //

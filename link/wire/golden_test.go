@@ -13,7 +13,17 @@ import (
 // An answer to a read, under the number in its first line.
 func TestAnAnswerLooksAsItsFormatSays(t *testing.T) {
 	var b bytes.Buffer
-	h := Head{Status: Entries, Cluster: "cluster", Generation: entry.Generation{Number: 1, Cluster: "promoted"}, Node: 2, Applied: 300, Stamp: 4, First: 5, Term: 6, Hash: 7}
+	h := Head{
+		Status:     Entries,
+		Cluster:    "cluster",
+		Generation: entry.Generation{Number: 1, Cluster: "promoted"},
+		Node:       2,
+		Applied:    300,
+		Stamp:      4,
+		First:      5,
+		Term:       6,
+		Hash:       7,
+	}
 	w := NewWriter(&b, h)
 	if err := w.Item(Item{Position: entry.Position{Index: 300, Term: 8, Hash: 9}, Fingerprint: 10, Data: []byte("data")}); err != nil {
 		t.Fatal(err)
@@ -31,9 +41,18 @@ func TestMessagesLookAsTheirFormatSays(t *testing.T) {
 		what string
 		v    any
 	}{
-		{PathRead, new(ReadRequest)}, {PathBeat, new(Beat)}, {"answer", new(BeatAnswer)}, {PathSeed, new(SeedRequest)}, {"answer", new(Seed)},
-		{PathRewind, new(RewindRequest)}, {"answer", new(Rewind)}, {PathDrain, new(Drain)}, {"answer", new(DrainAnswer)},
-		{PathFence, new(Fence)}, {"answer", new(FenceAnswer)}, {"any other answer than 200", new(Refusal)},
+		{PathRead, new(ReadRequest)},
+		{PathBeat, new(Beat)},
+		{"answer", new(BeatAnswer)},
+		{PathSeed, new(SeedRequest)},
+		{"answer", new(Seed)},
+		{PathRewind, new(RewindRequest)},
+		{"answer", new(Rewind)},
+		{PathDrain, new(Drain)},
+		{"answer", new(DrainAnswer)},
+		{PathFence, new(Fence)},
+		{"answer", new(FenceAnswer)},
+		{"any other answer than 200", new(Refusal)},
 	} {
 		now.WriteString(x.what + " " + golden.Fields(x.v))
 	}

@@ -35,8 +35,8 @@ const backupPrefix = "backup-"
 // BackupName is the name by which the backup called id reads.
 func BackupName(id string) string { return backupPrefix + id }
 
-// IsBackup says whether a reader is a backup: no confirm waits for it, and no feature level. It tells what is kept for it by its beats
-// alone, for it reads ahead of what it has on disk.
+// IsBackup says whether a reader is a backup: no confirm waits for it, and no feature level. It
+// tells what is kept for it by its beats alone, for it reads ahead of what it has on disk.
 func IsBackup(reader string) bool { return strings.HasPrefix(reader, backupPrefix) }
 
 // Position is a place in a group's log of the source.
@@ -89,7 +89,8 @@ type BeatAnswer struct {
 	Fenced     bool             `json:"fenced"`
 	Groups     []GroupBeat      `json:"groups"`
 	Hold       *Hold            `json:"hold,omitempty"` // what the node keeps for the standby
-	// Backups says that the node knows a backup from a standby (IsBackup). One that does not may have confirms wait for it.
+	// Backups says that the node knows a backup from a standby (IsBackup). One that does not may have
+	// confirms wait for it.
 	Backups bool `json:"backups,omitempty"`
 	// Former is the cluster in whose place this one was promoted.
 	Former string `json:"former,omitempty"`
@@ -101,7 +102,8 @@ type BeatAnswer struct {
 	Failover []byte `json:"failover,omitempty"`
 }
 
-// Hold is what a source node's log keeps for a standby: replication.Hold, as the standby hears of it.
+// Hold is what a source node's log keeps for a standby: replication.Hold, as the standby hears of
+// it.
 type Hold struct {
 	State   string `json:"state"` // reserved, extended, lost
 	Holding bool   `json:"holding"`
@@ -110,13 +112,15 @@ type Hold struct {
 	Left    int64  `json:"left_bytes"` // that the log may still grow by; -1 if that is not known
 }
 
-// GroupBeat is a source's group: what its node has applied, which says nothing of what others have, and what is proven.
+// GroupBeat is a source's group: what its node has applied, which says nothing of what others have,
+// and what is proven.
 type GroupBeat struct {
 	Group   uint64 `json:"group"`
 	Applied uint64 `json:"applied"`
 	Leads   bool   `json:"leads,omitempty"` // as far as it knows: it is the one that proves with the fewest words
-	// Committed is an entry beyond which nothing was committed anywhere in the source when the beat was sent: a majority has said so
-	// since it came (replication.Group.Committed), and the standby's position is a place of this log. 0: nothing is proven.
+	// Committed is an entry beyond which nothing was committed anywhere in the source when the beat
+	// was sent: a majority has said so since it came (replication.Group.Committed), and the standby's
+	// position is a place of this log. 0: nothing is proven.
 	Committed uint64 `json:"committed,omitempty"`
 	// Relayed says that the node has no replica: it serves the group through another node, and
 	// Applied may be outdated.
@@ -129,7 +133,8 @@ type SeedRequest struct {
 	Standby string `json:"standby,omitempty"`
 }
 
-// Seed is a set of snapshots that a source node keeps ready: one file a group, below PathSeed/ID/GROUP, in ranges.
+// Seed is a set of snapshots that a source node keeps ready: one file a group, below
+// PathSeed/ID/GROUP, in ranges.
 type Seed struct {
 	ID         string           `json:"id"`
 	Cluster    string           `json:"cluster"`
@@ -137,7 +142,8 @@ type Seed struct {
 	Files      []SeedFile       `json:"files"`
 }
 
-// SeedFile is one group's snapshot: the position that it stands at, its size and the SHA-256 of its bytes in hexadecimal.
+// SeedFile is one group's snapshot: the position that it stands at, its size and the SHA-256 of its
+// bytes in hexadecimal.
 type SeedFile struct {
 	Position    Position `json:"position"`
 	Fingerprint uint64   `json:"fingerprint"` // of the state there
@@ -146,42 +152,47 @@ type SeedFile struct {
 	SHA256      string   `json:"sha256"`
 }
 
-// RewindRequest asks where this cluster's former source, Cluster, was cut when this one was promoted in its place. The log is
-// kept from there on under the name Reader, by which the former source will read.
+// RewindRequest asks where this cluster's former source, Cluster, was cut when this one was
+// promoted in its place. The log is kept from there on under the name Reader, by which the former
+// source will read.
 type RewindRequest struct {
 	Reader  string `json:"reader"`
 	Standby string `json:"standby,omitempty"` // the UUID that the former source's nodes will have as a standby
 	Cluster string `json:"cluster"`
 }
 
-// Rewind is what a former source needs to know to wind its state back to the cuts and to go on from there.
+// Rewind is what a former source needs to know to wind its state back to the cuts and to go on from
+// there.
 type Rewind struct {
 	Cluster    string           `json:"cluster"`
 	Generation entry.Generation `json:"generation"`
 	Cuts       []Cut            `json:"cuts"`
 }
 
-// Cut is where a group was cut: the place in the former source's log, the fingerprint of the state there, and the place in
-// the promoted cluster's log, which is the one before the promotion's own entry.
+// Cut is where a group was cut: the place in the former source's log, the fingerprint of the state
+// there, and the place in the promoted cluster's log, which is the one before the promotion's own
+// entry.
 type Cut struct {
 	Former      Position `json:"former"`
 	Fingerprint uint64   `json:"fingerprint"`
 	Here        Position `json:"here"`
 }
 
-// Drain asks a source to take no new publishes and to deliver nothing new, for Millis at most, and then to commit a fence
-// in every group. Hosts are where its clients are to go.
+// Drain asks a source to take no new publishes and to deliver nothing new, for Millis at most, and
+// then to commit a fence in every group. Hosts are where its clients are to go.
 type Drain struct {
 	Standby string   `json:"standby"`
 	Cluster string   `json:"cluster"`
 	Switch  string   `json:"switch"` // the switch's UUID: the same one may be asked again
 	Millis  int64    `json:"drain_ms"`
 	Hosts   []string `json:"hosts,omitempty"`
-	// Cancelled takes the drain, and fences made by it, back. The standby has recorded that it will not promote itself.
+	// Cancelled takes the drain, and fences made by it, back. The standby has recorded that it will
+	// not promote itself.
 	Cancelled bool `json:"cancelled,omitempty"`
 }
 
-// DrainAnswer is how far the switch is on the source: draining, fencing, fenced, cancelled. Fences are the groups' fence entries.
+// DrainAnswer is how far the switch is on the source: draining, fencing, fenced, cancelled. Fences
+// are the groups' fence entries.
 type DrainAnswer struct {
 	State  string     `json:"state"`
 	Fences []Position `json:"fences,omitempty"`
@@ -228,7 +239,8 @@ func ReadJSON(r io.Reader, v any) error {
 func WriteJSON(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {
-		status, b = http.StatusInternalServerError, []byte(`{"reason":"the answer cannot be encoded"}`)
+		status = http.StatusInternalServerError
+		b = []byte(`{"reason":"the answer cannot be encoded"}`)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)

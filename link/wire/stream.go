@@ -24,7 +24,8 @@ const (
 	frameEnd   = 'z'
 )
 
-// ErrDamaged says that an answer is not what was written: truncated, changed, reordered, oversized or of another version.
+// ErrDamaged says that an answer is not what was written: truncated, changed, reordered, oversized
+// or of another version.
 var ErrDamaged = errors.New("the primary's answer is corrupt")
 
 // Status is what an answer to a read is.
@@ -54,7 +55,8 @@ type Head struct {
 	Term, Hash uint64 // Mismatch: what it has at the position
 }
 
-// Item is one entry of a log. Raft's own entries (empty, membership) have no data: they only move the position.
+// Item is one entry of a log. Raft's own entries (empty, membership) have no data: they only move
+// the position.
 type Item struct {
 	entry.Position
 	Fingerprint uint64 // of the source's state after the entry, 0 where it is not told
@@ -110,7 +112,8 @@ func (x *Writer) frame(kind byte, a, b []byte) error {
 	return x.err
 }
 
-// seal writes the checksum. It is no part of the next one: a CRC that covers its own value forgets all before it.
+// seal writes the checksum. It is no part of the next one: a CRC that covers its own value forgets
+// all before it.
 func (x *Writer) seal() {
 	if x.err != nil {
 		return
@@ -170,7 +173,8 @@ func (x *Reader) readHead(p *parser) bool {
 	return p.whole() && x.Status >= Entries && x.Status <= Ahead
 }
 
-// Next answers the next item; io.EOF once the answer is whole. The item's data is its own. Errors: ErrDamaged, wrapped.
+// Next answers the next item; io.EOF once the answer is whole. The item's data is its own. Errors:
+// ErrDamaged, wrapped.
 func (x *Reader) Next() (Item, error) {
 	if x.ended {
 		return Item{}, io.EOF
@@ -261,7 +265,10 @@ type parser struct {
 	failed bool
 }
 
-func (p *parser) fail() { p.failed, p.b = true, nil }
+func (p *parser) fail() {
+	p.failed = true
+	p.b = nil
+}
 
 func (p *parser) octet() byte {
 	if len(p.b) == 0 {

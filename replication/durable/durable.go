@@ -18,7 +18,8 @@ func SyncDir(fs vfs.FS, dir string) error {
 	return errors.Join(OfSync(f.Sync()), f.Close())
 }
 
-// MakeDir makes a folder, and those above it that are missing, with these permissions. One that is there stays as it is.
+// MakeDir makes a folder, and those above it that are missing, with these permissions. One that is
+// there stays as it is.
 func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
 	missing, there, err := missingDirectories(fs, dir)
 	if err != nil {
@@ -28,7 +29,8 @@ func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
 	if err := syncFound(fs, there); err != nil {
 		return err
 	}
-	// Each name is on disk before there is one below it: a call that dies leaves at most the lowest for the next to sync.
+	// Each name is on disk before there is one below it: a call that dies leaves at most the lowest
+	// for the next to sync.
 	for i := len(missing) - 1; i >= 0; i-- {
 		if err := fs.MkdirAll(missing[i], perm); err != nil {
 			return err
@@ -40,8 +42,8 @@ func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
 	return nil
 }
 
-// syncFound makes the name of what an earlier process may have made outlast a power cut. Where the folder above may not
-// be read, an operator made it.
+// syncFound makes the name of what an earlier process may have made outlast a power cut. Where the
+// folder above may not be read, an operator made it.
 func syncFound(fs vfs.FS, name string) error {
 	if err := SyncDir(fs, fs.PathDir(name)); err != nil && !errors.Is(err, os.ErrPermission) {
 		return err
@@ -49,7 +51,8 @@ func syncFound(fs vfs.FS, name string) error {
 	return nil
 }
 
-// missingDirectories finds the folders from dir upwards that are not there, the lowest first, and the lowest that is.
+// missingDirectories finds the folders from dir upwards that are not there, the lowest first, and
+// the lowest that is.
 func missingDirectories(fs vfs.FS, dir string) (missing []string, there string, err error) {
 	for {
 		_, err := fs.Stat(dir)
@@ -81,7 +84,8 @@ func Replace(fs vfs.FS, name string, b []byte) error {
 	return Rename(fs, next, name)
 }
 
-// Rename gives a file or a folder another name in the folder that it is in. A file of that name goes.
+// Rename gives a file or a folder another name in the folder that it is in. A file of that name
+// goes.
 func Rename(fs vfs.FS, from, to string) error {
 	if err := fs.Rename(from, to); err != nil {
 		return err
@@ -97,8 +101,9 @@ func Remove(fs vfs.FS, name string) error {
 	return SyncDir(fs, fs.PathDir(name))
 }
 
-// Read answers what Replace has put into a file of at most so many bytes. A longer one is an error: it is not what was
-// put there. The Replace may have failed, or died, with its last sync: what Read answers lasts.
+// Read answers what Replace has put into a file of at most so many bytes. A longer one is an error:
+// it is not what was put there. The Replace may have failed, or died, with its last sync: what Read
+// answers lasts.
 func Read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {

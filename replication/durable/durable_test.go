@@ -72,7 +72,8 @@ func TestAFileOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-// dying lets so many operations through to the disk; all later ones fail, as for a process that was killed.
+// dying lets so many operations through to the disk; all later ones fail, as for a process that was
+// killed.
 func dying(mem *vfs.MemFS, after int64) vfs.FS {
 	var done atomic.Int64
 	return errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {

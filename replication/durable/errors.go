@@ -6,9 +6,10 @@ import (
 	"syscall"
 )
 
-// SyncError is what a sync failed with. Whatever the cause was, bytes written before the sync may not be on the disk,
-// though they can still be read; a second sync succeeds without them. They have to be written again, into another file:
-// some file systems do not even write the same place of the same file again before they are mounted anew.
+// SyncError is what a sync failed with. Whatever the cause was, bytes written before the sync may
+// not be on the disk, though they can still be read; a second sync succeeds without them. They have
+// to be written again, into another file: some file systems do not even write the same place of the
+// same file again before they are mounted anew.
 type SyncError struct{ Err error }
 
 func (e *SyncError) Error() string { return e.Err.Error() }
@@ -23,16 +24,17 @@ func OfSync(err error) error {
 	return &SyncError{err}
 }
 
-// IsFull says whether err means that there was no room, on the disk or in a quota. Nothing was written then, and the
-// same may be tried again once there is room. A SyncError never means that, even where its cause is a full disk.
+// IsFull says whether err means that there was no room, on the disk or in a quota. Nothing was
+// written then, and the same may be tried again once there is room. A SyncError never means that,
+// even where its cause is a full disk.
 func IsFull(err error) bool {
 	var lost *SyncError
 	return !errors.As(err, &lost) && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
 }
 
-// OutOfFiles answers nil unless err means that a file could not be opened for want of file descriptors. Nothing was
-// done then, and the same may be tried again once there are some. The answer wraps err, and names the limit that was
-// reached.
+// OutOfFiles answers nil unless err means that a file could not be opened for want of file
+// descriptors. Nothing was done then, and the same may be tried again once there are some. The
+// answer wraps err, and names the limit that was reached.
 func OutOfFiles(err error) error {
 	switch {
 	case errors.Is(err, syscall.EMFILE):

@@ -24,8 +24,8 @@ func reportLog(b *testing.B, l *Log, before Stats) {
 	b.ReportMetric(float64(s.Writes-before.Writes)/float64(b.N), "writes/op")
 }
 
-// BenchmarkAppend appends entries of one group, so many of them in flight, each with Sync; segments are dropped as they are sealed (so files are recycled) or
-// kept (so each is new).
+// BenchmarkAppend appends entries of one group, so many of them in flight, each with Sync; segments
+// are dropped as they are sealed (so files are recycled) or kept (so each is new).
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 256 << 10} {
 		for _, inFlight := range []int{1, 4, 64} {
@@ -51,7 +51,10 @@ func benchAppend(b *testing.B, size, inFlight int, recycle bool) {
 	put := func() {
 		slots <- struct{}{}
 		next++
-		g.Append(Write{Entries: entry(next), Sync: true}, func() { done.Add(1); <-slots })
+		g.Append(Write{Entries: entry(next), Sync: true}, func() {
+			done.Add(1)
+			<-slots
+		})
 	}
 	drop := func() {
 		g.TruncateTo(done.Load(), 1)

@@ -5,7 +5,8 @@ import "encoding/binary"
 // uncopiedBytes is the size from which on a record's data are written from where they lie.
 const uncopiedBytes = chunkBytes
 
-// buffer is records that are not written yet. Long data are not copied into it: nobody changes an entry.
+// buffer is records that are not written yet. Long data are not copied into it: nobody changes an
+// entry.
 type buffer struct {
 	own     []byte
 	inserts []insert
@@ -33,7 +34,8 @@ func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 	}
 	b.own = append(b.own, zero[:padded(len(data))-len(data)]...)
 	b.bytes += recordBytes(len(data))
-	h.size, b.whole = uint32(len(data)), 0
+	h.size = uint32(len(data))
+	b.whole = 0
 	if n := chunksOf(len(data)); n == 0 {
 		h.dataCRC = checksum(data)
 	} else {
@@ -49,12 +51,14 @@ func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 	h.put(b.own[at:], seed)
 }
 
-// pieces are all its bytes in order. The caller may change the list, which is valid until the next call.
+// pieces are all its bytes in order. The caller may change the list, which is valid until the next
+// call.
 func (b *buffer) pieces() [][]byte {
 	b.list = b.list[:0]
 	from := 0
 	for _, x := range b.inserts {
-		b.list, from = append(b.list, b.own[from:x.at], x.data), x.at
+		b.list = append(b.list, b.own[from:x.at], x.data)
+		from = x.at
 	}
 	b.list = append(b.list, b.own[from:])
 	return b.list
@@ -63,5 +67,7 @@ func (b *buffer) pieces() [][]byte {
 func (b *buffer) reset() {
 	clear(b.inserts)
 	clear(b.list)
-	b.own, b.inserts, b.bytes = b.own[:0], b.inserts[:0], 0
+	b.own = b.own[:0]
+	b.inserts = b.inserts[:0]
+	b.bytes = 0
 }

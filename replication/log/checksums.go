@@ -36,7 +36,8 @@ func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 
 // overChunk has the effect of one more chunk on each bit of a checksum. A CRC is linear.
 var overChunk = sync.OnceValue(func() (bits *[32]uint32) {
-	bits, zeros := new([32]uint32), make([]byte, chunkBytes)
+	bits = new([32]uint32)
+	zeros := make([]byte, chunkBytes)
 	for i := range bits {
 		bits[i] = updateChecksum(1<<i, zeros) ^ checksum(zeros)
 	}

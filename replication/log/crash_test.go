@@ -98,7 +98,8 @@ func (m *modelGroup) readable(g *Group) string {
 	return ""
 }
 
-// crashImage is the disk as power loss at some moment would leave it, and how many steps were acknowledged before.
+// crashImage is the disk as power loss at some moment would leave it, and how many steps were
+// acknowledged before.
 type crashImage struct {
 	fs    *vfs.MemFS
 	acked int64
@@ -137,7 +138,9 @@ func (r *crashRig) observe(op errorfs.Op) error {
 }
 
 func (r *crashRig) open(mem *vfs.MemFS) {
-	r.mem, r.images, r.steps = mem, nil, nil
+	r.mem = mem
+	r.images = nil
+	r.steps = nil
 	r.acked.Store(0)
 	o := testOptions(r.t, errorfs.Wrap(mem, errorfs.InjectorFunc(r.observe)))
 	o.TailBytes = 4 << 10
@@ -210,7 +213,8 @@ func (r *crashRig) take(s step) {
 	r.steps = append(r.steps, s)
 }
 
-// verify opens an image and finds which prefix of the steps it holds: it must hold all that was acknowledged.
+// verify opens an image and finds which prefix of the steps it holds: it must hold all that was
+// acknowledged.
 func (r *crashRig) verify(img crashImage) (held []*modelGroup) {
 	l, err := Open(Options{Dir: "/log", FS: img.fs, SegmentBytes: 64 << 10, TailBytes: 4 << 10, Fatal: func(err error) { r.t.Error(err) }})
 	if err != nil {
@@ -304,7 +308,8 @@ func TestCrashAtEverySyncKeepsWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-// The kernel keeps what it could not write, clean: it can be read, and a second sync does not write it.
+// The kernel keeps what it could not write, clean: it can be read, and a second sync does not write
+// it.
 func TestWhatAFailedSyncHasLostIsWrittenAgain(t *testing.T) {
 	disk := pagecache.New(1)
 	o := testOptions(t, disk)

@@ -56,7 +56,8 @@ func diskOf(t testing.TB, files map[string][]byte) *vfs.MemFS {
 	return fs
 }
 
-// killed is what lies on the disk of a log that ended without Close, after the writes were synced one by one.
+// killed is what lies on the disk of a log that ended without Close, after the writes were synced
+// one by one.
 func killed(t testing.TB, writes ...Write) map[string][]byte {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -85,14 +86,20 @@ func diskFiles(t testing.TB, fs vfs.FS) map[string][]byte {
 // recordsOf lists the records that a disk's log holds.
 func recordsOf(t testing.TB, fs vfs.FS) (out []Record) {
 	t.Helper()
-	if err := Dump(fs, "/log", func(r Record) error { out = append(out, r); return nil }); err != nil {
+	if err := Dump(fs, "/log", func(r Record) error {
+		out = append(out, r)
+		return nil
+	}); err != nil {
 		t.Fatal(err)
 	}
 	return out
 }
 
 func TestTornTailIsCutAtEveryByte(t *testing.T) {
-	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)}, Write{HardState: makeHardState(2, 1, 3), Entries: testEntries(1, 4, 6, 2, 100)})
+	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)}, Write{
+		HardState: makeHardState(2, 1, 3),
+		Entries:   testEntries(1, 4, 6, 2, 100),
+	})
 	name := segmentName(1)
 	whole := files[name]
 	records := recordsOf(t, diskOf(t, files))
@@ -129,7 +136,10 @@ func TestTornTailIsCutAtEveryByte(t *testing.T) {
 }
 
 func TestCommitIndexNeverPassesTheLastEntry(t *testing.T) {
-	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)}, Write{HardState: makeHardState(1, 1, 6), Entries: testEntries(1, 4, 6, 1, 100)})
+	files := killed(t, Write{Entries: testEntries(1, 1, 3, 1, 100)}, Write{
+		HardState: makeHardState(1, 1, 6),
+		Entries:   testEntries(1, 4, 6, 1, 100),
+	})
 	records := recordsOf(t, diskOf(t, files))
 	torn := files[segmentName(1)]
 	clear(torn[records[len(records)-2].Offset:])
@@ -172,7 +182,9 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 			last = r
 		}
 	}
-	flipped, flips, newest := 0, 0, 0
+	flipped := 0
+	flips := 0
+	newest := 0
 	for _, r := range records {
 		if r.Offset == 0 || r.Segment == last.Segment && r.Offset >= last.Offset {
 			continue
@@ -202,7 +214,8 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 
 func TestFlippedBitInABigEntryOrItsChecksumsStopsTheOpen(t *testing.T) {
 	const size = 5*chunkBytes + 100
-	files := killed(t, Write{Entries: testEntries(1, 1, 1, 1, size)}, Write{Entries: testEntries(1, 2, 2, 1, 10)}, Write{Entries: testEntries(1, 3, 3, 1, 10)})
+	files := killed(t, Write{Entries: testEntries(1, 1, 1, 1, size)}, Write{Entries: testEntries(1, 2, 2, 1, 10)},
+		Write{Entries: testEntries(1, 3, 3, 1, 10)})
 	for _, r := range recordsOf(t, diskOf(t, files)) {
 		if len(r.Data) != size {
 			continue
@@ -262,7 +275,8 @@ func TestMissingSegmentStopsTheOpen(t *testing.T) {
 }
 
 func TestSegmentOfAnotherLogStopsTheOpen(t *testing.T) {
-	ours, theirs := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)}), killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
+	ours := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
+	theirs := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
 	name := segmentName(2)
 	ours[name] = theirs[name]
 	wantDamage(t, diskOf(t, ours), name, headerBlock, int64(len(ours[name])))
@@ -301,7 +315,8 @@ func TestDroppedSegmentThatComesBackIsIgnored(t *testing.T) {
 }
 
 func TestMissingNewestSegmentIsNotNoticed(t *testing.T) {
-	// A whole segment that is gone from the end leaves nothing that vouches for it: stated, not wished.
+	// A whole segment that is gone from the end leaves nothing that vouches for it: stated, not
+	// wished.
 	files := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
 	delete(files, segmentName(uint64(len(files))))
 	mustClose(t, mustOpen(t, testOptions(t, diskOf(t, files))))
@@ -349,7 +364,10 @@ func TestDumpGoesOnAfterDamage(t *testing.T) {
 	whole := len(recordsOf(t, diskOf(t, files)))
 	files[segmentName(2)][headerBlock+3000] ^= 1
 	seen := map[uint64]int{}
-	err := Dump(diskOf(t, files), "/log", func(r Record) error { seen[r.Segment]++; return nil })
+	err := Dump(diskOf(t, files), "/log", func(r Record) error {
+		seen[r.Segment]++
+		return nil
+	})
 	var d *DamageError
 	if !errors.As(err, &d) || d.File != "/log/"+segmentName(2) {
 		t.Fatalf("dump: %v", err)
@@ -384,8 +402,8 @@ func TestDumpAfterDoesNotReadEarlierEntries(t *testing.T) {
 	}
 }
 
-// TestOldSegmentsAreSkimmed: of a long log only the end is read when it is opened; damage before that is found when it is
-// read, or at once where it is in what tells the records apart.
+// TestOldSegmentsAreSkimmed: of a long log only the end is read when it is opened; damage before
+// that is found when it is read, or at once where it is in what tells the records apart.
 func TestOldSegmentsAreSkimmed(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)

@@ -18,8 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// device is a real file system over a device that can lose its room, as a thin volume does: ext4, on a loop device, on an
-// image in a tmpfs. It needs root, and a build tag, so that no test is skipped: `make device`.
+// device is a real file system over a device that can lose its room, as a thin volume does: ext4,
+// on a loop device, on an image in a tmpfs. It needs root, and a build tag, so that no test is
+// skipped: `make device`.
 type device struct {
 	t                       *testing.T
 	below, image, loop, top string
@@ -99,7 +100,8 @@ func (d *device) exhaust(file string, from int64) (mend func()) {
 	}
 }
 
-// What a failed sync has lost, in the middle of a segment and where it is sealed, is neither acknowledged nor built on.
+// What a failed sync has lost, in the middle of a segment and where it is sealed, is neither
+// acknowledged nor built on.
 func TestALogOnADeviceThatFailsKeepsItsWord(t *testing.T) {
 	for name, last := range map[string]uint64{"in a segment": 12, "where it is sealed": 300} {
 		t.Run(name, func(t *testing.T) {

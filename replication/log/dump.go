@@ -21,9 +21,10 @@ type Record struct {
 	Data    []byte           // of KindEntry; valid during the visit
 }
 
-// Dump visits every record of the log in dir, oldest first, without changing anything: what each segment's header says of the groups, then
-// its records. It is for a log that no process has open. A torn tail is no error. At damage it goes on with the next
-// segment; the error then joins a DamageError for each. An error of visit ends it.
+// Dump visits every record of the log in dir, oldest first, without changing anything: what each
+// segment's header says of the groups, then its records. It is for a log that no process has open.
+// A torn tail is no error. At damage it goes on with the next segment; the error then joins a
+// DamageError for each. An error of visit ends it.
 func Dump(fs vfs.FS, dir string, visit func(Record) error) error {
 	return DumpAfter(fs, dir, nil, visit)
 }
@@ -64,7 +65,8 @@ func dumpSegment(s *scanner, end seal, sealed bool, visit func(Record) error) er
 			{Kind: KindHardState, Index: g.commit, Term: g.term, Vote: g.vote},
 			{Kind: KindTruncate, Index: g.truncated.index, Term: g.truncated.term},
 		} {
-			r.Segment, r.Group = s.header.id, g.group
+			r.Segment = s.header.id
+			r.Group = g.group
 			if err := visit(r); err != nil {
 				return err
 			}
@@ -77,7 +79,8 @@ func dumpSegment(s *scanner, end seal, sealed bool, visit func(Record) error) er
 		out := Record{Segment: s.header.id, Offset: r.offset - recordHeaderBytes, Kind: r.kind, Group: r.group, Index: r.index,
 			Term: r.term, Vote: r.vote, Durable: r.barrier.durable}
 		if r.kind == KindEntry {
-			out.Type, out.Data = raftpb.EntryType(r.entryType), make([]byte, r.size)
+			out.Type = raftpb.EntryType(r.entryType)
+			out.Data = make([]byte, r.size)
 			if err := s.read(out.Data, r.offset); err != nil {
 				return err
 			}

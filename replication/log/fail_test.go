@@ -74,8 +74,8 @@ func TestFailedWriteOrSyncIsFatalAndAcknowledgesNothing(t *testing.T) {
 	}
 }
 
-// The kernel tells of a lost write once, and with the words of a full disk where the disk behind a thin volume was
-// full.
+// The kernel tells of a lost write once, and with the words of a full disk where the disk behind a
+// thin volume was full.
 func TestASyncThatFailsForWantOfRoomIsFatal(t *testing.T) {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		for name, entries := range map[string]uint64{"in a segment": 2, "where it is sealed": 100} {
@@ -160,7 +160,10 @@ func TestFullDiskHoldsAppendsUntilADropMakesRoom(t *testing.T) {
 	var all sync.WaitGroup
 	for i := uint64(before + 1); i <= 400; i++ {
 		all.Add(1)
-		g.Append(Write{Entries: testEntries(1, i, i, 4, 1000), Sync: true}, func() { acked.Store(i); all.Done() })
+		g.Append(Write{Entries: testEntries(1, i, i, 4, 1000), Sync: true}, func() {
+			acked.Store(i)
+			all.Done()
+		})
 	}
 	if err := <-r.told; !errors.Is(err, ErrFull) {
 		t.Fatalf("told %v", err)
@@ -171,7 +174,8 @@ func TestFullDiskHoldsAppendsUntilADropMakesRoom(t *testing.T) {
 		t.Fatalf("%d entries were acknowledged on a full disk", held)
 	}
 	wantLog(t, g, 1, 400, always(4), 1000)
-	// Only segments that are dropped make room, and their truncation must be recorded on the full disk.
+	// Only segments that are dropped make room, and their truncation must be recorded on the full
+	// disk.
 	for n := held; n < 400; n = acked.Load() {
 		g.TruncateTo(n, 4)
 		mustFlush(t, r.log)

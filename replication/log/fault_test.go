@@ -18,7 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 )
 
-// ways are what each call to the file system can fail with, as its manual page has it. A failed write has written half.
+// ways are what each call to the file system can fail with, as its manual page has it. A failed
+// write has written half.
 var ways = map[errorfs.OpKind][]error{
 	errorfs.OpCreate: {syscall.EMFILE, syscall.ENFILE, syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.ENOMEM,
 		syscall.EACCES, syscall.EROFS},
@@ -42,8 +43,8 @@ var ways = map[errorfs.OpKind][]error{
 
 const entryBytes = 5000
 
-// walkRig is a log on a disk one of whose calls fails. Nothing runs beside the writer, so that the calls come in the
-// same order each time.
+// walkRig is a log on a disk one of whose calls fails. Nothing runs beside the writer, so that the
+// calls come in the same order each time.
 type walkRig struct {
 	t    *testing.T
 	name string
@@ -101,7 +102,8 @@ func (r *walkRig) read() bool {
 func (r *walkRig) append(n int) bool {
 	for range n {
 		last, _ := r.log.Group(1).LastIndex()
-		w, term := Write{Entries: testEntries(1, last+1, last+1, 4, entryBytes), Sync: true}, r.term
+		w := Write{Entries: testEntries(1, last+1, last+1, 4, entryBytes), Sync: true}
+		term := r.term
 		if last%4 == 0 {
 			term++
 			w.HardState = makeHardState(term, term%3, last)
@@ -150,7 +152,8 @@ func (r *walkRig) reclaim() bool {
 	return true
 }
 
-// live is the life that a call fails in: the log is filled, reclaimed, filled again, closed and opened.
+// live is the life that a call fails in: the log is filled, reclaimed, filled again, closed and
+// opened.
 func (r *walkRig) live() {
 	if r.start() != nil {
 		return
@@ -176,8 +179,9 @@ func (r *walkRig) follow(left func() *pagecache.Disk) error {
 	return r.start()
 }
 
-// validate starts another process on what the cache shows, and has the machine lose its power before and after that has
-// written. What the process has seen once is there also when the cache forgets it.
+// validate starts another process on what the cache shows, and has the machine lose its power
+// before and after that has written. What the process has seen once is there also when the cache
+// forgets it.
 func (r *walkRig) validate() {
 	for _, writes := range []int{0, 3} {
 		err := r.follow(r.disk.Restart)

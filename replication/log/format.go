@@ -63,8 +63,8 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 //	48 data, padded to 8
 //	   of data longer than a chunk: the crc of each chunk, padded to 8; "crc of the data" is then the crc of these
 //
-// The chain is the crc of the record before. A barrier's crc is seeded with its segment's generation instead, so that it can be told
-// by itself; it carries the chain in its data.
+// The chain is the crc of the record before. A barrier's crc is seeded with its segment's
+// generation instead, so that it can be told by itself; it carries the chain in its data.
 type recordHeader struct {
 	chain      uint32 // this record's crc: the seed of the next
 	size       uint32

@@ -7,10 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// A full disk. One spare file, open and its space allocated, is always in stock. When it is taken and no other can be
-// made, the log says why: appends wait and only truncations, which are small, are written, into the room that the
-// current segment has. So segments can be dropped, the dropped file is the new spare, and the log goes on. Used-up file
-// descriptors are the same case.
+// A full disk. One spare file, open and its space allocated, is always in stock. When it is taken
+// and no other can be made, the log says why: appends wait and only truncations, which are small,
+// are written, into the room that the current segment has. So segments can be dropped, the dropped
+// file is the new spare, and the log goes on. Used-up file descriptors are the same case.
 
 // wakeKeeper has the stock of spare files looked at.
 func (l *Log) wakeKeeper() {
@@ -88,7 +88,8 @@ func (l *Log) setFull(err error) {
 func (l *Log) setStuck(err error) {
 	l.mu.Lock()
 	same := l.stuck == nil && err == nil
-	l.stuck, l.retry = err, false
+	l.stuck = err
+	l.retry = false
 	l.mu.Unlock()
 	if !same {
 		l.tellFull()
@@ -111,9 +112,9 @@ func (l *Log) tellFull() {
 	}
 }
 
-// patiently does to a segment's file what takes room, on a full disk again until there is some: nothing of it was
-// acknowledged, and it is done again in the same place. An opening does not wait. Errors: ErrClosed where the log ends
-// first.
+// patiently does to a segment's file what takes room, on a full disk again until there is some:
+// nothing of it was acknowledged, and it is done again in the same place. An opening does not wait.
+// Errors: ErrClosed where the log ends first.
 func (l *Log) patiently(what string, segment uint64, do func() error) error {
 	for {
 		err := do()

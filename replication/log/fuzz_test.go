@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// resign makes the checksums of a segment's bytes right, as far as its records can be followed, so that what lies
-// behind them is reached too.
+// resign makes the checksums of a segment's bytes right, as far as its records can be followed, so
+// that what lies behind them is reached too.
 func resign(b []byte) {
 	if len(b) < headerBlock {
 		return
@@ -43,8 +43,9 @@ func resign(b []byte) {
 	}
 }
 
-// FuzzOpen opens a log whose one segment is any bytes: it is refused or it works, and memory stays within what the
-// file's size justifies. (Run it with -fuzzminimizetime 10x: minimizing kilobytes takes long and finds nothing.)
+// FuzzOpen opens a log whose one segment is any bytes: it is refused or it works, and memory stays
+// within what the file's size justifies. (Run it with -fuzzminimizetime 10x: minimizing kilobytes
+// takes long and finds nothing.)
 func FuzzOpen(f *testing.F) {
 	image := killed(f, Write{HardState: makeHardState(3, 1, 2), Entries: testEntries(1, 1, 4, 3, 50)},
 		Write{Entries: testEntries(1, 3, 3, 4, 20)}, Write{SnapshotIndex: 9, SnapshotTerm: 4})[segmentName(1)][:8<<10]

@@ -26,7 +26,14 @@ func TestSegmentsLookAsTheirFormatSays(t *testing.T) {
 	for _, r := range []struct {
 		kind Kind
 		data []byte
-	}{{KindBarrier, at}, {KindEntry, []byte("data")}, {KindHardState, make([]byte, 8)}, {KindTruncate, nil}, {KindSnapshot, nil}, {KindEntry, long}} {
+	}{
+		{KindBarrier, at},
+		{KindEntry, []byte("data")},
+		{KindHardState, make([]byte, 8)},
+		{KindTruncate, nil},
+		{KindSnapshot, nil},
+		{KindEntry, long},
+	} {
 		rh := recordHeader{generation: h.generation(), kind: r.kind, entryType: 1, group: 16, index: 17, term: 18}
 		var buf buffer
 		buf.add(&rh, h.barrierSeed(), r.data)

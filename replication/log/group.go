@@ -34,12 +34,13 @@ var _ raft.Storage = (*Group)(nil)
 // pin keeps entries from index on.
 type pin struct{ index uint64 }
 
-// Write is what one Append persists, in this order: the snapshot marker, the hard state, the entries.
+// Write is what one Append persists, in this order: the snapshot marker, the hard state, the
+// entries.
 type Write struct {
 	// HardState, nil or empty for none.
 	HardState *raftpb.HardState
-	// Entries, contiguous; they override what the group holds from their first index on. They and their Data must never
-	// change afterwards: the tail cache keeps them.
+	// Entries, contiguous; they override what the group holds from their first index on. They and
+	// their Data must never change afterwards: the tail cache keeps them.
 	Entries []*raftpb.Entry
 	// SnapshotIndex, if not 0, says that the group's log is now empty and begins after it.
 	SnapshotIndex, SnapshotTerm uint64
@@ -55,22 +56,25 @@ func newGroup(l *Log, id uint64) *Group {
 // ID is the group's number.
 func (g *Group) ID() uint64 { return g.id }
 
-// SetConfState supplies InitialState's membership, which lives in the machine's checkpoint. Call it before raft starts.
+// SetConfState supplies InitialState's membership, which lives in the machine's checkpoint. Call it
+// before raft starts.
 func (g *Group) SetConfState(cs *raftpb.ConfState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.conf = proto.CloneOf(raftpb.EnsureConfState(cs))
 }
 
-// SetSnapshot supplies what Snapshot calls. Call it before raft starts; without it Snapshot is temporarily unavailable.
+// SetSnapshot supplies what Snapshot calls. Call it before raft starts; without it Snapshot is
+// temporarily unavailable.
 func (g *Group) SetSnapshot(f func() (*raftpb.Snapshot, error)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.snapshot = f
 }
 
-// Append queues w and makes it visible to the Storage methods at once; done (nil for none) runs on the writer's goroutine
-// once it is written and, with w.Sync, on disk. It never blocks on the disk. A Write with neither Sync nor done waits for the next that has.
+// Append queues w and makes it visible to the Storage methods at once; done (nil for none) runs on
+// the writer's goroutine once it is written and, with w.Sync, on disk. It never blocks on the disk.
+// A Write with neither Sync nor done waits for the next that has.
 func (g *Group) Append(w Write, done func()) {
 	if err := g.append(w, op{group: g, sync: w.Sync, done: done, wake: w.Sync || done != nil}); err != nil {
 		g.log.fail(err)
@@ -111,7 +115,8 @@ func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 	next := entries[0].GetIndex()
 	for _, e := range entries {
 		if e.GetIndex() != next || len(e.Data) > dataBytesMax {
-			return fmt.Errorf("log: group %d: entry %d of %d bytes is too large or out of order, expected entry %d", g.id, e.GetIndex(), len(e.Data), next)
+			return fmt.Errorf("log: group %d: entry %d of %d bytes is too large or out of order, expected entry %d",
+				g.id, e.GetIndex(), len(e.Data), next)
 		}
 		g.index.put(next, makeSlot(e.GetTerm(), e.GetType(), len(e.Data)))
 		g.index.tail = append(g.index.tail, e)
@@ -122,8 +127,8 @@ func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 	return nil
 }
 
-// TruncateTo says that the group needs no entry up to and including index, whose term is term. It is recorded without a
-// sync of its own. An index at or below an earlier one is ignored.
+// TruncateTo says that the group needs no entry up to and including index, whose term is term. It
+// is recorded without a sync of its own. An index at or below an earlier one is ignored.
 func (g *Group) TruncateTo(index, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -158,9 +163,9 @@ func (g *Group) pin(index uint64) (release func()) {
 	}
 }
 
-// needs says whether an entry that is kept for raft or a pin, up to the end of r, is in the segment, whose range r is, or
-// in an older one (recovery joins what it finds there to what follows by way of this one). If none is, it is by overrides and
-// by the truncation up to point.
+// needs says whether an entry that is kept for raft or a pin, up to the end of r, is in the
+// segment, whose range r is, or in an older one (recovery joins what it finds there to what follows
+// by way of this one). If none is, it is by overrides and by the truncation up to point.
 func (g *Group) needs(r GroupRange, segment uint64) (point uint64, needed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -184,7 +189,8 @@ func (g *Group) settled(r GroupRange, point uint64) bool {
 	return g.durable.Load() >= point
 }
 
-// place records where entries were written. Those overridden since have another term (or the same content).
+// place records where entries were written. Those overridden since have another term (or the same
+// content).
 func (g *Group) place(marks []mark) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

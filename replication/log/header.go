@@ -6,9 +6,9 @@ import (
 	"fmt"
 )
 
-// A segment's file begins with its header: the state of every group as written before it, so that no older segment holds the only
-// copy of anything but entries, and the ends of the sealed segments, so that one that is cut short is noticed. It is
-// on disk before the file gets its name.
+// A segment's file begins with its header: the state of every group as written before it, so that
+// no older segment holds the only copy of anything but entries, and the ends of the sealed
+// segments, so that one that is cut short is noticed. It is on disk before the file gets its name.
 
 const (
 	headerMagic      = "USTDYLOG"
@@ -93,7 +93,8 @@ func (h *header) encode() []byte {
 	return b
 }
 
-// headerSize answers how many bytes the header takes whose first headerFixedBytes are b. available bounds it: the file's size.
+// headerSize answers how many bytes the header takes whose first headerFixedBytes are b. available
+// bounds it: the file's size.
 func headerSize(b []byte, available int64) (int64, error) {
 	if string(b[8:16]) != headerMagic {
 		return 0, fmt.Errorf("it is not a log segment")
@@ -119,7 +120,8 @@ func parseHeader(b []byte) (*header, error) {
 	if checksum(b[4:]) != h.chain {
 		return nil, fmt.Errorf("its header's checksum is wrong")
 	}
-	groups, seals := int64(binary.LittleEndian.Uint32(b[40:])), int64(binary.LittleEndian.Uint32(b[44:]))
+	groups := int64(binary.LittleEndian.Uint32(b[40:]))
+	seals := int64(binary.LittleEndian.Uint32(b[44:]))
 	if headerFixedBytes+groups*headerGroupBytes+seals*headerSealBytes > h.bytes {
 		return nil, fmt.Errorf("its header claims %d groups and %d segments", groups, seals)
 	}

@@ -5,8 +5,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// slot is where an entry's data is: 24 bytes an entry, without pointers. segment 0 means not written yet; the entry is then in
-// the tail.
+// slot is where an entry's data is: 24 bytes an entry, without pointers. segment 0 means not
+// written yet; the entry is then in the tail.
 type slot struct {
 	term    uint64
 	segment uint32
@@ -22,8 +22,9 @@ func makeSlot(term uint64, t raftpb.EntryType, size int) slot {
 func (s slot) bytes() int                  { return int(s.size & dataBytesMax) }
 func (s slot) entryType() raftpb.EntryType { return raftpb.EntryType(s.size >> 30) }
 
-// index is a group's log as appended: slots of the entries base..last, and the newest of the entries themselves. raft sees those after truncated;
-// those between base and truncated are kept for pins.
+// index is a group's log as appended: slots of the entries base..last, and the newest of the
+// entries themselves. raft sees those after truncated; those between base and truncated are kept
+// for pins.
 type index struct {
 	truncated position
 	base      uint64 // index of slots[0]; truncated.index+1 if nothing older is pinned
@@ -103,12 +104,16 @@ func (x *index) cut(i uint64) {
 // reset empties the log; it begins after p.
 func (x *index) reset(p position) { *x = index{truncated: p, base: p.index + 1} }
 
-// put appends the slot of the entry i, overriding it and all after it. Where that leaves a gap the older slots go: the entries in the gap
-// must prove to be truncated, which recovery checks at its end.
+// put appends the slot of the entry i, overriding it and all after it. Where that leaves a gap the
+// older slots go: the entries in the gap must prove to be truncated, which recovery checks at its
+// end.
 func (x *index) put(i uint64, s slot) {
 	x.cut(i)
 	if i != x.last()+1 {
-		x.slots, x.tail, x.base, x.spent = nil, nil, i, 0
+		x.slots = nil
+		x.tail = nil
+		x.base = i
+		x.spent = 0
 	}
 	x.slots = append(x.slots, s)
 }
@@ -132,14 +137,18 @@ func (x *index) trim(keep uint64) {
 		return
 	}
 	n := int(min(keep-x.base, uint64(len(x.slots))))
-	x.slots, x.base, x.spent = x.slots[n:], keep, x.spent+n
+	x.slots = x.slots[n:]
+	x.base = keep
+	x.spent += n
 	x.dropTail(keep-1, true)
 	if x.spent > len(x.slots)+1024 {
-		x.slots, x.spent = append(make([]slot, 0, len(x.slots)+len(x.slots)/4), x.slots...), 0
+		x.slots = append(make([]slot, 0, len(x.slots)+len(x.slots)/4), x.slots...)
+		x.spent = 0
 	}
 }
 
-// dropTail lets go of the entries up to index i in memory: those that are written, or all of them if unwritten is true.
+// dropTail lets go of the entries up to index i in memory: those that are written, or all of them
+// if unwritten is true.
 func (x *index) dropTail(i uint64, unwritten bool) {
 	first := x.last() - uint64(len(x.tail)) + 1
 	n := 0

@@ -123,7 +123,8 @@ func (l *Log) release() error {
 	return errors.Join(append(errs, l.dir.Close(), l.lock.Close())...)
 }
 
-// Close writes and syncs what is queued, stops the writer and unlocks the folder. No done runs after it.
+// Close writes and syncs what is queued, stops the writer and unlocks the folder. No done runs
+// after it.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	if l.closing {
@@ -160,8 +161,8 @@ func (l *Log) allGroups() []*Group {
 	return out
 }
 
-// Pin keeps the group's entries from index on readable by Bytes, whatever is truncated, until release is called. What was
-// truncated before is not brought back; a snapshot marker ends it.
+// Pin keeps the group's entries from index on readable by Bytes, whatever is truncated, until
+// release is called. What was truncated before is not brought back; a snapshot marker ends it.
 func (l *Log) Pin(group, index uint64) (release func()) { return l.Group(group).pin(index) }
 
 // Stats answers the counters.
@@ -242,7 +243,8 @@ func (l *Log) flush() error {
 	}
 }
 
-// take waits for something to do and answers it, appended to dst; it is false when the log is to end.
+// take waits for something to do and answers it, appended to dst; it is false when the log is to
+// end.
 func (l *Log) take(dst []op) ([]op, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -279,8 +281,8 @@ func (l *Log) takeBatch(dst []op) []op {
 	return dst
 }
 
-// takeTruncations takes the truncations and flushes that may go ahead of what waits for room. Those of a group whose
-// snapshot marker waits must not. mu is held.
+// takeTruncations takes the truncations and flushes that may go ahead of what waits for room. Those
+// of a group whose snapshot marker waits must not. mu is held.
 func (l *Log) takeTruncations(dst []op) []op {
 	marked := map[*Group]bool{}
 	l.queue = slices.DeleteFunc(l.queue, func(o op) bool {
@@ -296,7 +298,8 @@ func (l *Log) takeTruncations(dst []op) []op {
 	return dst
 }
 
-// waits says whether err is about a file that could not be made: nothing was written, and it is tried again.
+// waits says whether err is about a file that could not be made: nothing was written, and it is
+// tried again.
 func waits(err error) bool { return errors.Is(err, ErrFull) || errors.Is(err, ErrNoFile) }
 
 func putVote(b []byte, vote uint64) { binary.LittleEndian.PutUint64(b, vote) }

@@ -52,7 +52,12 @@ func testData(group, index, term uint64, n int) []byte {
 }
 
 func testEntry(group, index, term uint64, n int) *raftpb.Entry {
-	return &raftpb.Entry{Index: new(index), Term: new(term), Type: raftpb.EntryType_EntryNormal.Enum(), Data: testData(group, index, term, n)}
+	return &raftpb.Entry{
+		Index: new(index),
+		Term:  new(term),
+		Type:  raftpb.EntryType_EntryNormal.Enum(),
+		Data:  testData(group, index, term, n),
+	}
 }
 
 func testEntries(group, from, to, term uint64, n int) (out []*raftpb.Entry) {

@@ -13,22 +13,23 @@ type Options struct {
 	Dir string // its folder, made if it is not there
 	FS  vfs.FS // vfs.Default if nil
 
-	// SegmentBytes is the size at which a segment is sealed and the next one begun; 64 MiB if 0. A single bigger record
-	// makes a bigger segment.
+	// SegmentBytes is the size at which a segment is sealed and the next one begun; 64 MiB if 0. A
+	// single bigger record makes a bigger segment.
 	SegmentBytes int64
-	// TailBytes bounds the newest entries kept in memory, all groups together; 32 MiB if 0. Entries that are not written yet
-	// are always in memory.
+	// TailBytes bounds the newest entries kept in memory, all groups together; 32 MiB if 0. Entries
+	// that are not written yet are always in memory.
 	TailBytes int64
-	// CheckBytes of the log, from its end back, are read and checked when it is opened; 256 MiB if 0. Of sealed segments before
-	// that only the records' heads are: the data in them is checked when it is read. What is held for a standby can be much.
+	// CheckBytes of the log, from its end back, are read and checked when it is opened; 256 MiB if 0.
+	// Of sealed segments before that only the records' heads are: the data in them is checked when it
+	// is read. What is held for a standby can be much.
 	CheckBytes int64
 
-	// Fatal is called once when a write or an fsync failed: nothing further is acknowledged, and the process must end. It
-	// may run on the writer's goroutine, so it must not call Close. Required.
+	// Fatal is called once when a write or an fsync failed: nothing further is acknowledged, and the
+	// process must end. It may run on the writer's goroutine, so it must not call Close. Required.
 	Fatal func(error)
-	// Full is told, from a goroutine of the log's, that the disk is full (err wraps ErrFull) or that the next segment's
-	// file cannot be opened (ErrNoFile) and, with nil, that the log goes on. Until then appends wait, unacknowledged;
-	// truncations are still written. It must not block. May be nil.
+	// Full is told, from a goroutine of the log's, that the disk is full (err wraps ErrFull) or that
+	// the next segment's file cannot be opened (ErrNoFile) and, with nil, that the log goes on. Until
+	// then appends wait, unacknowledged; truncations are still written. It must not block. May be nil.
 	Full func(err error)
 	// Synced is told how long each fdatasync took. May be nil.
 	Synced func(seconds float64)
@@ -89,7 +90,8 @@ type SegmentInfo struct {
 	Groups []GroupRange // what entries it holds, ascending by group
 }
 
-// GroupRange is the entries of one group in a segment: the lowest and the highest index ever written there.
+// GroupRange is the entries of one group in a segment: the lowest and the highest index ever
+// written there.
 type GroupRange struct{ Group, First, Last uint64 }
 
 // Stats are counters since Open, but for SegmentBytes and Segments.
@@ -112,7 +114,8 @@ var ErrNoFile = errors.New("no file can be opened")
 // ErrClosed is returned by a Log that is closed or has failed.
 var ErrClosed = errors.New("log is closed")
 
-// ErrNeeded is returned by Drop for a segment that is being written, that a group still needs, or that is pinned.
+// ErrNeeded is returned by Drop for a segment that is being written, that a group still needs, or
+// that is pinned.
 var ErrNeeded = errors.New("segment is still needed")
 
 // ErrBounds is returned by Bytes for a piece that lies outside its entry's data.

@@ -17,10 +17,12 @@ const (
 	readAhead     = 7 * chunkBytes // of an entry that is read in order, beyond what is asked for
 )
 
-// Bytes is size bytes at offset of the entry's data, from memory or from disk, checked. The slice aliases what is kept in memory:
-// it must not be changed, and who keeps it long should copy it. Safe from any goroutine.
+// Bytes is size bytes at offset of the entry's data, from memory or from disk, checked. The slice
+// aliases what is kept in memory: it must not be changed, and who keeps it long should copy it.
+// Safe from any goroutine.
 //
-// Errors: raft.ErrCompacted below the first entry kept, raft.ErrUnavailable above the last, ErrBounds, DamageError.
+// Errors: raft.ErrCompacted below the first entry kept, raft.ErrUnavailable above the last,
+// ErrBounds, DamageError.
 func (g *Group) Bytes(index uint64, offset, size int) ([]byte, error) {
 	g.mu.Lock()
 	s, err := g.index.at(index)
@@ -58,8 +60,8 @@ func (g *Group) Bytes(index uint64, offset, size int) ([]byte, error) {
 	return data[offset-from : offset-from+size : offset-from+size], nil
 }
 
-// readPiece reads the chunks of an entry's data that size bytes at offset, and ahead bytes more, lie in, checked, and answers
-// where they begin in it.
+// readPiece reads the chunks of an entry's data that size bytes at offset, and ahead bytes more,
+// lie in, checked, and answers where they begin in it.
 func (g *Group) readPiece(index uint64, s slot, offset, size, ahead int) (data []byte, from int, err error) {
 	from = offset / chunkBytes * chunkBytes
 	to := min((offset+size+ahead+chunkBytes-1)/chunkBytes*chunkBytes, s.bytes())
@@ -111,8 +113,8 @@ func (g *Group) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	return out, nil
 }
 
-// choose answers as many of the entries from lo on as maxSize allows, at least one. The first len(old) of them are not in
-// memory: they are nil in out and their slots in old. g.mu is held.
+// choose answers as many of the entries from lo on as maxSize allows, at least one. The first
+// len(old) of them are not in memory: they are nil in out and their slots in old. g.mu is held.
 func (g *Group) choose(lo, hi, maxSize uint64) (out []*raftpb.Entry, old []slot) {
 	total := uint64(0)
 	for i := lo; i < hi; i++ {
@@ -153,12 +155,14 @@ func (g *Group) readEntries(lo uint64, slots []slot, out []*raftpb.Entry) error 
 	return nil
 }
 
-// span counts how many of the slots, from the first on, lie so close together that one read should fetch them.
+// span counts how many of the slots, from the first on, lie so close together that one read should
+// fetch them.
 func span(slots []slot) int {
 	first := slots[0]
 	end := int64(first.offset) + int64(first.bytes())
 	for i, s := range slots[1:] {
-		from, to := int64(s.offset), int64(s.offset)+int64(s.bytes())
+		from := int64(s.offset)
+		to := int64(s.offset) + int64(s.bytes())
 		if s.segment != first.segment || from < end || from > end+readSpanGap || to-int64(first.offset) > readSpanBytes {
 			return i + 1
 		}

@@ -30,8 +30,8 @@ func list(fs vfs.FS, dir string) (listing, error) {
 	return out, nil
 }
 
-// recover reads the folder's segments and answers a writer that goes on after them, in a new one: what an earlier
-// process has written to is not written to again.
+// recover reads the folder's segments and answers a writer that goes on after them, in a new one:
+// what an earlier process has written to is not written to again.
 func (l *Log) recover() (*writer, error) {
 	found, err := list(l.o.FS, l.o.Dir)
 	if err != nil {
@@ -75,10 +75,14 @@ func (w *writer) follow(scanners []*scanner) error {
 			return err
 		}
 	}
-	if err := l.removeSegments(func(s *segment) bool { _, live := ends[s.id]; return !live }); err != nil {
+	if err := l.removeSegments(func(s *segment) bool {
+		_, live := ends[s.id]
+		return !live
+	}); err != nil {
 		return err // a crash may have kept an earlier process from dropping them
 	}
-	w.next, w.number = newest.header.id+1, tail.number
+	w.next = newest.header.id + 1
+	w.number = tail.number
 	if err := w.renew(newest, tail); err != nil {
 		return err
 	}
@@ -88,8 +92,8 @@ func (w *writer) follow(scanners []*scanner) error {
 	return l.settleGroups()
 }
 
-// removeSpares removes the spare files of an earlier process. It may have failed to write in one, and some file systems
-// write nothing there any more though they say so.
+// removeSpares removes the spare files of an earlier process. It may have failed to write in one,
+// and some file systems write nothing there any more though they say so.
 func (l *Log) removeSpares(numbers []uint64) error {
 	for _, n := range numbers {
 		l.spareNext = n
@@ -113,7 +117,8 @@ func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
 	return out, nil
 }
 
-// live answers the segments that the newest one's header names, that one itself last, and where they were sealed. The others were dropped.
+// live answers the segments that the newest one's header names, that one itself last, and where
+// they were sealed. The others were dropped.
 func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
 	if len(scanners) == 0 {
 		return nil, nil
@@ -132,7 +137,8 @@ func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
 	return out, ends
 }
 
-// skim has the scanners of sealed segments pass over data, but for those in the last bytes of the log.
+// skim has the scanners of sealed segments pass over data, but for those in the last bytes of the
+// log.
 func skim(scanners []*scanner, ends map[uint64]seal, bytes int64) {
 	for _, s := range slices.Backward(scanners) {
 		end, sealed := ends[s.header.id]
@@ -160,14 +166,19 @@ func (l *Log) replaySegment(seg *segment, s *scanner, end seal) error {
 	for _, state := range s.header.groups {
 		l.Group(state.group).replayState(state)
 	}
-	if err := walk(s, end, true, func(r record) error { l.replay(seg, r); return nil }); err != nil {
+	if err := walk(s, end, true, func(r record) error {
+		l.replay(seg, r)
+		return nil
+	}); err != nil {
 		return err
 	}
-	seg.end, seg.chain = s.offset, s.chain
+	seg.end = s.offset
+	seg.chain = s.chain
 	return nil
 }
 
-// walk visits a segment's records up to its end. Damage to what was synced is a DamageError; a torn tail is not an error: the scanner stands at it.
+// walk visits a segment's records up to its end. Damage to what was synced is a DamageError; a torn
+// tail is not an error: the scanner stands at it.
 func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 	for !sealed || s.offset < end.end {
 		r, err := s.next()
@@ -190,14 +201,19 @@ func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 	return nil
 }
 
-// endOrDamage decides what the first bytes that are no record mean, in a segment that was not sealed.
+// endOrDamage decides what the first bytes that are no record mean, in a segment that was not
+// sealed.
 func (s *scanner) endOrDamage(reason string) error {
 	at, err := s.vouched()
 	if err != nil {
 		return err
 	}
 	if at != 0 {
-		return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf("%s, although a later write at %d shows that it was synced", reason, at)}
+		return &DamageError{
+			File:   s.path,
+			Offset: s.offset,
+			Reason: fmt.Sprintf("%s, although a later write at %d shows that it was synced", reason, at),
+		}
 	}
 	return nil
 }
@@ -212,7 +228,9 @@ func (l *Log) replay(seg *segment, r record) {
 	switch r.kind {
 	case KindEntry:
 		s := makeSlot(r.term, raftpb.EntryType(r.entryType), int(r.size))
-		s.segment, s.offset, s.crc = uint32(seg.id), uint32(r.offset), r.dataCRC
+		s.segment = uint32(seg.id)
+		s.offset = uint32(r.offset)
+		s.crc = r.dataCRC
 		seg.note(r.group, r.index)
 		if r.index > g.index.truncated.index {
 			g.index.put(r.index, s)
@@ -229,8 +247,9 @@ func (l *Log) replay(seg *segment, r record) {
 	}
 }
 
-// replayState takes a group's state in a segment's header: what was written before it. Entries in segments since dropped are missing here;
-// they must prove to be truncated, which settleGroups checks.
+// replayState takes a group's state in a segment's header: what was written before it. Entries in
+// segments since dropped are missing here; they must prove to be truncated, which settleGroups
+// checks.
 func (g *Group) replayState(s groupState) {
 	if s.term != 0 || s.vote != 0 || s.commit != 0 {
 		g.hard = makeHardState(s.term, s.vote, s.commit)
@@ -238,7 +257,8 @@ func (g *Group) replayState(s groupState) {
 	g.index.truncate(s.truncated)
 	g.trim()
 	if g.index.last() != s.last.index { // what is known is stale: its override, or its continuation, was dropped
-		g.index.slots, g.index.base = nil, s.last.index+1
+		g.index.slots = nil
+		g.index.base = s.last.index + 1
 	}
 }
 

@@ -2,13 +2,14 @@ package log
 
 import "fmt"
 
-// A process that ends without Close leaves a tail in the newest segment: what follows the last sync that a barrier
-// tells of. It may have been synced and acknowledged. Or a sync of it may have failed: then it can still be read, since
-// the kernel keeps the pages, but neither a second sync nor a write to the same place need bring it to the disk. So the
-// next process writes it again, into a file of its own, and trusts the old one only up to the tail.
+// A process that ends without Close leaves a tail in the newest segment: what follows the last sync
+// that a barrier tells of. It may have been synced and acknowledged. Or a sync of it may have
+// failed: then it can still be read, since the kernel keeps the pages, but neither a second sync
+// nor a write to the same place need bring it to the disk. So the next process writes it again,
+// into a file of its own, and trusts the old one only up to the tail.
 
-// truncationRoom is allocated behind the tail: on a disk that is full when the log is opened, truncations are written
-// there.
+// truncationRoom is allocated behind the tail: on a disk that is full when the log is opened,
+// truncations are written there.
 const truncationRoom = 64 << 10
 
 // tail is where a segment that was not sealed has one.
@@ -18,23 +19,26 @@ type tail struct {
 	number uint64 // of its last write
 }
 
-// findTail reads a segment to the first bytes that are no record, and goes back to its beginning. Errors: a
-// DamageError.
+// findTail reads a segment to the first bytes that are no record, and goes back to its beginning.
+// Errors: a DamageError.
 func (s *scanner) findTail() (tail, error) {
 	t := tail{seal: seal{id: s.header.id, end: s.offset, chain: s.chain}}
 	err := walk(s, seal{}, false, func(r record) error {
 		if r.kind == KindBarrier && r.barrier.durable == r.barrier.offset {
-			t.seal.end, t.chain = r.barrier.offset, r.barrier.chain
+			t.seal.end = r.barrier.offset
+			t.chain = r.barrier.chain
 		}
 		return nil
 	})
-	t.end, t.number = s.offset, s.barrier.index
-	s.offset, s.chain = s.header.bytes, s.header.chain
+	t.end = s.offset
+	t.number = s.barrier.index
+	s.offset = s.header.bytes
+	s.chain = s.header.chain
 	return t, err
 }
 
-// renew begins the next segment with the tail of the one before, whose scanner stands there, and replays it. The new
-// segment has its name once that is on disk: until then the old one holds it.
+// renew begins the next segment with the tail of the one before, whose scanner stands there, and
+// replays it. The new segment has its name once that is on disk: until then the old one holds it.
 func (w *writer) renew(s *scanner, t tail) error {
 	for _, g := range w.log.allGroups() {
 		g.written = g.replayed()

@@ -20,7 +20,8 @@ type badRecord struct{ reason string }
 
 func (e *badRecord) Error() string { return e.reason }
 
-// scanner reads a segment's records in order, each checked. Its memory is bounded whatever the file says.
+// scanner reads a segment's records in order, each checked. Its memory is bounded whatever the file
+// says.
 type scanner struct {
 	file   vfs.File
 	path   string
@@ -43,7 +44,8 @@ type record struct {
 	vote    uint64
 }
 
-// openScanner opens a segment's file and reads its header. A header that is not right is damage: it was on disk before the file had its name.
+// openScanner opens a segment's file and reads its header. A header that is not right is damage: it
+// was on disk before the file had its name.
 func openScanner(fs vfs.FS, path string, id uint64) (*scanner, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -85,7 +87,8 @@ func (s *scanner) readHeader(id uint64) error {
 	if s.header.id != id {
 		return damage(fmt.Sprintf("its header belongs to segment %d", s.header.id))
 	}
-	s.offset, s.chain = s.header.bytes, s.header.chain
+	s.offset = s.header.bytes
+	s.chain = s.header.chain
 	return nil
 }
 
@@ -99,7 +102,8 @@ func (s *scanner) read(b []byte, offset int64) error {
 	return nil
 }
 
-// next reads the next record and steps over it. At bytes that are no record it answers a *badRecord and stays.
+// next reads the next record and steps over it. At bytes that are no record it answers a *badRecord
+// and stays.
 func (s *scanner) next() (record, error) {
 	if s.limit-s.offset < recordHeaderBytes {
 		return record{}, &badRecord{"the file ends"}
@@ -128,7 +132,8 @@ func (s *scanner) next() (record, error) {
 	if r.kind == KindBarrier {
 		s.barrier = r
 	}
-	s.offset, s.chain = r.offset+int64(payloadBytes(int(h.size))), h.chain
+	s.offset = r.offset + int64(payloadBytes(int(h.size)))
+	s.chain = h.chain
 	return r, nil
 }
 
@@ -186,7 +191,8 @@ func (s *scanner) chunkSums(r *record) func() (uint32, error) {
 	}
 }
 
-// impossible answers a record that is whole, its checksums right, but that cannot be: no crash makes one.
+// impossible answers a record that is whole, its checksums right, but that cannot be: no crash
+// makes one.
 func (s *scanner) impossible(format string, args ...any) error {
 	return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf(format, args...)}
 }
@@ -230,8 +236,8 @@ func (s *scanner) checkShape(r *record) error {
 	return nil
 }
 
-// vouched looks, after the scanner's offset, for a barrier that says the segment was synced beyond it: then the bytes there are damaged, not
-// torn. It answers that barrier's offset, or 0.
+// vouched looks, after the scanner's offset, for a barrier that says the segment was synced beyond
+// it: then the bytes there are damaged, not torn. It answers that barrier's offset, or 0.
 func (s *scanner) vouched() (int64, error) {
 	const overlap = barrierBytes - recordAlign
 	for at := s.offset; s.limit-at >= barrierBytes; at += int64(len(s.buf) - overlap) {
@@ -251,7 +257,8 @@ func (s *scanner) vouched() (int64, error) {
 	return 0, nil
 }
 
-// vouches says whether b, at an offset, is a barrier of this segment that names a durable offset beyond the scanner's.
+// vouches says whether b, at an offset, is a barrier of this segment that names a durable offset
+// beyond the scanner's.
 func (s *scanner) vouches(b []byte, at int64) bool {
 	if Kind(b[16]) != KindBarrier || binary.LittleEndian.Uint32(b[12:]) != s.header.generation() {
 		return false

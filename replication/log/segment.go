@@ -44,7 +44,8 @@ func (s *segment) note(group, index uint64) {
 	if !ok {
 		r = GroupRange{Group: group, First: index, Last: index}
 	}
-	r.First, r.Last = min(r.First, index), max(r.Last, index)
+	r.First = min(r.First, index)
+	r.Last = max(r.Last, index)
 	s.ranges[group] = r
 }
 
@@ -130,7 +131,8 @@ func (l *Log) giveBack(s spare) {
 	l.spares = append(l.spares, s)
 }
 
-// makeSpare makes a spare file. Whatever goes wrong, a sync too, costs nothing but that file. l.sparesMu is held.
+// makeSpare makes a spare file. Whatever goes wrong, a sync too, costs nothing but that file.
+// l.sparesMu is held.
 func (l *Log) makeSpare(size int64) (spare, error) {
 	l.spareNext++
 	name := l.sparePath(l.spareNext)
@@ -153,7 +155,8 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 	return spare{}, fmt.Errorf("log: creating %s: %w", name, err)
 }
 
-// reserve allocates a file's space, so that writes into it cannot fail for want of room and an fdatasync has no new size to record.
+// reserve allocates a file's space, so that writes into it cannot fail for want of room and an
+// fdatasync has no new size to record.
 func reserve(f vfs.File, size int64) error {
 	err := f.Preallocate(0, size)
 	for errors.Is(err, unix.EINTR) { // a signal came, as the Go runtime sends itself many
@@ -175,8 +178,9 @@ func reserve(f vfs.File, size int64) error {
 	return nil
 }
 
-// Drop removes a sealed segment that no group and no pin needs (ErrNeeded otherwise), first making sure that the
-// truncation points that allow it are on disk. It blocks for as long as an fsync takes.
+// Drop removes a sealed segment that no group and no pin needs (ErrNeeded otherwise), first making
+// sure that the truncation points that allow it are on disk. It blocks for as long as an fsync
+// takes.
 func (l *Log) Drop(id uint64) error {
 	l.dropMu.Lock()
 	defer l.dropMu.Unlock()
@@ -200,9 +204,11 @@ func (l *Log) Drop(id uint64) error {
 	return err
 }
 
-// settle is nil once no group needs an entry of a segment, and the truncations and overrides that say so are on disk.
+// settle is nil once no group needs an entry of a segment, and the truncations and overrides that
+// say so are on disk.
 func (l *Log) settle(s SegmentInfo) error {
-	points, durable := make([]uint64, len(s.Groups)), true
+	points := make([]uint64, len(s.Groups))
+	durable := true
 	for i, r := range s.Groups {
 		g := l.Group(r.Group)
 		var needed bool
@@ -225,8 +231,8 @@ func (l *Log) settle(s SegmentInfo) error {
 	return nil
 }
 
-// remove takes s out of the log; its file becomes a spare one or goes. Where the disk has no room even for that,
-// nothing has changed.
+// remove takes s out of the log; its file becomes a spare one or goes. Where the disk has no room
+// even for that, nothing has changed.
 func (l *Log) remove(s *segment) error {
 	gone, err := l.takeOut(s)
 	if gone != nil {
@@ -235,7 +241,8 @@ func (l *Log) remove(s *segment) error {
 	return err
 }
 
-// takeOut is remove but for closing a file that is gone: that takes milliseconds, in which the writer may want a spare one.
+// takeOut is remove but for closing a file that is gone: that takes milliseconds, in which the
+// writer may want a spare one.
 func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
@@ -249,7 +256,8 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("log: removing segment %d: %w", s.id, err)
 	}
-	// The name must be gone for good before the file is overwritten, or a crash brings back a segment with another's header.
+	// The name must be gone for good before the file is overwritten, or a crash brings back a segment
+	// with another's header.
 	if err := l.syncDir(); err != nil {
 		return nil, err
 	}
@@ -269,8 +277,9 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	return gone, nil
 }
 
-// fitSpares is told once a second how many bytes were written. A busy log gets its segments back several at once, and would
-// remove files only to make new ones a moment later. So it keeps a second's worth more, and lets go of those one by one.
+// fitSpares is told once a second how many bytes were written. A busy log gets its segments back
+// several at once, and would remove files only to make new ones a moment later. So it keeps a
+// second's worth more, and lets go of those one by one.
 func (l *Log) fitSpares(written int64) {
 	l.sparesMu.Lock()
 	l.surplus = max(l.surplus-1, int(min((written+l.o.SegmentBytes*3/4)/l.o.SegmentBytes, surplusMax)))

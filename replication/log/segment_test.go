@@ -204,8 +204,8 @@ func TestABusyLogKeepsMoreSparesAndAQuietOneLetsThemGo(t *testing.T) {
 	})
 }
 
-// What an earlier process has written, closed in good order or not, is behind nothing that this one writes: a torn write
-// there could bring it back.
+// What an earlier process has written, closed in good order or not, is behind nothing that this one
+// writes: a torn write there could bring it back.
 func TestAProcessWritesOnlyIntoFilesThatItHasMade(t *testing.T) {
 	mem := vfs.NewMem()
 	fill := func(l *Log, from uint64) {
@@ -221,7 +221,9 @@ func TestAProcessWritesOnlyIntoFilesThatItHasMade(t *testing.T) {
 	mustClose(t, l)
 
 	var mu sync.Mutex
-	made, foreign, writes := map[string]bool{}, map[string]bool{}, 0
+	made := map[string]bool{}
+	foreign := map[string]bool{}
+	writes := 0
 	o := testOptions(t, errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
 		mu.Lock()
 		defer mu.Unlock()
@@ -552,7 +554,8 @@ func TestWhatIsReadInOrderIsReadAheadAndNothingElseIs(t *testing.T) {
 			c.do(50 + i)
 		}
 		if fs.reads < 50 || fs.reads > 50*c.reads || fs.bytes > 50*c.bytes {
-			t.Errorf("%s: %d reads and %d bytes, at most %d and %d are due, and 50 reads at least", c.name, fs.reads, fs.bytes, 50*c.reads, 50*c.bytes)
+			t.Errorf("%s: %d reads and %d bytes, at most %d and %d are due, and 50 reads at least",
+				c.name, fs.reads, fs.bytes, 50*c.reads, 50*c.bytes)
 		}
 	}
 }

@@ -17,13 +17,14 @@ func TestAWriteThatIsCutShortOrInterruptedGoesOnWhereItWas(t *testing.T) {
 	const want = "..one and another"
 	for limit := 1; limit <= len(want); limit++ {
 		file, calls := bytes.Repeat([]byte("."), len(want)), 0
-		err := writeAll([][]byte{[]byte("one"), nil, []byte(" and "), []byte("another"), nil}, 2, func(pieces [][]byte, offset int64) (int, error) {
-			if calls++; calls%2 == 0 {
-				return -1, unix.EINTR
-			}
-			b := slices.Concat(pieces...)
-			return copy(file[offset:], b[:min(len(b), limit)]), nil
-		})
+		err := writeAll([][]byte{[]byte("one"), nil, []byte(" and "), []byte("another"), nil},
+			2, func(pieces [][]byte, offset int64) (int, error) {
+				if calls++; calls%2 == 0 {
+					return -1, unix.EINTR
+				}
+				b := slices.Concat(pieces...)
+				return copy(file[offset:], b[:min(len(b), limit)]), nil
+			})
 		if err != nil || string(file) != want {
 			t.Errorf("%d bytes a call: %q, %v", limit, file, err)
 		}

@@ -5,8 +5,9 @@ const (
 	verifiedBytes = 8 << 20
 )
 
-// verifiedCache keeps the last pieces of entries read from disk and checked, so that who reads messages in order reads each chunk
-// once, and so do dozens of readers at different places. Its owner locks it.
+// verifiedCache keeps the last pieces of entries read from disk and checked, so that who reads
+// messages in order reads each chunk once, and so do dozens of readers at different places. Its
+// owner locks it.
 type verifiedCache struct {
 	pieces []verifiedPiece // a ring, once it has verifiedMax
 	newest int
@@ -31,7 +32,8 @@ func (c *verifiedCache) get(index uint64, offset, size int) []byte {
 	return nil
 }
 
-// leadsTo says whether what comes before an offset has been read: who asks for that now reads in order.
+// leadsTo says whether what comes before an offset has been read: who asks for that now reads in
+// order.
 func (c *verifiedCache) leadsTo(index uint64, offset int) bool {
 	return offset > 0 && c.get(index, offset-1, 1) != nil
 }

@@ -173,7 +173,8 @@ func (w *writer) encode(o *op) error {
 		if err := w.position(KindSnapshot, o.group, o.snapshot); err != nil {
 			return err
 		}
-		o.group.written.truncated, o.group.written.last = o.snapshot, o.snapshot
+		o.group.written.truncated = o.snapshot
+		o.group.written.last = o.snapshot
 		o.snapshot = position{}
 	}
 	if o.truncate.index != 0 {
@@ -345,7 +346,9 @@ func (w *writer) begin(s spare) error {
 	w.next++
 	w.current = &segment{id: h.id, header: h, ranges: map[uint64]GroupRange{}, end: h.bytes, size: s.size,
 		own: s.size == w.log.o.SegmentBytes, file: s.file}
-	w.offset, w.durable, w.chain = h.bytes, h.bytes, h.chain
+	w.offset = h.bytes
+	w.durable = h.bytes
+	w.chain = h.chain
 	return nil
 }
 
@@ -403,7 +406,9 @@ func (w *writer) publish() {
 	}
 	w.log.segmentsMu.Unlock()
 	for from := 0; from < len(w.marks); {
-		g, bytes, to := w.marks[from].group, int64(0), from
+		g := w.marks[from].group
+		bytes := int64(0)
+		to := from
 		for ; to < len(w.marks) && w.marks[to].group == g; to++ {
 			bytes += int64(w.marks[to].slot.bytes())
 		}

@@ -39,8 +39,8 @@ func (s *Sim) check() error {
 	return nil
 }
 
-// checkRegistration: of a registration that was lost a first part may be applied, of one in force everything must be;
-// both in order.
+// checkRegistration: of a registration that was lost a first part may be applied, of one in force
+// everything must be; both in order.
 func checkRegistration(r *registration, whole bool, place map[uint64]int) error {
 	last, ended := -1, false
 	for i, v := range r.values {

@@ -53,7 +53,8 @@ func hashEntry(index, term uint64, data []byte) uint64 {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Replay encodes an entry of a standby: one of the source's at position, to be applied if that is the next.
+// Replay encodes an entry of a standby: one of the source's at position, to be applied if that is
+// the next.
 func Replay(position uint64, inner []byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{replayMark}, position), inner...)
 }
@@ -61,7 +62,8 @@ func Replay(position uint64, inner []byte) []byte {
 // replayMark begins a replay; no stamp does.
 const replayMark = 0xff
 
-// Attach encodes the command that makes the machine a standby whose source is at position; Promote ends that.
+// Attach encodes the command that makes the machine a standby whose source is at position; Promote
+// ends that.
 func Attach(position uint64) []byte { return appendVarints([]byte{cmdAttach}, position) }
 
 // Promote encodes the command that makes a standby an ordinary machine.
@@ -73,7 +75,8 @@ func Value(v uint64) []byte { return appendVarints([]byte{cmdValue}, v) }
 // Settle encodes the command after which nothing applied before it is live.
 func Settle() []byte { return SettleFrom(0) }
 
-// SettleFrom encodes a command that settles what is live in entries with at least so many bytes of it. A value has 8.
+// SettleFrom encodes a command that settles what is live in entries with at least so many bytes of
+// it. A value has 8.
 func SettleFrom(bytes uint64) []byte { return binary.AppendUvarint([]byte{cmdSettle}, bytes) }
 
 // Bytes encodes a command of size bytes.
@@ -98,7 +101,8 @@ type decoder struct {
 func (d *decoder) uvarint() uint64 {
 	v, n := binary.Uvarint(d.b)
 	if n <= 0 {
-		d.err, d.b = errMalformed, nil
+		d.err = errMalformed
+		d.b = nil
 		return 0
 	}
 	d.b = d.b[n:]
@@ -107,7 +111,8 @@ func (d *decoder) uvarint() uint64 {
 
 func (d *decoder) take(n uint64) []byte {
 	if n > uint64(len(d.b)) {
-		d.err, d.b = errMalformed, nil
+		d.err = errMalformed
+		d.b = nil
 		return nil
 	}
 	v := d.b[:n]

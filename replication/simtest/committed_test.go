@@ -54,7 +54,8 @@ func (s *Sim) othersGoOn(t *testing.T, but uint64) {
 	}
 }
 
-// isAnsweredOnceHealed heals the cluster and waits until what was asked is answered; ask has looked at what with.
+// isAnsweredOnceHealed heals the cluster and waits until what was asked is answered; ask has looked
+// at what with.
 func (s *Sim) isAnsweredOnceHealed(t *testing.T, answered *bool) {
 	t.Helper()
 	s.heal()
@@ -116,8 +117,8 @@ func TestALeaderThatWasStoppedProvesNothingOfWhatItSleptThrough(t *testing.T) {
 	s.isAnsweredOnceHealed(t, &again)
 }
 
-// Words of a majority that were under way all the time, in a connection that stood still, answer what was asked before them, and
-// nothing that was asked since.
+// Words of a majority that were under way all the time, in a connection that stood still, answer
+// what was asked before them, and nothing that was asked since.
 func TestAMajoritysWordThatWasHeldUpAnswersNothingThatWasAskedLater(t *testing.T) {
 	s, old := quiet(t, 3)
 	first, second := false, false

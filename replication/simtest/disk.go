@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Disk is one group's log in memory. What was appended is visible at once and durable after Sync; a crash keeps what
-// is durable and, at will, some of the writes after it, in order.
+// Disk is one group's log in memory. What was appended is visible at once and durable after Sync; a
+// crash keeps what is durable and, at will, some of the writes after it, in order.
 type Disk struct {
 	seen, durable contents
 	waiting       []operation
@@ -44,7 +44,8 @@ func (c *contents) do(o operation) {
 	if o.truncate != 0 {
 		if o.truncate > c.index && o.truncate <= c.last() {
 			c.entries = slices.Clone(c.entries[o.truncate-c.index:])
-			c.index, c.term = o.truncate, o.term
+			c.index = o.truncate
+			c.term = o.term
 		}
 		return
 	}

@@ -5,7 +5,8 @@ import "testing"
 // electionTicks is an election's time in the simulation.
 const electionTicks = 15
 
-// served has the nodes but the one submit a value each tick, and answers how many of them one of those nodes has applied.
+// served has the nodes but the one submit a value each tick, and answers how many of them one of
+// those nodes has applied.
 func (s *Sim) served(but *simNode, ticks int) (applied int) {
 	other := s.nodes[but.id%3+1]
 	before := len(other.machine.Values())
@@ -57,7 +58,8 @@ func TestAFollowerWhoseDiskHangsDisturbsNobodyAndLetsItsClientsGo(t *testing.T) 
 	s.endsWell(t)
 }
 
-// TestWhereAllDisksHangNobodyGivesWay: no other node would do better, and once they answer everything goes on as it was.
+// TestWhereAllDisksHangNobodyGivesWay: no other node would do better, and once they answer
+// everything goes on as it was.
 func TestWhereAllDisksHangNobodyGivesWay(t *testing.T) {
 	s, leader := formed(t, 3)
 	term := leader.node.Group(0).Status().Term

@@ -16,8 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Machine is a state machine to test replication with: it remembers the values that it was given, by node, and what it
-// was told to keep on disk survives Crash. It satisfies replication.Machine.
+// Machine is a state machine to test replication with: it remembers the values that it was given,
+// by node, and what it was told to keep on disk survives Crash. It satisfies replication.Machine.
 type Machine struct {
 	mu      sync.Mutex
 	state   state
@@ -64,8 +64,10 @@ type standing struct {
 
 func (s *state) clone() state {
 	c := *s
-	c.Nodes, c.Live = maps.Clone(s.Nodes), maps.Clone(s.Live)
-	c.Values, c.Conf = slices.Clone(s.Values), slices.Clone(s.Conf)
+	c.Nodes = maps.Clone(s.Nodes)
+	c.Live = maps.Clone(s.Live)
+	c.Values = slices.Clone(s.Values)
+	c.Conf = slices.Clone(s.Conf)
 	return c
 }
 
@@ -92,7 +94,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) error {
 	if index != m.state.Index+1 {
 		return fmt.Errorf("entry %d applied after %d", index, m.state.Index)
 	}
-	m.state.Index, m.state.Term = index, term
+	m.state.Index = index
+	m.state.Term = term
 	m.state.Rolling += hashEntry(index, term, data)
 	if len(data) == 0 {
 		return nil
@@ -108,11 +111,14 @@ func (s *state) applyEntry(index uint64, data []byte, keep bool) error {
 	if len(data) < 9 {
 		return errMalformed
 	}
-	position, inner := binary.BigEndian.Uint64(data[1:]), data[9:]
+	position := binary.BigEndian.Uint64(data[1:])
+	inner := data[9:]
 	if !s.Standby || position != s.Position+1 {
 		return nil
 	}
-	s.Position, s.Standby = position, false // the inner entry is an ordinary one
+	// the inner entry is an ordinary one
+	s.Position = position
+	s.Standby = false
 	defer func() { s.Standby = true }()
 	if len(inner) == 0 {
 		return nil
@@ -128,7 +134,8 @@ func (s *state) mute(index uint64, commands []byte) error {
 		case cmdAttach:
 			d.uvarint()
 		case cmdPromote:
-			s.Standby, s.Since = false, index
+			s.Standby = false
+			s.Since = index
 			clear(s.Nodes)
 		default:
 			s.Own++
@@ -149,7 +156,9 @@ func (s *state) apply(index uint64, data []byte, keep bool) error {
 	}
 	d := decoder{b: data[8:]}
 	for len(d.b) > 0 && d.err == nil {
-		node, incarnation, seq := d.uvarint(), d.uvarint(), d.uvarint()
+		node := d.uvarint()
+		incarnation := d.uvarint()
+		seq := d.uvarint()
 		commands := d.take(d.uvarint())
 		if s.Standby {
 			if err := s.mute(index, commands); err != nil {
@@ -216,7 +225,8 @@ func (s *state) run(index uint64, commands []byte, keep bool) error {
 			}
 		case cmdAttach:
 			if at := d.uvarint(); s.Since == 0 { // as in core, whose command names the state that it is for
-				s.Standby, s.Position = true, at
+				s.Standby = true
+				s.Position = at
 			}
 		case cmdPromote:
 		}
@@ -224,7 +234,8 @@ func (s *state) run(index uint64, commands []byte, keep bool) error {
 	return d.err
 }
 
-// nodeUp registers a node, once per nonce: a word that comes late must not bring back what was marked down since.
+// nodeUp registers a node, once per nonce: a word that comes late must not bring back what was
+// marked down since.
 func (s *state) nodeUp(node, nonce uint64) {
 	n := s.Nodes[node]
 	if n.Nonce == nonce {
@@ -248,7 +259,9 @@ func (m *Machine) ApplyConf(index, term uint64, conf []byte) error {
 	if index > m.state.Index {
 		m.state.Rolling += hashEntry(index, term, nil)
 	}
-	m.state.Index, m.state.Term, m.state.Conf = index, term, slices.Clone(conf)
+	m.state.Index = index
+	m.state.Term = term
+	m.state.Conf = slices.Clone(conf)
 	m.disk = m.state.clone()
 	m.ConfWrites++
 	return nil
@@ -404,8 +417,8 @@ func (m *Machine) Count() uint64 {
 	return m.state.Count
 }
 
-// OutOfTurn counts batches that a machine had to ignore because others should have come first: replication must never
-// let one into the log.
+// OutOfTurn counts batches that a machine had to ignore because others should have come first:
+// replication must never let one into the log.
 func (m *Machine) OutOfTurn() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

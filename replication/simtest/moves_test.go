@@ -122,7 +122,9 @@ func (h *host) Vacate(index, term uint64) error {
 	if h.sim.met["replicas discarded"]++; h.open != nil {
 		h.sim.met["replicas discarded with clients"]++
 	}
-	h.state, h.staged, h.own = NewMachine().state, nil, nil
+	h.state = NewMachine().state
+	h.staged = nil
+	h.own = nil
 	h.state.Index, h.state.Term = index, term
 	h.Machine.disk = h.state.clone()
 	return nil
@@ -172,7 +174,9 @@ func newGrowth(seed uint64, memory bool, met map[string]int) *growth {
 			s.hosts[n.id] = h
 		}
 		h.disk.Immediate = true
-		o.Groups, o.Machines[dataGroup], logs[dataGroup] = []uint64{0, dataGroup}, h, h.disk
+		o.Groups = []uint64{0, dataGroup}
+		o.Machines[dataGroup] = h
+		logs[dataGroup] = h.disk
 		o.FS, o.Boot, o.Memory = h.fs, fmt.Sprint(h.boot), func(uint64) bool { return memory }
 		o.Dir, o.Observer = "/", h.observer()
 	}
@@ -220,7 +224,9 @@ func (h *host) crash(power bool) {
 	}
 	h.disk.Crash(keep)
 	h.Crash()
-	h.open, h.own, h.muted = nil, nil, false
+	h.open = nil
+	h.own = nil
+	h.muted = false
 }
 
 func (s *growth) running() (list []*host) {
@@ -388,7 +394,9 @@ func simulate(t *testing.T, memory bool, scenario func(*growth), events ...strin
 }
 
 func simulateSeeds(t *testing.T, seeds uint64, memory bool, scenario func(*growth), events ...string) {
-	from, to, met := uint64(1), seeds+1, map[string]int{}
+	from := uint64(1)
+	to := seeds + 1
+	met := map[string]int{}
 	if *seedFlag != 0 {
 		from, to, events = *seedFlag, *seedFlag+1, nil
 	}

@@ -18,7 +18,8 @@ import (
 
 var errCut = errors.New("the simulated network is cut")
 
-// link is one direction between two nodes on one connection: in order, or cut. What is on it when it is cut is lost.
+// link is one direction between two nodes on one connection: in order, or cut. What is on it when
+// it is cut is lost.
 type link struct {
 	from, to uint64
 	urgent   bool
@@ -107,7 +108,15 @@ func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body 
 	next, stop := iter.Pull(pieces(body))
 	defer stop()
 	w.sim.Snapshots++
-	r := &pieceReader{ctx: ctx, net: w.network, link: w.link(w.self, to, false), node: target, at: target.node, next: next, transfer: w.running}
+	r := &pieceReader{
+		ctx:      ctx,
+		net:      w.network,
+		link:     w.link(w.self, to, false),
+		node:     target,
+		at:       target.node,
+		next:     next,
+		transfer: w.running,
+	}
 	return target.node.ReceiveSnapshot(w.self, group, header, r)
 }
 
@@ -165,7 +174,10 @@ func (r *pieceReader) Read(p []byte) (int, error) {
 }
 
 // Close implements io.Closer.
-func (r *pieceReader) Close() error { r.transfer.freed = true; return nil }
+func (r *pieceReader) Close() error {
+	r.transfer.freed = true
+	return nil
+}
 
 // SetPeer makes the links to a peer.
 func (w wire) SetPeer(id uint64, _ string) {
@@ -182,9 +194,11 @@ func (n *network) advance() {
 	n.taken = 0
 	n.runTransfers()
 	for _, l := range slices.Clone(n.order) {
-		to, from := n.sim.nodes[l.to], n.sim.nodes[l.from]
+		to := n.sim.nodes[l.to]
+		from := n.sim.nodes[l.from]
 		if to == nil || from == nil || to.node == nil || from.node == nil || l.blocked {
-			l.up, l.queue = false, nil
+			l.up = false
+			l.queue = nil
 			continue
 		}
 		if !l.up {
@@ -208,4 +222,7 @@ func (n *network) advance() {
 }
 
 // cut breaks a link: what is on it is lost.
-func (l *link) cut() { l.up, l.queue = false, nil }
+func (l *link) cut() {
+	l.up = false
+	l.queue = nil
+}

@@ -143,7 +143,10 @@ func (n *simNode) start() {
 				n.open = &registration{node: n.id}
 				n.all = append(n.all, n.open)
 			},
-			Unregistered: func(uint64, string) { n.open = nil; s.Unregistered++ },
+			Unregistered: func(uint64, string) {
+				n.open = nil
+				s.Unregistered++
+			},
 		},
 	}
 	logs := map[uint64]replication.GroupLog{0: n.disk}
@@ -163,7 +166,11 @@ func (n *simNode) start() {
 // crash stops a node at once; of its unsynced writes some stay.
 func (n *simNode) crash() {
 	n.sim.Crashes++
-	n.node, n.open, n.stale, n.reader, n.full = nil, nil, nil, reader{}, false
+	n.node = nil
+	n.open = nil
+	n.stale = nil
+	n.reader = reader{}
+	n.full = false
 	n.hung = false
 	n.disk.Crash(n.sim.rng.IntN(n.disk.Unsynced() + 1))
 	n.machine.Crash()
@@ -228,7 +235,8 @@ func (n *simNode) look() {
 	n.sim.prints[index] = print{hash, n.id}
 }
 
-// ask asks a node what is committed. Whenever it answers, what anybody knew when it was asked is within that.
+// ask asks a node what is committed. Whenever it answers, what anybody knew when it was asked is
+// within that.
 func (n *simNode) ask(answer func()) {
 	s := n.sim
 	known, asked := s.known, s.now
@@ -236,7 +244,8 @@ func (n *simNode) ask(answer func()) {
 	n.node.Committed(0, func(index uint64) {
 		s.Proven++
 		if index < known {
-			s.fail("node %d, asked at %v, said at %v that nothing was committed beyond entry %d: entry %d was", n.id, asked, s.now, index, known)
+			s.fail("node %d, asked at %v, said at %v that nothing was committed beyond entry %d: entry %d was",
+				n.id, asked, s.now, index, known)
 		}
 		answer()
 	})
@@ -280,7 +289,8 @@ func (s *Sim) shuffled() []uint64 {
 	return ids
 }
 
-// Run lets the cluster live through ticks of trouble, then heals it and checks. The error says what is wrong.
+// Run lets the cluster live through ticks of trouble, then heals it and checks. The error says what
+// is wrong.
 func (s *Sim) Run(ticks int) error {
 	s.settle(300)
 	for range ticks {
@@ -383,7 +393,8 @@ func (n *simNode) hang(hung bool) {
 	n.hung = hung
 }
 
-// changeMembers takes the next step in the life of a fourth member: it is made, added, promoted and removed.
+// changeMembers takes the next step in the life of a fourth member: it is made, added, promoted and
+// removed.
 func (s *Sim) changeMembers() {
 	c := &s.change
 	if c.id == 0 {
@@ -396,11 +407,12 @@ func (s *Sim) changeMembers() {
 			continue
 		}
 		stage := c.stage
-		n.node.Change(0, []replication.Verb{replication.Add, replication.Promote, replication.Remove}[stage], c.id, "somewhere", func(err error) {
-			if err == nil && s.change.stage == stage {
-				s.changed()
-			}
-		})
+		n.node.Change(0, []replication.Verb{replication.Add, replication.Promote, replication.Remove}[stage],
+			c.id, "somewhere", func(err error) {
+				if err == nil && s.change.stage == stage {
+					s.changed()
+				}
+			})
 		return
 	}
 }
@@ -431,13 +443,15 @@ func (s *Sim) partition(id uint64) {
 }
 
 func (s *Sim) heal() {
-	s.net.slow, s.net.pace = 2, paceMax
+	s.net.slow = 2
+	s.net.pace = paceMax
 	for _, l := range s.net.order {
 		l.blocked = false
 	}
 	for _, id := range s.ids {
 		n := s.nodes[id]
-		n.speed, n.busy = 10, false
+		n.speed = 10
+		n.busy = false
 		n.fill(false)
 		n.hang(false)
 		if n.node == nil {
@@ -447,7 +461,8 @@ func (s *Sim) heal() {
 	s.healing = true
 }
 
-// settle lets time pass until all nodes are registered and have applied the same, with nothing under way.
+// settle lets time pass until all nodes are registered and have applied the same, with nothing
+// under way.
 func (s *Sim) settle(ticks int) {
 	for range ticks {
 		if s.healing && s.change.id != 0 { // a node that is to be a member, or no more, never settles
@@ -491,7 +506,8 @@ func (s *Sim) describe() string {
 			continue
 		}
 		st := n.node.Group(0).Status()
-		out += fmt.Sprintf("[node %d: %s of leader %d term %d, applied %d of %d, registered %v] ", id, st.Role, st.Leader, st.Term, i, last, n.open != nil)
+		out += fmt.Sprintf("[node %d: %s of leader %d term %d, applied %d of %d, registered %v] ",
+			id, st.Role, st.Leader, st.Term, i, last, n.open != nil)
 	}
 	return out
 }

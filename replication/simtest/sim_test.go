@@ -14,8 +14,8 @@ var (
 	runsFlag = flag.Uint64("runs", 40, "how many seeds to run")
 )
 
-// TestSimulatedClusterAppliesEverythingOnceAndInOrder is the whole of replication under crashes, partitions, broken
-// connections, slow nodes, leader transfers and snapshots.
+// TestSimulatedClusterAppliesEverythingOnceAndInOrder is the whole of replication under crashes,
+// partitions, broken connections, slow nodes, leader transfers and snapshots.
 func TestSimulatedClusterAppliesEverythingOnceAndInOrder(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
@@ -37,8 +37,10 @@ func TestSimulatedClusterAppliesEverythingOnceAndInOrder(t *testing.T) {
 		met.Asked, met.Proven = met.Asked+s.Asked, met.Proven+s.Proven
 	}
 	t.Logf("crashes %d, disks full %d, hung %d, cuts %d, partitions %d, snapshots %d, of them broken off %d, registrations lost %d, member changes %d, values %d, asked %d times, answered %d",
-		met.Crashes, met.Full, met.Hung, met.Cuts, met.Partitions, met.Snapshots, met.Broken, met.Unregistered, met.MemberChanges, met.Submitted, met.Asked, met.Proven)
-	if *seedFlag == 0 && (met.Crashes == 0 || met.Full == 0 || met.Hung == 0 || met.Partitions == 0 || met.Snapshots == 0 || met.Broken == 0 || met.Unregistered == 0 || met.MemberChanges < 3 ||
+		met.Crashes, met.Full, met.Hung, met.Cuts, met.Partitions, met.Snapshots, met.Broken,
+		met.Unregistered, met.MemberChanges, met.Submitted, met.Asked, met.Proven)
+	if *seedFlag == 0 && (met.Crashes == 0 || met.Full == 0 || met.Hung == 0 || met.Partitions == 0 ||
+		met.Snapshots == 0 || met.Broken == 0 || met.Unregistered == 0 || met.MemberChanges < 3 ||
 		met.Proven < met.Asked/3 || met.Proven == met.Asked) {
 		t.Error("the simulation did not meet with what it is for")
 	}
@@ -61,20 +63,25 @@ func runSeed(t *testing.T, seed uint64) (s *Sim) {
 	return s
 }
 
-// TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing is the same for a standby, which is promoted at the end.
+// TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing is the same for a standby, which is
+// promoted at the end.
 func TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
 		from, to = *seedFlag, *seedFlag+1
 	}
-	crashes, snapshots, entries := 0, 0, 0
+	crashes := 0
+	snapshots := 0
+	entries := 0
 	for seed := from; seed < to; seed++ {
 		cryptotest.SetGlobalRandom(t, seed)
 		s := NewStandby(seed, 3)
 		if err := s.RunStandby(200); err != nil {
 			t.Fatalf("%v\nreplay: go test ./replication/simtest -run SimulatedStandby -seed %d", err, seed)
 		}
-		crashes, snapshots, entries = crashes+s.Crashes, snapshots+s.Snapshots, entries+len(s.source.entries)
+		crashes += s.Crashes
+		snapshots += s.Snapshots
+		entries += len(s.source.entries)
 	}
 	t.Logf("crashes %d, snapshots %d, entries of the source %d", crashes, snapshots, entries)
 	if *seedFlag == 0 && (crashes == 0 || snapshots == 0) {
@@ -223,7 +230,8 @@ func TestCheckerFindsWhatItIsFor(t *testing.T) {
 	}
 }
 
-// TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn: it still leads afterwards, and must propose what it is handed.
+// TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn: it still leads afterwards, and must propose
+// what it is handed.
 func TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	s := NewStandby(1, 3)

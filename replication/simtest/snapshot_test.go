@@ -12,10 +12,12 @@ import (
 )
 
 const (
-	// lagBytes is what a log is kept for a slow follower (Sim's options), retentionLags how many times that for one
-	// that was sent a snapshot (replication.Options), entryBytes less than an entry with one value takes.
+	// lagBytes is what a log is kept for a slow follower (Sim's options), retentionLags how many times
+	// that for one that was sent a snapshot (replication.Options), entryBytes less than an entry with
+	// one value takes.
 	lagBytes, retentionLags, entryBytes = 2048, 8, 16
-	// loadBytes a tick are written by write; a stream of pace 1 takes pieceBytes in each of a tick's turnsTick, which is somewhat more.
+	// loadBytes a tick are written by write; a stream of pace 1 takes pieceBytes in each of a tick's
+	// turnsTick, which is somewhat more.
 	loadBytes = 300
 )
 
@@ -55,8 +57,8 @@ func (n *simNode) kept() (sum int) {
 	return sum
 }
 
-// sendSnapshot leaves a follower behind while so much is written, and lets it come back and get a snapshot. The follower begins to install
-// it and does not come to an end.
+// sendSnapshot leaves a follower behind while so much is written, and lets it come back and get a
+// snapshot. The follower begins to install it and does not come to an end.
 func (s *Sim) sendSnapshot(t *testing.T, leader, follower *simNode, bytes int) {
 	t.Helper()
 	s.cutOff(follower.id)
@@ -80,7 +82,8 @@ func (s *Sim) uncut() {
 	}
 }
 
-// gets says whether the follower has come by with so many snapshots sent to it, of which it has installed one.
+// gets says whether the follower has come by with so many snapshots sent to it, of which it has
+// installed one.
 func (s *Sim) gets(t *testing.T, follower *simNode, snapshots int) {
 	t.Helper()
 	s.settle(1500)
@@ -213,8 +216,11 @@ func TestSnapshotOfALeaderThatIsFollowedByAnotherIsNotInTheWay(t *testing.T) {
 // unread is a snapshot that nobody is to read.
 type unread struct{ t *testing.T }
 
-func (u unread) Read([]byte) (int, error) { u.t.Error("it is read"); return 0, io.EOF }
-func (unread) Close() error               { return nil }
+func (u unread) Read([]byte) (int, error) {
+	u.t.Error("it is read")
+	return 0, io.EOF
+}
+func (unread) Close() error { return nil }
 
 func TestSnapshotOfALeaderThatWasDeposedIsRefusedAtItsBeginning(t *testing.T) {
 	s, former := quiet(t, 3)

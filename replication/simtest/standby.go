@@ -16,7 +16,8 @@ const (
 	ownValues   = 1_000_000
 )
 
-// source is the log of another cluster, made up as time passes. Entry i of it has index attachAt+1+i.
+// source is the log of another cluster, made up as time passes. Entry i of it has index
+// attachAt+1+i.
 type source struct {
 	entries [][]byte // nil for raft's own
 	values  []uint64
@@ -51,10 +52,12 @@ func (n *simNode) read() {
 	s, r := n.sim.source, &n.reader
 	_, position, _ := n.machine.Standing()
 	if position != r.position || r.sent < position {
-		r.position, r.at = position, n.sim.ticks
+		r.position = position
+		r.at = n.sim.ticks
 		r.sent = max(r.sent, position)
 	} else if n.sim.ticks-r.at > readerPause {
-		r.at, r.sent = n.sim.ticks, position
+		r.at = n.sim.ticks
+		r.sent = position
 	}
 	from := r.sent + 1
 	if from > s.last() || from > position+3*readMax {
@@ -71,7 +74,8 @@ func (n *simNode) read() {
 	}
 }
 
-// live is what a node of a standby does beside raft: it attaches the group, reads, and tries what it must not.
+// live is what a node of a standby does beside raft: it attaches the group, reads, and tries what
+// it must not.
 func (n *simNode) live() {
 	g := n.node.Group(0)
 	standby, _, since := n.machine.Standing()
@@ -87,7 +91,8 @@ func (n *simNode) live() {
 	}
 	if since == 0 {
 		_ = g.Control(Codec().Tick())
-		if err := g.Submit(Value(7), 1); !errors.Is(err, replication.ErrUnregistered) && !(n.full && errors.Is(err, replication.ErrReadOnly)) {
+		if err := g.Submit(Value(7), 1); !errors.Is(err, replication.ErrUnregistered) &&
+			!(n.full && errors.Is(err, replication.ErrReadOnly)) {
 			n.sim.fail("a standby's node %d takes commands: %v", n.id, err)
 		}
 	}
@@ -96,13 +101,14 @@ func (n *simNode) live() {
 // NewStandby makes a cluster of n voters that is the standby of a made-up source.
 func NewStandby(seed uint64, n int) *Sim {
 	s := newSim(seed)
-	s.source, s.next = &source{stamp: 1_000_000}, ownValues
+	s.source = &source{stamp: 1_000_000}
+	s.next = ownValues
 	s.form(n)
 	return s
 }
 
-// RunStandby lets a standby live through ticks of trouble while its source grows, heals it, checks it, promotes it, and has it
-// serve.
+// RunStandby lets a standby live through ticks of trouble while its source grows, heals it, checks
+// it, promotes it, and has it serve.
 func (s *Sim) RunStandby(ticks int) error {
 	for range ticks {
 		if s.err != nil {
@@ -142,7 +148,8 @@ func (s *Sim) RunStandby(ticks int) error {
 	if m := s.nodes[s.ids[0]].machine; m.LeaderTerm() == 0 {
 		return errors.New("no leader took office after the promotion")
 	}
-	if got := s.nodes[s.ids[0]].machine.Values(); !slices.Equal(got[:len(s.source.values)], s.source.values) || len(got) == len(s.source.values) {
+	if got := s.nodes[s.ids[0]].machine.Values(); !slices.Equal(got[:len(s.source.values)], s.source.values) ||
+		len(got) == len(s.source.values) {
 		return fmt.Errorf("the promoted cluster has %d values behind its source's %d, or others before", len(got), len(s.source.values))
 	}
 	return nil

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// transfer is what a node does beside its groups: on a goroutine of its own, of which only one moves at a time, a step each.
+// transfer is what a node does beside its groups: on a goroutine of its own, of which only one
+// moves at a time, a step each.
 type transfer struct {
 	node  *simNode
 	at    *replication.Manual // the process whose errand it is

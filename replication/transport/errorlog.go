@@ -12,20 +12,23 @@ import (
 )
 
 const (
-	// tellEvery is how often the log tells of the same trouble with a peer while it lasts: connections are tried every second.
+	// tellEvery is how often the log tells of the same trouble with a peer while it lasts: connections
+	// are tried every second.
 	tellEvery = 30 * time.Second
 	// causesMax are told in that time, where causes take turns.
 	causesMax = 4
 	// soundAfter is how long a connection has to stand for the next trouble to be news.
 	soundAfter = silenceMax
-	// upWithin is how long a peer that is new to this node may take to listen: the nodes of a cluster are not started in one moment.
+	// upWithin is how long a peer that is new to this node may take to listen: the nodes of a cluster
+	// are not started in one moment.
 	upWithin = 5 * time.Second
-	// errorLogsMax bounds the peers whose incoming connections' troubles are told apart: who knocks says himself who he is.
+	// errorLogsMax bounds the peers whose incoming connections' troubles are told apart: who knocks
+	// says himself who he is.
 	errorLogsMax = 64
 )
 
-// errorLog decides what the log tells of failures with one peer: each cause when it is new, and then now and then. The zero
-// value is ready; any goroutine may use it.
+// errorLog decides what the log tells of failures with one peer: each cause when it is new, and
+// then now and then. The zero value is ready; any goroutine may use it.
 type errorLog struct {
 	begun time.Time // when the peer became known
 
@@ -49,8 +52,10 @@ func (x *errorLog) tell(err error, now time.Time) (unsaid int, say bool) {
 	if x.told == nil {
 		x.told = map[string]time.Time{}
 	}
-	x.told[c], x.last = now, true
-	unsaid, x.unsaid = x.unsaid, 0
+	x.told[c] = now
+	x.last = true
+	unsaid = x.unsaid
+	x.unsaid = 0
 	return unsaid, true
 }
 
@@ -84,7 +89,8 @@ func (x *errorLog) connected() bool {
 	return say
 }
 
-// over says that a connection that stood well has ended. What was told a moment ago, of the peer's other one, stays told.
+// over says that a connection that stood well has ended. What was told a moment ago, of the peer's
+// other one, stays told.
 func (x *errorLog) over(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -92,7 +98,8 @@ func (x *errorLog) over(now time.Time) {
 	x.unsaid = 0
 }
 
-// cause is an error's text without the numbers that differ each time: a network error's has this end's port in it.
+// cause is an error's text without the numbers that differ each time: a network error's has this
+// end's port in it.
 func cause(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {

@@ -15,7 +15,8 @@ import (
 func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
 	var x errorLog
 	start := time.Unix(1000, 0)
-	refused, reset := errors.New("refused"), &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4711}, Err: errors.New("reset")}
+	refused := errors.New("refused")
+	reset := &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4711}, Err: errors.New("reset")}
 	for _, c := range []struct {
 		at     time.Duration
 		err    error
@@ -26,7 +27,8 @@ func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
 		{time.Second, refused, false, 0},
 		{2 * time.Second, fmt.Errorf("no welcome: %w", reset), true, 1}, // another cause
 		{3 * time.Second, refused, false, 0},
-		{4 * time.Second, &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4712}, Err: errors.New("reset")}, false, 0}, // from another port
+		// from another port
+		{4 * time.Second, &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4712}, Err: errors.New("reset")}, false, 0},
 		{tellEvery - 1, refused, false, 0},
 		{tellEvery, refused, true, 3},
 		{tellEvery + 1, refused, false, 0},
@@ -147,8 +149,11 @@ func TestRefusedPeerIsToldOfOnceWhereItKnocks(t *testing.T) {
 
 func TestARefusalOfAnotherClusterIsAWarningOnlyIfItLasts(t *testing.T) {
 	var x errorLog
-	refusal, now := fmt.Errorf("%w: refused: %s", errPeerRefuses, otherCluster), time.Now()
-	got := []slog.Level{x.level(ErrRefused, now), x.level(refusal, now), x.level(refusal, now.Add(tellEvery)), x.level(refusal, now.Add(time.Hour))}
+	refusal := fmt.Errorf("%w: refused: %s", errPeerRefuses, otherCluster)
+	now := time.Now()
+	got := []slog.Level{
+		x.level(ErrRefused, now), x.level(refusal, now), x.level(refusal, now.Add(tellEvery)), x.level(refusal, now.Add(time.Hour)),
+	}
 	if want := []slog.Level{slog.LevelWarn, slog.LevelInfo, slog.LevelWarn, slog.LevelInfo}; !slices.Equal(got, want) {
 		t.Errorf("the levels are %v, want %v", got, want)
 	}

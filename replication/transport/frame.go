@@ -37,8 +37,8 @@ const (
 	kindsEnd
 )
 
-// Frame is one unit between nodes. Payload belongs to the transport from Send on. The receiver gets Rest as the end of
-// Payload.
+// Frame is one unit between nodes. Payload belongs to the transport from Send on. The receiver gets
+// Rest as the end of Payload.
 type Frame struct {
 	Kind    Kind
 	Group   uint64
@@ -63,7 +63,8 @@ const (
 	readFirst = 64 << 10
 	// readStep is how much memory a frame is given before the bytes to fill it have come.
 	readStep = 1 << 20
-	// prefixBytes: length of what follows (4), its CRC32C (4), kind (1), group (8); length and CRC cover the last two.
+	// prefixBytes: length of what follows (4), its CRC32C (4), kind (1), group (8); length and CRC
+	// cover the last two.
 	prefixBytes = 17
 	coveredHead = 9
 )
@@ -96,7 +97,8 @@ func writeFrame(w io.Writer, f Frame) error {
 	return err
 }
 
-// frameReader reads as much as has come into a buffer that it uses again, and hands frames out where they lie.
+// frameReader reads as much as has come into a buffer that it uses again, and hands frames out
+// where they lie.
 type frameReader struct {
 	r          io.Reader
 	limit      int
@@ -122,7 +124,8 @@ func (fr *frameReader) next() (Frame, error) {
 		return Frame{}, err
 	}
 	if fr.start += len(b); fr.start == fr.end {
-		fr.start, fr.end = 0, 0
+		fr.start = 0
+		fr.end = 0
 	}
 	if crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 		return Frame{}, ErrDamaged

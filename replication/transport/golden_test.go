@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 )
 
-// How every connection between nodes begins, and what goes before each payload, under the number in the hello.
+// How every connection between nodes begins, and what goes before each payload, under the number in
+// the hello.
 func TestAConnectionLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	fmt.Fprintf(&now, "%d magic %q\n", Version, magic)

@@ -9,10 +9,12 @@ import (
 	"time"
 )
 
-// magic begins every connection, so that a client that has come to the wrong port is told apart at once.
+// magic begins every connection, so that a client that has come to the wrong port is told apart at
+// once.
 const magic = "USPEER\r\n"
 
-// Version is the protocol's: of the hello, the frames and what the users of this package put into them. A peer of another one is refused.
+// Version is the protocol's: of the hello, the frames and what the users of this package put into
+// them. A peer of another one is refused.
 const Version = 1
 
 const (
@@ -80,21 +82,25 @@ func decodeHello(b []byte) (Hello, error) {
 		return Hello{}, fmt.Errorf("%w: malformed handshake", ErrRefused)
 	}
 	rest := b[19+w:]
-	h.Cluster, h.Address = string(rest[:n]), string(rest[n:])
+	h.Cluster = string(rest[:n])
+	h.Address = string(rest[n:])
 	return h, nil
 }
 
-// validate says why a hello is refused. Two that both know their cluster must agree on it; while one is forming it takes
-// the other's word. What members and data have to do with it is Admit's to say.
+// validate says why a hello is refused. Two that both know their cluster must agree on it; while
+// one is forming it takes the other's word. What members and data have to do with it is Admit's to
+// say.
 func (t *Transport) validate(h *Hello) error {
 	if h.To != t.opts.Self {
-		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses", ErrRefused, t.opts.Self, h.From, h.To)
+		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses",
+			ErrRefused, t.opts.Self, h.From, h.To)
 	}
 	if h.From == t.opts.Self || h.From == 0 {
 		return fmt.Errorf("%w: the peer has node id %d, as this node does: give each node a unique id", ErrRefused, h.From)
 	}
 	if own := t.opts.ClusterID(); own != "" && h.Cluster != "" && own != h.Cluster {
-		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s", ErrRefused, h.From, h.Cluster, own, otherCluster)
+		return fmt.Errorf("%w: node %d belongs to cluster %s, this node to cluster %s: %s",
+			ErrRefused, h.From, h.Cluster, own, otherCluster)
 	}
 	if err := t.opts.Admit(*h); err != nil {
 		if errors.Is(err, ErrUndecided) {

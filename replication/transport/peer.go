@@ -98,13 +98,16 @@ func (p *pipe) take(spare []Frame) []Frame {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	frames := p.queue
-	p.queue, p.bytes = spare[:0], 0
+	p.queue = spare[:0]
+	p.bytes = 0
 	return frames
 }
 
 func (p *pipe) set(up bool, via uint64) {
 	p.mu.Lock()
-	p.up, p.queue, p.bytes = up, nil, 0
+	p.up = up
+	p.queue = nil
+	p.bytes = 0
 	p.since = time.Now()
 	p.via = via
 	p.mu.Unlock()
@@ -164,7 +167,8 @@ func (p *pipe) log(err error) {
 		return
 	}
 	if unsaid, say := p.errorLog.tell(err, time.Now()); say {
-		p.t.opts.Logger.Log(p.t.ctx, p.errorLog.level(err, time.Now()), "no connection to a peer", "peer", p.to, "error", err, "failures_before", unsaid)
+		p.t.opts.Logger.Log(p.t.ctx, p.errorLog.level(err, time.Now()), "no connection to a peer",
+			"peer", p.to, "error", err, "failures_before", unsaid)
 	}
 }
 
@@ -178,8 +182,8 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 	return err
 }
 
-// serve sends what is queued until the connection fails. The peer's pongs are awaited: one that no longer reads, or a
-// line that swallows everything, ends the connection.
+// serve sends what is queued until the connection fails. The peer's pongs are awaited: one that no
+// longer reads, or a line that swallows everything, ends the connection.
 func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via uint64) error {
 	failed := make(chan error, 1)
 	go func() {
@@ -224,7 +228,8 @@ func readPongs(conn net.Conn, fr *frameReader) error {
 	}
 }
 
-// send writes everything that waits at each wake, in one vectored write. It answers nil when the reader has failed.
+// send writes everything that waits at each wake, in one vectored write. It answers nil when the
+// reader has failed.
 func (p *pipe) send(conn net.Conn, failed chan error) error {
 	ping := time.NewTicker(pingEvery)
 	defer ping.Stop()

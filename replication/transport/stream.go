@@ -11,14 +11,14 @@ import (
 
 const (
 	chunkBytes = 256 << 10
-	// stallMax is how long one chunk of a snapshot may take, either way; stageMax how long the receiver may take to
-	// bring the last of it to disk.
+	// stallMax is how long one chunk of a snapshot may take, either way; stageMax how long the
+	// receiver may take to bring the last of it to disk.
 	stallMax = 30 * time.Second
 	stageMax = 5 * time.Minute
 )
 
-// Stream sends a snapshot over a connection of its own: header, then what body writes. It answers nil once the receiver
-// says that it has it on disk.
+// Stream sends a snapshot over a connection of its own: header, then what body writes. It answers
+// nil once the receiver says that it has it on disk.
 func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
 	conn, fr, err := t.dial(ctx, to, t.Detour(to), roleStream)
 	if err != nil {

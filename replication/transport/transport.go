@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// Options configure a Transport. Functions are called from its goroutines and must not be nil but where it says so.
+// Options configure a Transport. Functions are called from its goroutines and must not be nil but
+// where it says so.
 type Options struct {
 	Self      uint64
 	Listen    string // "" listens nowhere
@@ -32,7 +33,8 @@ type Options struct {
 	Receive func(from uint64, f Frame) error
 	// Connected is told of each new bulk connection to a peer.
 	Connected func(peer uint64)
-	// HungUp is told when a peer has ended its urgent connection to this node, as a process that dies does; may be nil.
+	// HungUp is told when a peer has ended its urgent connection to this node, as a process that dies
+	// does; may be nil.
 	HungUp func(peer uint64)
 	// Snapshot receives a snapshot; nil means that it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error

@@ -165,19 +165,30 @@ func TestUrgentFramesPassBulkThatIsStuck(t *testing.T) {
 	})
 	a.send(t, Frame{Kind: Batch, Payload: make([]byte, 1<<20)})
 	a.send(t, Frame{Kind: Raft, Urgent: true})
-	eventually(t, "the urgent frame", func() bool { f := b.frames(); return len(f) == 1 && f[0].Kind == Raft })
+	eventually(t, "the urgent frame", func() bool {
+		f := b.frames()
+		return len(f) == 1 && f[0].Kind == Raft
+	})
 	close(release)
 }
 
 func TestConnectedIsToldAgainAfterABreak(t *testing.T) {
 	a, b := pair(t, nil)
-	eventually(t, "connected", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return a.connected == 1 })
+	eventually(t, "connected", func() bool {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.connected == 1
+	})
 	addr := b.Addr().String()
 	_ = b.Close()
 	b2 := newEnd(2)
 	b2.opts.Listen = addr
 	b2.start(t)
-	eventually(t, "connected again", func() bool { a.mu.Lock(); defer a.mu.Unlock(); return a.connected == 2 })
+	eventually(t, "connected again", func() bool {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		return a.connected == 2
+	})
 }
 
 func TestFullQueueDropsAndSaysSo(t *testing.T) {
@@ -375,7 +386,8 @@ func TestStreamThatNobodyReadsEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// endless is a snapshot that calls off its own stream when it has filled what lies between the two ends.
+// endless is a snapshot that calls off its own stream when it has filled what lies between the two
+// ends.
 type endless struct{ cancel func() }
 
 func (e endless) WriteTo(w io.Writer) (n int64, err error) {
@@ -419,7 +431,10 @@ func TestReceiverEndsAStreamFromAnotherGoroutine(t *testing.T) {
 // writes is a snapshot that a function writes.
 type writes func(io.Writer)
 
-func (f writes) WriteTo(w io.Writer) (int64, error) { f(w); return 0, nil }
+func (f writes) WriteTo(w io.Writer) (int64, error) {
+	f(w)
+	return 0, nil
+}
 
 // authority makes mutual TLS configurations.
 func authority(t *testing.T) func() *tls.Config {

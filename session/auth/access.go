@@ -37,8 +37,8 @@ type decision struct {
 	kind, name string
 }
 
-// Access is what one attachment of a user to a vhost may do. It remembers decisions for as long as the registry stays the
-// same. It belongs to one goroutine.
+// Access is what one attachment of a user to a vhost may do. It remembers decisions for as long as
+// the registry stays the same. It belongs to one goroutine.
 type Access struct {
 	registry    *Registry
 	source      *atomic.Pointer[snapshot] // the registry's, or that of an external user's Lease
@@ -57,8 +57,9 @@ type Access struct {
 	key       string // an external user's last routing key, kept to save an allocation
 }
 
-// Enter opens a vhost to a user; false if the user has no permissions there. isTopic says whether an exchange is a topic
-// exchange, or may be one for all that is known here; nil is for always. It is called on the Access's goroutine.
+// Enter opens a vhost to a user; false if the user has no permissions there. isTopic says whether
+// an exchange is a topic exchange, or may be one for all that is known here; nil is for always. It
+// is called on the Access's goroutine.
 func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool) (*Access, bool) {
 	if isTopic == nil {
 		isTopic = func(string) bool { return true }
@@ -90,7 +91,9 @@ func (a *Access) refresh() {
 		return
 	}
 	a.of, a.grant, a.decided = s, a.grantIn(s), map[decision]verdict{}
-	a.published, a.may, a.topic = nil, false, nil
+	a.published = nil
+	a.may = false
+	a.topic = nil
 }
 
 // May authorises an operation on a queue or exchange (kind); the default exchange's name is empty.
@@ -177,7 +180,8 @@ func (a *Access) aim(exchange []byte) {
 	a.refresh()
 	a.may = a.May(Write, Exchange, string(exchange)) == ""
 	a.published = append(make([]byte, 0, len(exchange)+1), exchange...)
-	a.name, a.topic = string(exchange), nil
+	a.name = string(exchange)
+	a.topic = nil
 	if a.grant != nil && len(exchange) > 0 {
 		a.topic = a.grant.topics[a.name]
 		if rights := a.grant.rights; rights != nil && !rights.AllowsEveryKey(Write, a.name) {

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// registry makes one with user u, who may configure c.*, write w.* and the default exchange, and read r.* in vhost /.
+// registry makes one with user u, who may configure c.*, write w.* and the default exchange, and
+// read r.* in vhost /.
 func registry(version uint64, edit ...func(*core.PermissionInfo)) *Registry {
 	r := NewRegistry()
 	update(r, version, edit...)
@@ -112,7 +113,8 @@ func TestAChangeOfTheRegistryCountsForTheNextDecision(t *testing.T) {
 func TestStandingFollowsUserAndVhost(t *testing.T) {
 	r := registry(1)
 	a := enter(t, r)
-	u, p := core.UserInfo{Name: "u", Created: 1}, core.PermissionInfo{User: "u", Vhost: "/", Read: ".*"}
+	u := core.UserInfo{Name: "u", Created: 1}
+	p := core.PermissionInfo{User: "u", Vhost: "/", Read: ".*"}
 	r.Update(2, []core.UserInfo{u}, nil, nil)
 	if a.Standing() != Outside || a.May(Read, Queue, "r") == "" {
 		t.Error("without a permission in the vhost it goes on")
@@ -181,7 +183,9 @@ func TestDecisionsAreBounded(t *testing.T) {
 
 func TestAPublishAllocatesNothing(t *testing.T) {
 	a := enter(t, registry(1))
-	w, wt, key := []byte("w"), []byte("wt"), []byte("u.k")
+	w := []byte("w")
+	wt := []byte("wt")
+	key := []byte("u.k")
 	for name, exchange := range map[string][]byte{"plain": w, "topic": wt} {
 		if n := testing.AllocsPerRun(100, func() { a.MayPublish(exchange, key) }); n != 0 {
 			t.Errorf("%s: %v allocations", name, n)

@@ -53,8 +53,8 @@ func (s Static) User(name string) (User, bool) {
 	return u, ok
 }
 
-// DefaultUsers is the set that a node starts with: one administrator. The name guest is LoopbackOnly, since everybody
-// knows its password.
+// DefaultUsers is the set that a node starts with: one administrator. The name guest is
+// LoopbackOnly, since everybody knows its password.
 func DefaultUsers(name, password string) Static {
 	return Static{name: {
 		Name:         name,
@@ -72,7 +72,8 @@ type Refusal struct {
 // Error says no more than a client may know.
 func (r *Refusal) Error() string { return "login was refused" }
 
-// Text is what the client is told, in RabbitMQ's words. mechanism is the SASL mechanism that it used.
+// Text is what the client is told, in RabbitMQ's words. mechanism is the SASL mechanism that it
+// used.
 func (r *Refusal) Text(mechanism string) string {
 	return fmt.Sprintf("Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)
 }
@@ -84,7 +85,8 @@ type Options struct {
 	Users Users
 	Now   func() time.Time // time.Now but for tests
 	Limit Limit
-	// Iterations is what a refusal costs where there is no slow hash to verify; that of HashSlowly if 0.
+	// Iterations is what a refusal costs where there is no slow hash to verify; that of HashSlowly if
+	// 0.
 	Iterations int
 }
 
@@ -106,8 +108,8 @@ func New(o Options) *Authenticator {
 	return &Authenticator{users: o.Users, limiter: newLimiter(o.Limit.withDefaults(), o.Now), verifier: newVerifier(o.Iterations)}
 }
 
-// Authenticate logs a user in by password. peer is the client's own address (from the PROXY header only where that is
-// trusted). The error is a *Refusal.
+// Authenticate logs a user in by password. peer is the client's own address (from the PROXY header
+// only where that is trusted). The error is a *Refusal.
 func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Identity, error) {
 	if len(user) > nameBytesMax {
 		return nil, refuse("user name of %d bytes, at most %d are allowed", len(user), nameBytesMax)
@@ -141,8 +143,8 @@ func tooMany(user string, from netip.Addr) error {
 	return refuse("user '%s' - too many failed attempts of this user or from %s", user, from)
 }
 
-// Certified logs in the user that a certificate names, which was checked: no password is asked for. peer is as for
-// Authenticate; the error is a *Refusal.
+// Certified logs in the user that a certificate names, which was checked: no password is asked for.
+// peer is as for Authenticate; the error is a *Refusal.
 func (a *Authenticator) Certified(user string, peer net.Addr) (*Identity, error) {
 	if len(user) > nameBytesMax {
 		return nil, refuse("user name of %d bytes in a certificate, at most %d are allowed", len(user), nameBytesMax)

@@ -68,7 +68,14 @@ func TestACertificatesUserNeedsNoPassword(t *testing.T) {
 
 func TestWrongCredentialsAreRefused(t *testing.T) {
 	a := auth.New(auth.Options{Iterations: 1, Users: users()})
-	for _, c := range [][2]string{{"app", "Secret"}, {"app", "secret "}, {"nobody", "secret"}, {"", "secret"}, {"nobody", "decoy"}, {"APP", "secret"}} {
+	for _, c := range [][2]string{
+		{"app", "Secret"},
+		{"app", "secret "},
+		{"nobody", "secret"},
+		{"", "secret"},
+		{"nobody", "decoy"},
+		{"APP", "secret"},
+	} {
 		id, err := a.Authenticate(c[0], c[1], tcp("127.0.0.1"))
 		if reason := refused(t, err); id != nil || reason != "user '"+c[0]+"' - invalid credentials" {
 			t.Errorf("%q: %+v, %s", c, id, reason)
@@ -88,14 +95,17 @@ func TestBlankPasswordIsAlwaysRefused(t *testing.T) {
 
 func TestGuestLogsInFromLoopbackPeersOnly(t *testing.T) {
 	a := auth.New(auth.Options{Iterations: 1, Users: users()})
-	for _, peer := range []net.Addr{tcp("127.0.0.1"), tcp("127.8.7.6"), tcp("::1"), tcp("::ffff:127.0.0.1"), text("127.0.0.1:5"), text("[::1]:5")} {
+	for _, peer := range []net.Addr{
+		tcp("127.0.0.1"), tcp("127.8.7.6"), tcp("::1"), tcp("::ffff:127.0.0.1"), text("127.0.0.1:5"), text("[::1]:5"),
+	} {
 		if _, err := a.Authenticate("guest", "guest", peer); err != nil {
 			t.Errorf("%s: %v", peer, refused(t, err))
 		}
 	}
 	for _, peer := range []net.Addr{
 		tcp("192.0.2.1"), tcp("10.0.0.1"), tcp("0.0.0.0"), tcp("::"), tcp("::ffff:192.0.2.1"), &net.TCPAddr{},
-		text("localhost:5"), text("127.0.0.1"), text("127.0.0.1.example.com:5"), text(""), &net.UnixAddr{Name: "/run/understudy", Net: "unix"}, nil,
+		text("localhost:5"), text("127.0.0.1"), text("127.0.0.1.example.com:5"), text(""),
+		&net.UnixAddr{Name: "/run/understudy", Net: "unix"}, nil,
 	} {
 		_, err := a.Authenticate("guest", "guest", peer)
 		if reason := refused(t, err); reason != "user 'guest' can only connect via localhost" {
@@ -110,7 +120,8 @@ func TestDefaultUserIsLoopbackOnlyIfGuest(t *testing.T) {
 		if !ok || u.LoopbackOnly != want || !reflect.DeepEqual(u.Tags, []string{"administrator"}) {
 			t.Errorf("%s: %+v, %v", name, u, ok)
 		}
-		if _, err := auth.New(auth.Options{Iterations: 1, Users: auth.DefaultUsers(name, "pw")}).Authenticate(name, "pw", tcp("::1")); err != nil {
+		if _, err := auth.New(auth.Options{Iterations: 1, Users: auth.DefaultUsers(name, "pw")}).Authenticate(name,
+			"pw", tcp("::1")); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -121,8 +132,14 @@ func TestARefusalTellsTheClientNothing(t *testing.T) {
 	a := auth.New(auth.Options{Iterations: 1, Users: users(), Limit: limit})
 	var reasons []string
 	for _, c := range []struct{ user, password, peer string }{
-		{"app", "wrong", "192.0.2.1"}, {"nobody", "x", "192.0.2.1"}, {"app", "", "192.0.2.1"}, {"guest", "guest", "192.0.2.1"},
-		{"guest", "wrong", "192.0.2.1"}, {strings.Repeat("n", 256), "x", "192.0.2.1"}, {"nobody", "x", "192.0.2.1"}, {"app", "secret", "192.0.2.1"},
+		{"app", "wrong", "192.0.2.1"},
+		{"nobody", "x", "192.0.2.1"},
+		{"app", "", "192.0.2.1"},
+		{"guest", "guest", "192.0.2.1"},
+		{"guest", "wrong", "192.0.2.1"},
+		{strings.Repeat("n", 256), "x", "192.0.2.1"},
+		{"nobody", "x", "192.0.2.1"},
+		{"app", "secret", "192.0.2.1"},
 	} {
 		_, err := a.Authenticate(c.user, c.password, tcp(c.peer))
 		reasons = append(reasons, refused(t, err))

@@ -32,7 +32,12 @@ func TestHashesFromOutsideAreChecked(t *testing.T) {
 	dear := hashSlowly("x", 1)
 	raw, _ := base64.StdEncoding.DecodeString(dear)
 	raw[0] = 0x7f
-	for _, c := range [][2]string{{"abc", ""}, {"!", AlgorithmMD5}, {"", "rot13"}, {base64.StdEncoding.EncodeToString(raw), AlgorithmSlow}} {
+	for _, c := range [][2]string{
+		{"abc", ""},
+		{"!", AlgorithmMD5},
+		{"", "rot13"},
+		{base64.StdEncoding.EncodeToString(raw), AlgorithmSlow},
+	} {
 		if CheckHash(c[0], c[1]) == nil || Verify(c[0], c[1], "x") {
 			t.Errorf("%q of %q is taken", c[0], c[1])
 		}

@@ -165,7 +165,8 @@ func (l *Lease) Watch(log *slog.Logger, f func()) (stop func()) {
 	if l.watchers == nil {
 		l.watchers = map[*func()]struct{}{}
 	}
-	l.watchers[&f], l.log = struct{}{}, log
+	l.watchers[&f] = struct{}{}
+	l.log = log
 	l.arm()
 	return func() {
 		l.mu.Lock()

@@ -53,7 +53,11 @@ func TestARenewalReplacesCachedDecisions(t *testing.T) {
 	if err := lease.Renew(external("y", time.Hour)); err != nil || publishes("x", "x") || !publishes("y", "y") || a.Tagged("x") {
 		t.Errorf("the new grants do not apply: %v", err)
 	}
-	for _, other := range []*Identity{{User: "u"}, {User: "u", Owner: "p", Grants: prefix("")}, {User: "v", Owner: "o", Grants: prefix("")}} {
+	for _, other := range []*Identity{
+		{User: "u"},
+		{User: "u", Owner: "p", Grants: prefix("")},
+		{User: "v", Owner: "o", Grants: prefix("")},
+	} {
 		if err := lease.Renew(other); !errors.Is(err, ErrOtherOwner) || publishes("z", "z") {
 			t.Errorf("%+v renews the lease: %v", other, err)
 		}

@@ -27,10 +27,10 @@ func (l Limit) withDefaults() Limit {
 	return l
 }
 
-// limiter counts failed attempts. An attempt is paid for when it begins, so that many at once gain nothing, and paid back
-// if it succeeds. It pays to its source and its user; or, where that user has logged in from that source before, only to
-// this pair's own account: strangers who guess a user's password do not keep the user out, nor do their neighbours behind
-// the same address.
+// limiter counts failed attempts. An attempt is paid for when it begins, so that many at once gain
+// nothing, and paid back if it succeeds. It pays to its source and its user; or, where that user
+// has logged in from that source before, only to this pair's own account: strangers who guess a
+// user's password do not keep the user out, nor do their neighbours behind the same address.
 type limiter struct {
 	now     func() time.Time
 	mu      sync.Mutex
@@ -56,8 +56,9 @@ type attempt struct {
 	byUser  bool // paid by the user too
 }
 
-// begin asks whether an attempt may be made. byUser is false for users that are not there (their names are the
-// attacker's to choose, and would push out the rest) or cannot log in from here anyhow.
+// begin asks whether an attempt may be made. byUser is false for users that are not there (their
+// names are the attacker's to choose, and would push out the rest) or cannot log in from here
+// anyhow.
 func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -109,7 +110,8 @@ func (a attempt) succeeded() {
 	l.pairs.open(a.pair)
 }
 
-// sourceOf is the part of an address that one party has: all of an IPv4 address, the first 64 bits of an IPv6 one.
+// sourceOf is the part of an address that one party has: all of an IPv4 address, the first 64 bits
+// of an IPv6 one.
 func sourceOf(from netip.Addr) netip.Prefix {
 	bits := from.BitLen()
 	if from.Is6() {
@@ -126,7 +128,8 @@ type accounts[K comparable] struct {
 	recent list.List           // front: used last
 }
 
-// account owes up to a time: each failure adds Every to it. One that owes up to the past owes nothing.
+// account owes up to a time: each failure adds Every to it. One that owes up to the past owes
+// nothing.
 type account[K comparable] struct {
 	key  K
 	owes time.Time

@@ -40,8 +40,8 @@ func PatternLevel(text string) uint64 {
 	return p.Level()
 }
 
-// Registry is the users and permissions of the cluster as this node knows them: an immutable snapshot that is replaced as
-// a whole.
+// Registry is the users and permissions of the cluster as this node knows them: an immutable
+// snapshot that is replaced as a whole.
 type Registry struct {
 	current  atomic.Pointer[snapshot]
 	updating sync.Mutex
@@ -75,8 +75,8 @@ type grant struct {
 	rights   Rights            // of an external user, in place of the other fields
 }
 
-// NewRegistry makes a Registry that knows nobody yet. Users of the names given are LoopbackOnly; if none is, guest, whose password everybody
-// knows.
+// NewRegistry makes a Registry that knows nobody yet. Users of the names given are LoopbackOnly; if
+// none is, guest, whose password everybody knows.
 func NewRegistry(loopback ...string) *Registry {
 	if loopback == nil {
 		loopback = []string{"guest"}
@@ -124,7 +124,13 @@ func (r *Registry) Update(version uint64, users []core.UserInfo, permissions []c
 	s := &snapshot{version: version, users: make(map[string]*profile, len(users))}
 	for _, u := range users {
 		s.users[u.Name] = &profile{
-			user:   User{Name: u.Name, PasswordHash: u.Hash, Algorithm: u.Algorithm, Tags: u.Tags, LoopbackOnly: slices.Contains(r.loopback, u.Name)},
+			user: User{
+				Name:         u.Name,
+				PasswordHash: u.Hash,
+				Algorithm:    u.Algorithm,
+				Tags:         u.Tags,
+				LoopbackOnly: slices.Contains(r.loopback, u.Name),
+			},
 			id:     u.Created,
 			limits: Limits{u.MaxConnections, u.MaxChannels},
 			vhosts: map[string]*grant{},
@@ -162,7 +168,8 @@ func (r *Registry) grant(old map[string]*pattern.Pattern, configure, write, read
 	return g
 }
 
-// compile makes a pattern, or takes the one made before. An empty one matches nothing, nor does one that is wrong.
+// compile makes a pattern, or takes the one made before. An empty one matches nothing, nor does one
+// that is wrong.
 func (r *Registry) compile(old map[string]*pattern.Pattern, text string) *pattern.Pattern {
 	if text == "" {
 		return nil

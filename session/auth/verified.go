@@ -11,8 +11,9 @@ const (
 	turnsMax    = 32      // slow hashes at once: well below the failures that a source may have at once (Limit.Burst)
 )
 
-// verifier checks passwords. It remembers which have matched, by a digest with a secret of the process's own, so that
-// clients that come again and again cost no slow hash each time. Slow hashes take turns: they leave cores for the rest.
+// verifier checks passwords. It remembers which have matched, by a digest with a secret of the
+// process's own, so that clients that come again and again cost no slow hash each time. Slow hashes
+// take turns: they leave cores for the rest.
 type verifier struct {
 	secret []byte
 	decoy  string // what a password is compared with where there is nothing else to compare it with
@@ -30,9 +31,10 @@ func newVerifier(rounds int) *verifier {
 	}
 }
 
-// matches checks a password, once pay allows the attempt; paid is false where it does not. A refusal costs one slow hash whatever
-// the algorithm, so that its time tells nothing. An attempt that has to wait for its turn pays when that comes, lest the many that a node
-// let go come back at once and are in each other's way, and looks first whether one before it was the same.
+// matches checks a password, once pay allows the attempt; paid is false where it does not. A
+// refusal costs one slow hash whatever the algorithm, so that its time tells nothing. An attempt
+// that has to wait for its turn pays when that comes, lest the many that a node let go come back at
+// once and are in each other's way, and looks first whether one before it was the same.
 func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (ok, paid bool) {
 	key := sameHash(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {

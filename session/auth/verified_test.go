@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// storm is a node's clients that come back at once: they log in while another's slow hash has the turn, from one source.
+// storm is a node's clients that come back at once: they log in while another's slow hash has the
+// turn, from one source.
 type storm struct {
 	users   []string
 	comings int // logins of each user

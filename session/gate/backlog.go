@@ -66,7 +66,8 @@ func (g *group) dispatch(fx *core.Effects) {
 			delete(g.held, e.Session) // the session's next connection must not get the effects of its last
 		case e.Kind == core.EffectReply && e.Command == entry.KindEnd: // an ended session has no backlog
 		case mode != core.ConfirmAsync && (waits(e, mode) || g.held[e.Session].has(e.Channel)):
-			g.fx.List, from = append(g.fx.List, fx.List[from:i]...), i+1
+			g.fx.List = append(g.fx.List, fx.List[from:i]...)
+			from = i + 1
 			g.hold(e, vhost, at)
 		}
 	}

@@ -50,8 +50,13 @@ func TestAHeldDeliveryKeepsNoBodyButPinsIt(t *testing.T) {
 
 func TestDegradingReleasesOneVhostWhileAnotherBlocks(t *testing.T) {
 	r := consuming(t, "link-on-loss", "degrade(1s)")
-	r.apply(r.data.Control(&entry.VhostCreate{ID: "v2", Name: "strict"}, &entry.PolicySet{Vhost: "strict", Name: "p", Pattern: ".*", ApplyTo: "vhost",
-		Definition: message.AppendTable(nil, message.Table{{Key: "link-confirm", Value: "sync"}})}))
+	r.apply(r.data.Control(&entry.VhostCreate{ID: "v2", Name: "strict"}, &entry.PolicySet{
+		Vhost:      "strict",
+		Name:       "p",
+		Pattern:    ".*",
+		ApplyTo:    "vhost",
+		Definition: message.AppendTable(nil, message.Table{{Key: "link-confirm", Value: "sync"}}),
+	}))
 	r.do(&entry.Attach{Vhost: "strict"})
 	r.up()
 	strict := entry.Ref{Session: 2, Epoch: 1, Channel: 1}
@@ -94,7 +99,9 @@ func TestAClientThatNeverWaitsForRepliesIsDisconnected(t *testing.T) {
 	r := consuming(t)
 	r.data.Index++
 	flood := func(kind core.EffectKind) {
-		r.gate.Dispatch(dataGroup, &core.Effects{List: slices.Repeat([]core.Effect{{Kind: kind, Session: 1, Epoch: 1, Channel: 2}}, 1<<16+1)})
+		r.gate.Dispatch(dataGroup, &core.Effects{
+			List: slices.Repeat([]core.Effect{{Kind: kind, Session: 1, Epoch: 1, Channel: 2}}, 1<<16+1),
+		})
 		r.pass(100 * time.Millisecond)
 	}
 	if flood(core.EffectNacked); r.gone {
@@ -137,7 +144,12 @@ func (f *files) Close() error      { return nil }
 
 func TestAStreamIsReadAsFarAsTheStandbyHasIt(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync", "link-on-loss", "degrade(1s)")
-	r.do(&entry.QueueDeclare{Ref: ref, Name: "s", Durable: true, Arguments: message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: "stream"}})})
+	r.do(&entry.QueueDeclare{
+		Ref:       ref,
+		Name:      "s",
+		Durable:   true,
+		Arguments: message.AppendTable(nil, message.Table{{Key: "x-queue-type", Value: "stream"}}),
+	})
 	r.up()
 	stream, _ := r.data.Machine.StreamPlace("/", "s", 0)
 	var f files
@@ -151,7 +163,8 @@ func TestAStreamIsReadAsFarAsTheStandbyHasIt(t *testing.T) {
 	want := func(when string, wakes int, offsets ...uint64) {
 		t.Helper()
 		list, err := reader.Next(10)
-		if err != nil || woken != wakes || !slices.EqualFunc(list, offsets, func(m message.Numbered, o uint64) bool { return m.Offset == o }) {
+		if err != nil || woken != wakes ||
+			!slices.EqualFunc(list, offsets, func(m message.Numbered, o uint64) bool { return m.Offset == o }) {
 			t.Fatalf("%s: read %v, %v after %d wakes; want %v after %d", when, list, err, woken, offsets, wakes)
 		}
 		if !reader.Await(func() { woken++ }) {

@@ -23,8 +23,8 @@ type decision struct {
 	at      time.Time
 }
 
-// Decide looks at every group, as is to be done a few times a second: it takes note of how far the standby is behind, and
-// where this node leads the group has changes of the gate proposed.
+// Decide looks at every group, as is to be done a few times a second: it takes note of how far the
+// standby is behind, and where this node leads the group has changes of the gate proposed.
 func (x *Gate) Decide() {
 	for _, g := range *x.groups.Load() {
 		if g.on.Load() {
@@ -100,7 +100,8 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 	return l.Confirms, l.ConfirmsFor, ""
 }
 
-// shortestTimeout is the shortest time after which a vhost's policy gives a standby up; false if none does.
+// shortestTimeout is the shortest time after which a vhost's policy gives a standby up; false if
+// none does.
 func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	for _, c := range g.confirms {
 		if d := time.Duration(c.Degrade) * time.Millisecond; c.Degrade >= 0 && (!ok || d < shortest) {
@@ -110,7 +111,8 @@ func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	return shortest, ok
 }
 
-// candidate is a standby that has all that is applied, or had it a moment ago; of several the first by name.
+// candidate is a standby that has all that is applied, or had it a moment ago; of several the first
+// by name.
 func (g *group) candidate(now time.Time) (string, bool) {
 	applied := g.index()
 	x := g.gate
@@ -141,8 +143,8 @@ func (x *Gate) present(name string, now time.Time) bool {
 	return s != nil && now.Sub(s.heard) < silentAfter
 }
 
-// Slow names the vhosts whose publishers have to wait, and why: confirms wait for a standby in some way, and it is further
-// behind than the policy's bound, as of the last look. A new map.
+// Slow names the vhosts whose publishers have to wait, and why: confirms wait for a standby in some
+// way, and it is further behind than the policy's bound, as of the last look. A new map.
 func (x *Gate) Slow() map[string]string {
 	slow := map[string]string{}
 	for _, g := range *x.groups.Load() {
@@ -158,7 +160,8 @@ func (g *group) slow(slow map[string]string) {
 	defer g.mu.Unlock()
 	for _, c := range g.confirms {
 		if g.behind[c.Vhost] {
-			slow[c.Vhost] = fmt.Sprintf("%s is more than %v behind (link-max-lag)", g.link.ConfirmsFor, time.Duration(c.MaxLag)*time.Millisecond)
+			slow[c.Vhost] = fmt.Sprintf("%s is more than %v behind (link-max-lag)",
+				g.link.ConfirmsFor, time.Duration(c.MaxLag)*time.Millisecond)
 		}
 	}
 }

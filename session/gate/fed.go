@@ -35,7 +35,8 @@ func (g *group) read() {
 		case g.unknown:
 			g.confirms = nil
 		case g.fed:
-			g.link, g.confirms = s.Link, s.Confirms
+			g.link = s.Link
+			g.confirms = s.Confirms
 		default:
 			g.link, g.confirms = m.Link(), m.Confirms()
 		}

@@ -24,7 +24,10 @@ func TestAFedNodeHoldsEverythingUntilItHasTheSummary(t *testing.T) {
 	g, passed := &fedGroup{index: 5}, map[uint64]int{}
 	x := gate.New(gate.Options{
 		System: &fedGroup{}, Leads: func(uint64) bool { return true },
-		Propose: func(_ uint64, cmd entry.Command) error { t.Errorf("the gate proposes %+v", cmd); return nil },
+		Propose: func(_ uint64, cmd entry.Command) error {
+			t.Errorf("the gate proposes %+v", cmd)
+			return nil
+		},
 		Cluster: func() string { return "" },
 		VhostOf: func(_ uint64, e *core.Effect) string {
 			return map[uint64]string{strict: "strict", free: "free"}[e.Session]
@@ -37,7 +40,9 @@ func TestAFedNodeHoldsEverythingUntilItHasTheSummary(t *testing.T) {
 	})
 	x.AddGroup(dataGroup, g)
 	confirm := func() {
-		x.Dispatch(dataGroup, &core.Effects{List: []core.Effect{{Kind: core.EffectConfirmed, Session: strict}, {Kind: core.EffectConfirmed, Session: free}}})
+		x.Dispatch(dataGroup, &core.Effects{
+			List: []core.Effect{{Kind: core.EffectConfirmed, Session: strict}, {Kind: core.EffectConfirmed, Session: free}},
+		})
 	}
 	want := func(when string, ofStrict, ofFree int) {
 		t.Helper()

@@ -293,7 +293,8 @@ func (g *group) refresh() {
 // set determines which vhosts wait: those in mode sync, and those in mode bounded while the lag is
 // over their limit. It reports whether that has changed. g.mu is held.
 func (g *group) set(now time.Time) (changed bool) {
-	modes, behind := map[string]core.ConfirmMode{}, map[string]bool{}
+	modes := map[string]core.ConfirmMode{}
+	behind := map[string]bool{}
 	for _, c := range g.confirms {
 		if !g.holds(&c) {
 			continue
@@ -315,7 +316,8 @@ func (g *group) set(now time.Time) (changed bool) {
 		modes[unknownVhost] = core.ConfirmSync
 	}
 	changed = !maps.Equal(modes, g.modes)
-	g.modes, g.behind = modes, behind
+	g.modes = modes
+	g.behind = behind
 	g.strict.Store(modes[unknownVhost] == core.ConfirmSync)
 	return changed
 }
@@ -336,7 +338,8 @@ func (g *group) holds(c *core.Confirm) bool {
 }
 
 // lagSlack is how much longer the lag can be than measured: Decide notices both an entry and its
-// age only at its next call. Under an odd guard the limit bounds a loss, so it applies that earlier.
+// age only at its next call. Under an odd guard the limit bounds a loss, so it applies that
+// earlier.
 const lagSlack = 200 * time.Millisecond
 
 // late reports whether the replication lag exceeds a vhost's limit. Once it has, it must fall to

@@ -91,7 +91,14 @@ func (r *rig) setPolicy(operator bool, fields ...any) {
 	for i := 0; i < len(fields); i += 2 {
 		t = append(t, message.Field{Key: fields[i].(string), Value: fields[i+1]})
 	}
-	r.apply(r.data.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: ".*", ApplyTo: "vhost", Operator: operator, Definition: message.AppendTable(nil, t)}))
+	r.apply(r.data.Control(&entry.PolicySet{
+		Vhost:      "/",
+		Name:       "p",
+		Pattern:    ".*",
+		ApplyTo:    "vhost",
+		Operator:   operator,
+		Definition: message.AppendTable(nil, t),
+	}))
 }
 
 // pass lets time pass, with looks at it.
@@ -155,7 +162,8 @@ func TestNothingWaitsWithoutAPolicyOrWithoutAStandby(t *testing.T) {
 	}
 }
 
-// Setting a policy again, be it by a command that was sent twice, has the gate named anew, and at the next look.
+// Setting a policy again, be it by a command that was sent twice, has the gate named anew, and at
+// the next look.
 func TestAGateThatAPolicySetAgainHasClosedIsTakenUpAtTheNextLook(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
@@ -213,8 +221,13 @@ func TestEveryPromiseWaitsAndTheOrderOfAChannelStays(t *testing.T) {
 
 func TestAVhostThatDoesNotWaitIsNotHeldUp(t *testing.T) {
 	r := newRig(t)
-	r.apply(r.data.Control(&entry.VhostCreate{ID: "v2", Name: "plain"}, &entry.PolicySet{Vhost: "/", Name: "p", Pattern: "^/$", ApplyTo: "vhost",
-		Definition: message.AppendTable(nil, message.Table{{Key: "link-confirm", Value: "sync"}})}))
+	r.apply(r.data.Control(&entry.VhostCreate{ID: "v2", Name: "plain"}, &entry.PolicySet{
+		Vhost:      "/",
+		Name:       "p",
+		Pattern:    "^/$",
+		ApplyTo:    "vhost",
+		Definition: message.AppendTable(nil, message.Table{{Key: "link-confirm", Value: "sync"}}),
+	}))
 	r.up()
 	r.do(&entry.Attach{Vhost: "plain"})
 	r.hear()
@@ -297,7 +310,9 @@ func TestPublishersAreNotStoppedAndLetGoAtEveryLookAboutTheBound(t *testing.T) {
 		r := newRig(t, "link-confirm", "bounded", "link-max-lag", "1s")
 		r.up()
 		var applied []uint64 // at each look
-		slow, changes, published := false, 0, 0
+		slow := false
+		changes := 0
+		published := 0
 		for range int(time.Minute / look) {
 			if !slow {
 				r.publish()
@@ -315,7 +330,8 @@ func TestPublishersAreNotStoppedAndLetGoAtEveryLookAboutTheBound(t *testing.T) {
 		}
 		t.Logf("a link that takes %v: publishers were stopped or let go %d times in a minute, %d messages", takes, changes, published)
 		if limit := 2*int(time.Minute/bound) + 1; changes > limit {
-			t.Errorf("a link that takes %v: publishers were stopped or let go %d times in a minute, want no more than %d", takes, changes, limit)
+			t.Errorf("a link that takes %v: publishers were stopped or let go %d times in a minute, want no more than %d",
+				takes, changes, limit)
 		}
 	}
 }
@@ -361,7 +377,9 @@ func TestWhatWaitsForLongIsMerged(t *testing.T) {
 	r.data.Index++ // an entry that the standby has not
 	const n = 10_000
 	for range n {
-		r.gate.Dispatch(dataGroup, &core.Effects{List: []core.Effect{{Kind: core.EffectConfirmed, Session: 1, Epoch: 1, Channel: 1, Count: 1}}})
+		r.gate.Dispatch(dataGroup, &core.Effects{
+			List: []core.Effect{{Kind: core.EffectConfirmed, Session: 1, Epoch: 1, Channel: 1, Count: 1}},
+		})
 	}
 	if got := r.gate.Held(dataGroup); got > 5000 {
 		t.Errorf("%d effects wait", got)

@@ -15,9 +15,15 @@ func (r *rig) guard(number uint64) {
 
 func TestUnderAnOddGuardOnlyTheStandbyOrTheNextGuardReleasesAConfirm(t *testing.T) {
 	for name, meanwhile := range map[string]func(*rig){
-		"time passes":            func(r *rig) { r.pass(time.Minute) },
-		"a policy would do so":   func(r *rig) { r.policy("link-confirm", "sync", "link-on-loss", "degrade(1s)"); r.pass(time.Minute) },
-		"another standby has it": func(r *rig) { r.cover("other"); r.pass(time.Second) },
+		"time passes": func(r *rig) { r.pass(time.Minute) },
+		"a policy would do so": func(r *rig) {
+			r.policy("link-confirm", "sync", "link-on-loss", "degrade(1s)")
+			r.pass(time.Minute)
+		},
+		"another standby has it": func(r *rig) {
+			r.cover("other")
+			r.pass(time.Second)
+		},
 	} {
 		r := newRig(t)
 		r.guard(1)

@@ -106,7 +106,8 @@ func (s *horizons) add(stream uint64, vhost string, m mark) {
 	h.marks = append(h.marks, m)
 }
 
-// release removes the marks that are covered or whose vhost no longer waits, and wakes their readers.
+// release removes the marks that are covered or whose vhost no longer waits, and wakes their
+// readers.
 func (s *horizons) release(covered position, mode func(vhost string) core.ConfirmMode) {
 	var wakes []func()
 	s.mu.Lock()

@@ -45,8 +45,9 @@ func address(url string) string {
 	return net.JoinHostPort(u.Host, fmt.Sprint(u.Port))
 }
 
-// tlsOf is the TLS configuration for a URL, nil for none. The session does TLS itself, so that its tap is within. As with the
-// library, what the URL says of certificates counts where no configuration is given.
+// tlsOf is the TLS configuration for a URL, nil for none. The session does TLS itself, so that its
+// tap is within. As with the library, what the URL says of certificates counts where no
+// configuration is given.
 func tlsOf(url string, given *tls.Config) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)
 	if err != nil || u.Scheme != "amqps" {
@@ -64,7 +65,8 @@ func tlsOf(url string, given *tls.Config) (*tls.Config, error) {
 	return t, nil
 }
 
-// certify reads the files that a URL names: the authority that is trusted, and the client's own certificate.
+// certify reads the files that a URL names: the authority that is trusted, and the client's own
+// certificate.
 func certify(t *tls.Config, u amqp.URI) error {
 	if u.CACertFile != "" {
 		pem, err := os.ReadFile(u.CACertFile)

@@ -66,14 +66,18 @@ func TestAURLNamesCertificatesAsItDoesForTheLibrary(t *testing.T) {
 	for _, missing := range []string{"cacertfile", "certfile"} {
 		wrong := url.Values{"cacertfile": {cert}, "certfile": {cert}, "keyfile": {key}}
 		wrong.Set(missing, "/no/such/file")
-		if _, err := Dial(ctx, Options{URLs: []string{"amqps://localhost/?" + wrong.Encode()}}); err == nil || !strings.Contains(err.Error(), missing) {
+		if _, err := Dial(ctx, Options{URLs: []string{"amqps://localhost/?" + wrong.Encode()}}); err == nil ||
+			!strings.Contains(err.Error(), missing) {
 			t.Errorf("without %s: %v", missing, err)
 		}
 	}
 }
 
 func TestNodesThatTheBrokerToldOfAreTriedWithAllThatTheFirstURLSays(t *testing.T) {
-	s := &Session{o: Options{URLs: []string{"amqps://u:p%2F@10.0.0.10/v%2F1?auth_mechanism=external&heartbeat=5"}}, hosts: []string{"10.0.0.10:5671", "10.0.0.1:5671"}}
+	s := &Session{
+		o:     Options{URLs: []string{"amqps://u:p%2F@10.0.0.10/v%2F1?auth_mechanism=external&heartbeat=5"}},
+		hosts: []string{"10.0.0.10:5671", "10.0.0.1:5671"},
+	}
 	want := []string{s.o.URLs[0], "amqps://u:p%2F@10.0.0.1:5671/v%2F1?auth_mechanism=external&heartbeat=5"}
 	if got := s.addresses(); !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)

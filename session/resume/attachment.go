@@ -179,7 +179,8 @@ func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
 			p.role.fail(err)
 		}
 	}
-	s.generation, s.address = a.status.generation, a.address
+	s.generation = a.status.generation
+	s.address = a.address
 	if hosts, _ := a.tap.heard(); len(hosts) > 0 {
 		s.hosts = hosts
 	}
@@ -188,12 +189,13 @@ func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
 	return how, nil
 }
 
-// compare says what a session's state is to one that was attached before. A former source that does not know yet that its
-// standby was promoted is none to go back to.
+// compare says what a session's state is to one that was attached before. A former source that does
+// not know yet that its standby was promoted is none to go back to.
 func (s *Session) compare(now status) (EventKind, error) {
 	switch {
 	case now.generation < s.generation:
-		return 0, fmt.Errorf("this cluster (generation %d) is a former primary: its standby was promoted (generation %d)", now.generation, s.generation)
+		return 0, fmt.Errorf("this cluster (generation %d) is a former primary: its standby was promoted (generation %d)",
+			now.generation, s.generation)
 	case now.generation > s.generation && s.address != "":
 		return Promoted, nil
 	case now.new:
@@ -215,7 +217,8 @@ func ask(ch *amqp.Channel) (status, error) {
 	return status{new: d.Headers["x-session-state"] == "new", generation: generation}, nil
 }
 
-// open gives a role a channel. Session.mu is held: of channels that are opened at once nobody could tell the numbers.
+// open gives a role a channel. Session.mu is held: of channels that are opened at once nobody could
+// tell the numbers.
 func (a *attachment) open(r role, how EventKind) error {
 	ch, err := a.conn.Channel()
 	if err != nil {

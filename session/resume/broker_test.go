@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// broker is as much of one as a session needs that consumes from queues without messages. It takes down who consumes on which
-// channel.
+// broker is as much of one as a session needs that consumes from queues without messages. It takes
+// down who consumes on which channel.
 type broker struct {
 	t  *testing.T
 	l  net.Listener

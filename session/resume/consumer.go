@@ -14,8 +14,8 @@ import (
 const (
 	// headerNumber is the number that the broker gives a message: the same on source and standby.
 	headerNumber = "x-message-number"
-	// headerMark is a name that a Publisher gives a message, for Consumers to know it by when it is published again after a
-	// promotion that lost it: its number is another one then.
+	// headerMark is a name that a Publisher gives a message, for Consumers to know it by when it is
+	// published again after a promotion that lost it: its number is another one then.
 	headerMark = "x-resume-mark"
 )
 
@@ -55,9 +55,9 @@ type Consumer struct {
 	err     error
 }
 
-// Consume begins to consume from a queue. The deliveries' DeliveryTag is the consumer's own count; their Ack, Nack and Reject
-// may be called at any time, whatever became of the connection, and answer an error only for what is settled already or once
-// the session is over.
+// Consume begins to consume from a queue. The deliveries' DeliveryTag is the consumer's own count;
+// their Ack, Nack and Reject may be called at any time, whatever became of the connection, and
+// answer an error only for what is settled already or once the session is over.
 func (s *Session) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
 	defaults(&o.Prefetch, 100)
 	if o.Tag == "" {
@@ -72,7 +72,8 @@ func (s *Session) Consume(ctx context.Context, queue string, o ConsumeOptions) (
 	return c, nil
 }
 
-// Deliveries gives what the queue has, until the consumer or the session is over; Err then says why.
+// Deliveries gives what the queue has, until the consumer or the session is over; Err then says
+// why.
 func (c *Consumer) Deliveries() <-chan amqp.Delivery { return c.out }
 
 // Err answers why the consumer is over, nil while it is not.
@@ -157,8 +158,8 @@ func (c *Consumer) follow(ch settling, deliveries <-chan amqp.Delivery, failures
 	c.s.leave(c)
 }
 
-// take judges a delivery: new ones wait for the application, those that it has settled are settled again, and those that it
-// has in hand are left with it.
+// take judges a delivery: new ones wait for the application, those that it has settled are settled
+// again, and those that it has in hand are left with it.
 func (c *Consumer) take(ch settling, d *amqp.Delivery) {
 	number, ok := messageNumber(d.Headers)
 	if !ok {
@@ -179,7 +180,8 @@ func (c *Consumer) take(ch settling, d *amqp.Delivery) {
 		}
 		return
 	}
-	d.Acknowledger, d.DeliveryTag = c, r.handle
+	d.Acknowledger = c
+	d.DeliveryTag = r.handle
 	c.waiting = append(c.waiting, *d)
 	select {
 	case c.wake <- struct{}{}:
@@ -258,7 +260,8 @@ func (c *Consumer) settle(handle uint64, multiple bool, o outcome) error {
 	return nil
 }
 
-// send settles on the channel of the moment. What does not arrive is settled again when it is redelivered.
+// send settles on the channel of the moment. What does not arrive is settled again when it is
+// redelivered.
 func (c *Consumer) send(r *record) {
 	if c.ch == nil || !r.moored {
 		return
@@ -308,7 +311,8 @@ func (c *Consumer) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err == nil {
-		c.err, c.ch = err, nil
+		c.err = err
+		c.ch = nil
 		close(c.ended)
 	}
 }

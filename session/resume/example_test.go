@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
-// A publisher need not know of connections: PublishWait answers when the message is in the queue, once.
+// A publisher need not know of connections: PublishWait answers when the message is in the queue,
+// once.
 //
 // The program in the folder example does this and more, against a real cluster.
 func ExamplePublisher() {
@@ -31,8 +32,8 @@ func ExamplePublisher() {
 	}
 }
 
-// Each delivery comes once while the application works on it, and its acknowledgement arrives, whatever becomes of the
-// connection.
+// Each delivery comes once while the application works on it, and its acknowledgement arrives,
+// whatever becomes of the connection.
 func ExampleSession_Consume() {
 	ctx := context.Background()
 	s, err := resume.Dial(ctx, resume.Options{
@@ -59,7 +60,8 @@ func ExampleSession_Consume() {
 	log.Fatal(c.Err())
 }
 
-// What has no method of its own goes through Do. A function that a lost connection interrupted is called again.
+// What has no method of its own goes through Do. A function that a lost connection interrupted is
+// called again.
 func ExampleSession_Do() {
 	ctx := context.Background()
 	s, err := resume.Dial(ctx, resume.Options{URLs: []string{"amqp://10.0.0.1"}})

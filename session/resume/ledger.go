@@ -27,8 +27,9 @@ type record struct {
 
 func (r *record) settled() bool { return r.outcome != held }
 
-// ledger knows a consumer's deliveries by message number: that stays the same when a delivery comes again under another tag.
-// A message that a promotion lost and its publisher has published again has another number, and is known by its mark.
+// ledger knows a consumer's deliveries by message number: that stays the same when a delivery comes
+// again under another tag. A message that a promotion lost and its publisher has published again
+// has another number, and is known by its mark.
 type ledger struct {
 	window   time.Duration
 	next     uint64
@@ -47,8 +48,8 @@ func newLedger(window time.Duration) ledger {
 	return ledger{window: window, byNumber: map[uint64]*record{}, byMark: map[string]*record{}}
 }
 
-// attach says that the session goes on on another connection. Unless it was only resumed, tags handed out so far may mean
-// something else now.
+// attach says that the session goes on on another connection. Unless it was only resumed, tags
+// handed out so far may mean something else now.
 func (l *ledger) attach(how EventKind, now time.Time) {
 	l.attached = now
 	if how == Promoted {
@@ -65,7 +66,8 @@ func (l *ledger) attach(how EventKind, now time.Time) {
 // delivered takes note of a delivery. fresh: the application has to have it.
 func (l *ledger) delivered(number, tag uint64, mark string) (_ *record, fresh bool) {
 	if r := l.known(number, mark); r != nil && l.again(r, tag) {
-		r.tag, r.moored = tag, true
+		r.tag = tag
+		r.moored = true
 		return r, false
 	}
 	l.next++
@@ -78,8 +80,9 @@ func (l *ledger) delivered(number, tag uint64, mark string) (_ *record, fresh bo
 	return r, true
 }
 
-// known is the record of a message. Marks count for what was here before a promotion and has not come again since: at any other
-// time a message with a mark that is known is one that somebody has published on, headers and all.
+// known is the record of a message. Marks count for what was here before a promotion and has not
+// come again since: at any other time a message with a mark that is known is one that somebody has
+// published on, headers and all.
 func (l *ledger) known(number uint64, mark string) *record {
 	if r := l.byNumber[number]; r != nil {
 		return r
@@ -90,7 +93,8 @@ func (l *ledger) known(number uint64, mark string) *record {
 	}
 	l.forget(r)
 	r.number = number
-	l.byNumber[number], l.byMark[mark] = r, r
+	l.byNumber[number] = r
+	l.byMark[mark] = r
 	return r
 }
 
@@ -103,9 +107,10 @@ func (l *ledger) forget(r *record) {
 	}
 }
 
-// again says whether a delivery of a known message is the one that is known, come again: because its settlement was lost, or
-// because it was returned while the application still has it. A message that the application gave back, or that came back
-// by way of a dead letter exchange, is another one.
+// again says whether a delivery of a known message is the one that is known, come again: because
+// its settlement was lost, or because it was returned while the application still has it. A message
+// that the application gave back, or that came back by way of a dead letter exchange, is another
+// one.
 func (l *ledger) again(r *record, tag uint64) bool {
 	switch r.outcome {
 	case held, acked:
@@ -124,7 +129,8 @@ func (l *ledger) settle(handle uint64, multiple bool, o outcome, now time.Time) 
 			kept = append(kept, r)
 			continue
 		}
-		r.outcome, r.at = o, now
+		r.outcome = o
+		r.at = now
 		settled = append(settled, r)
 		l.done = append(l.done, r)
 	}
@@ -143,8 +149,8 @@ func (l *ledger) arrived(n int, ch settling) {
 	}
 }
 
-// prune forgets what no promotion within the window can ask for, if it is surely in: its channel says so, or it was sent on an
-// earlier connection and has not come again on this one.
+// prune forgets what no promotion within the window can ask for, if it is surely in: its channel
+// says so, or it was sent on an earlier connection and has not come again on this one.
 func (l *ledger) prune(now time.Time) {
 	for len(l.done) > 0 {
 		r := l.done[0]

@@ -11,7 +11,8 @@ type wire struct{}
 func (*wire) Ack(uint64, bool) error        { return nil }
 func (*wire) Nack(uint64, bool, bool) error { return nil }
 
-// TestLedgerHandsOutEachMessageOnce: what a delivery is, by what came before it. Messages are known by number; a tag may change.
+// TestLedgerHandsOutEachMessageOnce: what a delivery is, by what came before it. Messages are known
+// by number; a tag may change.
 func TestLedgerHandsOutEachMessageOnce(t *testing.T) {
 	now := time.Unix(1000, 0)
 	const number, tag, other = 7, 100, 200
@@ -29,8 +30,14 @@ func TestLedgerHandsOutEachMessageOnce(t *testing.T) {
 		"rejected, back by a dead letter":    {func(l *ledger) { l.settleOne(number, tag, rejected, now) }, other, true},
 		"given back, come again":             {func(l *ledger) { l.settleOne(number, tag, requeued, now) }, tag, false},
 		"given back, and its turn once more": {func(l *ledger) { l.settleOne(number, tag, requeued, now) }, other, true},
-		"rejected before a promotion":        {func(l *ledger) { l.settleOne(number, tag, rejected, now); l.attach(Promoted, now.Add(1)) }, other, false},
-		"rejected, then the session is new":  {func(l *ledger) { l.settleOne(number, tag, rejected, now); l.attach(Attached, now.Add(1)) }, other, true},
+		"rejected before a promotion": {func(l *ledger) {
+			l.settleOne(number, tag, rejected, now)
+			l.attach(Promoted, now.Add(1))
+		}, other, false},
+		"rejected, then the session is new": {func(l *ledger) {
+			l.settleOne(number, tag, rejected, now)
+			l.attach(Attached, now.Add(1))
+		}, other, true},
 		"forgotten": {func(l *ledger) {
 			l.settleOne(number, tag, acked, now)
 			l.done[0].arrived = true
@@ -97,7 +104,8 @@ func TestLedgerKeepsSettlementsUntilTheyAreInAndOld(t *testing.T) {
 	}
 }
 
-// TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion: its number is another one, its mark is the same.
+// TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion: its number is another one, its mark
+// is the same.
 func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 	now := time.Unix(1000, 0)
 	deliver := func(l *ledger) *record {
@@ -109,13 +117,32 @@ func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 		mark   string
 		fresh  bool
 	}{
-		"in hand":                  {func(l *ledger) { deliver(l); l.attach(Promoted, now) }, "a/1", false},
-		"acknowledged":             {func(l *ledger) { l.settle(deliver(l).handle, false, acked, now); l.attach(Promoted, now.Add(1)) }, "a/1", false},
-		"another":                  {func(l *ledger) { deliver(l); l.attach(Promoted, now) }, "a/2", true},
-		"no mark":                  {func(l *ledger) { deliver(l); l.attach(Promoted, now) }, "", true},
-		"published on":             {func(l *ledger) { deliver(l) }, "a/1", true}, // headers and all, by somebody else
-		"and a third time":         {func(l *ledger) { deliver(l); l.attach(Promoted, now); l.delivered(8, 1, "a/1") }, "a/1", true},
-		"of a session that is new": {func(l *ledger) { deliver(l); l.attach(Attached, now) }, "a/1", true},
+		"in hand": {func(l *ledger) {
+			deliver(l)
+			l.attach(Promoted, now)
+		}, "a/1", false},
+		"acknowledged": {func(l *ledger) {
+			l.settle(deliver(l).handle, false, acked, now)
+			l.attach(Promoted, now.Add(1))
+		}, "a/1", false},
+		"another": {func(l *ledger) {
+			deliver(l)
+			l.attach(Promoted, now)
+		}, "a/2", true},
+		"no mark": {func(l *ledger) {
+			deliver(l)
+			l.attach(Promoted, now)
+		}, "", true},
+		"published on": {func(l *ledger) { deliver(l) }, "a/1", true}, // headers and all, by somebody else
+		"and a third time": {func(l *ledger) {
+			deliver(l)
+			l.attach(Promoted, now)
+			l.delivered(8, 1, "a/1")
+		}, "a/1", true},
+		"of a session that is new": {func(l *ledger) {
+			deliver(l)
+			l.attach(Attached, now)
+		}, "a/1", true},
 	} {
 		l := newLedger(time.Minute)
 		c.before(&l)

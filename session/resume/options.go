@@ -14,27 +14,30 @@ import (
 
 // Options say where to connect and how the session is to be. URLs is all that is needed.
 type Options struct {
-	// URLs are the addresses to try, in turn: the cluster's nodes, and the standby's behind them. All have the same user and
-	// vhost. What the broker tells of further nodes is tried after them, with all that the first URL says but its host. What URLs
-	// may say is amqp.ParseURI's: amqps://HOST?cacertfile=F&certfile=F&keyfile=F for one.
+	// URLs are the addresses to try, in turn: the cluster's nodes, and the standby's behind them. All
+	// have the same user and vhost. What the broker tells of further nodes is tried after them, with
+	// all that the first URL says but its host. What URLs may say is amqp.ParseURI's:
+	// amqps://HOST?cacertfile=F&certfile=F&keyfile=F for one.
 	URLs []string
-	// Session is the session's id, 1..128 printable bytes. It is a capability: choose what nobody can guess. Default: a random
-	// one, so that the session ends with the process.
+	// Session is the session's id, 1..128 printable bytes. It is a capability: choose what nobody can
+	// guess. Default: a random one, so that the session ends with the process.
 	Session string
 	// Expiry is how long the broker keeps the session after a lost connection, in whole seconds; 60 s.
 	Expiry time.Duration
 	// Config is for amqp.DialConfig: SASL, TLS, heartbeat, properties. Recovery must be nil.
 	Config amqp.Config
-	// Setup declares what the application needs. It is called on a channel of its own whenever the session is new, which is at
-	// the first start and when it was away for longer than its expiry; and after a promotion, for the standby may not have heard
-	// of what was declared last. It may be called again when it was interrupted.
+	// Setup declares what the application needs. It is called on a channel of its own whenever the
+	// session is new, which is at the first start and when it was away for longer than its expiry; and
+	// after a promotion, for the standby may not have heard of what was declared last. It may be
+	// called again when it was interrupted.
 	Setup func(*amqp.Channel) error
 	// Events hears of what happens to the connection; may be nil. It must return soon.
 	Events func(Event)
 
 	// Outbox is how many messages of one Publisher may be unconfirmed before Publish blocks; 1000.
 	Outbox int
-	// Replay is how far back confirmed and settled messages are remembered for a promotion; 10 s. Negative is not at all.
+	// Replay is how far back confirmed and settled messages are remembered for a promotion; 10 s.
+	// Negative is not at all.
 	Replay time.Duration
 	// ReplayBytes bounds what each Publisher remembers for that, in bytes of bodies; 16 MiB.
 	ReplayBytes int

@@ -7,15 +7,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// place is a channel for a role, under the number that the role had on the connection before: the broker keeps deliveries by it.
+// place is a channel for a role, under the number that the role had on the connection before: the
+// broker keeps deliveries by it.
 type place struct {
 	role   role // nil for the general channel
 	number int
 	ch     *amqp.Channel
 }
 
-// openAll opens a new connection's channels: one for each role under its number, and the general one under the first that is
-// free. The library numbers them in order, so those in between are opened too, for a moment.
+// openAll opens a new connection's channels: one for each role under its number, and the general
+// one under the first that is free. The library numbers them in order, so those in between are
+// opened too, for a moment.
 func (a *attachment) openAll(roles []role) ([]*place, error) {
 	list := places(roles)
 	var gaps []*amqp.Channel

@@ -36,7 +36,8 @@ func TestPlacesKeepTheRolesNumbersAndLeaveOneForTheGeneralChannel(t *testing.T) 
 	}
 }
 
-// The library's channel numbers begin again after the last that the broker allows, and fill what was closed.
+// The library's channel numbers begin again after the last that the broker allows, and fill what
+// was closed.
 func TestASessionComesBackAfterMoreChannelsThanAConnectionHasNumbers(t *testing.T) {
 	b := startBroker(t, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

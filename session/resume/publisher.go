@@ -12,7 +12,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The headers by which the broker tells a message from its repetition. It takes them out at delivery.
+// The headers by which the broker tells a message from its repetition. It takes them out at
+// delivery.
 const (
 	headerName = "x-pub-name"
 	headerSeq  = "x-pub-seq"
@@ -54,8 +55,8 @@ type Receipt struct {
 // Done is closed when the fate is known.
 func (r *Receipt) Done() <-chan struct{} { return r.done }
 
-// Err answers why the message is not in, once Done is closed: ErrNacked, ErrReturned, the broker's error for its channel, or why
-// the session is over, when it may be in or not. nil: it is in.
+// Err answers why the message is not in, once Done is closed: ErrNacked, ErrReturned, the broker's
+// error for its channel, or why the session is over, when it may be in or not. nil: it is in.
 func (r *Receipt) Err() error { return r.err }
 
 // Wait waits for the fate and answers Err, or ctx's error.
@@ -77,8 +78,8 @@ func (s *Session) Publisher(ctx context.Context) (*Publisher, error) {
 	return p, nil
 }
 
-// Publish takes a message over. It blocks while Options.Outbox of them are unconfirmed; it does not wait for the connection.
-// The message and its body must not be changed until the receipt is done.
+// Publish takes a message over. It blocks while Options.Outbox of them are unconfirmed; it does not
+// wait for the connection. The message and its body must not be changed until the receipt is done.
 func (p *Publisher) Publish(ctx context.Context, exchange, key string, mandatory bool, msg amqp.Publishing) (*Receipt, error) {
 	select {
 	case p.slots <- struct{}{}:
@@ -123,7 +124,8 @@ func (p *Publisher) over() error {
 	return ErrClosed
 }
 
-// send publishes on the channel of the moment. What is not sent, or not confirmed, is sent again on the next one.
+// send publishes on the channel of the moment. What is not sent, or not confirmed, is sent again on
+// the next one.
 func (p *Publisher) send(r *Receipt) {
 	if p.ch == nil {
 		return
@@ -135,15 +137,16 @@ func (p *Publisher) send(r *Receipt) {
 	}
 }
 
-// attach sends all that is unconfirmed, and after a promotion also what was confirmed in the last moments: the promoted
-// cluster may not have heard of it.
+// attach sends all that is unconfirmed, and after a promotion also what was confirmed in the last
+// moments: the promoted cluster may not have heard of it.
 func (p *Publisher) attach(ch *amqp.Channel, how EventKind) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Room for every answer that may come: the library blocks the connection on a listener that is full.
+	// Room for every answer that may come: the library blocks the connection on a listener that is
+	// full.
 	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, cap(p.slots)+len(p.recent)))
 	returns := ch.NotifyReturn(make(chan amqp.Return))
 	failures := ch.NotifyClose(make(chan *amqp.Error, 1))
@@ -153,7 +156,8 @@ func (p *Publisher) attach(ch *amqp.Channel, how EventKind) error {
 }
 
 func (p *Publisher) begin(ch publishing, how EventKind) {
-	p.ch, p.sent = ch, nil
+	p.ch = ch
+	p.sent = nil
 	if how == Promoted {
 		for _, r := range p.recent {
 			p.send(r)
@@ -240,7 +244,8 @@ func (p *Publisher) remember(r *Receipt) {
 	p.prune(r.at)
 }
 
-// replayMax bounds how many confirmed messages are kept: the broker remembers as many of a publisher's.
+// replayMax bounds how many confirmed messages are kept: the broker remembers as many of a
+// publisher's.
 const replayMax = 10_000
 
 func (p *Publisher) prune(now time.Time) {
@@ -251,8 +256,8 @@ func (p *Publisher) prune(now time.Time) {
 	}
 }
 
-// returned takes note of a message that found no queue; its confirm follows. Its number was taken out of it, so it is known
-// by what it is: of equal messages, returned in order, the first.
+// returned takes note of a message that found no queue; its confirm follows. Its number was taken
+// out of it, so it is known by what it is: of equal messages, returned in order, the first.
 func (p *Publisher) returned(ch publishing, back *amqp.Return) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -267,8 +272,9 @@ func (p *Publisher) returned(ch publishing, back *amqp.Return) {
 	}
 }
 
-// failed takes a fault for which the broker closed the channel: it is the oldest unanswered message's, as those before it were
-// answered and those behind it are dead. It answers whether the channel is to be opened anew.
+// failed takes a fault for which the broker closed the channel: it is the oldest unanswered
+// message's, as those before it were answered and those behind it are dead. It answers whether the
+// channel is to be opened anew.
 func (p *Publisher) failed(ch publishing, e *amqp.Error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -285,7 +291,8 @@ func (p *Publisher) failed(ch publishing, e *amqp.Error) bool {
 // hard says whether an error closed the connection rather than one channel.
 func hard(e *amqp.Error) bool {
 	switch e.Code {
-	case amqp.ContentTooLarge, amqp.NoRoute, amqp.NoConsumers, amqp.AccessRefused, amqp.NotFound, amqp.ResourceLocked, amqp.PreconditionFailed:
+	case amqp.ContentTooLarge, amqp.NoRoute, amqp.NoConsumers, amqp.AccessRefused,
+		amqp.NotFound, amqp.ResourceLocked, amqp.PreconditionFailed:
 		return false
 	}
 	return true
@@ -297,7 +304,8 @@ func (p *Publisher) fail(err error) {
 	if p.err != nil {
 		return
 	}
-	p.err, p.ch = err, nil
+	p.err = err
+	p.ch = nil
 	for len(p.outbox) > 0 {
 		p.resolve(err)
 	}

@@ -125,7 +125,8 @@ func (s *Session) detach(a *attachment) {
 	if s.link != a {
 		return
 	}
-	s.link, s.up = nil, make(chan struct{})
+	s.link = nil
+	s.up = make(chan struct{})
 	for _, r := range s.roles {
 		r.detach()
 	}
@@ -149,8 +150,8 @@ func (s *Session) finish(err error) {
 	s.roles = nil
 }
 
-// Close ends the session in good order, once what was published is confirmed; the broker forgets it. When ctx is done first
-// the error says so, and the session ends all the same.
+// Close ends the session in good order, once what was published is confirmed; the broker forgets
+// it. When ctx is done first the error says so, and the session ends all the same.
 func (s *Session) Close(ctx context.Context) error {
 	var waiting error
 	for _, p := range s.publishers() {
@@ -187,8 +188,9 @@ func (s *Session) publishers() []*Publisher {
 	return list
 }
 
-// Do calls f with a channel of the moment, and again where a lost connection interrupted it: f must be one that may be
-// repeated, as declares and binds are. Its errors of other kinds come back, and cost only that channel.
+// Do calls f with a channel of the moment, and again where a lost connection interrupted it: f must
+// be one that may be repeated, as declares and binds are. Its errors of other kinds come back, and
+// cost only that channel.
 func (s *Session) Do(ctx context.Context, f func(*amqp.Channel) error) error {
 	for {
 		a, err := s.await(ctx)
@@ -209,7 +211,9 @@ func (s *Session) Do(ctx context.Context, f func(*amqp.Channel) error) error {
 func (s *Session) await(ctx context.Context) (*attachment, error) {
 	for {
 		s.mu.Lock()
-		a, up, err := s.link, s.up, s.err
+		a := s.link
+		up := s.up
+		err := s.err
 		s.mu.Unlock()
 		switch {
 		case err != nil:

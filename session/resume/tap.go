@@ -18,8 +18,9 @@ const (
 	listenBytes = 4 + 2 + 1 + 255
 )
 
-// tap is a client's connection that takes note of what the library does not hand on: the hosts in connection.open-ok, the
-// reason of a connection.close that follows it at once, and the numbers of channels.
+// tap is a client's connection that takes note of what the library does not hand on: the hosts in
+// connection.open-ok, the reason of a connection.close that follows it at once, and the numbers of
+// channels.
 type tap struct {
 	net.Conn
 	head    []byte // of the frame at hand: header and up to listenBytes of payload
@@ -43,7 +44,8 @@ func (t *tap) listen(b []byte) {
 	for len(b) > 0 {
 		if t.left == 0 {
 			k := min(frameHeader-len(t.head), len(b))
-			t.head, b = append(t.head, b[:k]...), b[k:]
+			t.head = append(t.head, b[:k]...)
+			b = b[k:]
 			if len(t.head) < frameHeader {
 				return
 			}
@@ -67,7 +69,9 @@ func (t *tap) frame(f []byte) {
 	if f[0] != 1 || len(f) < frameHeader+4 { // a method
 		return
 	}
-	channel, method, args := binary.BigEndian.Uint16(f[1:]), binary.BigEndian.Uint32(f[frameHeader:]), f[frameHeader+4:]
+	channel := binary.BigEndian.Uint16(f[1:])
+	method := binary.BigEndian.Uint32(f[frameHeader:])
+	args := f[frameHeader+4:]
 	if channel != 0 && method != methodChannelOpenOk {
 		return
 	}

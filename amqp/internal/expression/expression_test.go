@@ -11,7 +11,10 @@ func sample() *Message {
 	return &Message{Head: amqp10.Head{
 		Properties: amqp10.Append(nil, amqp10.List{uint64(7), nil, nil, "order.new"}),
 		ApplicationProperties: amqp10.Append(nil, amqp10.Map{
-			{Key: "n", Value: int8(3)}, {Key: "a b", Value: "it's"}, {Key: "long", Value: strings.Repeat("a", 100_000)}, {Key: "bytes", Value: amqp10.Binary{0xab}},
+			{Key: "n", Value: int8(3)},
+			{Key: "a b", Value: "it's"},
+			{Key: "long", Value: strings.Repeat("a", 100_000)},
+			{Key: "bytes", Value: amqp10.Binary{0xab}},
 		}),
 	}}
 }
@@ -19,8 +22,10 @@ func sample() *Message {
 func TestSQLHasThreeTruthValues(t *testing.T) {
 	for want, list := range map[string][]string{
 		"true": {
-			"n / 2 = 1.5", "n % 2 = 1", "-n + 2 * 2 = 1", `[a b] = "it's"`, "[a b] = 'it''s'", "p.subject > 'order'", "p.message_id IN (1, n + 4)", "bytes = 0xAB",
-			"none = 1 OR TRUE", "none IS NULL", "h.priority = 4", "UTC() > 1.0E12", "p.subject LIKE 'order!._e%' ESCAPE '!'", "9223372036854775807 + n > 0", "n <> 'a'",
+			"n / 2 = 1.5", "n % 2 = 1", "-n + 2 * 2 = 1", `[a b] = "it's"`, "[a b] = 'it''s'",
+			"p.subject > 'order'", "p.message_id IN (1, n + 4)", "bytes = 0xAB",
+			"none = 1 OR TRUE", "none IS NULL", "h.priority = 4", "UTC() > 1.0E12",
+			"p.subject LIKE 'order!._e%' ESCAPE '!'", "9223372036854775807 + n > 0", "n <> 'a'",
 		},
 		"false":   {"none = 1 AND FALSE", "n < 'a'", "n NOT IN (3)", "a.n IS NULL", "NOT n = 3"},
 		"unknown": {"none = 1", "n / 0 = 1", "n LIKE '3'", "none IN (1)", "none = 1 OR FALSE", "n"},
@@ -43,7 +48,8 @@ func TestSQLHasThreeTruthValues(t *testing.T) {
 
 func TestInvalidExpressionsAreErrors(t *testing.T) {
 	for _, value := range []any{
-		"", "n =", "n = 1 and TRUE", "(n", "'open", "n NOT 1", "p.none = 1", "x.y = 1", "n LIKE n", "n LIKE 'a' ESCAPE 'ab'", "1.0E999 > n", "date = 1", 1,
+		"", "n =", "n = 1 and TRUE", "(n", "'open", "n NOT 1", "p.none = 1", "x.y = 1",
+		"n LIKE n", "n LIKE 'a' ESCAPE 'ab'", "1.0E999 > n", "date = 1", 1,
 		strings.Repeat("(", tokensMax) + "n", "'" + strings.Repeat("a", charactersMax) + "'",
 	} {
 		if _, err := SQL(value); err == nil {

@@ -31,7 +31,10 @@ var operators = map[string]operator{
 	},
 }
 
-func as[T any](v any) (T, bool) { x, ok := v.(T); return x, ok }
+func as[T any](v any) (T, bool) {
+	x, ok := v.(T)
+	return x, ok
+}
 
 func float(v any) (float64, bool) {
 	if n, ok := v.(int64); ok {

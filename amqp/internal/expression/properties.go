@@ -49,7 +49,10 @@ func allOf(value any, lookUp func(name string) (func(*Message) (any, bool), erro
 		if err != nil {
 			return nil, fmt.Errorf("field %.64q: %w", name, err)
 		}
-		all = append(all, func(m *Message) bool { v, ok := get(m); return ok && matches(v) })
+		all = append(all, func(m *Message) bool {
+			v, ok := get(m)
+			return ok && matches(v)
+		})
 	}
 	return All(all), nil
 }
@@ -62,7 +65,10 @@ func All(filters []Filter) Filter {
 // reference returns the test for a field's value. Null matches any value.
 func reference(value any) (func(any) bool, error) {
 	affix := func(has func(string, string) bool, part string) func(any) bool {
-		return func(v any) bool { s, ok := v.(string); return ok && has(s, part) }
+		return func(v any) bool {
+			s, ok := v.(string)
+			return ok && has(s, part)
+		}
 	}
 	want := plain(value)
 	switch text, _ := value.(string); {

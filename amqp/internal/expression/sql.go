@@ -43,7 +43,8 @@ func SQL(value any) (Filter, error) {
 		if t == "" {
 			return nil, fmt.Errorf("invalid SQL at %.20q", text)
 		}
-		p.tokens, text = append(p.tokens, t), strings.TrimSpace(text[len(t):])
+		p.tokens = append(p.tokens, t)
+		text = strings.TrimSpace(text[len(t):])
 	}
 	if len(p.tokens) > tokensMax {
 		return nil, fmt.Errorf("the SQL has %d tokens, and the limit is %d: shorten it", len(p.tokens), tokensMax)
@@ -139,7 +140,8 @@ func (p *parser) comparison() term {
 	if op := p.take("=", "<>", "!=", "<", "<=", ">", ">="); op != "" {
 		return combine(op, x, p.sum())
 	}
-	is, negated := p.take("IS") != "", p.take("NOT") != ""
+	is := p.take("IS") != ""
+	negated := p.take("NOT") != ""
 	switch {
 	case is:
 		p.need("NULL")
@@ -264,5 +266,8 @@ func (p *parser) name(t string) term {
 	case section != "a" && section != "application_properties":
 		p.fail(fmt.Errorf("invalid SQL: no field is named %.64q: use header.priority, properties.NAME or an application property", t))
 	}
-	return func(m *Message) any { v, _ := m.applicationProperty(key); return v }
+	return func(m *Message) any {
+		v, _ := m.applicationProperty(key)
+		return v
+	}
 }

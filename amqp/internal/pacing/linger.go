@@ -37,10 +37,12 @@ func (l *linger) waiting() bool { return l.published > l.submitted }
 func (l *linger) due(now time.Time) bool {
 	if took := now.Sub(l.measured); took >= lingerRatePeriod {
 		l.delay = l.delayAt(float64(l.published-l.counted)/took.Seconds(), now)
-		l.measured, l.counted = now, l.published
+		l.measured = now
+		l.counted = l.published
 	}
 	if now.Sub(l.rotated) >= lingerPeakPeriod {
-		l.peaks, l.rotated = [2]uint64{0, l.peaks[0]}, now
+		l.peaks = [2]uint64{0, l.peaks[0]}
+		l.rotated = now
 	}
 	if l.since.IsZero() {
 		l.since = now
@@ -73,5 +75,7 @@ func (l *linger) submit(now time.Time, waited bool) {
 		sample = min(now.Sub(l.lastSubmit), 2*lingerBusyDelay)
 	}
 	l.interval += (sample - l.interval) / 8
-	l.submitted, l.since, l.lastSubmit = l.published, time.Time{}, now
+	l.submitted = l.published
+	l.since = time.Time{}
+	l.lastSubmit = now
 }

@@ -26,12 +26,14 @@ func (l *lowWater) widen(interval time.Duration) {
 // doubled, because each change is a system call.
 func (l *lowWater) record(bytes int, now time.Time) {
 	l.bytes += bytes
-	took, span := now.Sub(l.since), lowWaterSpan+l.extra
+	took := now.Sub(l.since)
+	span := lowWaterSpan + l.extra
 	if took < lowWaterSpans*span {
 		return
 	}
 	mark := int(min(int64(l.bytes)*int64(span)/int64(took), lowWaterBytesMax))
-	l.bytes, l.since = 0, now
+	l.bytes = 0
+	l.since = now
 	switch {
 	case mark < lowWaterBytesMin:
 		l.mark = 0

@@ -94,7 +94,8 @@ func (p *Pacer) EndBurst(now time.Time) (urgent bool) {
 		p.acks.submitted = p.acks.settled
 		p.linger.submit(now, p.deferred)
 	}
-	p.urgent, p.deferred = false, !urgent
+	p.urgent = false
+	p.deferred = !urgent
 	return urgent
 }
 

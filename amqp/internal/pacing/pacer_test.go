@@ -21,7 +21,9 @@ func TestOneTimeoutReleasesEverythingAfterAnyTraffic(t *testing.T) {
 	var lingered, marked, paused bool
 	for seed := range uint64(200) {
 		r, s := rand.New(rand.NewPCG(seed, 0)), newSocket(true)
-		size, gap, window := 1<<(6+r.IntN(10)), time.Microsecond<<r.IntN(10), uint64(1)<<r.IntN(11)
+		size := 1 << (6 + r.IntN(10))
+		gap := time.Microsecond << r.IntN(10)
+		window := uint64(1) << r.IntN(11)
 		backlog := uint32(r.IntN(2) * r.IntN(throttleBacklogMax))
 		for range 1 + r.IntN(5000) {
 			s.now = s.now.Add(time.Duration(r.Int64N(int64(2 * gap))))

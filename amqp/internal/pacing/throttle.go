@@ -35,7 +35,8 @@ func (t *throttle) pause(bytes int, now time.Time) time.Duration {
 	allowed := t.speed / min(1+float64(n-throttleBacklogMin)/throttleBacklogStep, throttleFactorMax)
 	ahead := t.due.Sub(now) + time.Duration(float64(bytes)/allowed*float64(time.Second))
 	ahead = min(max(ahead, -throttlePauseMin), throttlePauseMax)
-	t.due, t.slowed = now.Add(ahead), t.slowed || ahead > 0
+	t.due = now.Add(ahead)
+	t.slowed = t.slowed || ahead > 0
 	return max(ahead, 0)
 }
 
@@ -58,5 +59,7 @@ func (t *throttle) measure(bytes int, now time.Time) {
 	if speed := float64(t.bytes) / took.Seconds(); !t.slowed || speed > t.speed {
 		t.speed = speed
 	}
-	t.since, t.bytes, t.slowed = now, 0, false
+	t.since = now
+	t.bytes = 0
+	t.slowed = false
 }

@@ -19,7 +19,8 @@ const (
 	// FrameOverhead is how many octets a frame has around its payload: type, channel, size and end.
 	FrameOverhead = 8
 	frameHead     = 7
-	// FrameMaxMin is the smallest frame_max that a peer may ask for (specification 4.2.3, frame-min-size).
+	// FrameMaxMin is the smallest frame_max that a peer may ask for (specification 4.2.3,
+	// frame-min-size).
 	FrameMaxMin = 4096
 )
 
@@ -58,8 +59,9 @@ func (e *FrameError) Error() string {
 
 func (e *FrameError) Unwrap() error { return e.Err }
 
-// Parse reads the frame at the start of b, and answers how many octets it takes: 0 if it is not complete yet. A payload
-// of more than max octets is refused as soon as its size is there. Errors: *FrameError.
+// Parse reads the frame at the start of b, and answers how many octets it takes: 0 if it is not
+// complete yet. A payload of more than max octets is refused as soon as its size is there. Errors:
+// *FrameError.
 func Parse(b []byte, max uint32, f *Frame) (n int, err error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -88,7 +90,8 @@ func Parse(b []byte, max uint32, f *Frame) (n int, err error) {
 	return n, nil
 }
 
-// Want is how many octets the incomplete frame at the start of b takes in all, 0 while that is not known.
+// Want is how many octets the incomplete frame at the start of b takes in all, 0 while that is not
+// known.
 func Want(b []byte) int {
 	if len(b) < frameHead {
 		return 0
@@ -119,7 +122,8 @@ func AppendBody(dst []byte, channel uint16, piece []byte) []byte {
 	return End(append(Begin(dst, FrameBody, channel), piece...), start)
 }
 
-// AppendAroundBody appends a body frame of n octets without them: they belong ahead of the last octet appended.
+// AppendAroundBody appends a body frame of n octets without them: they belong ahead of the last
+// octet appended.
 func AppendAroundBody(dst []byte, channel uint16, n int) []byte {
 	dst = Begin(dst, FrameBody, channel)
 	binary.BigEndian.PutUint32(dst[len(dst)-4:], uint32(n))

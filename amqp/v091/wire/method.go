@@ -46,7 +46,8 @@ type decoder struct {
 
 func (d *decoder) take(n int) []byte {
 	if n > len(d.b) {
-		d.b, d.bad = nil, true
+		d.b = nil
+		d.bad = true
 		return nil
 	}
 	v := d.b[:n:n]
@@ -89,7 +90,8 @@ func (d *decoder) shortstr() string  { return string(d.shortview()) }
 func (d *decoder) longstr() []byte {
 	n := d.long()
 	if uint64(n) > uint64(len(d.b)) {
-		d.b, d.bad = nil, true
+		d.b = nil
+		d.bad = true
 		return nil
 	}
 	return d.take(int(n))

@@ -43,7 +43,8 @@ func TestFrameFaultsAreRefused(t *testing.T) {
 		err  error
 		text string
 	}{
-		{"size beyond the limit, before the payload is there", []byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff}, ErrFrameSize, "type 1, all octets = <<>>: {frame_too_large,4294967295,100}"},
+		{"size beyond the limit, before the payload is there", []byte{1, 0, 0, 0xff, 0xff, 0xff, 0xff},
+			ErrFrameSize, "type 1, all octets = <<>>: {frame_too_large,4294967295,100}"},
 		{"one octet beyond the limit", []byte{3, 0, 1, 0, 0, 0, 101}, ErrFrameSize, "{frame_too_large,101,100}"},
 		{"wrong end", bad, ErrFrameEnd, "{invalid_frame_end_marker,0}"},
 		{"type 0", []byte{0}, ErrFrameType, "{unknown_frame_type,0}"},
@@ -143,7 +144,8 @@ func TestContentHeaderRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	var h ContentHeader
-	if err := h.Decode(f.Payload); err != nil || h.Class != 60 || h.Weight != 0 || h.BodySize != 1<<40 || !bytes.Equal(h.Properties, []byte{0x80, 0, 1, 'a'}) {
+	if err := h.Decode(f.Payload); err != nil || h.Class != 60 || h.Weight != 0 || h.BodySize != 1<<40 ||
+		!bytes.Equal(h.Properties, []byte{0x80, 0, 1, 'a'}) {
 		t.Errorf("%v %+v", err, h)
 	}
 	if err := h.Decode(f.Payload[:13]); !errors.Is(err, ErrTruncated) {

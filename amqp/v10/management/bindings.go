@@ -41,7 +41,14 @@ func bind(r *Request, _, _ string) (Response, *Step) {
 	if err != nil {
 		return wrong("the body of POST /bindings: %v", err)
 	}
-	b := &binding{Binding: entry.Binding{Source: f.text("source"), Destination: f.text("destination_queue"), Key: f.text("binding_key"), Arguments: f.arguments()}}
+	b := &binding{
+		Binding: entry.Binding{
+			Source:      f.text("source"),
+			Destination: f.text("destination_queue"),
+			Key:         f.text("binding_key"),
+			Arguments:   f.arguments(),
+		},
+	}
 	if b.toQueue = b.Destination != ""; !b.toQueue {
 		b.Destination = f.text("destination_exchange")
 	}
@@ -64,7 +71,8 @@ func bindingOf(text, separator string, unescape func(string) (string, error)) (b
 		case "src":
 			b.Source = session.CleanName(value)
 		case "dstq":
-			b.Destination, b.toQueue = session.CleanName(value), true
+			b.Destination = session.CleanName(value)
+			b.toQueue = true
 		case "dste":
 			b.Destination = session.CleanName(value)
 		case "key":
@@ -76,7 +84,8 @@ func bindingOf(text, separator string, unescape func(string) (string, error)) (b
 	return b, hash, b.Source != "" && b.Destination != ""
 }
 
-// bound has b's source looked at, and then answers the bindings like b: the machine is not behind what its clients know then.
+// bound has b's source looked at, and then answers the bindings like b: the machine is not behind
+// what its clients know then.
 func (r *Request) bound(b *binding, then func([]core.BindingInfo) (Response, *Step)) (Response, *Step) {
 	look := func(ref entry.Ref) entry.Addressed {
 		return &entry.ExchangeDeclare{Ref: ref, Name: b.Source, Passive: true}

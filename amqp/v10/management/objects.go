@@ -30,9 +30,16 @@ func putQueue(r *Request, name, _ string) (Response, *Step) {
 	}
 	name = session.CleanName(name) // for the lookups
 	x := &entry.QueueDeclare{
-		Name: name, Durable: f.truth("durable", true), Exclusive: f.truth("exclusive", false), AutoDelete: f.truth("auto_delete", false), Arguments: f.arguments(),
+		Name:       name,
+		Durable:    f.truth("durable", true),
+		Exclusive:  f.truth("exclusive", false),
+		AutoDelete: f.truth("auto_delete", false),
+		Arguments:  f.arguments(),
 	}
-	return one(func(ref entry.Ref) entry.Addressed { x.Ref = ref; return x }, func(e *session.Event) Response {
+	return one(func(ref entry.Ref) entry.Addressed {
+		x.Ref = ref
+		return x
+	}, func(e *session.Event) Response {
 		if e.Count > 0 {
 			return r.queue(name, 201)
 		}
@@ -40,7 +47,8 @@ func putQueue(r *Request, name, _ string) (Response, *Step) {
 	}, declaring)
 }
 
-// queue is what a client is told of a queue. One that has gone meanwhile was there when the machine said so.
+// queue is what a client is told of a queue. One that has gone meanwhile was there when the machine
+// said so.
 func (r *Request) queue(name string, status int) Response {
 	q, there := r.Look.Queue(r.Vhost, name)
 	if !there {
@@ -53,7 +61,8 @@ func (r *Request) queue(name string, status int) Response {
 	table, _ := message.ParseTable(q.Arguments)
 	pair := func(key string, value any) amqp10.Pair { return amqp10.Pair{Key: key, Value: value} }
 	return Response{status, amqp10.Map{
-		pair("name", name), pair("vhost", r.Vhost), pair("durable", q.Durable), pair("auto_delete", q.AutoDelete), pair("exclusive", q.Exclusive),
+		pair("name", name), pair("vhost", r.Vhost), pair("durable", q.Durable),
+		pair("auto_delete", q.AutoDelete), pair("exclusive", q.Exclusive),
 		pair("type", q.Type), pair("leader", q.Leader), pair("replicas", replicas), pair("arguments", convert.Map(table)),
 		pair("message_count", uint64(q.Ready)), pair("consumer_count", uint32(q.Consumers)),
 	}}
@@ -85,7 +94,10 @@ func putExchange(r *Request, name, _ string) (Response, *Step) {
 	if x.Type == "" {
 		x.Type = "direct"
 	}
-	return one(func(ref entry.Ref) entry.Addressed { x.Ref = ref; return x }, done, declaring)
+	return one(func(ref entry.Ref) entry.Addressed {
+		x.Ref = ref
+		return x
+	}, done, declaring)
 }
 
 func deleteExchange(_ *Request, name, _ string) (Response, *Step) {

@@ -22,13 +22,15 @@ type Request struct {
 	SetToken func(token string)
 }
 
-// Response is the answer. The status is one of HTTP; where it says that something is wrong, the body is a text.
+// Response is the answer. The status is one of HTTP; where it says that something is wrong, the
+// body is a text.
 type Response struct {
 	Status int
 	Body   any
 }
 
-// Step is a part of a request: a command, and what follows from its reply or refusal. That is the response, or another step.
+// Step is a part of a request: a command, and what follows from its reply or refusal. That is the
+// response, or another step.
 type Step struct {
 	Command func(entry.Ref) entry.Addressed
 	Then    func(*session.Event) (Response, *Step)

@@ -18,8 +18,8 @@ type Composite interface {
 	fields(*fields)
 }
 
-// Split reads what b begins with: the descriptor of a composite value, its list, and what stands behind it. All are views. What is in
-// the list is looked at when its fields are read.
+// Split reads what b begins with: the descriptor of a composite value, its list, and what stands
+// behind it. All are views. What is in the list is looked at when its fields are read.
 func Split(b []byte) (code Code, list, rest []byte, err error) {
 	if len(b) > 3 && b[0] == 0 && b[1] == smallUlong { // nearly always
 		code, b = Code(b[2]), b[3:]
@@ -73,7 +73,8 @@ func Is(b []byte, code Code) bool {
 	return err == nil && got == code
 }
 
-// Decode reads a composite value, as it stands in another one's field, into x. All fields of x are set.
+// Decode reads a composite value, as it stands in another one's field, into x. All fields of x are
+// set.
 func Decode(b []byte, x Composite) error {
 	code, list, _, err := Split(b)
 	if err == nil && code != x.Code() {
@@ -172,8 +173,8 @@ type fields struct {
 	err      error
 }
 
-// visit goes over the fields of x. The types that come once per message are called by their own name: f stays on the
-// stack then, where a call by an interface would have it allocated.
+// visit goes over the fields of x. The types that come once per message are called by their own
+// name: f stays on the stack then, where a call by an interface would have it allocated.
 func (f *fields) visit(x Composite) {
 	switch x := x.(type) {
 	case *Transfer:
@@ -200,7 +201,8 @@ func (f *fields) next(name string, required bool) []byte {
 			f.err = err
 			return nil
 		}
-		f.left, f.b = f.left-1, rest
+		f.left--
+		f.b = rest
 		if value[0] != null {
 			return value
 		}
@@ -215,7 +217,8 @@ func (f *fields) wrong(name string) {
 	f.err = fmt.Errorf("%w: %s of %v has the wrong type", amqp10.ErrMalformed, name, f.code)
 }
 
-// integer reads an unsigned integer of at most so many octets; other is its value where it is missing.
+// integer reads an unsigned integer of at most so many octets; other is its value where it is
+// missing.
 func (f *fields) integer(name string, codes string, required bool, other uint64) (value uint64, there bool) {
 	b := f.next(name, required)
 	if b == nil {
@@ -411,7 +414,8 @@ func (f *fields) parsed(name string) any {
 	return value
 }
 
-// symbols is a field that may have several symbols: an array, a single one, or a list, which some clients send.
+// symbols is a field that may have several symbols: an array, a single one, or a list, which some
+// clients send.
 func (f *fields) symbols(name string, x *[]amqp10.Symbol) {
 	if f.encoding {
 		f.writeSymbols(*x)

@@ -52,7 +52,8 @@ func BeginFrame(dst []byte, kind byte, channel uint16) (_ []byte, at int) {
 	return binary.BigEndian.AppendUint16(append(dst, 0, 0, 0, 0, 2, kind), channel), len(dst)
 }
 
-// FinishFrame writes the size of a frame, now that all of it is there, but for more octets that the caller writes behind it.
+// FinishFrame writes the size of a frame, now that all of it is there, but for more octets that the
+// caller writes behind it.
 func FinishFrame(dst []byte, at, more int) []byte {
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at+more))
 	return dst

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// A transfer is read and written for each message. What it mostly looks like is done here at once; everything else goes over its fields.
+// A transfer is read and written for each message. What it mostly looks like is done here at once;
+// everything else goes over its fields.
 
 // plain says whether x has what a transfer mostly has, and nothing else.
 func (x *Transfer) plain() bool {
@@ -52,7 +53,8 @@ func (x *Transfer) read(list []byte) bool {
 	q := quick{b: b, left: left}
 	handle := q.uint()
 	*x = Transfer{}
-	x.Handle, x.DeliveryID, x.DeliveryTag, x.MessageFormat, x.Settled, x.More = handle.Value, q.uint(), q.binary(), q.uint(), q.bool(), q.bool()
+	x.Handle, x.DeliveryID, x.DeliveryTag, x.MessageFormat, x.Settled, x.More = handle.Value,
+		q.uint(), q.binary(), q.uint(), q.bool(), q.bool()
 	for i := range min(5, q.left) { // a mode and a state; then flags
 		if c := q.take(); c != null && (i < 2 || c != no) {
 			return false
@@ -78,7 +80,8 @@ func (q *quick) take() byte {
 		return null
 	}
 	c := q.b[0]
-	q.b, q.left = q.b[1:], q.left-1
+	q.b = q.b[1:]
+	q.left--
 	return c
 }
 

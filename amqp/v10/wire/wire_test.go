@@ -15,18 +15,37 @@ var composites = []Composite{
 	&Open{ContainerID: "c", Hostname: "vhost:a", MaxFrameSize: 512, ChannelMax: 7, IdleTimeOut: Some(30000),
 		OfferedCapabilities: []amqp10.Symbol{"a", "b"}, Properties: amqp10.Map{{Key: amqp10.Symbol("product"), Value: "x"}}},
 	&Open{}, &Begin{RemoteChannel: Some(3), NextOutgoingID: 1, IncomingWindow: 2, OutgoingWindow: uintMax, HandleMax: 255}, &Begin{},
-	&Attach{Name: "l", Handle: 9, Receiver: true, SenderSettleMode: 1, ReceiverSettleMode: 1, Source: Append(nil, &Source{ExpiryPolicy: "never"}),
-		InitialDeliveryCount: Some(0), MaxMessageSize: 1 << 40, Unsettled: amqp10.Append(nil, amqp10.Map{})},
+	&Attach{
+		Name:                 "l",
+		Handle:               9,
+		Receiver:             true,
+		SenderSettleMode:     1,
+		ReceiverSettleMode:   1,
+		Source:               Append(nil, &Source{ExpiryPolicy: "never"}),
+		InitialDeliveryCount: Some(0),
+		MaxMessageSize:       1 << 40,
+		Unsettled:            amqp10.Append(nil, amqp10.Map{}),
+	},
 	&Flow{NextIncomingID: Some(1), IncomingWindow: 2, Handle: Some(0), LinkCredit: Some(10), Drain: true},
 	&Transfer{Handle: 1, DeliveryID: Some(2), DeliveryTag: []byte{}, MessageFormat: Some(0), More: true, State: Append(nil, &Accepted{})},
 	&Disposition{Receiver: true, First: 1, Last: Some(5), Settled: true, State: Append(nil, &Released{})},
 	&Detach{Handle: 3, Closed: true, Error: Append(nil, &Error{Condition: "amqp:not-found", Description: "no queue"})}, &End{}, &Close{},
 	&Error{Condition: "x", Description: strings.Repeat("d", 300), Info: amqp10.Map{{Key: amqp10.Symbol("a"), Value: uint32(1)}}},
-	&Received{1, 2}, &Accepted{}, &Rejected{}, &Released{}, &Modified{DeliveryFailed: true, MessageAnnotations: amqp10.Append(nil, amqp10.Map{})},
-	&Source{Address: amqp10.Append(nil, "/queues/q"), Durable: 2, ExpiryPolicy: "never", Timeout: 9, Outcomes: []amqp10.Symbol{"amqp:accepted:list"}},
+	&Received{1, 2}, &Accepted{}, &Rejected{}, &Released{}, &Modified{
+		DeliveryFailed:     true,
+		MessageAnnotations: amqp10.Append(nil, amqp10.Map{}),
+	},
+	&Source{
+		Address:      amqp10.Append(nil, "/queues/q"),
+		Durable:      2,
+		ExpiryPolicy: "never",
+		Timeout:      9,
+		Outcomes:     []amqp10.Symbol{"amqp:accepted:list"},
+	},
 	&Target{ExpiryPolicy: "link-detach", Dynamic: true}, &Coordinator{}, &Declare{}, &Discharge{TransactionID: []byte{1}, Fail: true},
 	&Declared{TransactionID: []byte{2}}, &TransactionalState{TransactionID: []byte{3}, Outcome: Append(nil, &Accepted{})},
-	&Mechanisms{Names: []amqp10.Symbol{"PLAIN"}}, &Init{Mechanism: "PLAIN", Response: []byte("\x00a\x00b")}, &Challenge{[]byte{1}}, &Response{[]byte{1}}, &Outcome{Result: 1},
+	&Mechanisms{Names: []amqp10.Symbol{"PLAIN"}}, &Init{Mechanism: "PLAIN", Response: []byte("\x00a\x00b")},
+	&Challenge{[]byte{1}}, &Response{[]byte{1}}, &Outcome{Result: 1},
 }
 
 func like(x Composite) Composite {
@@ -64,17 +83,20 @@ func TestFieldsAreReadAsClientsWriteThem(t *testing.T) {
 		return amqp10.Append(nil, amqp10.Described{Descriptor: code, Value: amqp10.List(fields)})
 	}
 	var o Open
-	if err := Decode(described(amqp10.Symbol("amqp:open:list"), "c"), &o); err != nil || o.MaxFrameSize != uintMax || o.ChannelMax != 1<<16-1 || o.IdleTimeOut.Set {
+	if err := Decode(described(amqp10.Symbol("amqp:open:list"), "c"), &o); err != nil ||
+		o.MaxFrameSize != uintMax || o.ChannelMax != 1<<16-1 || o.IdleTimeOut.Set {
 		t.Errorf("an open with a name alone is %+v, %v", o, err)
 	}
 	for _, names := range []any{amqp10.Symbol("PLAIN"), amqp10.Array{amqp10.Symbol("PLAIN")}, amqp10.List{amqp10.Symbol("PLAIN")}} {
 		var m Mechanisms
-		if err := Decode(described(uint64(CodeMechanisms), names), &m); err != nil || !reflect.DeepEqual(m.Names, []amqp10.Symbol{"PLAIN"}) {
+		if err := Decode(described(uint64(CodeMechanisms), names), &m); err != nil ||
+			!reflect.DeepEqual(m.Names, []amqp10.Symbol{"PLAIN"}) {
 			t.Errorf("%#v is %+v, %v", names, m, err)
 		}
 	}
 	var d Disposition
-	if err := Decode(described(uint64(CodeDisposition), true, uint32(5), nil, true, nil, nil, "a field of tomorrow"), &d); err != nil || d.Last.Or(9) != 9 || !d.Settled {
+	if err := Decode(described(uint64(CodeDisposition), true, uint32(5), nil, true, nil, nil, "a field of tomorrow"), &d); err != nil ||
+		d.Last.Or(9) != 9 || !d.Settled {
 		t.Errorf("a disposition is %+v, %v", d, err)
 	}
 }
@@ -132,10 +154,12 @@ func TestWhatIsWrongIsNamed(t *testing.T) {
 	}{
 		{&Attach{}, Append(nil, &Flow{}), "got flow, expected attach"},
 		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l"}}), "attach lacks handle"},
-		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l", "h"}}), "handle of attach has the wrong type"},
+		{&Attach{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeAttach), Value: amqp10.List{"l", "h"}}),
+			"handle of attach has the wrong type"},
 		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: uint64(CodeClose), Value: "x"}), "close must be a list"},
 		{&Close{}, []byte("\x45"), "expected the descriptor"},
-		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: amqp10.Symbol("no:such:list"), Value: amqp10.List{}}), "unknown descriptor"},
+		{&Close{}, amqp10.Append(nil, amqp10.Described{Descriptor: amqp10.Symbol("no:such:list"), Value: amqp10.List{}}),
+			"unknown descriptor"},
 	} {
 		if err := Decode(c.b, c.into); !errors.Is(err, amqp10.ErrMalformed) || !strings.Contains(err.Error(), c.names) {
 			t.Errorf("%v, want one that says %q", err, c.names)
@@ -161,7 +185,9 @@ func TestFrames(t *testing.T) {
 }
 
 func TestWhatComesOncePerMessageAllocatesNothing(t *testing.T) {
-	transfer, disposition, flow := &Transfer{DeliveryTag: make([]byte, 8), DeliveryID: Some(700)}, &Disposition{Last: Some(900)}, &Flow{Handle: Some(1)}
+	transfer := &Transfer{DeliveryTag: make([]byte, 8), DeliveryID: Some(700)}
+	disposition := &Disposition{Last: Some(900)}
+	flow := &Flow{Handle: Some(1)}
 	buffer := make([]byte, 0, 1024)
 	for _, x := range []Composite{transfer, disposition, flow} {
 		n := testing.AllocsPerRun(100, func() {
@@ -194,7 +220,13 @@ func FuzzDecode(f *testing.F) {
 func TestADeliveryIsTheTransferThatItsFieldsMake(t *testing.T) {
 	for _, settled := range []bool{false, true} {
 		var got Transfer
-		want := Transfer{Handle: 7, DeliveryID: Some(1 << 31), DeliveryTag: []byte{1, 0, 0, 0, 0, 0, 0, 2}, MessageFormat: Some(0), Settled: settled}
+		want := Transfer{
+			Handle:        7,
+			DeliveryID:    Some(1 << 31),
+			DeliveryTag:   []byte{1, 0, 0, 0, 0, 0, 0, 2},
+			MessageFormat: Some(0),
+			Settled:       settled,
+		}
 		if err := Decode(AppendDelivery(nil, 7, 1<<31, 1<<56|2, settled), &got); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%+v, %v", got, err)
 		}

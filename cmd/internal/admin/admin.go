@@ -19,8 +19,9 @@ type State interface {
 	VhostNames() []string
 	HasVhost(name string) bool
 	Queue(vhost, name string, spans api.Ranges) (api.Queue, bool)
-	// PickQueues answers the first queues of those that p keeps, in its order, and counts those that it keeps and all; QueuesAt makes rows of
-	// those that are still there, one after the other as they are asked for, each with its ref's place.
+	// PickQueues answers the first queues of those that p keeps, in its order, and counts those that
+	// it keeps and all; QueuesAt makes rows of those that are still there, one after the other as they
+	// are asked for, each with its ref's place.
 	PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int)
 	QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue]
 	Exchanges(vhost string) []api.Exchange
@@ -59,8 +60,8 @@ type Cluster interface {
 	TransferLeader(ctx context.Context, by string, group, id uint64) error
 }
 
-// Login answers who a caller is. An Unavailable error says that this cannot be judged now, and is told; any other one's text goes
-// to the log, never to the caller.
+// Login answers who a caller is. An Unavailable error says that this cannot be judged now, and is
+// told; any other one's text goes to the log, never to the caller.
 type Login func(user, password string, peer net.Addr) (api.Whoami, error)
 
 // Options configure a Handler.
@@ -118,7 +119,10 @@ const (
 // New makes a Handler.
 func New(o Options) *Handler {
 	h := &Handler{o: o, asks: make(chan struct{}, 1)}
-	secured, open, debug := h.authenticated(h.replicated(h.reading(slices.Concat(h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes())))), h.openRoutes(), loopbackOnly(profiles())
+	secured := h.authenticated(h.replicated(h.reading(slices.Concat(h.apiRoutes(), h.accountRoutes(),
+		h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()))))
+	open := h.openRoutes()
+	debug := loopbackOnly(profiles())
 	h.root = http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch path := r.URL.EscapedPath(); {
 		case path == loginPath, path == signInPath, path == signedInPath:
@@ -145,9 +149,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var _ http.Handler = (*Handler)(nil)
 
-// Plain answers what needs no password where it may be asked in the clear: /health, and metrics of all kinds.
+// Plain answers what needs no password where it may be asked in the clear: /health, and metrics of
+// all kinds.
 func (h *Handler) Plain() http.Handler {
-	return append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP}, route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP})
+	return append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
+		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP})
 }
 
 // watchRoutes are for whoever watches over the node.
@@ -179,7 +185,8 @@ func (h *Handler) openRoutes() router {
 
 func (h *Handler) apiRoutes() router {
 	return slices.Concat(h.stateRoutes(), h.policyRoutes(false), h.policyRoutes(true), h.limitRoutes(), h.objectRoutes(),
-		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(), h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
+		h.messageRoutes(), h.clientRoutes(), h.sessionRoutes(), h.healthRoutes(), h.minorRoutes(),
+		h.bridgeRoutes(), h.definitionRoutes(), h.vhostRoutes(),
 		h.nodeRoutes(), h.placementRoutes())
 }
 

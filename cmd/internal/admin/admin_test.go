@@ -142,7 +142,8 @@ func (f *fake) Nodes(context.Context) []api.Node {
 func (f *fake) Status(context.Context) api.Status { return f.Assess() }
 func (f *fake) Assess() api.Status {
 	s := f.Service()
-	s.Verdict, s.Problems = api.Critical, []api.Problem{{ID: api.ProblemPanic, What: "a secret"}}
+	s.Verdict = api.Critical
+	s.Problems = []api.Problem{{ID: api.ProblemPanic, What: "a secret"}}
 	if f.full != "" {
 		s.Problems = append(s.Problems, api.Problem{ID: api.ProblemReadOnly, Node: f.Name()})
 	}
@@ -232,9 +233,27 @@ func (f *fake) login(user, password string, peer net.Addr) (api.Whoami, error) {
 
 func (f *fake) handler() *Handler {
 	return New(Options{
-		State: f, Cluster: f, Connections: f, Accounts: f, Policies: f, Objects: f, Vhosts: f, Messages: f, Definitions: f, Bridges: f, Sessions: f, Upgrades: f, Encryption: f, Login: f.login, Logins: f, Nobody: f.nobody, Health: f,
-		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "metrics") }),
-		SignIn:  signin.New(new(identity.OAuth)), Version: "v", Logger: slog.New(slog.DiscardHandler),
+		State:       f,
+		Cluster:     f,
+		Connections: f,
+		Accounts:    f,
+		Policies:    f,
+		Objects:     f,
+		Vhosts:      f,
+		Messages:    f,
+		Definitions: f,
+		Bridges:     f,
+		Sessions:    f,
+		Upgrades:    f,
+		Encryption:  f,
+		Login:       f.login,
+		Logins:      f,
+		Nobody:      f.nobody,
+		Health:      f,
+		Metrics:     http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "metrics") }),
+		SignIn:      signin.New(new(identity.OAuth)),
+		Version:     "v",
+		Logger:      slog.New(slog.DiscardHandler),
 	})
 }
 
@@ -256,7 +275,8 @@ func (f *fake) call(method, path, body string, edit ...func(*http.Request)) *htt
 
 func TestALoginThatCannotBeJudgedIsNotRefused(t *testing.T) {
 	w := (&fake{}).call("GET", "/api/queues", "", func(r *http.Request) { r.SetBasicAuth("early", "p") })
-	if w.Code != 503 || w.Header().Get("Retry-After") == "" || w.Header().Get("WWW-Authenticate") != "" || !strings.Contains(w.Body.String(), "users are not known yet") {
+	if w.Code != 503 || w.Header().Get("Retry-After") == "" || w.Header().Get("WWW-Authenticate") != "" ||
+		!strings.Contains(w.Body.String(), "users are not known yet") {
 		t.Errorf("%d %v %s, want 503 with the reason and when to come again", w.Code, w.Header(), w.Body)
 	}
 }
@@ -273,7 +293,8 @@ func TestTheAPINeedsAPassword(t *testing.T) {
 		f := &fake{}
 		for _, path := range []string{"/api/queues", "/api/no-such-thing"} {
 			w := f.call("GET", path, "", edit)
-			if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") != `Basic realm="RabbitMQ Management"` || !strings.Contains(w.Body.String(), "not_authorized") {
+			if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") != `Basic realm="RabbitMQ Management"` ||
+				!strings.Contains(w.Body.String(), "not_authorized") {
 				t.Errorf("%s: %s: %d %s, want 401", name, path, w.Code, w.Body)
 			}
 		}
@@ -284,7 +305,10 @@ func TestTheAPINeedsAPassword(t *testing.T) {
 }
 
 func TestHealthAndMetricsNeedNone(t *testing.T) {
-	anybody := func(r *http.Request) { r.Header.Del("Authorization"); r.RemoteAddr = "10.0.0.1:1" }
+	anybody := func(r *http.Request) {
+		r.Header.Del("Authorization")
+		r.RemoteAddr = "10.0.0.1:1"
+	}
 	f := &fake{ready: errors.New("not yet")}
 	for path, want := range map[string]int{"/health/live": 200, "/health/ready": 503, "/metrics": 200} {
 		if w := f.call("GET", path, "", anybody); w.Code != want {
@@ -298,13 +322,20 @@ func TestHealthAndMetricsNeedNone(t *testing.T) {
 }
 
 func TestABrowserGetsThePageAndAnybodyElseIsToldWhereToLook(t *testing.T) {
-	anybody := func(r *http.Request) { r.Header.Del("Authorization"); r.Host = "10.0.0.1:15672" }
+	anybody := func(r *http.Request) {
+		r.Header.Del("Authorization")
+		r.Host = "10.0.0.1:15672"
+	}
 	w := (&fake{}).call("GET", "/", "", anybody)
-	if got := w.Body.String(); w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") || !strings.Contains(got, "--admin-url http://10.0.0.1:15672") {
+	if got := w.Body.String(); w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") ||
+		!strings.Contains(got, "--admin-url http://10.0.0.1:15672") {
 		t.Errorf("%d %v %s", w.Code, w.Header(), got)
 	}
-	w = (&fake{}).call("GET", "/", "", anybody, func(r *http.Request) { r.Header.Set("Accept", "text/html,application/xhtml+xml,*/*;q=0.8") })
-	if got := w.Body.String(); w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") || !strings.Contains(got, "static/app.js") {
+	w = (&fake{}).call("GET", "/", "", anybody, func(r *http.Request) {
+		r.Header.Set("Accept", "text/html,application/xhtml+xml,*/*;q=0.8")
+	})
+	if got := w.Body.String(); w.Code != 200 || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/html") ||
+		!strings.Contains(got, "static/app.js") {
 		t.Errorf("%d %v %s", w.Code, w.Header(), got)
 	}
 	for _, path := range []string{"/static/app.js", "/static/vendor/LICENSES.txt"} {
@@ -320,7 +351,8 @@ func TestProfilesAreForLoopbackOnly(t *testing.T) {
 		t.Errorf("from loopback: %d, want 200", w.Code)
 	}
 	for from, edit := range map[string]func(*http.Request){
-		"outside": func(r *http.Request) { r.RemoteAddr = "10.0.0.1:1" }, "a foreign page": func(r *http.Request) { r.Host = "evil.example" },
+		"outside":        func(r *http.Request) { r.RemoteAddr = "10.0.0.1:1" },
+		"a foreign page": func(r *http.Request) { r.Host = "evil.example" },
 	} {
 		if w := f.call("GET", "/debug/pprof/cmdline", "", edit); w.Code != 403 {
 			t.Errorf("from %s: %d, want 403", from, w.Code)
@@ -348,7 +380,9 @@ func TestWhatABrowserSendsFromAnotherPageChangesNothing(t *testing.T) {
 func TestABodyIsTakenWhateverItsTypeIsCalled(t *testing.T) {
 	for _, kind := range []string{"", "application/json", "application/x-www-form-urlencoded", "text/plain"} { // the third is curl's
 		f := &fake{}
-		w := f.call("POST", "/api/cluster/members", `{"id":2,"address":"h:1"}`, func(r *http.Request) { r.Header.Set("Content-Type", kind) })
+		w := f.call("POST", "/api/cluster/members", `{"id":2,"address":"h:1"}`, func(r *http.Request) {
+			r.Header.Set("Content-Type", kind)
+		})
 		if w.Code/100 != 2 || f.calls == nil {
 			t.Errorf("%q: %d, calls %v", kind, w.Code, f.calls)
 		}
@@ -425,7 +459,8 @@ func TestWhatIsNotThereIs404AsRabbitMQSaysIt(t *testing.T) {
 
 func TestANodeAnswersToTheNameThatToolsHaveBuiltIn(t *testing.T) {
 	for path, status := range map[string]int{"/api/nodes/understudy@2": 200, "/api/nodes/rabbit@2": 200, "/api/nodes/rabbit@3": 404} {
-		if w := (&fake{}).call("GET", path, ""); w.Code != status || status == 200 && !strings.Contains(w.Body.String(), `"name":"understudy@2"`) {
+		if w := (&fake{}).call("GET", path, ""); w.Code != status ||
+			status == 200 && !strings.Contains(w.Body.String(), `"name":"understudy@2"`) {
 			t.Errorf("%s: %d %s, want %d", path, w.Code, w.Body, status)
 		}
 	}
@@ -434,7 +469,9 @@ func TestANodeAnswersToTheNameThatToolsHaveBuiltIn(t *testing.T) {
 func TestANodesMemoryHasEachPartThatToolsRead(t *testing.T) {
 	f := &fake{nodes: []api.Node{{Name: api.NodeName(1), MemUsed: 5000}, {Name: api.NodeName(2)}}}
 	for path, want := range map[string]string{
-		"/api/nodes/understudy@1/memory": `"erlang":5000`, "/api/nodes/rabbit@1/memory": `"quorum_ets":0`, "/api/nodes/understudy@2/memory": `{"memory":"not_available"}`,
+		"/api/nodes/understudy@1/memory": `"erlang":5000`,
+		"/api/nodes/rabbit@1/memory":     `"quorum_ets":0`,
+		"/api/nodes/understudy@2/memory": `{"memory":"not_available"}`,
 		"/api/nodes/understudy@3/memory": "Not Found",
 	} {
 		if w := f.call("GET", path, ""); !strings.Contains(w.Body.String(), want) {
@@ -449,7 +486,8 @@ func TestLoginAttemptsAndFeatureFlags(t *testing.T) {
 		status       int
 		says         string
 	}{
-		{"GET", "/api/auth/attempts/understudy@1", 200, `[{"protocol":"http","auth_attempts":3,"auth_attempts_failed":1,"auth_attempts_succeeded":2}]`},
+		{"GET", "/api/auth/attempts/understudy@1", 200,
+			`[{"protocol":"http","auth_attempts":3,"auth_attempts_failed":1,"auth_attempts_succeeded":2}]`},
 		{"GET", "/api/auth/attempts/understudy@2", 404, "no such node"},
 		{"GET", "/api/feature-flags", 200, `{"name":"quorum_queue","state":"enabled","stability":"stable","provided_by":"rabbit",`},
 		{"PUT", "/api/feature-flags/quorum_queue/enable", 204, ""},
@@ -503,7 +541,12 @@ func TestNamesMayHoldSlashesAndTheVhostIsASlash(t *testing.T) {
 }
 
 func TestNamesOfDotsAreAskedForWithASemicolon(t *testing.T) {
-	for path, name := range map[string]string{"/api/queues/%2F/.;": ".", "/api/queues/%2F/..;": "..", "/api/queues/%2F/..%3B": "..;", "/api/queues/%2F/a;": "a;"} {
+	for path, name := range map[string]string{
+		"/api/queues/%2F/.;":    ".",
+		"/api/queues/%2F/..;":   "..",
+		"/api/queues/%2F/..%3B": "..;",
+		"/api/queues/%2F/a;":    "a;",
+	} {
 		f := &fake{queues: []api.Queue{queueRow(name, 0)}}
 		if w := f.call("GET", path, ""); w.Code != 200 || !strings.Contains(w.Body.String(), `"name":"`+name+`"`) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)

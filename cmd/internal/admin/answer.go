@@ -66,8 +66,8 @@ func oneLine(err error) string {
 	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
 }
 
-// decode reads a JSON body into v; false if it has answered the caller already. As RabbitMQ does it looks at no field that it
-// does not know: its tools repeat there what the path says, and more.
+// decode reads a JSON body into v; false if it has answered the caller already. As RabbitMQ does it
+// looks at no field that it does not know: its tools repeat there what the path says, and more.
 func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	var text json.RawMessage
 	if !decodeWith(w, json.NewDecoder(r.Body), &text) {
@@ -130,7 +130,8 @@ func (a *heldAnswer) WriteHeader(status int) {
 		return
 	}
 	if err := a.check(status); err != nil {
-		a.status, a.replaced = http.StatusServiceUnavailable, true
+		a.status = http.StatusServiceUnavailable
+		a.replaced = true
 		a.Header().Del("Content-Length")
 		a.Header().Del("Location")
 		unavailable(a.ResponseWriter, err)

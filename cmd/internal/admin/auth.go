@@ -63,7 +63,8 @@ func (h *Handler) byHeader(w http.ResponseWriter, r *http.Request) (api.Whoami, 
 	return h.authenticate(w, r, user, password)
 }
 
-// authenticate lets in whose password is good and who has a tag; false if it has answered the caller.
+// authenticate lets in whose password is good and who has a tag; false if it has answered the
+// caller.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
 	caller, err := h.o.Login(user, password, peerOf(r))
 	return h.admit(w, r, auth.Loggable(user), caller, err)
@@ -110,7 +111,8 @@ func unauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	fail(w, http.StatusUnauthorized, "not_authorized", reason)
 }
 
-// peerOf is the caller's address. It is one of this machine's only if the caller is there, and nobody else behind it.
+// peerOf is the caller's address. It is one of this machine's only if the caller is there, and
+// nobody else behind it.
 func peerOf(r *http.Request) net.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	switch {
@@ -122,7 +124,8 @@ func peerOf(r *http.Request) net.Addr {
 	return net.TCPAddrFromAddrPort(at)
 }
 
-// behind is the address of somebody on this machine through whom another one calls. Nobody takes it for a loopback address.
+// behind is the address of somebody on this machine through whom another one calls. Nobody takes it
+// for a loopback address.
 type behind struct{ relay netip.AddrPort }
 
 func (behind) Network() string  { return "tcp" }
@@ -130,11 +133,13 @@ func (b behind) String() string { return "behind " + b.relay.String() }
 
 // relayed says whether a proxy has passed the request on.
 func relayed(r *http.Request) bool {
-	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool { return r.Header[name] != nil })
+	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
+		return r.Header[name] != nil
+	})
 }
 
-// namesThisMachine says whether a Host header can be trusted to mean this machine: a foreign page may have a name of its own lead here,
-// and have the browser of somebody here ask.
+// namesThisMachine says whether a Host header can be trusted to mean this machine: a foreign page
+// may have a name of its own lead here, and have the browser of somebody here ask.
 func namesThisMachine(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name

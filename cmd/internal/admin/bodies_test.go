@@ -22,7 +22,8 @@ func TestNoRouteShowsTheDecodersMessage(t *testing.T) {
 			continue
 		}
 		for _, body := range bodies {
-			answer := (&fake{}).call(r.method, variable.ReplaceAllString(strings.Replace(r.path, "{vhost}", "%2F", 1), "x"), body).Body.String()
+			answer := (&fake{}).call(r.method,
+				variable.ReplaceAllString(strings.Replace(r.path, "{vhost}", "%2F", 1), "x"), body).Body.String()
 			if decoderWords.MatchString(answer) {
 				t.Errorf("%s %s with %s: %s", r.method, r.path, body, answer)
 			}

@@ -12,12 +12,14 @@ import (
 
 // Bridges are shovels and what else moves messages between brokers by a vhost's parameters.
 type Bridges interface {
-	// SetParameter sets a parameter of a component that bridge.Known knows, and without a value removes it. Errors: NotFound (no such vhost),
-	// Unavailable, or else what is wrong with the value. by is who does it: a bridge has that user's rights in this cluster.
+	// SetParameter sets a parameter of a component that bridge.Known knows, and without a value
+	// removes it. Errors: NotFound (no such vhost), Unavailable, or else what is wrong with the value.
+	// by is who does it: a bridge has that user's rights in this cluster.
 	SetParameter(ctx context.Context, by, component, vhost, name string, value json.RawMessage) error
 	// Shovels lists those of a vhost, of all vhosts with "".
 	Shovels(ctx context.Context, vhost string) []api.Shovel
-	// FederationLinks lists the links of a vhost's exchanges and queues to their upstreams, of all vhosts with "".
+	// FederationLinks lists the links of a vhost's exchanges and queues to their upstreams, of all
+	// vhosts with "".
 	FederationLinks(ctx context.Context, vhost string) []api.FederationLink
 	// RestartBridge has one connect anew. Errors: NotFound.
 	RestartBridge(ctx context.Context, component, vhost, name string) error

@@ -116,7 +116,8 @@ func (h *Handler) closeConnection(w http.ResponseWriter, r *http.Request) {
 // closeConnectionsOf closes the connections with a user name. Administrators close those of all
 // users with that name, unless ?owner= selects one. Other callers close only their own.
 func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
-	user, query := r.PathValue("user"), r.URL.Query()
+	user := r.PathValue("user")
+	query := r.URL.Query()
 	principal := ""
 	if query.Has("owner") {
 		principal = auth.Principal(user, query.Get("owner"))

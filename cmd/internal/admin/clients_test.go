@@ -123,8 +123,18 @@ func TestHealthChecksSayWhatIsWrong(t *testing.T) {
 	}{
 		{fake{groups: well}, "alarms", 200, `"status":"ok"`},
 		{fake{groups: well, full: "disk full"}, "local-alarms", 503, `"alarms":[{"node":"understudy@1","resource":"disk"}]`},
-		{fake{groups: well, member: []api.Member{{ID: 1, Alarms: []string{"memory"}}}}, "local-alarms", 503, `"alarms":[{"node":"understudy@1","resource":"memory"}]`},
-		{fake{groups: well, member: []api.Member{{ID: 2, Alarms: []string{"disk"}}}}, "alarms", 503, `"alarms":[{"node":"understudy@2","resource":"disk"}]`},
+		{
+			fake{groups: well, member: []api.Member{{ID: 1, Alarms: []string{"memory"}}}},
+			"local-alarms",
+			503,
+			`"alarms":[{"node":"understudy@1","resource":"memory"}]`,
+		},
+		{
+			fake{groups: well, member: []api.Member{{ID: 2, Alarms: []string{"disk"}}}},
+			"alarms",
+			503,
+			`"alarms":[{"node":"understudy@2","resource":"disk"}]`,
+		},
 		{fake{groups: well, member: []api.Member{{ID: 2, Alarms: []string{"disk"}}}}, "local-alarms", 200, `"status":"ok"`},
 		{fake{ready: errors.New("no quorum")}, "virtual-hosts", 503, "no quorum"},
 		{fake{ready: errors.New("group 2 has stopped")}, "quorum-queues-without-elected-leaders/all-vhosts", 503, "group 2 has stopped"},
@@ -137,8 +147,18 @@ func TestHealthChecksSayWhatIsWrong(t *testing.T) {
 		{voters(true, true, true), "node-is-quorum-critical", 200, `"status":"ok"`},
 		{voters(true, true, false), "node-is-mirror-sync-critical", 503, "no quorum of its 3 voters without understudy@1, understudy@3"},
 		{fake{}, "certificate-expiration/1/weeks", 200, `"status":"ok"`},
-		{fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(6 * day)}}}, "certificate-expiration/1/weeks", 503, "c.pem"},
-		{fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(8 * day)}}}, "certificate-expiration/1/weeks", 200, "ok"},
+		{
+			fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(6 * day)}}},
+			"certificate-expiration/1/weeks",
+			503,
+			"c.pem",
+		},
+		{
+			fake{certificates: []api.Expiring{{File: "c.pem", NotAfter: time.Now().Add(8 * day)}}},
+			"certificate-expiration/1/weeks",
+			200,
+			"ok",
+		},
 		{fake{}, "certificate-expiration/1/fortnights", 400, "not recognised"},
 		{fake{}, "certificate-expiration/-1/days", 400, "Invalid"},
 	} {
@@ -208,7 +228,8 @@ func TestAQueueIsLookedInto(t *testing.T) {
 		}
 	}
 	want := []string{
-		"guest looks into / q0: {From:0 Count:20 Truncate:1000}", "management looks into / q0: {From:5 Count:100 Truncate:0}", "100 of / q0", "5 of / q0", "5 of / q0",
+		"guest looks into / q0: {From:0 Count:20 Truncate:1000}", "management looks into / q0: {From:5 Count:100 Truncate:0}",
+		"100 of / q0", "5 of / q0", "5 of / q0",
 		"3 of session s",
 	}
 	if !slices.Equal(f.calls, want) {
@@ -243,7 +264,8 @@ func TestMessagesAreGotAndPublished(t *testing.T) {
 func TestOverviewCountsTheConnectionsThatTheCallerMaySee(t *testing.T) {
 	for user, want := range map[string]string{"monitoring": "2", "policymaker": "1", "management": "0"} {
 		f := &fake{vhost: "/"}
-		if w := f.call("GET", "/api/overview", "", as(user)); w.Code != 200 || !strings.Contains(w.Body.String(), `"connections":`+want+`,`) {
+		if w := f.call("GET", "/api/overview", "", as(user)); w.Code != 200 ||
+			!strings.Contains(w.Body.String(), `"connections":`+want+`,`) {
 			t.Errorf("%s: %d %s, want connections: %s", user, w.Code, w.Body, want)
 		}
 	}

@@ -16,7 +16,8 @@ func (h *Handler) overview(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	state, listeners := h.state(r), h.o.Cluster.Listeners()
+	state := h.state(r)
+	listeners := h.o.Cluster.Listeners()
 	o := api.Overview{
 		ManagementVersion: api.CompatibleVersion,
 		DefaultQueueType:  "classic",
@@ -52,7 +53,8 @@ func (h *Handler) nodes(w http.ResponseWriter, r *http.Request) {
 	list(w, r, h.o.Cluster.Nodes(r.Context()), func(n api.Node) string { return n.Name })
 }
 
-// called says whether a node has a name. Each answers to the one that RabbitMQ would give it, too: tools have that built in.
+// called says whether a node has a name. Each answers to the one that RabbitMQ would give it, too:
+// tools have that built in.
 func called(name string) func(api.Node) bool {
 	if id, theirs := strings.CutPrefix(name, "rabbit@"); theirs {
 		name = api.NodePrefix + id
@@ -64,11 +66,14 @@ func (h *Handler) node(w http.ResponseWriter, r *http.Request) {
 	one(h, w, r, func(string) []api.Node { return h.o.Cluster.Nodes(r.Context()) }, called(r.PathValue("name")))
 }
 
-// memoryParts are those that RabbitMQ's virtual machine tells apart. A node here is one process without such parts.
+// memoryParts are those that RabbitMQ's virtual machine tells apart. A node here is one process
+// without such parts.
 var memoryParts = []string{
-	"connection_readers", "connection_writers", "connection_channels", "connection_other", "queue_procs", "quorum_queue_procs", "quorum_queue_dlx_procs",
+	"connection_readers", "connection_writers", "connection_channels", "connection_other",
+	"queue_procs", "quorum_queue_procs", "quorum_queue_dlx_procs",
 	"stream_queue_procs",
-	"stream_queue_replica_reader_procs", "stream_queue_coordinator_procs", "plugins", "metadata_store", "other_proc", "metrics", "mgmt_db", "mnesia",
+	"stream_queue_replica_reader_procs", "stream_queue_coordinator_procs", "plugins",
+	"metadata_store", "other_proc", "metrics", "mgmt_db", "mnesia",
 	"quorum_ets", "metadata_store_ets", "other_ets", "binary", "msg_index", "code", "atom", "allocated_unused", "reserved_unallocated",
 }
 
@@ -83,7 +88,11 @@ func (h *Handler) nodeMemory(w http.ResponseWriter, r *http.Request) {
 		answer(w, http.StatusOK, map[string]any{"memory": "not_available"})
 	default:
 		used := nodes[at].MemUsed
-		memory := map[string]any{"strategy": "rss", "other_system": used, "total": map[string]int64{"rss": used, "allocated": used, "erlang": used}}
+		memory := map[string]any{
+			"strategy":     "rss",
+			"other_system": used,
+			"total":        map[string]int64{"rss": used, "allocated": used, "erlang": used},
+		}
 		for _, part := range memoryParts {
 			memory[part] = 0
 		}

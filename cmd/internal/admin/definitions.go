@@ -16,13 +16,17 @@ import (
 // Definitions are all that a cluster has but for messages; vhost "" is the whole cluster.
 type Definitions interface {
 	Definitions(vhost string) api.Definitions
-	// ImportDefinitions has the cluster become what files say, on top of what it has. Errors: definitions.Faults, all that is wrong with the files, and
-	// then nothing has changed; Unavailable, and then a part of it may have come, and the files may be imported again. With skip
-	// what is refused is left out, and told. by is who does it.
-	ImportDefinitions(ctx context.Context, by, vhost string, skip bool, sources ...definitions.Source) (leftOut definitions.Faults, err error)
-	// PreviewDefinitions says what ImportDefinitions would do, and does nothing. Errors: definitions.Faults.
+	// ImportDefinitions has the cluster become what files say, on top of what it has. Errors:
+	// definitions.Faults, all that is wrong with the files, and then nothing has changed; Unavailable,
+	// and then a part of it may have come, and the files may be imported again. With skip what is
+	// refused is left out, and told. by is who does it.
+	ImportDefinitions(ctx context.Context, by, vhost string, skip bool,
+		sources ...definitions.Source) (leftOut definitions.Faults, err error)
+	// PreviewDefinitions says what ImportDefinitions would do, and does nothing. Errors:
+	// definitions.Faults.
 	PreviewDefinitions(vhost string, skip bool, sources ...definitions.Source) (api.ImportPreview, error)
-	// GlobalParameters are the parameters of the whole cluster that somebody has set; SetGlobalParameter without a value removes one.
+	// GlobalParameters are the parameters of the whole cluster that somebody has set;
+	// SetGlobalParameter without a value removes one.
 	GlobalParameters() []api.GlobalParameter
 	SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error
 	// Parameters lists what RabbitMQ keeps as runtime parameters.
@@ -66,7 +70,8 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 	}
 	var preview api.ImportPreview
 	var leftOut definitions.Faults
-	dry, skip := asked(r, "dry-run"), asked(r, "skip-refused")
+	dry := asked(r, "dry-run")
+	skip := asked(r, "skip-refused")
 	if dry {
 		preview, err = h.on(r).Definitions.PreviewDefinitions(vhost, skip, sources...)
 	} else {

@@ -20,7 +20,9 @@ func (f *fake) PreviewDefinitions(vhost string, skip bool, _ ...definitions.Sour
 	return api.ImportPreview{Left: 7}, f.called("preview %q, skip %v", vhost, skip)
 }
 
-func (f *fake) ImportDefinitions(_ context.Context, by, vhost string, skip bool, sources ...definitions.Source) (definitions.Faults, error) {
+func (f *fake) ImportDefinitions(
+	_ context.Context, by, vhost string, skip bool, sources ...definitions.Source,
+) (definitions.Faults, error) {
 	if skip {
 		return definitions.Faults{"line 1: that"}, f.called("%s imports what is good", by)
 	}
@@ -76,11 +78,13 @@ func TestAFormsFilesAreImported(t *testing.T) {
 		return func(r *http.Request) { r.Header.Set("Content-Type", kind) }
 	}
 	f := &fake{}
-	if w := f.call("POST", "/api/definitions", form, with("multipart/form-data; boundary=x")); w.Code != 204 || f.calls[0] != `guest imports 4 bytes into ""` {
+	if w := f.call("POST", "/api/definitions", form, with("multipart/form-data; boundary=x")); w.Code != 204 ||
+		f.calls[0] != `guest imports 4 bytes into ""` {
 		t.Errorf("%d %s %v", w.Code, w.Body, f.calls)
 	}
 	f = &fake{}
-	if w := f.call("POST", "/api/definitions", "--x--\r\n", with("multipart/form-data; boundary=x")); w.Code != 400 || !strings.Contains(w.Body.String(), "no file") {
+	if w := f.call("POST", "/api/definitions", "--x--\r\n", with("multipart/form-data; boundary=x")); w.Code != 400 ||
+		!strings.Contains(w.Body.String(), "no file") {
 		t.Errorf("a form without a file: %d %s", w.Code, w.Body)
 	}
 	for _, kind := range []string{"", "application/x-www-form-urlencoded", "text/plain"} { // as curl has them
@@ -92,7 +96,8 @@ func TestAFormsFilesAreImported(t *testing.T) {
 }
 
 func TestTheRestOfAFileIsImportedAndWhatIsLeftOutAnswered(t *testing.T) {
-	if w := (&fake{}).call("POST", "/api/definitions?skip-refused=true", "{}"); w.Code != 200 || strings.TrimSpace(w.Body.String()) != `{"left_out":["line 1: that"]}` {
+	if w := (&fake{}).call("POST", "/api/definitions?skip-refused=true", "{}"); w.Code != 200 ||
+		strings.TrimSpace(w.Body.String()) != `{"left_out":["line 1: that"]}` {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

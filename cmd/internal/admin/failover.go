@@ -67,7 +67,9 @@ const standbyTimeout = 10 * time.Second
 
 // siteOnly are the routes whose changes a standby does not take over. Some of them are needed to
 // repair replication.
-var siteOnly = []string{"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/encryption/", "/api/connections/", "/api/auth/", "/api/node/"}
+var siteOnly = []string{
+	"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/encryption/", "/api/connections/", "/api/auth/", "/api/node/",
+}
 
 var errUnreplicated = errors.New("the change was made on this site, but the standby does not have it yet, so a failover would undo it: " +
 	"check `understudy link status`, and repeat the request")

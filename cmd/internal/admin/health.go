@@ -117,7 +117,10 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 			}
 		}
 		if len(serving) <= len(g.Voters)/2 {
-			failed(w, api.Health{Reason: fmt.Sprintf("Raft group %d would have no quorum of its %d voters without %s", g.Group, len(g.Voters), strings.Join(missing, ", "))})
+			failed(w, api.Health{
+				Reason: fmt.Sprintf("Raft group %d would have no quorum of its %d voters without %s",
+					g.Group, len(g.Voters), strings.Join(missing, ", ")),
+			})
 			return
 		}
 		if cuts.Connected(serving) <= len(g.Voters)/2 {
@@ -194,7 +197,8 @@ func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// checkCertificates fails if one of the node's certificates expires within the time that the path names.
+// checkCertificates fails if one of the node's certificates expires within the time that the path
+// names.
 func (h *Handler) checkCertificates(w http.ResponseWriter, r *http.Request) {
 	n, err := strconv.Atoi(r.PathValue("within"))
 	until := time.Now()

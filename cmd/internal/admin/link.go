@@ -15,9 +15,11 @@ type Link interface {
 	// ForcePromote is Promote without the consent of automatic failover.
 	ForcePromote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
-	// Begin has a promotion, or with a Switchover that, go on without its caller; the plan has its progress. Errors: Conflict.
+	// Begin has a promotion, or with a Switchover that, go on without its caller; the plan has its
+	// progress. Errors: Conflict.
 	Begin(planned *api.Switchover) error
-	// Cancel ends a switchover that is under way, whichever node was asked for it; the source goes on serving. Errors: Conflict, Unavailable.
+	// Cancel ends a switchover that is under way, whichever node was asked for it; the source goes on
+	// serving. Errors: Conflict, Unavailable.
 	Cancel(ctx context.Context) error
 	// Promotion is the report; false if there was none.
 	Promotion() (api.Promotion, bool)
@@ -79,9 +81,12 @@ func (h *Handler) promotion(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) promote(w http.ResponseWriter, r *http.Request) {
-	promote, event, force := h.o.Link.Promote, "promotion", r.URL.Query().Get("force") == "true"
+	promote := h.o.Link.Promote
+	event := "promotion"
+	force := r.URL.Query().Get("force") == "true"
 	if force {
-		promote, event = h.o.Link.ForcePromote, "promotion_forced"
+		promote = h.o.Link.ForcePromote
+		event = "promotion_forced"
 	}
 	h.record(r, event)
 	if !waits(r) && !force {

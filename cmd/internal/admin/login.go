@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Logins are those of people at the web page. Each has a secret, which its browser keeps in a cookie and every node takes.
+// Logins are those of people at the web page. Each has a secret, which its browser keeps in a
+// cookie and every node takes.
 type Logins interface {
 	// BeginLogin returns the secret of a new login of an authenticated caller; "" for one who needs
 	// none. grant is that of a sign-in at a provider, or nil.
@@ -24,7 +25,8 @@ type Logins interface {
 
 const (
 	loginPath = "/api/login"
-	// pageHeader is on every call of the web page. What the browser remembers of passwords does not count there.
+	// pageHeader is on every call of the web page. What the browser remembers of passwords does not
+	// count there.
 	pageHeader = "Understudy-Page"
 	typeJSON   = "application/json"
 	typeForm   = "application/x-www-form-urlencoded"
@@ -61,7 +63,8 @@ func (h *Handler) loggedIn(w http.ResponseWriter, r *http.Request) (api.Whoami, 
 	return api.Whoami{}, false
 }
 
-// onlyJSON refuses changes that a browser could be made to send by a form: its cookie comes by itself.
+// onlyJSON refuses changes that a browser could be made to send by a form: its cookie comes by
+// itself.
 func onlyJSON(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || mediaType(r) == typeJSON {
 		return true
@@ -75,7 +78,8 @@ func mediaType(r *http.Request) string {
 	return kind
 }
 
-// login begins a login. Forms are RabbitMQ's way: version 3 takes name and password in one, and 4 leads all others to the page.
+// login begins a login. Forms are RabbitMQ's way: version 3 takes name and password in one, and 4
+// leads all others to the page.
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	var l api.Login
 	form := mediaType(r) == typeForm
@@ -123,10 +127,16 @@ func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// setCookie sets it for the API alone. Without a path it is for the folder of the call as the browser sees it, behind whatever proxy.
+// setCookie sets it for the API alone. Without a path it is for the folder of the call as the
+// browser sees it, behind whatever proxy.
 func (h *Handler) setCookie(w http.ResponseWriter, secret string, lasts time.Duration, secure bool) {
 	http.SetCookie(w, &http.Cookie{
-		Name: h.cookieName(), Value: secret, MaxAge: int(lasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: secure,
+		Name:     h.cookieName(),
+		Value:    secret,
+		MaxAge:   int(lasts.Seconds()),
+		HttpOnly: true,
+		SameSite: http.SameSiteStrictMode,
+		Secure:   secure,
 	})
 }
 

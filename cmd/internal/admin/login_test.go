@@ -56,14 +56,17 @@ func TestALoginIsACookieOfTheClusterThatOnlyTheServerReads(t *testing.T) {
 		cookie != "understudy-c=secret-of-monitoring; Max-Age=28800; HttpOnly; SameSite=Strict" {
 		t.Fatalf("%d %s, cookie %q", w.Code, w.Body, cookie)
 	}
-	w = f.call("POST", "/api/login", `{"username":"monitoring","password":"p"}`, browser(""), func(r *http.Request) { r.TLS = &tls.ConnectionState{} })
+	w = f.call("POST", "/api/login", `{"username":"monitoring","password":"p"}`, browser(""), func(r *http.Request) {
+		r.TLS = &tls.ConnectionState{}
+	})
 	if cookie := w.Header().Get("Set-Cookie"); !strings.HasSuffix(cookie, "; Secure; SameSite=Strict") {
 		t.Errorf("over TLS the cookie is %q", cookie)
 	}
 	if w := f.call("GET", "/api/nodes", "", browser("secret-of-monitoring")); w.Code != 200 {
 		t.Errorf("with the cookie: %d %s", w.Code, w.Body)
 	}
-	if w := f.call("DELETE", "/api/login", "", browser("secret-of-monitoring")); w.Code != 204 || !strings.Contains(w.Header().Get("Set-Cookie"), "understudy-c=; Max-Age=0") {
+	if w := f.call("DELETE", "/api/login", "", browser("secret-of-monitoring")); w.Code != 204 ||
+		!strings.Contains(w.Header().Get("Set-Cookie"), "understudy-c=; Max-Age=0") {
 		t.Errorf("logout: %d %v", w.Code, w.Header())
 	}
 	if w := f.call("GET", "/api/nodes", "", browser("secret-of-monitoring")); w.Code != 401 {
@@ -83,9 +86,11 @@ func TestTheWebPageAsksForPasswordsItself(t *testing.T) {
 		"a login without a tag":           {"GET", "/api/whoami", "", browser("secret-of-nobody"), "Not management user"},
 		"what the browser has remembered": {"GET", "/api/whoami", "", header("Understudy-Page", "1"), "Not logged in"},
 		"a wrong password":                {"POST", "/api/login", `{"username":"guest","password":"x"}`, browser(""), "Login failed"},
-		"a user without a tag":            {"POST", "/api/login", `{"username":"plain","password":"p"}`, browser(""), "Not management user"},
+		"a user without a tag": {"POST", "/api/login",
+			`{"username":"plain","password":"p"}`, browser(""), "Not management user"},
 	} {
-		if w := f.call(c.method, c.path, c.body, c.edit); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" || w.Header().Get("Set-Cookie") != "" || !strings.Contains(w.Body.String(), c.reason) {
+		if w := f.call(c.method, c.path, c.body, c.edit); w.Code != 401 || w.Header().Get("WWW-Authenticate") != "" ||
+			w.Header().Get("Set-Cookie") != "" || !strings.Contains(w.Body.String(), c.reason) {
 			t.Errorf("%s: %d %v %s", name, w.Code, w.Header(), w.Body)
 		}
 	}
@@ -93,7 +98,10 @@ func TestTheWebPageAsksForPasswordsItself(t *testing.T) {
 	if w := f.call("GET", "/api/whoami", "", browser("")); w.Code != 200 || !strings.Contains(w.Body.String(), "anyone") {
 		t.Errorf("where nobody needs a password: %d %s", w.Code, w.Body)
 	}
-	link := func(r *http.Request) { browser("secret-of-monitoring")(r); r.Header.Del("Understudy-Page") }
+	link := func(r *http.Request) {
+		browser("secret-of-monitoring")(r)
+		r.Header.Del("Understudy-Page")
+	}
 	if w := f.call("GET", "/api/definitions", "", link); w.Code == 401 {
 		t.Errorf("a link of the page: %d %s", w.Code, w.Body)
 	}
@@ -105,10 +113,13 @@ func TestWithACookieChangesAreJSONFromThePageItself(t *testing.T) {
 		edit []func(*http.Request)
 		want int
 	}{
-		"JSON":              {[]func(*http.Request){admin, header("Content-Type", "application/json; charset=utf-8")}, 204},
-		"a form":            {[]func(*http.Request){admin, header("Content-Type", "application/x-www-form-urlencoded")}, 415},
-		"text":              {[]func(*http.Request){admin, header("Content-Type", "text/plain")}, 415},
-		"another site":      {[]func(*http.Request){admin, header("Content-Type", "application/json"), header("Sec-Fetch-Site", "cross-site")}, 403},
+		"JSON":   {[]func(*http.Request){admin, header("Content-Type", "application/json; charset=utf-8")}, 204},
+		"a form": {[]func(*http.Request){admin, header("Content-Type", "application/x-www-form-urlencoded")}, 415},
+		"text":   {[]func(*http.Request){admin, header("Content-Type", "text/plain")}, 415},
+		"another site": {
+			[]func(*http.Request){admin, header("Content-Type", "application/json"), header("Sec-Fetch-Site", "cross-site")},
+			403,
+		},
 		"a tool's password": {[]func(*http.Request){header("Content-Type", "text/plain"), header("Cookie", "understudy-c=x")}, 204},
 	} {
 		f := &fake{}
@@ -120,7 +131,8 @@ func TestWithACookieChangesAreJSONFromThePageItself(t *testing.T) {
 
 func TestRabbitMQsFormsLogInOrLeadToThePage(t *testing.T) {
 	f, form := &fake{}, header("Content-Type", "application/x-www-form-urlencoded")
-	if w := f.call("POST", "/api/login", "username=monitoring&password=p", form); w.Code != 200 || w.Body.String() != `"ok"` || w.Header().Get("Set-Cookie") == "" {
+	if w := f.call("POST", "/api/login", "username=monitoring&password=p", form); w.Code != 200 ||
+		w.Body.String() != `"ok"` || w.Header().Get("Set-Cookie") == "" {
 		t.Errorf("a form: %d %v %s", w.Code, w.Header(), w.Body)
 	}
 	for method, body := range map[string]string{"POST": "preferred_auth_mechanism=basic", "GET": ""} {

@@ -111,7 +111,8 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 	h.o.Link = nil // a route that is let in to it shows by what it says
 	open := h.openRoutes()
 	own, known := map[string][]route{}, map[string][]route{}
-	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()) {
+	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(),
+		h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()) {
 		switch {
 		case strings.HasPrefix(r.path, "/static/"): // what the web page consists of
 		case inRabbitMQ(t, r.path):
@@ -195,7 +196,8 @@ var (
 
 func TestTheManualInventsNoRoute(t *testing.T) {
 	h := (&fake{}).handler()
-	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(), h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes(), referenceRoutes(t))
+	all := slices.Concat(h.openRoutes(), h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(),
+		h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes(), referenceRoutes(t))
 	for page, text := range manual.Pages(t) {
 		for _, m := range routeInText.FindAllStringSubmatch(text, -1) {
 			segments, _ := segmentsOf(variable.ReplaceAllString(placeholder.ReplaceAllString(m[1], "/x"), "x"))

@@ -11,20 +11,24 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Messages gets and publishes messages on behalf of a user, by the rules for clients. Errors: as those of Objects.
+// Messages gets and publishes messages on behalf of a user, by the rules for clients. Errors: as
+// those of Objects.
 type Messages interface {
-	// GetMessages gets up to q.Count messages from the head of a queue and settles them as q.AckMode says; fewer if they are
-	// very big.
+	// GetMessages gets up to q.Count messages from the head of a queue and settles them as q.AckMode
+	// says; fewer if they are very big.
 	GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error)
-	// PublishMessage answers once the message is confirmed; routed says that it went to a queue. The default exchange is "".
+	// PublishMessage answers once the message is confirmed; routed says that it went to a queue. The
+	// default exchange is "".
 	PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error)
 	// RouteMessage says how a message would go; nothing is published.
 	RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error)
 	// PeekMessages shows ready messages and leaves them as they are; fewer if they are very big.
 	PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error)
-	// MoveMessages moves ready messages to another queue, or would: with dry it counts them. It may end before all have moved, and says so.
+	// MoveMessages moves ready messages to another queue, or would: with dry it counts them. It may
+	// end before all have moved, and says so.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
-	// Unacked lists up to so many of a queue's deliveries that await their settlement, and SessionDeliveries of a session's: the oldest first.
+	// Unacked lists up to so many of a queue's deliveries that await their settlement, and
+	// SessionDeliveries of a session's: the oldest first.
 	Unacked(vhost, queue string, limit int) []api.Delivery
 	SessionDeliveries(s api.Session, limit int) []api.Delivery
 }
@@ -180,7 +184,8 @@ func (h *Handler) routeMessage(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, way)
 }
 
-// exchangeName is the exchange that a path means: the default exchange's name is empty, which no path can say.
+// exchangeName is the exchange that a path means: the default exchange's name is empty, which no
+// path can say.
 func exchangeName(name string) string {
 	if name == "amq.default" {
 		return ""

@@ -8,14 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Objects declare, bind and delete what clients do, on behalf of a user and by the rules for clients. A call that answers nil
-// is applied and shows in the node's listings. Errors: NotFound, Forbidden, Unavailable, or else what is wrong with the call.
+// Objects declare, bind and delete what clients do, on behalf of a user and by the rules for
+// clients. A call that answers nil is applied and shows in the node's listings. Errors: NotFound,
+// Forbidden, Unavailable, or else what is wrong with the call.
 type Objects interface {
 	// DeclareQueue says in created that the queue was not there before; so does DeclareExchange.
 	DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error)
 	DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error
 	PurgeQueue(ctx context.Context, user, vhost, name string) error
-	// PauseQueue has a queue hand out nothing, or go on. It may be a Conflict, as may MoveMessages: older nodes know neither.
+	// PauseQueue has a queue hand out nothing, or go on. It may be a Conflict, as may MoveMessages:
+	// older nodes know neither.
 	PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error
 	DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error)
 	DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error
@@ -62,7 +64,8 @@ func (h *Handler) declareQueue(w http.ResponseWriter, r *http.Request) {
 
 func (h *Handler) deleteQueue(w http.ResponseWriter, r *http.Request) {
 	if vhost, ok := h.inVhost(w, r); ok {
-		ifUnused, ifEmpty := asked(r, "if-unused"), asked(r, "if-empty")
+		ifUnused := asked(r, "if-unused")
+		ifEmpty := asked(r, "if-empty")
 		made(w, true, h.on(r).Objects.DeleteQueue(r.Context(), caller(r).Name, vhost, r.PathValue("name"), ifUnused, ifEmpty))
 	}
 }

@@ -26,20 +26,22 @@ const (
 	pageSizeMax     = 500
 )
 
-// filterBytesMax bounds the pattern of a filter, whose matcher takes memory by its length. Matching takes time in proportion to
-// the name, whatever the pattern.
+// filterBytesMax bounds the pattern of a filter, whose matcher takes memory by its length. Matching
+// takes time in proportion to the name, whatever the pattern.
 const filterBytesMax = 1000
 
-// rowsOf makes rows of keys as they are asked for, each with its key's place. A key of which there is nothing any more has none.
+// rowsOf makes rows of keys as they are asked for, each with its key's place. A key of which there
+// is nothing any more has none.
 type rowsOf[K, T any] func(keys []K) iter.Seq2[int, T]
 
-// picker answers the first so many keys, in the order that the query asks for, of those whose names match; and how many match, and how many
-// there are.
+// picker answers the first so many keys, in the order that the query asks for, of those whose names
+// match; and how many match, and how many there are.
 type picker[K any] func(match func(name string) bool, limit int) (keys []K, matching, all int)
 
-// list answers rows as the query asks: filtered by name and cut into pages (page, page_size, name, use_regex), sorted
-// (sort, sort_reverse) and with chosen fields (columns). Without page the answer is the bare list. People who look for a row
-// often know it by another text than its name: search finds it by what known answers.
+// list answers rows as the query asks: filtered by name and cut into pages (page, page_size, name,
+// use_regex), sorted (sort, sort_reverse) and with chosen fields (columns). Without page the answer
+// is the bare list. People who look for a row often know it by another text than its name: search
+// finds it by what known answers.
 func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) string, known ...func(T) string) {
 	itself := func(rows []T) iter.Seq2[int, T] { return slices.All(rows) }
 	q := r.URL.Query()
@@ -54,7 +56,8 @@ func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) 
 	}, itself)
 }
 
-// listPicked is list of rows that are made of keys, of one at a time: however many there are, no more than a page of them is held.
+// listPicked is list of rows that are made of keys, of one at a time: however many there are, no
+// more than a page of them is held.
 func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], rows rowsOf[K, T]) {
 	if q.Get("page") == "" {
 		keys, _, _ := pick(func(string) bool { return true }, math.MaxInt)
@@ -84,7 +87,8 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		return
 	}
 	keys = keys[min(from, len(keys)):min(from+page.ItemCount, len(keys))] // one may have gone meanwhile
-	items, selected := make([]any, 0, len(keys)), columnsOf(q)
+	items := make([]any, 0, len(keys))
+	selected := columnsOf(q)
 	for _, row := range rows(keys) {
 		item, err := chosen(row, selected)
 		if err != nil {
@@ -93,7 +97,9 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		}
 		items = append(items, item)
 	}
-	page.TotalCount, page.Items, page.ItemCount = total, items, len(items)
+	page.TotalCount = total
+	page.Items = items
+	page.ItemCount = len(items)
 	answer(w, http.StatusOK, page)
 }
 
@@ -107,7 +113,8 @@ func answerRow[T any](w http.ResponseWriter, r *http.Request, row T) {
 	answer(w, http.StatusOK, item)
 }
 
-// answerRows answers the list of rows, encoding one at a time. One that JSON cannot say ends the answer, and spoils it.
+// answerRows answers the list of rows, encoding one at a time. One that JSON cannot say ends the
+// answer, and spoils it.
 func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected columns) {
 	beginJSON(w)
 	out := bufio.NewWriterSize(w, answerBytes)
@@ -167,7 +174,8 @@ func containing(part string) func(string) bool {
 	return func(s string) bool { return strings.Contains(strings.ToLower(s), part) }
 }
 
-// sorted sorts keys by the field of their rows that the query names, if it does; keys without a row are left out then.
+// sorted sorts keys by the field of their rows that the query names, if it does; keys without a row
+// are left out then.
 func sorted[K, T any](keys []K, rows rowsOf[K, T], q url.Values) []K {
 	by := q.Get("sort")
 	if by == "" {
@@ -197,8 +205,8 @@ func sorted[K, T any](keys []K, rows rowsOf[K, T], q url.Values) []K {
 // members are the fields of types by their names in JSON, those that were asked for.
 type members map[reflect.Type]map[string][]int
 
-// read reads what a dotted path names in JSON off the value itself: to encode 100,000 rows for one number of each would take
-// longer than all else. Numbers are float64s.
+// read reads what a dotted path names in JSON off the value itself: to encode 100,000 rows for one
+// number of each would take longer than all else. Numbers are float64s.
 func (m members) read(v reflect.Value, path string) any {
 	for v.IsValid() && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) {
 		v = v.Elem()

@@ -23,7 +23,8 @@ func queues(n int) []api.Queue {
 // queueRow is a queue of vhost /.
 func queueRow(name string, messages uint64) api.Queue {
 	return api.Queue{
-		QueueBasics: api.QueueBasics{Name: name, Vhost: "/", Type: "classic", State: "running"}, QueueTotals: api.QueueTotals{Messages: messages},
+		QueueBasics: api.QueueBasics{Name: name, Vhost: "/", Type: "classic", State: "running"},
+		QueueTotals: api.QueueTotals{Messages: messages},
 	}
 }
 
@@ -64,7 +65,8 @@ func TestPages(t *testing.T) {
 		{"page=1&name=nothing", 0, 0, 0, 100, "", ""},
 	} {
 		p, names := pageOf(t, c.query)
-		if p.FilteredCount != c.filtered || p.ItemCount != c.items || p.PageCount != c.pages || p.PageSize != c.size || p.TotalCount != 250 || len(names) != c.items {
+		if p.FilteredCount != c.filtered || p.ItemCount != c.items || p.PageCount != c.pages ||
+			p.PageSize != c.size || p.TotalCount != 250 || len(names) != c.items {
 			t.Errorf("%s: %+v with %d rows", c.query, p, len(names))
 			continue
 		}
@@ -93,14 +95,29 @@ func TestOnlyTheRowsOfAPageAreMade(t *testing.T) {
 func TestRowsAreSortedByWhatAPathNamesInThem(t *testing.T) {
 	name := "p"
 	rows := []api.Queue{
-		{QueueBasics: api.QueueBasics{Name: "a", Arguments: map[string]any{"x-max-length": 9}}, Consumers: 2, MessageStats: map[string]any{"publish": uint64(10), "ack_details": api.Rate{Rate: 0.5}}},
-		{QueueBasics: api.QueueBasics{Name: "b", Arguments: map[string]any{"x-max-length": 80}, Policy: &name}, Consumers: 10, MessageStats: map[string]any{"publish": uint64(9), "ack_details": api.Rate{Rate: 2}}},
+		{
+			QueueBasics:  api.QueueBasics{Name: "a", Arguments: map[string]any{"x-max-length": 9}},
+			Consumers:    2,
+			MessageStats: map[string]any{"publish": uint64(10), "ack_details": api.Rate{Rate: 0.5}},
+		},
+		{
+			QueueBasics:  api.QueueBasics{Name: "b", Arguments: map[string]any{"x-max-length": 80}, Policy: &name},
+			Consumers:    10,
+			MessageStats: map[string]any{"publish": uint64(9), "ack_details": api.Rate{Rate: 2}},
+		},
 		{QueueBasics: api.QueueBasics{Name: "c", Arguments: map[string]any{}}, Consumers: 1, MessageStats: map[string]any{}},
 	}
 	for query, want := range map[string]string{
-		"sort=consumers": "cab", "sort=consumers&sort_reverse=true": "bac", "sort=name&sort_reverse=true": "cba",
-		"sort=message_stats.publish&page=1": "cba", "sort=message_stats.ack_details.rate&sort_reverse=true": "bac", "sort=arguments.x-max-length": "cab",
-		"sort=policy&sort_reverse=true": "bac", "sort=no.such": "abc", "sort=Name": "abc", "sort=name.length": "abc",
+		"sort=consumers":                                        "cab",
+		"sort=consumers&sort_reverse=true":                      "bac",
+		"sort=name&sort_reverse=true":                           "cba",
+		"sort=message_stats.publish&page=1":                     "cba",
+		"sort=message_stats.ack_details.rate&sort_reverse=true": "bac",
+		"sort=arguments.x-max-length":                           "cab",
+		"sort=policy&sort_reverse=true":                         "bac",
+		"sort=no.such":                                          "abc",
+		"sort=Name":                                             "abc",
+		"sort=name.length":                                      "abc",
 	} {
 		w := (&fake{queues: slices.Clone(rows)}).call("GET", "/api/queues?columns=name&"+query, "")
 		var got string
@@ -145,7 +162,8 @@ func TestColumns(t *testing.T) {
 }
 
 func TestPagesThatAreNotThereAreRefused(t *testing.T) {
-	for _, query := range []string{"page=4", "page=0", "page=x", "page=1&page_size=501", "page=1&page_size=0", "page=1&use_regex=true&name=(",
+	for _, query := range []string{"page=4", "page=0", "page=x", "page=1&page_size=501",
+		"page=1&page_size=0", "page=1&use_regex=true&name=(",
 		"page=1&use_regex=true&name=" + strings.Repeat("a", 1001), "page=99999999999999999999"} {
 		w := (&fake{queues: queues(250)}).call("GET", "/api/queues?"+query, "")
 		if w.Code != 400 {
@@ -187,7 +205,8 @@ func TestQueuesAreKeptForWhatIsAskedFor(t *testing.T) {
 			t.Errorf("%s: %s, want %s", query, got, want)
 		}
 	}
-	if w := f.call("GET", "/api/queues?only=rising", ""); w.Code != 400 || !strings.Contains(w.Body.String(), "use one of unconsumed, growing") {
+	if w := f.call("GET", "/api/queues?only=rising", ""); w.Code != 400 ||
+		!strings.Contains(w.Body.String(), "use one of unconsumed, growing") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Policies are the vhosts' policies, operator policies and limits, and the verbs that change them. A change that answers nil
-// is applied and shows in the node's listings. Errors: NotFound (no such vhost), Unavailable, or else what is wrong with the
-// change. by is who makes it.
+// Policies are the vhosts' policies, operator policies and limits, and the verbs that change them.
+// A change that answers nil is applied and shows in the node's listings. Errors: NotFound (no such
+// vhost), Unavailable, or else what is wrong with the change. by is who makes it.
 type Policies interface {
 	// Policies lists those of a vhost, of all vhosts with "".
 	Policies(vhost string, operator bool) []api.Policy
@@ -87,7 +87,8 @@ func (h *Handler) hasPolicy(r *http.Request, operator bool, vhost, name string) 
 	return slices.ContainsFunc(h.on(r).Policies.Policies(vhost, operator), func(p api.Policy) bool { return p.Name == name })
 }
 
-// made answers a PUT or DELETE: 204 for a thing that was there before, 201 for a new one, or what the error stands for.
+// made answers a PUT or DELETE: 204 for a thing that was there before, 201 for a new one, or what
+// the error stands for.
 func made(w http.ResponseWriter, there bool, err error) {
 	switch {
 	case errors.As(err, new(api.NotFound)):
@@ -130,7 +131,8 @@ func (h *Handler) setVhostLimit(w http.ResponseWriter, r *http.Request) {
 	made(w, true, h.on(r).Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), *l.Value))
 }
 
-// setVhostLimits sets all limits of a vhost: those that values does not name are none. One that nobody knows changes nothing.
+// setVhostLimits sets all limits of a vhost: those that values does not name are none. One that
+// nobody knows changes nothing.
 func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values map[string]int64) {
 	vhost, ok := h.inVhost(w, r)
 	if !ok {

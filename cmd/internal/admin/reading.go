@@ -38,8 +38,14 @@ func (h *Handler) reading(next http.Handler) http.Handler {
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		x := &reading{Options: h.o, reader: h.o.Reader(r.Context())}
-		x.State, x.Policies, x.Vhosts, x.Objects = x.reader, x.reader, x.reader, x.reader
-		x.Messages, x.Definitions, x.Bridges, x.Sessions = x.reader, x.reader, x.reader, x.reader
+		x.State = x.reader
+		x.Policies = x.reader
+		x.Vhosts = x.reader
+		x.Objects = x.reader
+		x.Messages = x.reader
+		x.Definitions = x.reader
+		x.Bridges = x.reader
+		x.Sessions = x.reader
 		w = &heldAnswer{ResponseWriter: w, check: func(status int) error {
 			if x.partial || status == http.StatusServiceUnavailable {
 				return nil

@@ -41,7 +41,8 @@ func Relay(ctx context.Context, handler http.Handler, x Relayed) (status int, bo
 	case !strings.HasPrefix(r.URL.EscapedPath(), "/api/"):
 		notFound(w, r)
 	default:
-		r.RemoteAddr, r.Host = x.Peer.String(), "localhost"
+		r.RemoteAddr = x.Peer.String()
+		r.Host = "localhost"
 		r.Header.Set("Content-Type", typeJSON)
 		handler.ServeHTTP(w, r)
 	}

@@ -41,7 +41,8 @@ func TestAListingWhoseGroupFailsHalfWayIsAnErrorAtEveryEntrance(t *testing.T) {
 		h.on(r).State.(*failingReader).err = errors.New("no quorum")
 		_, _ = w.Write([]byte("]"))
 	}))
-	if status, _ := Relay(t.Context(), handler, Relayed{Peer: &net.TCPAddr{}, Method: "GET", Path: "/api/x"}); status != http.StatusServiceUnavailable {
+	if status, _ := Relay(t.Context(), handler,
+		Relayed{Peer: &net.TCPAddr{}, Method: "GET", Path: "/api/x"}); status != http.StatusServiceUnavailable {
 		t.Errorf("relayed: %d", status)
 	}
 	server := httptest.NewServer(handler)

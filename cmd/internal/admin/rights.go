@@ -9,9 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// What callers may do is told by their tags, as in RabbitMQ. Each of the four lets a caller in, to see the vhosts that it
-// has permissions in and its own connections there; monitoring sees all, and what belongs to the whole cluster; an
-// administrator may do everything.
+// What callers may do is told by their tags, as in RabbitMQ. Each of the four lets a caller in, to
+// see the vhosts that it has permissions in and its own connections there; monitoring sees all, and
+// what belongs to the whole cluster; an administrator may do everything.
 
 // caller is who made a request.
 func caller(r *http.Request) api.Whoami {
@@ -100,7 +100,8 @@ func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	return s.all.Queue(vhost, name, spans)
 }
 
-// PickQueues, Traffic, Totals and ObjectTotals are of vhosts that have been looked up here already, QueuesAt is of what PickQueues has answered.
+// PickQueues, Traffic, Totals and ObjectTotals are of vhosts that have been looked up here already,
+// QueuesAt is of what PickQueues has answered.
 func (s scoped) PickQueues(p api.QueuePick) ([]api.QueueRef, int, int) { return s.all.PickQueues(p) }
 
 func (s scoped) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {

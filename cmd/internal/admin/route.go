@@ -6,14 +6,15 @@ import (
 	"strings"
 )
 
-// route is a method and a path of segments; one like {name} takes any segment, and the handler reads it by PathValue.
+// route is a method and a path of segments; one like {name} takes any segment, and the handler
+// reads it by PathValue.
 type route struct {
 	method, path string
 	serve        http.HandlerFunc
 }
 
-// router finds the route of a request. (http.ServeMux cannot: to it a segment %2F, the name of the vhost "/", is the end
-// of a path.)
+// router finds the route of a request. (http.ServeMux cannot: to it a segment %2F, the name of the
+// vhost "/", is the end of a path.)
 type router []route
 
 func (rs router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -49,8 +50,9 @@ func (rs router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fail(w, http.StatusMethodNotAllowed, "Method Not Allowed", "use "+strings.Join(allowed, " or "))
 }
 
-// segmentsOf splits an escaped path; a slash at its end makes no segment. The names "." and ".." are written ".;" and "..;", since browsers
-// and other programs resolve such segments, escaped ones too, before they ask.
+// segmentsOf splits an escaped path; a slash at its end makes no segment. The names "." and ".."
+// are written ".;" and "..;", since browsers and other programs resolve such segments, escaped ones
+// too, before they ask.
 func segmentsOf(path string) ([]string, bool) {
 	parts := strings.Split(strings.TrimSuffix(strings.TrimPrefix(path, "/"), "/"), "/")
 	for i, p := range parts {

@@ -23,7 +23,8 @@ func referenceRoutes(t *testing.T) (all []route) {
 	return all
 }
 
-// unsupported gives the reason for each route of RabbitMQ's that is missing, by a prefix of its path.
+// unsupported gives the reason for each route of RabbitMQ's that is missing, by a prefix of its
+// path.
 var unsupported = map[string]string{
 	"/api/queues/{vhost}/{name}/actions":             "it synchronises mirrors, and every queue is always replicated",
 	"/api/vhosts/{name}/start/":                      "a vhost starts on every node automatically",

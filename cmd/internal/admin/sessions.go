@@ -12,7 +12,8 @@ import (
 // Sessions lists the named sessions of a vhost ("" for all), and ends them.
 type Sessions interface {
 	Sessions(vhost string) []api.Session
-	// CloseSession ends a session, attached or not: what it holds goes back to its queues. Errors: NotFound, Unavailable.
+	// CloseSession ends a session, attached or not: what it holds goes back to its queues. Errors:
+	// NotFound, Unavailable.
 	CloseSession(ctx context.Context, by string, s api.Session) error
 }
 
@@ -25,8 +26,8 @@ func (h *Handler) sessionRoutes() router {
 	}
 }
 
-// seenSessions are those that the caller may see: its own, and with the tag all. An id is as good as a password, but for the
-// same user only.
+// seenSessions are those that the caller may see: its own, and with the tag all. An id is as good
+// as a password, but for the same user only.
 func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
 	all := h.on(r).Sessions.Sessions(vhost)
 	if seesAll(r) {
@@ -64,7 +65,8 @@ func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Sess
 	if user != "" {
 		choice = "&owner=OWNER (--owner), which is empty for the local user"
 	}
-	fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("%d users have a session with that id: choose one with %s", len(found), choice))
+	fail(w, http.StatusBadRequest,
+		"bad_request", fmt.Sprintf("%d users have a session with that id: choose one with %s", len(found), choice))
 	return api.Session{}, false
 }
 

@@ -32,7 +32,11 @@ func TestSessionsAreSeenByTheirUserAndByMonitors(t *testing.T) {
 }
 
 func TestSessionsAreClosedByTheirUserAndByAdministrators(t *testing.T) {
-	two := []api.Session{{ID: "a", User: "guest", Vhost: "/"}, {ID: "b", User: "management", Vhost: "/"}, {ID: "b", User: "other", Vhost: "/"}}
+	two := []api.Session{
+		{ID: "a", User: "guest", Vhost: "/"},
+		{ID: "b", User: "management", Vhost: "/"},
+		{ID: "b", User: "other", Vhost: "/"},
+	}
 	for _, c := range []struct {
 		path, user string
 		status     int
@@ -57,7 +61,8 @@ func TestSessionsAreClosedByTheirUserAndByAdministrators(t *testing.T) {
 
 func TestASessionIsShown(t *testing.T) {
 	f := &fake{sessions: []api.Session{{ID: "a", User: "guest", Vhost: "/", State: "detached", ExpiresAt: new(int64)}}}
-	if body := f.call("GET", "/api/sessions/%2F/a", "").Body.String(); !strings.Contains(body, `"state":"detached"`) || !strings.Contains(body, `"expires_at":0`) {
+	if body := f.call("GET", "/api/sessions/%2F/a", "").Body.String(); !strings.Contains(body, `"state":"detached"`) ||
+		!strings.Contains(body, `"expires_at":0`) {
 		t.Errorf("got %s", body)
 	}
 }

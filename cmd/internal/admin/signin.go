@@ -44,7 +44,12 @@ func (h *Handler) pendingCookieName() string { return h.cookieName() + "-sign-in
 // must accompany the provider's redirect.
 func (h *Handler) setPending(w http.ResponseWriter, value string, lasts time.Duration, secure bool) {
 	http.SetCookie(w, &http.Cookie{
-		Name: h.pendingCookieName(), Value: value, MaxAge: int(lasts.Seconds()), HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: secure,
+		Name:     h.pendingCookieName(),
+		Value:    value,
+		MaxAge:   int(lasts.Seconds()),
+		HttpOnly: true,
+		SameSite: http.SameSiteLaxMode,
+		Secure:   secure,
 	})
 }
 

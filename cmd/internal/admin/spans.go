@@ -11,7 +11,8 @@ import (
 
 const samplesMax = 500 // that one span may ask for, as in RabbitMQ
 
-// spansOf reads lengths_age, lengths_incr, msg_rates_age and msg_rates_incr, in seconds; false if it has answered 400.
+// spansOf reads lengths_age, lengths_incr, msg_rates_age and msg_rates_incr, in seconds; false if
+// it has answered 400.
 func spansOf(w http.ResponseWriter, r *http.Request) (spans api.Ranges, ok bool) {
 	q := r.URL.Query()
 	for _, x := range []struct {

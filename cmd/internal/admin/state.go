@@ -48,7 +48,8 @@ func one[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(st
 	notFound(w, r)
 }
 
-// queues lists queues; with disable_stats=true without what takes time to gather in RabbitMQ, and what tools then do not read.
+// queues lists queues; with disable_stats=true without what takes time to gather in RabbitMQ, and
+// what tools then do not read.
 func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	if r.PathValue("vhost") == "detailed" && !h.state(r).HasVhost("detailed") {
 		r.SetPathValue("vhost", "") // RabbitMQ's listing of all queues with all fields
@@ -72,7 +73,8 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	}
 	for _, only := range pick.Only {
 		if !slices.Contains(api.QueueFilters, only) {
-			fail(w, http.StatusBadRequest, "bad_request", fmt.Sprintf("unknown filter only=%q: use one of %s", only, strings.Join(api.QueueFilters, ", ")))
+			fail(w, http.StatusBadRequest,
+				"bad_request", fmt.Sprintf("unknown filter only=%q: use one of %s", only, strings.Join(api.QueueFilters, ", ")))
 			return
 		}
 	}
@@ -89,14 +91,18 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// pickQueues picks queues by their numbers. To make rows of all takes seconds where there are 100,000: that is for orders that only rows know.
+// pickQueues picks queues by their numbers. To make rows of all takes seconds where there are
+// 100,000: that is for orders that only rows know.
 func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.QueueRef, api.Queue]) picker[api.QueueRef] {
 	return func(match func(string) bool, limit int) ([]api.QueueRef, int, int) {
-		p.Match, p.Max = match, limit
+		p.Match = match
+		p.Max = limit
 		if slices.Contains(api.QueueOrders, p.By) {
 			return state.PickQueues(p)
 		}
-		p.By, p.Reverse, p.Max = "", false, math.MaxInt
+		p.By = ""
+		p.Reverse = false
+		p.Max = math.MaxInt
 		refs, kept, all := state.PickQueues(p)
 		return sorted(refs, rows, q), kept, all
 	}
@@ -129,7 +135,11 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
-	row := api.QueueDetails{Queue: q, ConsumerDetails: []api.Consumer{}, May: h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, q.Name)}
+	row := api.QueueDetails{
+		Queue:           q,
+		ConsumerDetails: []api.Consumer{},
+		May:             h.o.Accounts.MayUse(r.Context(), caller(r).Name, vhost, q.Name),
+	}
 	if q.Consumers > 0 {
 		row.ConsumerDetails = slices.DeleteFunc(h.state(r).Consumers(vhost), func(c api.Consumer) bool { return c.Queue.Name != q.Name })
 	}
@@ -139,7 +149,8 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 	answerRow(w, r, row)
 }
 
-// queueThere is the queue that the path names; false if there is none and the caller has been answered.
+// queueThere is the queue that the path names; false if there is none and the caller has been
+// answered.
 func (h *Handler) queueThere(w http.ResponseWriter, r *http.Request) (vhost, name string, ok bool) {
 	if vhost, ok = h.inVhost(w, r); !ok {
 		return "", "", false
@@ -182,7 +193,8 @@ func (h *Handler) exchange(w http.ResponseWriter, r *http.Request) {
 
 // exchangeBindings answers the bindings that the exchange of the path is the {end} of.
 func (h *Handler) exchangeBindings(w http.ResponseWriter, r *http.Request) {
-	name, end := exchangeName(r.PathValue("name")), r.PathValue("end")
+	name := exchangeName(r.PathValue("name"))
+	end := r.PathValue("end")
 	vhost, ok := h.inVhost(w, r)
 	if !ok {
 		return

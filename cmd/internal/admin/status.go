@@ -18,7 +18,8 @@ type Health interface {
 	// Service has only the role, the readiness and the members, and is cheap.
 	Service() api.Status
 	Plan(ctx context.Context) api.LinkPlan
-	// Forget stops retaining the log for a reader. Errors: api.Conflict, api.NotFound, api.Unavailable.
+	// Forget stops retaining the log for a reader. Errors: api.Conflict, api.NotFound,
+	// api.Unavailable.
 	Forget(ctx context.Context, name string) error
 }
 

@@ -22,7 +22,8 @@ func TestServiceChecksFailOnAReadyNodeThatServesNoClients(t *testing.T) {
 		"/health/active": 503, "/api/health/checks/is-in-service": 503, "/api/health/checks/ready-to-serve-clients": 503,
 		"/api/health/checks/virtual-hosts": 503, "/api/healthchecks/node": 503, "/api/aliveness-test/%2F": 503,
 	} {
-		r, w := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil), httptest.NewRecorder()
+		r := httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil)
+		w := httptest.NewRecorder()
 		r.SetBasicAuth("administrator", "p")
 		if h.ServeHTTP(w, r); w.Code != want || want == 503 && !strings.Contains(w.Body.String(), "it is a standby") {
 			t.Errorf("%s: %d %s, want %d", path, w.Code, w.Body, want)
@@ -42,7 +43,8 @@ func TestOnlyMonitorsSeeTheTextsOfProblems(t *testing.T) {
 		{"/api/status", as("management"), `"verdict":"critical"`, false},
 		{"/health/cluster", func(r *http.Request) { r.Header.Del("Authorization") }, "critical (panic)", false},
 	} {
-		if body := (&fake{}).call("GET", c.path, "", c.edit).Body.String(); !strings.Contains(body, c.has) || strings.Contains(body, "a secret") != c.secret {
+		if body := (&fake{}).call("GET", c.path, "", c.edit).Body.String(); !strings.Contains(body, c.has) ||
+			strings.Contains(body, "a secret") != c.secret {
 			t.Errorf("%s: %s", c.path, body)
 		}
 	}

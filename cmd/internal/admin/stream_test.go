@@ -29,7 +29,10 @@ func TestABareListIsByteForByteWhatItWouldBeEncodedAsAWhole(t *testing.T) {
 		{"", some[:1], some[:1]},
 		{"?sort=messages", some, byMessages},
 		{"?sort=name", some, byName},
-		{"?columns=name,messages", some[1:], []any{map[string]any{"name": "a\"", "messages": 1}, map[string]any{"name": "c", "messages": 2}}},
+		{"?columns=name,messages", some[1:], []any{
+			map[string]any{"name": "a\"", "messages": 1},
+			map[string]any{"name": "c", "messages": 2},
+		}},
 		{"?sort=messages&sort_reverse=true&columns=name", some[1:], []any{map[string]any{"name": "c"}, map[string]any{"name": "a\""}}},
 		{"?disable_stats=true", some, basics},
 	} {
@@ -44,7 +47,8 @@ func TestABareListIsByteForByteWhatItWouldBeEncodedAsAWhole(t *testing.T) {
 	}
 }
 
-// lossy is a caller that takes so many octets and is gone then. It notes how many rows were made when the first came.
+// lossy is a caller that takes so many octets and is gone then. It notes how many rows were made
+// when the first came.
 type lossy struct {
 	*httptest.ResponseRecorder
 	rows    *fake

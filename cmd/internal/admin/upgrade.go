@@ -19,6 +19,8 @@ func (h *Handler) upgradeRoutes() router {
 		{"GET", "/api/upgrade", h.monitors(func(w http.ResponseWriter, r *http.Request) {
 			answer(w, http.StatusOK, h.o.Upgrades.Upgrade(r.Context()))
 		})},
-		{"POST", "/api/upgrade/finish", h.administrators(func(w http.ResponseWriter, r *http.Request) { done(w, h.o.Upgrades.FinishUpgrade(r.Context())) })},
+		{"POST", "/api/upgrade/finish", h.administrators(func(w http.ResponseWriter, r *http.Request) {
+			done(w, h.o.Upgrades.FinishUpgrade(r.Context()))
+		})},
 	}
 }

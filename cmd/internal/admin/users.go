@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Accounts are the users of the cluster and what they may do. Changes are in force on this node when they answer, and on
-// the others soon after. by is who makes them.
+// Accounts are the users of the cluster and what they may do. Changes are in force on this node
+// when they answer, and on the others soon after. by is who makes them.
 type Accounts interface {
 	MayEnter(user, vhost string) bool
 	// MayUse are the permissions that a user has for a queue: configure, write, read.
@@ -67,7 +67,8 @@ func (h *Handler) accountRoutes() router {
 	return routes
 }
 
-// changed answers a change: 201 for what is new, 204 for what was there, 404 for what a change needs and is not there.
+// changed answers a change: 201 for what is new, 204 for what was there, 404 for what a change
+// needs and is not there.
 func changed(w http.ResponseWriter, r *http.Request, isNew bool, err error) {
 	switch {
 	case errors.Is(err, api.ErrNoUser):
@@ -174,7 +175,8 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 
 // of says whether a row is of the path's user and vhost, as far as the path names them.
 func of(r *http.Request, user, vhost string) bool {
-	u, v := r.PathValue("user"), r.PathValue("vhost")
+	u := r.PathValue("user")
+	v := r.PathValue("vhost")
 	return (u == "" || u == user) && (v == "" || v == vhost)
 }
 
@@ -273,7 +275,8 @@ func (h *Handler) putTopicPermission(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) clearTopicPermission(w http.ResponseWriter, r *http.Request) {
-	changed(w, r, false, h.o.Accounts.ClearTopicPermission(r.Context(), caller(r).Name, r.PathValue("user"), r.PathValue("vhost"), r.PathValue("exchange")))
+	changed(w, r, false, h.o.Accounts.ClearTopicPermission(r.Context(), caller(r).Name,
+		r.PathValue("user"), r.PathValue("vhost"), r.PathValue("exchange")))
 }
 
 func (h *Handler) userLimits(w http.ResponseWriter, r *http.Request) {

@@ -84,7 +84,8 @@ type Sample struct {
 	Timestamp int64  `json:"timestamp"` // Unix ms
 }
 
-// Range is a span of time up to now that samples are wanted of, one for each step; the zero Range wants none.
+// Range is a span of time up to now that samples are wanted of, one for each step; the zero Range
+// wants none.
 type Range struct{ Age, Step time.Duration }
 
 // Ranges are those of numbers of messages, and of what counts them as they pass.
@@ -123,8 +124,8 @@ type Listener struct {
 	Port      int    `json:"port"`
 }
 
-// Node is one row of /api/nodes. Of one that does not answer there is its name, that it is not running, and zeros for what typed
-// clients do not do without.
+// Node is one row of /api/nodes. Of one that does not answer there is its name, that it is not
+// running, and zeros for what typed clients do not do without.
 type Node struct {
 	Name            string        `json:"name"`
 	Type            string        `json:"type"`
@@ -171,7 +172,8 @@ func (n *Node) Version() string {
 // Product is this program's name among a node's applications.
 const Product = "understudy"
 
-// ProcessesMax is the limit of Erlang's processes that RabbitMQ has by default. Goroutines have none: it is there to be divided by.
+// ProcessesMax is the limit of Erlang's processes that RabbitMQ has by default. Goroutines have
+// none: it is there to be divided by.
 const ProcessesMax = 1_048_576
 
 // Named is a thing that a node knows how to do.
@@ -270,7 +272,8 @@ type Stream struct {
 	NextOffset     uint64         `json:"next_offset"`     // of the message that comes next
 }
 
-// QueueBytes are what a queue's messages are kept in: bodies and what comes with them. (RabbitMQ counts bodies alone.)
+// QueueBytes are what a queue's messages are kept in: bodies and what comes with them. (RabbitMQ
+// counts bodies alone.)
 type QueueBytes struct {
 	MessageBytes               uint64 `json:"message_bytes"`
 	MessageBytesReady          uint64 `json:"message_bytes_ready"`

@@ -24,12 +24,21 @@ func TestValuesAreReadInEveryFormThatToolsSend(t *testing.T) {
 		name, text, want string
 		read             func(string) string
 	}{
-		{"a truth", `true`, `true`, read[Bool]}, {"a truth as text", `"false"`, `false`, read[Bool]}, {"no truth", `"yes"`, "refused", read[Bool]},
+		{"a truth", `true`, `true`, read[Bool]},
+		{"a truth as text", `"false"`, `false`, read[Bool]},
+		{"no truth", `"yes"`, "refused", read[Bool]},
 		{"a number for a truth", `1`, "refused", read[Bool]},
-		{"a number", `5`, `5`, read[Int]}, {"a number as text", `"-5"`, `-5`, read[Int]}, {"a fraction", `1.5`, "refused", read[Int]},
-		{"no number", `"x"`, "refused", read[Int]}, {"a number beyond all", `99999999999999999999`, "refused", read[Int]},
-		{"tags", `["a","b"]`, `["a","b"]`, read[Tags]}, {"tags in one text", `" a, b ,,"`, `["a","b"]`, read[Tags]}, {"no tags", `""`, `[]`, read[Tags]},
-		{"tags of empty texts", `["",""]`, `[]`, read[Tags]}, {"a number for tags", `7`, "refused", read[Tags]}, {"a tag that is a number", `[7]`, "refused", read[Tags]},
+		{"a number", `5`, `5`, read[Int]},
+		{"a number as text", `"-5"`, `-5`, read[Int]},
+		{"a fraction", `1.5`, "refused", read[Int]},
+		{"no number", `"x"`, "refused", read[Int]},
+		{"a number beyond all", `99999999999999999999`, "refused", read[Int]},
+		{"tags", `["a","b"]`, `["a","b"]`, read[Tags]},
+		{"tags in one text", `" a, b ,,"`, `["a","b"]`, read[Tags]},
+		{"no tags", `""`, `[]`, read[Tags]},
+		{"tags of empty texts", `["",""]`, `[]`, read[Tags]},
+		{"a number for tags", `7`, "refused", read[Tags]},
+		{"a tag that is a number", `[7]`, "refused", read[Tags]},
 	} {
 		if got := c.read(c.text); got != c.want {
 			t.Errorf("%s %s: %s, want %s", c.name, c.text, got, c.want)

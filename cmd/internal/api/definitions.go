@@ -2,15 +2,16 @@ package api
 
 import "encoding/json"
 
-// Definitions are RabbitMQ's: what a cluster has but for its messages. Those of one vhost have neither users nor vhosts nor
-// permissions.
+// Definitions are RabbitMQ's: what a cluster has but for its messages. Those of one vhost have
+// neither users nor vhosts nor permissions.
 type Definitions struct {
-	RabbitVersion    string            `json:"rabbit_version,omitempty"`
-	RabbitMQVersion  string            `json:"rabbitmq_version,omitempty"`
-	ProductName      string            `json:"product_name,omitempty"`
-	ProductVersion   string            `json:"product_version,omitempty"`
-	Format           string            `json:"rabbitmq_definition_format,omitempty"` // cluster or single_virtual_host
-	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"`   // that the exporting program reads; absent before level 3
+	RabbitVersion   string `json:"rabbit_version,omitempty"`
+	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
+	ProductName     string `json:"product_name,omitempty"`
+	ProductVersion  string `json:"product_version,omitempty"`
+	Format          string `json:"rabbitmq_definition_format,omitempty"` // cluster or single_virtual_host
+	// that the exporting program reads; absent before level 3
+	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"`
 	Users            []DefinedUser     `json:"users,omitzero"`
 	Vhosts           []DefinedVhost    `json:"vhosts,omitzero"`
 	Permissions      []Permission      `json:"permissions,omitzero"`
@@ -63,7 +64,13 @@ type DefinedVhost struct {
 
 // New is the vhost as a call of the API would put it.
 func (v *DefinedVhost) New() NewVhost {
-	n := NewVhost{Description: v.Description, Tags: v.Tags, DefaultQueueType: v.DefaultQueueType, Protected: v.Protected, Fragments: v.Fragments}
+	n := NewVhost{
+		Description:      v.Description,
+		Tags:             v.Tags,
+		DefaultQueueType: v.DefaultQueueType,
+		Protected:        v.Protected,
+		Fragments:        v.Fragments,
+	}
 	n.SetTracing(v.Tracing)
 	if m := v.Metadata; m != nil {
 		if n.Description == nil {
@@ -85,7 +92,8 @@ func (v *DefinedVhost) New() NewVhost {
 	return n
 }
 
-// Parameter is a runtime parameter of a vhost. There are vhost-limits (name limits) and operator_policy.
+// Parameter is a runtime parameter of a vhost. There are vhost-limits (name limits) and
+// operator_policy.
 type Parameter struct {
 	Component string          `json:"component"`
 	Vhost     string          `json:"vhost"`

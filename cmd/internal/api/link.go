@@ -33,8 +33,9 @@ type Link struct {
 // LinkSwitch is how far a switchover is, as far as the node has applied.
 type LinkSwitch struct {
 	ID string `json:"id"` // UUID
-	// Step of the source, and of the standby as far as it has replayed that: draining, fencing (some groups are fenced), fenced. Then of
-	// the standby alone: accepted (it promotes itself), cancelled (it never will for this switch).
+	// Step of the source, and of the standby as far as it has replayed that: draining, fencing (some
+	// groups are fenced), fenced. Then of the standby alone: accepted (it promotes itself), cancelled
+	// (it never will for this switch).
 	Step string `json:"step"`
 }
 
@@ -42,7 +43,8 @@ type LinkSwitch struct {
 type LinkLevel struct {
 	Now   uint64 `json:"now"`   // of the system group
 	Reads uint64 `json:"reads"` // what this node reads
-	// Members is what all members of the cluster read, and HeldBy who reads less than this node: nothing is raised above that.
+	// Members is what all members of the cluster read, and HeldBy who reads less than this node:
+	// nothing is raised above that.
 	Members uint64 `json:"members"`
 	HeldBy  string `json:"held_by,omitempty"`
 }
@@ -61,14 +63,16 @@ type LinkGroup struct {
 	Role     string       `json:"role"`
 	State    string       `json:"state"` // idle, seeding, following, waiting, halted
 	Position LinkPosition `json:"position"`
-	// LagEntries are known at the source and not applied here; LagSeconds is the age of the oldest of them, or for how long no
-	// node of the source has proven how far it is (it is silent, or cut off from its own cluster): since one last did, or since this
-	// node started. Both are 0 where the cluster is no standby.
+	// LagEntries are known at the source and not applied here; LagSeconds is the age of the oldest of
+	// them, or for how long no node of the source has proven how far it is (it is silent, or cut off
+	// from its own cluster): since one last did, or since this node started. Both are 0 where the
+	// cluster is no standby.
 	LagEntries uint64   `json:"lag_entries"`
 	LagSeconds float64  `json:"lag_seconds"`
 	ContactAge *float64 `json:"contact_age_seconds"` // null before the first answer
-	// CompleteAge is how long ago nothing was committed at the source that is not here, as is proven: what a promotion now would name
-	// as missing_since. Null where that is not known, and where the cluster is no standby.
+	// CompleteAge is how long ago nothing was committed at the source that is not here, as is proven:
+	// what a promotion now would name as missing_since. Null where that is not known, and where the
+	// cluster is no standby.
 	CompleteAge *float64 `json:"complete_age_seconds"`
 	SourceNode  string   `json:"source_node,omitempty"`
 	Mismatches  uint64   `json:"mismatches"`
@@ -113,7 +117,8 @@ type LinkHold struct {
 	Level   uint64  `json:"level"`      // the feature level that all members of the standby read
 }
 
-// Promotion is /api/link/promotion and the answer of both kinds of promotion: what this node knew at the cut.
+// Promotion is /api/link/promotion and the answer of both kinds of promotion: what this node knew
+// at the cut.
 type Promotion struct {
 	Kind              string           `json:"kind"` // forced, planned or automatic
 	Cluster           string           `json:"cluster"`
@@ -142,15 +147,16 @@ func (p *Promotion) PullWarning() string {
 type PromotionGroup struct {
 	Group    uint64       `json:"group"`
 	Position LinkPosition `json:"position"`
-	// Fingerprint is the state's at the cut, before the promotion changed it: equal on all nodes, and the source's there.
+	// Fingerprint is the state's at the cut, before the promotion changed it: equal on all nodes, and
+	// the source's there.
 	Fingerprint string `json:"fingerprint"`
 	// LagEntries were known at the source at the last contact and are missing.
 	LagEntries  uint64   `json:"lag_entries"`
 	LastContact *int64   `json:"last_contact"` // Unix ms; null if there was none since the node started
 	ContactAge  *float64 `json:"contact_age_seconds"`
-	// MissingSince: all that the source confirmed before is here. Unix ms of this node's clock: whoever compares it
-	// with another machine's takes off what the two clocks differ by. Null if this node cannot tell; after a
-	// switchover nothing is missing at all.
+	// MissingSince: all that the source confirmed before is here. Unix ms of this node's clock:
+	// whoever compares it with another machine's takes off what the two clocks differ by. Null if this
+	// node cannot tell; after a switchover nothing is missing at all.
 	MissingSince *int64 `json:"missing_since"`
 	Sessions     int    `json:"sessions_live"`
 }
@@ -160,7 +166,8 @@ type Switchover struct {
 	DrainSeconds float64 `json:"drain_seconds"` // from 0 to DrainSecondsMax
 }
 
-// DrainSecondsMax leaves the rest of the two minutes that a switch is waited for to what comes after the drain.
+// DrainSecondsMax leaves the rest of the two minutes that a switch is waited for to what comes
+// after the drain.
 const DrainSecondsMax = 100
 
 // Check refuses a drain that no switch can have.
@@ -177,19 +184,23 @@ type LinkPlan struct {
 	Failover *Failover `json:"failover,omitempty"`
 
 	Role string `json:"role"`
-	// Source is the cluster that would hand over, by the name that people gave it, else by the beginning of its id.
+	// Source is the cluster that would hand over, by the name that people gave it, else by the
+	// beginning of its id.
 	Source string `json:"source"`
-	// Planned says that a switchover can be done, which loses nothing; else Missing says what it lacks.
+	// Planned says that a switchover can be done, which loses nothing; else Missing says what it
+	// lacks.
 	Planned bool     `json:"planned"`
 	Missing []string `json:"missing"`
 	// Silent is for how many seconds no node of the source has answered; null before the first answer.
 	Silent *float64 `json:"silent_seconds"`
 	// Refused says that the primary is running, but refuses this standby.
 	Refused bool `json:"refused,omitempty"`
-	// Loss is what a promotion without the source loses at most: what was confirmed there in the last so many seconds. Null where nobody can tell.
+	// Loss is what a promotion without the source loses at most: what was confirmed there in the last
+	// so many seconds. Null where nobody can tell.
 	Loss   *float64   `json:"loss_seconds"`
 	Groups []LinkLoss `json:"groups"`
-	// Running says that this node carries out what was asked for with wait=false; Error is why the last such call has failed.
+	// Running says that this node carries out what was asked for with wait=false; Error is why the
+	// last such call has failed.
 	Running bool        `json:"running"`
 	Error   string      `json:"error,omitempty"`
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link

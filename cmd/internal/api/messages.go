@@ -83,8 +83,8 @@ type PublishMessage struct {
 	Properties      MessageProperties `json:"properties"`
 }
 
-// MessageProperties are a message's, by AMQP's names with underscores. No property is an empty object, or as RabbitMQ has it
-// an empty list.
+// MessageProperties are a message's, by AMQP's names with underscores. No property is an empty
+// object, or as RabbitMQ has it an empty list.
 type MessageProperties struct {
 	ContentType     *string                    `json:"content_type"`
 	ContentEncoding *string                    `json:"content_encoding"`
@@ -136,8 +136,8 @@ type PeekedMessage struct {
 	Message
 }
 
-// Delivery is a message that a client has and has not settled: one row of /api/queues/VHOST/NAME/unacked and
-// /api/sessions/VHOST/ID/deliveries.
+// Delivery is a message that a client has and has not settled: one row of
+// /api/queues/VHOST/NAME/unacked and /api/sessions/VHOST/ID/deliveries.
 type Delivery struct {
 	Number         uint64     `json:"number"` // the message's
 	Queue          QueueRef   `json:"queue"`

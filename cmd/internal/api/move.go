@@ -1,7 +1,7 @@
 package api
 
-// Move is the body of POST /api/queues/VHOST/NAME/move: what to do with ready messages of the queue. All that it says has to hold for a message that
-// moves.
+// Move is the body of POST /api/queues/VHOST/NAME/move: what to do with ready messages of the
+// queue. All that it says has to hold for a message that moves.
 type Move struct {
 	To      string   `json:"to"`      // another queue of the vhost, or
 	Back    bool     `json:"back"`    // each to the queue that it first died in
@@ -18,7 +18,8 @@ const NumbersMax = 10_000
 type Moved struct {
 	Messages int       `json:"messages"`
 	Queues   []MovedTo `json:"queues"`
-	// More says that there was no time for all: the same may be asked again, with Until, until it is false.
+	// More says that there was no time for all: the same may be asked again, with Until, until it is
+	// false.
 	More  bool   `json:"more"`
 	Until uint64 `json:"until"`
 }

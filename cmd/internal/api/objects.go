@@ -2,8 +2,8 @@ package api
 
 import "encoding/json"
 
-// NewQueue is the body of PUT /api/queues/VHOST/NAME; without "durable" the queue is durable. The type is the argument
-// x-queue-type.
+// NewQueue is the body of PUT /api/queues/VHOST/NAME; without "durable" the queue is durable. The
+// type is the argument x-queue-type.
 type NewQueue struct {
 	Durable    *Bool                      `json:"durable"`
 	AutoDelete Bool                       `json:"auto_delete"`

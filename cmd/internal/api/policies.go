@@ -12,7 +12,8 @@ type Policy struct {
 	Priority   int64          `json:"priority"`
 }
 
-// NewPolicy is the body of PUT /api/policies/VHOST/NAME. Numbers of the definition are kept as they are written, so that big integers stay exact.
+// NewPolicy is the body of PUT /api/policies/VHOST/NAME. Numbers of the definition are kept as they
+// are written, so that big integers stay exact.
 type NewPolicy struct {
 	Pattern    *string                    `json:"pattern"`
 	Definition map[string]json.RawMessage `json:"definition"`
@@ -20,7 +21,8 @@ type NewPolicy struct {
 	Priority   int64                      `json:"priority"`           // in definitions RabbitMQ insists on it
 }
 
-// VhostLimits is one row of /api/vhost-limits. Value has max-queues and max-connections, those that are set.
+// VhostLimits is one row of /api/vhost-limits. Value has max-queues and max-connections, those that
+// are set.
 type VhostLimits struct {
 	Vhost string           `json:"vhost"`
 	Value map[string]int64 `json:"value"`

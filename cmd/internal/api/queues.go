@@ -10,9 +10,11 @@ type QueuePick struct {
 	Max     int
 }
 
-// QueueOrders are the fields of a queue's row that queues are sorted by quickly however many there are; "" is by vhost and name.
+// QueueOrders are the fields of a queue's row that queues are sorted by quickly however many there
+// are; "" is by vhost and name.
 var QueueOrders = []string{
-	"", "name", "vhost", "messages", "messages_ready", "messages_unacknowledged", "consumers", "memory", "message_bytes", "messages_details.rate",
+	"", "name", "vhost", "messages", "messages_ready", "messages_unacknowledged",
+	"consumers", "memory", "message_bytes", "messages_details.rate",
 	"message_stats.publish_details.rate", "message_stats.deliver_get_details.rate", "message_stats.ack_details.rate",
 }
 

@@ -43,8 +43,8 @@ func (t *Tags) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// NewUser is the body of PUT /api/users/NAME. With neither Password nor PasswordHash a user that is there keeps its
-// password; with an empty PasswordHash nobody logs in with one.
+// NewUser is the body of PUT /api/users/NAME. With neither Password nor PasswordHash a user that is
+// there keeps its password; with an empty PasswordHash nobody logs in with one.
 type NewUser struct {
 	Name             string  `json:"name,omitempty"` // as in the path
 	Password         *string `json:"password,omitempty"`

@@ -34,7 +34,8 @@ type VhostMetadata struct {
 	Protected        bool     `json:"protected_from_deletion"`
 }
 
-// NewVhost is the body of PUT /api/vhosts/NAME, which may be empty. What is left out stays as it is.
+// NewVhost is the body of PUT /api/vhosts/NAME, which may be empty. What is left out stays as it
+// is.
 type NewVhost struct {
 	Name             string  `json:"name,omitempty"` // as in the path
 	Description      *string `json:"description,omitempty"`

@@ -51,7 +51,8 @@ const (
 type History struct {
 	StepSeconds int      `json:"step_seconds"`
 	Fields      []string `json:"fields"`
-	// Nodes have samples, the oldest first: their times (Unix ms) and then the fields. A node that does not answer is missing.
+	// Nodes have samples, the oldest first: their times (Unix ms) and then the fields. A node that
+	// does not answer is missing.
 	Nodes map[string][][]float64 `json:"nodes"`
 	// Totals are samples of the whole cluster, with TotalFields after the time. They outlive any one
 	// node. Times at which no node was ready have no sample.

@@ -62,7 +62,8 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 			}
 			m.cutHeaders(func(key, _ []byte) bool { return string(key) == "CC" || string(key) == "BCC" })
 			m.edit(func(p *message.Properties) {
-				p.Set, p.DeliveryMode = p.Set&^message.PropExpiration|message.PropDeliveryMode, 2
+				p.Set = p.Set&^message.PropExpiration | message.PropDeliveryMode
+				p.DeliveryMode = 2
 			})
 			m.say(headerReason, reason)
 		}
@@ -74,7 +75,11 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 		}
 		forms = append(forms, asideForm{&marked, at})
 	}
-	plain := &parcel{body: m.body, id: m.id, properties: message.AppendProperties(nil, &message.Properties{Set: message.PropDeliveryMode, DeliveryMode: 2})}
+	plain := &parcel{
+		body:       m.body,
+		id:         m.id,
+		properties: message.AppendProperties(nil, &message.Properties{Set: message.PropDeliveryMode, DeliveryMode: 2}),
+	}
 	if plain.say(headerReason, reason); !m.is10 {
 		plain.body = append(append([]byte{}, m.properties...), m.body...)
 	}
@@ -133,7 +138,8 @@ func sendOne(ctx context.Context, d destination, m *parcel) error {
 // own vhost, or else at the source, which has room for a message that is too large here.
 func (w *worker) setAside(from place) func(context.Context, *parcel, error) error {
 	return func(ctx context.Context, m *parcel, reason error) error {
-		queue, own := asideQueue(w.bridge.Name), place{vhost: w.bridge.Vhost}
+		queue := asideQueue(w.bridge.Name)
+		own := place{vhost: w.bridge.Vhost}
 		at, err := w.s.world.setAside(ctx, []place{own, from}, w.as(session{}), queue, m, reason)
 		if err != nil {
 			return err

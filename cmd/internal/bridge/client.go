@@ -120,7 +120,8 @@ func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
 		c.cut()
 		return nil, err
 	}
-	whole, part := conn.NotifyClose(make(chan *amqp.Error, 1)), c.NotifyClose(make(chan *amqp.Error, 1))
+	whole := conn.NotifyClose(make(chan *amqp.Error, 1))
+	part := c.NotifyClose(make(chan *amqp.Error, 1))
 	go func() {
 		defer close(c.gone)
 		var why *amqp.Error

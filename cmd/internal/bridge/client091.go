@@ -40,7 +40,8 @@ type client091 struct {
 func (w *world) open091(ctx context.Context, p place, by who, c *client091) error {
 	c.replies = map[uint16]chan wire.Method{}
 	err := w.connect(ctx, p, by, func(s *socket) error {
-		c.socket, c.frameMax = s, frameBytesMax
+		c.socket = s
+		c.frameMax = frameBytesMax
 		return c.handshake(p, by)
 	})
 	if err == nil {
@@ -87,7 +88,10 @@ func (c *client091) logIn(start *wire.ConnectionStart, p place, by who) error {
 			continue
 		}
 		c.method(0, &wire.ConnectionStartOk{
-			ClientProperties: message.AppendTable(nil, own), Mechanism: login.Mechanism(), Response: []byte(login.Response()), Locale: "en_US",
+			ClientProperties: message.AppendTable(nil, own),
+			Mechanism:        login.Mechanism(),
+			Response:         []byte(login.Response()),
+			Locale:           "en_US",
 		})
 		return nil
 	}
@@ -101,7 +105,11 @@ func (c *client091) tune(offer *wire.ConnectionTune, p place) {
 		interval = min(interval, offered)
 	}
 	channels := cmp.Or(offer.ChannelMax, 1<<16-1)
-	c.method(0, &wire.ConnectionTuneOk{ChannelMax: min(cmp.Or(p.channelMax, channels), channels), FrameMax: uint32(c.frameMax), Heartbeat: uint16(interval / time.Second)})
+	c.method(0, &wire.ConnectionTuneOk{
+		ChannelMax: min(cmp.Or(p.channelMax, channels), channels),
+		FrameMax:   uint32(c.frameMax),
+		Heartbeat:  uint16(interval / time.Second),
+	})
 	c.timeout = 2 * interval
 	c.keepAlive(wire.AppendHeartbeat(nil), interval/2)
 }
@@ -259,7 +267,11 @@ func (c *client091) aside(ctx context.Context, methods ...wire.Method) (wire.Met
 func (c *client091) ensure(ctx context.Context, t *terminus) (int, error) {
 	reply, err := c.aside(ctx, &wire.QueueDeclare{Queue: t.queue, Passive: true})
 	if refusedWith(err, amqp.NotFound) && !t.predeclared {
-		reply, err = c.aside(ctx, &wire.QueueDeclare{Queue: t.queue, Durable: true, Arguments: message.AppendTable(nil, fields(t.queueArgs))})
+		reply, err = c.aside(ctx, &wire.QueueDeclare{
+			Queue:     t.queue,
+			Durable:   true,
+			Arguments: message.AppendTable(nil, fields(t.queueArgs)),
+		})
 	}
 	if declared, is := reply.(*wire.QueueDeclareOk); is && err == nil {
 		return int(declared.MessageCount), nil

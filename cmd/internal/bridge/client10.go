@@ -104,8 +104,10 @@ func (c *client10) handshake(p place, by who) error {
 	}
 	idle := p.heartbeatOr(heartbeat)
 	open := &wire.Open{
-		ContainerID: cmp.Or(p.containerID, by.title), Hostname: p.openHostname(by.vhost), MaxFrameSize: uint32(cmp.Or(p.frameBytes, frameBytesMax)),
-		IdleTimeOut: wire.Uint{Value: uint32(idle.Milliseconds()), Set: idle > 0},
+		ContainerID:  cmp.Or(p.containerID, by.title),
+		Hostname:     p.openHostname(by.vhost),
+		MaxFrameSize: uint32(cmp.Or(p.frameBytes, frameBytesMax)),
+		IdleTimeOut:  wire.Uint{Value: uint32(idle.Milliseconds()), Set: idle > 0},
 	}
 	for _, pair := range convert.Map(by.properties()) {
 		name, _ := values.Text(pair.Key)
@@ -122,7 +124,9 @@ func (c *client10) handshake(p place, by who) error {
 			beat, at := wire.BeginFrame(nil, wire.TypeAMQP, 0)
 			c.keepAlive(wire.FinishFrame(beat, at, 0), time.Duration(x.IdleTimeOut.Value)*time.Millisecond/2)
 		case *wire.Begin:
-			c.nextIncoming, c.remoteLimit, c.timeout = x.NextOutgoingID, x.IncomingWindow, 2*idle
+			c.nextIncoming = x.NextOutgoingID
+			c.remoteLimit = x.IncomingWindow
+			c.timeout = 2 * idle
 			return nil
 		default:
 			return cmp.Or(err, errors.New("the broker sent an unexpected frame during the handshake"))

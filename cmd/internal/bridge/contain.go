@@ -22,7 +22,10 @@ func runContained(ctx context.Context, log *slog.Logger, run func(context.Contex
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	panicked, mark := context.WithCancelCause(context.Background())
-	ctx = context.WithValue(ctx, containmentKey{}, &containment{log, panicked, func(err error) { mark(err); stop(err) }})
+	ctx = context.WithValue(ctx, containmentKey{}, &containment{log, panicked, func(err error) {
+		mark(err)
+		stop(err)
+	}})
 	contain(ctx, func() { err = run(ctx) })
 	if panicked.Err() != nil {
 		return context.Cause(panicked)
@@ -36,7 +39,10 @@ func contain(ctx context.Context, f func()) {
 	c, inRun := ctx.Value(containmentKey{}).(*containment)
 	if !inRun {
 		f()
-	} else if err := panics.Try(c.log, panics.Bridge, func() error { f(); return nil }); err != nil {
+	} else if err := panics.Try(c.log, panics.Bridge, func() error {
+		f()
+		return nil
+	}); err != nil {
 		c.abort(err)
 	}
 }

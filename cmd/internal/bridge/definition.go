@@ -12,7 +12,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// definition is a parameter's value: a JSON object. What is wrong with it is told in RabbitMQ's words.
+// definition is a parameter's value: a JSON object. What is wrong with it is told in RabbitMQ's
+// words.
 type definition struct {
 	values map[string]any
 	wrong  []string
@@ -70,7 +71,10 @@ func (x *definition) text(names ...string) string {
 	return s
 }
 
-func (x *definition) has(name string) bool { _, there := x.values[name]; return there }
+func (x *definition) has(name string) bool {
+	_, there := x.values[name]
+	return there
+}
 
 func (x *definition) flag(names ...string) bool {
 	name, v, there := x.value(names)

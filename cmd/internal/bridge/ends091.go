@@ -72,7 +72,11 @@ func (s *source091) bind(ctx context.Context, from *terminus, by who) (err error
 	var reply wire.Method
 	if !s.ours {
 		name := fmt.Sprintf("%s-%x", by.session.id, digest([]byte(*from.exchange+"\x00"+orEmpty(from.key))))
-		reply, err = s.aside(ctx, &wire.QueueDeclare{Queue: name, Durable: true, Arguments: message.AppendTable(nil, message.Table{{Key: "x-expires", Value: bufferMillis}})})
+		reply, err = s.aside(ctx, &wire.QueueDeclare{
+			Queue:     name,
+			Durable:   true,
+			Arguments: message.AppendTable(nil, message.Table{{Key: "x-expires", Value: bufferMillis}}),
+		})
 	}
 	if s.ours || refusedWith(err, amqp.AccessRefused) {
 		reply, err = s.call(ctx, mainChannel, &wire.QueueDeclare{Exclusive: true})
@@ -84,7 +88,8 @@ func (s *source091) bind(ctx context.Context, from *terminus, by who) (err error
 	if !is {
 		return fmt.Errorf("the broker answered queue.declare with %v", reply.ID())
 	}
-	s.queue, s.backlog = declared.Queue, int(declared.MessageCount)
+	s.queue = declared.Queue
+	s.backlog = int(declared.MessageCount)
 	binding := &wire.QueueBind{Queue: s.queue, Exchange: *from.exchange, RoutingKey: orEmpty(from.key)}
 	if _, err = s.aside(ctx, binding); err == nil || refusedWith(err, amqp.NotFound) && s.backlog > 0 {
 		go contain(ctx, func() { s.keepBound(binding) })
@@ -137,7 +142,10 @@ func refusesPriority(err error) bool {
 func (s *source091) handle(m wire.Method, content *parcel) {
 	switch m := m.(type) {
 	case *wire.BasicDeliver:
-		content.exchange, content.key, content.tag, content.redelivered = string(m.Exchange), string(m.RoutingKey), m.DeliveryTag, m.Redelivered
+		content.exchange = string(m.Exchange)
+		content.key = string(m.RoutingKey)
+		content.tag = m.DeliveryTag
+		content.redelivered = m.Redelivered
 		content.received(s.ours)
 		s.hand(content, s.deliveries)
 	case *wire.BasicCancel:
@@ -257,7 +265,8 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	case d.to.queue != "" && d.keeps && d.ours:
 		out.properties = message.AddHeader(out.properties, headerQueue, d.to.queue)
 	case d.to.queue != "":
-		out.exchange, out.key = "", d.to.queue
+		out.exchange = ""
+		out.key = d.to.queue
 	default:
 		if d.to.exchange != nil {
 			out.exchange = *d.to.exchange
@@ -271,9 +280,14 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 	}
 	head := wire.AppendHeader(nil, mainChannel, classBasic, uint64(len(out.body)), out.properties)
 	if len(head) > d.frameMax || len(out.key) > 255 || len(out.exchange) > 255 {
-		return fmt.Errorf("AMQP 0-9-1 allows a routing key of 255 bytes and, at this broker, properties of %d; the message has %d and %d", d.frameMax, len(out.key), len(head))
+		return fmt.Errorf("AMQP 0-9-1 allows a routing key of 255 bytes and, at this broker, properties of %d; the message has %d and %d",
+			d.frameMax, len(out.key), len(head))
 	}
-	publish := &wire.BasicPublish{Exchange: []byte(out.exchange), RoutingKey: []byte(out.key), Mandatory: mustRoute || d.to.queue != "" || out.exchange == ""}
+	publish := &wire.BasicPublish{
+		Exchange:   []byte(out.exchange),
+		RoutingKey: []byte(out.key),
+		Mandatory:  mustRoute || d.to.queue != "" || out.exchange == "",
+	}
 	pieces := [][]byte{wire.AppendMethod(nil, mainChannel, publish), head}
 	for piece := range slices.Chunk(out.body, d.frameMax-wire.FrameOverhead) {
 		around := wire.AppendAroundBody(nil, mainChannel, len(piece))

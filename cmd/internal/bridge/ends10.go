@@ -39,7 +39,8 @@ type source10 struct {
 // source10 attaches a receiver. Without an offset it returns errStream if the address is a stream.
 func (w *world) source10(ctx context.Context, at place, from *terminus, by who, prefetch int, offset any) (*source10, error) {
 	s := &source10{deliveries: make(chan *parcel, prefetch), echoes: make(chan struct{}, 1)}
-	s.event, s.detached = s.handle, s.lose
+	s.event = s.handle
+	s.detached = s.lose
 	if err := w.open10(ctx, at, by, &s.client10); err != nil {
 		return nil, err
 	}
@@ -54,7 +55,11 @@ func (w *world) source10(ctx context.Context, at place, from *terminus, by who, 
 
 func (s *source10) subscribe(ctx context.Context, from *terminus, offset any) error {
 	terminus := &wire.Source{Address: values.Append(nil, from.address), ExpiryPolicy: "session-end"}
-	x := &wire.Attach{Name: cmp.Or(from.consumerTag, linkName), Receiver: true, Target: wire.Append(nil, &wire.Target{ExpiryPolicy: "session-end"})}
+	x := &wire.Attach{
+		Name:     cmp.Or(from.consumerTag, linkName),
+		Receiver: true,
+		Target:   wire.Append(nil, &wire.Target{ExpiryPolicy: "session-end"}),
+	}
 	if n, isNumber := offset.(int64); isNumber && n >= 0 {
 		offset = uint64(n)
 	}
@@ -70,7 +75,8 @@ func (s *source10) subscribe(ctx context.Context, from *terminus, offset any) er
 		return err
 	}
 	// RabbitMQ offers filter expressions on links to streams only.
-	switch isStream := s.ours && terminus.DistributionMode == "copy" || slices.Contains(reply.OfferedCapabilities, "AMQP_FILTEX_PROP_V1_0"); {
+	switch isStream := s.ours && terminus.DistributionMode == "copy" ||
+		slices.Contains(reply.OfferedCapabilities, "AMQP_FILTEX_PROP_V1_0"); {
 	case isStream && offset == nil:
 		return errStream
 	case !isStream && offset != nil:
@@ -114,7 +120,8 @@ func (s *source10) handle(x wire.Composite, payload []byte) error {
 func (s *source10) gather(x *wire.Transfer, payload []byte) error {
 	m := s.partial
 	if m == nil {
-		m, s.partialID = &parcel{is10: true, body: payload}, x.DeliveryID.Value
+		m = &parcel{is10: true, body: payload}
+		s.partialID = x.DeliveryID.Value
 	} else if m.body = append(m.body, payload...); len(m.body) > messageBytesMax {
 		return fmt.Errorf("a message has more than %d bytes, the most that a bridge carries", messageBytesMax)
 	}
@@ -138,7 +145,8 @@ func (s *source10) register(m *parcel, aborted bool) {
 		return
 	}
 	s.unsettled = append(s.unsettled, s.partialID)
-	m.tag, m.size = s.settled+uint64(len(s.unsettled)), len(m.body)
+	m.tag = s.settled + uint64(len(s.unsettled))
+	m.size = len(m.body)
 }
 
 func (s *source10) messages() <-chan *parcel { return s.deliveries }
@@ -153,8 +161,15 @@ func (s *source10) settle(m *parcel) {
 		for s.settled+uint64(n) < m.tag && s.unsettled[n] == s.unsettled[n-1]+1 && s.unsettled[n] != 0 {
 			n++
 		}
-		s.frame(&wire.Disposition{Receiver: true, First: s.unsettled[0], Last: wire.Some(s.unsettled[n-1]), Settled: true, State: wire.Append(nil, &wire.Accepted{})})
-		s.unsettled, s.settled = s.unsettled[n:], s.settled+uint64(n)
+		s.frame(&wire.Disposition{
+			Receiver: true,
+			First:    s.unsettled[0],
+			Last:     wire.Some(s.unsettled[n-1]),
+			Settled:  true,
+			State:    wire.Append(nil, &wire.Accepted{}),
+		})
+		s.unsettled = s.unsettled[n:]
+		s.settled += uint64(n)
 	}
 	s.grant(false)
 }
@@ -198,7 +213,9 @@ func (d *destination10) open(ctx context.Context) error {
 	}
 	discard(d.outcome)
 	d.mu.Lock()
-	d.sent, d.creditLimit, d.waiting = 0, 0, nil
+	d.sent = 0
+	d.creditLimit = 0
+	d.waiting = nil
 	d.mu.Unlock()
 	reply, err := d.attach(ctx, &wire.Attach{
 		Name: linkName, InitialDeliveryCount: wire.Some(0), Source: wire.Append(nil, &wire.Source{ExpiryPolicy: "session-end"}),
@@ -239,7 +256,8 @@ func (d *destination10) disposed(x *wire.Disposition) {
 	}
 	d.mu.Lock()
 	number := func(id uint32) int64 { return int64(d.sent) + 1 - int64(int32(d.nextID-id)) }
-	first, last := number(x.First), number(x.Last.Or(x.First))
+	first := number(x.First)
+	last := number(x.Last.Or(x.First))
 	d.mu.Unlock()
 	if last > 0 { // else it is about an earlier link
 		d.answer(d.outcome, answer{first: uint64(max(first, 1)), last: uint64(last), refusal: refusalOf(x.State)})
@@ -278,12 +296,14 @@ func (d *destination10) obstacle() string {
 
 // messageConditions are the errors that a message itself causes.
 var messageConditions = []values.Symbol{
-	"amqp:link:message-size-exceeded", "amqp:decode-error", "amqp:invalid-field", "amqp:precondition-failed", "amqp:not-allowed", "amqp:not-implemented",
+	"amqp:link:message-size-exceeded", "amqp:decode-error", "amqp:invalid-field",
+	"amqp:precondition-failed", "amqp:not-allowed", "amqp:not-implemented",
 }
 
 func (d *destination10) blames(err error) bool {
 	e, is := errors.AsType[*failure10](err)
-	return is && (slices.Contains(messageConditions, e.condition) || e.condition == "amqp:unauthorized-access" && strings.HasPrefix(e.text, "user"))
+	return is && (slices.Contains(messageConditions, e.condition) ||
+		e.condition == "amqp:unauthorized-access" && strings.HasPrefix(e.text, "user"))
 }
 
 func (d *destination10) send(m *parcel, _ bool) error {
@@ -310,7 +330,12 @@ func (d *destination10) send(m *parcel, _ bool) error {
 
 // queue cuts a message into frames. The caller holds mu.
 func (d *destination10) queue(head, body []byte) {
-	x := &wire.Transfer{DeliveryID: wire.Some(d.nextID), DeliveryTag: binary.BigEndian.AppendUint32(nil, d.nextID), MessageFormat: wire.Some(0), More: true}
+	x := &wire.Transfer{
+		DeliveryID:    wire.Some(d.nextID),
+		DeliveryTag:   binary.BigEndian.AppendUint32(nil, d.nextID),
+		MessageFormat: wire.Some(0),
+		More:          true,
+	}
 	d.nextID++
 	d.sent++
 	for room := d.frameMax - transferBytes; x.More; {

@@ -27,7 +27,8 @@ const (
 	LinkOfQueue    = "federated queue"
 )
 
-// internalPrefix begins the names of what federation declares at upstreams. That is never federated itself.
+// internalPrefix begins the names of what federation declares at upstreams. That is never federated
+// itself.
 const internalPrefix = "federation: "
 
 const (
@@ -51,17 +52,22 @@ type upstream struct {
 
 // sharedKeys are those that the members of a set may have, too.
 var sharedKeys = []string{
-	"exchange", "queue", "consumer-tag", "prefetch-count", "reconnect-delay", "max-hops", "expires", "message-ttl", "ack-mode", "trust-user-id",
+	"exchange", "queue", "consumer-tag", "prefetch-count", "reconnect-delay", "max-hops",
+	"expires", "message-ttl", "ack-mode", "trust-user-id",
 	"queue-type", "resource-cleanup-mode", "bind-nowait", "channel-use-mode", "ha-policy",
 }
 
 func (x *definition) upstream() *upstream {
 	u := &upstream{
-		exchange: x.text("exchange"), queue: x.text("queue"), consumerTag: x.text("consumer-tag"),
-		prefetch: x.prefetch("prefetch-count"), maxHops: x.number(1, "max-hops"),
-		delay:   time.Duration(x.number(int(reconnectDelay/time.Second), "reconnect-delay")) * time.Second,
-		ackMode: x.choice("ack-mode", onConfirm, onPublish, noAck), leaves: x.choice("resource-cleanup-mode", "default", "never") == "never",
-		arguments: amqp.Table{"x-internal-purpose": "federation"},
+		exchange:    x.text("exchange"),
+		queue:       x.text("queue"),
+		consumerTag: x.text("consumer-tag"),
+		prefetch:    x.prefetch("prefetch-count"),
+		maxHops:     x.number(1, "max-hops"),
+		delay:       time.Duration(x.number(int(reconnectDelay/time.Second), "reconnect-delay")) * time.Second,
+		ackMode:     x.choice("ack-mode", onConfirm, onPublish, noAck),
+		leaves:      x.choice("resource-cleanup-mode", "default", "never") == "never",
+		arguments:   amqp.Table{"x-internal-purpose": "federation"},
 	}
 	for key, argument := range map[string]string{"expires": "x-expires", "message-ttl": "x-message-ttl"} {
 		if x.has(key) {
@@ -141,10 +147,16 @@ func (l *federation) run(ctx context.Context, w *worker, attempt int) error {
 	return l.runExchange(ctx, w, at)
 }
 
-// runExchange has the upstream keep what is published there and wanted here in a queue of its own, and draws that.
+// runExchange has the upstream keep what is published there and wanted here in a queue of its own,
+// and draws that.
 func (l *federation) runExchange(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.exchange, l.resource)
-	w.between(End{Protocol: amqp091, URI: at.written, Exchange: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
+	w.between(End{
+		Protocol: amqp091,
+		URI:      at.written,
+		Exchange: far,
+		Upstream: l.name,
+	}, End{Protocol: amqp091, URI: "amqp:///", Exchange: l.resource})
 	to := l.outlet(w, &terminus{exchange: &l.resource})
 	if err := to.connect(ctx); err != nil {
 		return err
@@ -200,10 +212,17 @@ func (l *federation) consume(ctx context.Context, w *worker, at place, from *ter
 
 // newRun returns a run whose messages say through which broker they came.
 func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, exchange string) *run {
-	uri, vhost := at.String(), at.vhostOr(w.bridge.Vhost)
+	uri := at.String()
+	vhost := at.vhostOr(w.bridge.Vhost)
 	change := func(m *parcel) {
 		m.keepUser(w.bridge.User)
-		m.prepend(headerReceived, amqp.Table{"uri": uri, "exchange": exchange, "redelivered": m.redelivered, "cluster-name": from.cluster, "vhost": vhost})
+		m.prepend(headerReceived, amqp.Table{
+			"uri":          uri,
+			"exchange":     exchange,
+			"redelivered":  m.redelivered,
+			"cluster-name": from.cluster,
+			"vhost":        vhost,
+		})
 	}
 	return &run{
 		from: from, to: to, ackMode: l.ackMode, prefetch: l.prefetch, left: never, counts: &w.counts,
@@ -214,7 +233,12 @@ func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, ex
 // runQueue draws from the upstream's queue while a consumer here has nothing to do.
 func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.queue, l.resource)
-	w.between(End{Protocol: amqp091, URI: at.written, Queue: far, Upstream: l.name}, End{Protocol: amqp091, URI: "amqp:///", Queue: l.resource})
+	w.between(End{
+		Protocol: amqp091,
+		URI:      at.written,
+		Queue:    far,
+		Upstream: l.name,
+	}, End{Protocol: amqp091, URI: "amqp:///", Queue: l.resource})
 	mood := func() Mood {
 		switch d := w.s.o.Look.Queue(w.bridge.Vhost, l.resource); {
 		case d.Consumers == 0:
@@ -245,7 +269,11 @@ func (l *federation) drawQueue(ctx context.Context, w *worker, at place, far str
 		return err
 	}
 	defer to.part(ctx)
-	s, err := l.consume(ctx, w, at, &terminus{queue: far, consumerTag: l.consumerTag, consumerArgs: amqp.Table{argumentPriority: int32(-1)}})
+	s, err := l.consume(ctx, w, at, &terminus{
+		queue:        far,
+		consumerTag:  l.consumerTag,
+		consumerArgs: amqp.Table{argumentPriority: int32(-1)},
+	})
 	if err != nil {
 		return err
 	}
@@ -307,8 +335,9 @@ type binder struct {
 	bound                            map[string]Binding
 }
 
-// declare makes exchange and queue at the upstream. Of two names for the exchange it takes the one that is free, and deletes the other when all is bound: so
-// bindings of before are gone, and no message is missed.
+// declare makes exchange and queue at the upstream. Of two names for the exchange it takes the one
+// that is free, and deletes the other when all is bound: so bindings of before are gone, and no
+// message is missed.
 func (b *binder) declare(c *client, arguments amqp.Table) error {
 	ch, err := c.conn.Channel()
 	if err != nil {
@@ -381,7 +410,8 @@ func (b *binder) adjust(ch *amqp.Channel) error {
 	return nil
 }
 
-// passed is a binding as the upstream gets it, if messages could come as far as it goes: it counts down from the fewest hops on its way.
+// passed is a binding as the upstream gets it, if messages could come as far as it goes: it counts
+// down from the fewest hops on its way.
 func (b *binder) passed(x Binding) (Binding, bool) {
 	before, _ := x.Arguments[headerBound].([]any)
 	hops := b.maxHops
@@ -426,7 +456,8 @@ func hasCluster(header []any, cluster, vhost string) bool {
 	})
 }
 
-// seen says whether a message is to go no further: it was here, or has come through as many brokers as it may.
+// seen says whether a message is to go no further: it was here, or has come through as many brokers
+// as it may.
 func (b *binder) seen(m *parcel) bool {
 	by, _ := m.header(headerReceived).([]any)
 	for i, hop := range by {

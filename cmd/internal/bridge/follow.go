@@ -26,8 +26,9 @@ const (
 // lookAgain is how often a queue's mood is looked at while there is nothing else to do.
 const lookAgain = 200 * time.Millisecond
 
-// Follower draws queues of another broker into queues of the same names: `migrate follow`. Messages keep their exchanges and keys. One that the other broker
-// has delivered before says so in the header x-redelivered.
+// Follower draws queues of another broker into queues of the same names: `migrate follow`. Messages
+// keep their exchanges and keys. One that the other broker has delivered before says so in the
+// header x-redelivered.
 type Follower struct {
 	// Note is told why a queue waits, and of messages that are set aside; may be nil.
 	Note func(queue, text string)
@@ -77,7 +78,8 @@ func (f *Follower) as(queue, end string) who {
 	return who{vhost: "/", title: FollowTitle, session: session{"follow-" + hex.EncodeToString(id[:12]) + "-" + end, "60", "any"}}
 }
 
-// Draw draws a queue until its mood is to leave it, or a broker fails. moved hears of each message that has come.
+// Draw draws a queue until its mood is to leave it, or a broker fails. moved hears of each message
+// that has come.
 func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, moved func()) error {
 	there := &terminus{queue: queue, predeclared: true}
 	to := &outlet{delay: time.Second, dial: func(ctx context.Context, _ int) (destination, error) {
@@ -134,7 +136,8 @@ func Missing(err error) bool {
 	return errors.As(err, &refused) && refused.Code == amqp.NotFound
 }
 
-// Left counts a queue's ready messages and its consumers at the other broker; none where it has no such queue.
+// Left counts a queue's ready messages and its consumers at the other broker; none where it has no
+// such queue.
 func (f *Follower) Left(ctx context.Context, queue string) (messages, consumers int, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -22,7 +22,8 @@ type Guard struct {
 	dial   func(ctx context.Context, address netip.AddrPort) (net.Conn, error)
 }
 
-// NewGuard reads --bridge-hosts: names, *.DOMAIN, addresses and networks (10.0.0.0/8). None is everywhere.
+// NewGuard reads --bridge-hosts: names, *.DOMAIN, addresses and networks (10.0.0.0/8). None is
+// everywhere.
 func NewGuard(hosts []string) (*Guard, error) {
 	g := &Guard{
 		lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -35,7 +36,8 @@ func NewGuard(hosts []string) (*Guard, error) {
 	for _, host := range hosts {
 		prefix, err := netip.ParsePrefix(host)
 		if at, single := netip.ParseAddr(host); single == nil {
-			prefix, err = netip.PrefixFrom(at, at.BitLen()), nil
+			prefix = netip.PrefixFrom(at, at.BitLen())
+			err = nil
 		}
 		switch {
 		case err == nil:
@@ -84,7 +86,8 @@ func (g *Guard) refuses(host string, at netip.Addr) string {
 	return "it is not listed in --bridge-hosts"
 }
 
-// connect opens a connection to a host. What the name stands for is looked up once, so that what is judged is what is connected to.
+// connect opens a connection to a host. What the name stands for is looked up once, so that what is
+// judged is what is connected to.
 func (g *Guard) connect(ctx context.Context, host, port string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, dialTimeout))
 	defer cancel()

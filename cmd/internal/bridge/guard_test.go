@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// guarded makes a Guard that looks up nothing and connects nowhere: connected has the addresses that it would have connected to.
+// guarded makes a Guard that looks up nothing and connects nowhere: connected has the addresses
+// that it would have connected to.
 func guarded(t *testing.T, hosts []string, names map[string][]string) (g *Guard, connected *[]string) {
 	t.Helper()
 	g, err := NewGuard(hosts)

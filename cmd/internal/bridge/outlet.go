@@ -118,7 +118,8 @@ func (o *outlet) waits(reason error) {
 // flows notes that a message has passed.
 func (o *outlet) flows() {
 	if o.reason != nil {
-		o.reason, o.backoff = nil, 0
+		o.reason = nil
+		o.backoff = 0
 		o.report(Running, "")
 	}
 }

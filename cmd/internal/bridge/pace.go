@@ -36,7 +36,8 @@ func (p *pace) allows(t *transit, flying []*transit) bool {
 }
 
 func (p *pace) confirmed(t *transit) {
-	p.largest, p.suspects = max(p.largest, t.size), max(p.suspects-1, 0)
+	p.largest = max(p.largest, t.size)
+	p.suspects = max(p.suspects-1, 0)
 	if p.progress.After(p.carefulUntil) {
 		p.window = min(p.window+1, prefetchMax)
 	}

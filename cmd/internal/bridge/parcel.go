@@ -88,7 +88,8 @@ func (m *parcel) received10(note func(string, any) bool) {
 		return note(key, value)
 	})
 	if subject, has := s.property(propertySubject).(string); has {
-		m.exchange, m.key = "", subject
+		m.exchange = ""
+		m.key = subject
 	}
 	header := values.FieldsOf(s.header)
 	_, _, _, _ = header.Next(), header.Next(), header.Next(), header.Next()
@@ -169,7 +170,9 @@ func (m *parcel) as091() (*parcel, error) {
 		if err != nil {
 			return nil, fmt.Errorf("it cannot be converted to AMQP 0-9-1: %w", err)
 		}
-		out.is10, out.properties, out.body = false, r.Properties, r.Body
+		out.is10 = false
+		out.properties = r.Properties
+		out.body = r.Body
 		out.cutHeaders(func(key, _ []byte) bool { return string(key) == headerQueue || string(key) == headerDedup })
 	}
 	if m.change091 != nil {
@@ -186,7 +189,8 @@ func recordOf(encoded []byte) (r message.Record, err error) {
 	}
 	r = message.Record{Form: message.FormSections, Sections: encoded[:h.Body], Body: encoded[h.Body:]}
 	if head, size, lone := values.LoneData(r.Body); lone && uint64(len(r.Body)-head) == size {
-		r.Form, r.Body = message.FormData, r.Body[head:]
+		r.Form = message.FormData
+		r.Body = r.Body[head:]
 	}
 	if r.Properties, err = convert.Properties(nil, &h, r.Form); err == nil && r.Form == message.FormSections {
 		convert.Body(&r, nil)

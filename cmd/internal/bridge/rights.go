@@ -20,7 +20,8 @@ type Rights struct {
 	IsOwnPort func(port int) bool
 }
 
-// checkKeyFiles refuses a client certificate from the node's disk unless an administrator owns the bridge.
+// checkKeyFiles refuses a client certificate from the node's disk unless an administrator owns the
+// bridge.
 func (r *Rights) checkKeyFiles(p place, owner string) error {
 	if r == nil || p.certFile == "" || r.IsAdministrator(owner) {
 		return nil

@@ -54,7 +54,8 @@ var errDone = errors.New("all messages were moved")
 
 // move moves messages until ctx ends, the source is lost, or all is moved.
 func (r *run) move(ctx context.Context) error {
-	r.nonce, r.window = rand.Text(), 1
+	r.nonce = rand.Text()
+	r.window = 1
 	tick := time.NewTicker(lookAgain)
 	defer tick.Stop()
 	defer r.acknowledge()
@@ -246,7 +247,8 @@ func (r *run) finish() {
 // settle marks a message to be acknowledged soon: many at once cost the source as much as one.
 func (r *run) settle(t *transit) {
 	if !t.settled {
-		t.settled, r.settleable = true, t.parcel
+		t.settled = true
+		r.settleable = t.parcel
 		r.owed++
 	}
 }
@@ -254,7 +256,8 @@ func (r *run) settle(t *transit) {
 func (r *run) acknowledge() {
 	if r.owed > 0 {
 		r.from.settle(r.settleable)
-		r.settleable, r.owed = nil, 0
+		r.settleable = nil
+		r.owed = 0
 	}
 }
 
@@ -274,7 +277,8 @@ func (r *run) note(a answer) {
 		}
 	}
 	for len(r.flying) > 0 && r.flying[0] == nil {
-		r.flying, r.answered = r.flying[1:], r.answered+1
+		r.flying = r.flying[1:]
+		r.answered++
 	}
 	if len(r.flying) == 0 && r.refusal != nil {
 		r.interrupt(r.refusal)
@@ -287,7 +291,8 @@ func (r *run) conclude(t *transit, refusal error) {
 	r.progress = time.Now()
 	switch {
 	case refusal == nil:
-		t.done, t.confirmed = true, true
+		t.done = true
+		t.confirmed = true
 		r.confirmed(t)
 		r.to.flows()
 	case r.to.blames(refusal):
@@ -310,7 +315,11 @@ func (r *run) interrupt(reason error) {
 	default:
 		r.to.interrupt(reason)
 	}
-	r.flying, r.answered, r.next, r.window, r.refusal = nil, 0, 0, 1, nil
+	r.flying = nil
+	r.answered = 0
+	r.next = 0
+	r.window = 1
+	r.refusal = nil
 }
 
 // watch reports a destination that makes no progress, and cuts it off if it gives no reason.

@@ -19,8 +19,8 @@ var properties10 = map[string]int{
 	"content_type": 6, "content_encoding": 7, "group_id": 10, "reply_to_group_id": 12,
 }
 
-// sections is an AMQP 1.0 message whose parts can be edited. Whatever is not edited keeps its bytes.
-// Delivery annotations are for one hop, and are dropped.
+// sections is an AMQP 1.0 message whose parts can be edited. Whatever is not edited keeps its
+// bytes. Delivery annotations are for one hop, and are dropped.
 type sections struct {
 	header, annotations     []byte // values, nil where the section is missing
 	properties, application []byte
@@ -104,7 +104,10 @@ func withoutKeys(encoded []byte, drop func(key string, value []byte) bool) []byt
 
 // withPairs returns an encoded map in which pairs replace those of the same keys.
 func withPairs(encoded []byte, pairs values.Map, key func(string) any) []byte {
-	list := elements(withoutKeys(encoded, func(name string, _ []byte) bool { _, has := pairs.Get(name); return has }))
+	list := elements(withoutKeys(encoded, func(name string, _ []byte) bool {
+		_, has := pairs.Get(name)
+		return has
+	}))
 	for _, p := range pairs {
 		name, _ := values.Text(p.Key)
 		list = append(list, values.Append(nil, key(name)), values.Append(nil, p.Value))
@@ -129,7 +132,8 @@ func (s *sections) annotate(pairs values.Map) {
 
 func (s *sections) setApplicationProperties(pairs values.Map) {
 	if len(pairs) > 0 {
-		s.application, s.bare = withPairs(s.application, pairs, func(name string) any { return name }), nil
+		s.application = withPairs(s.application, pairs, func(name string) any { return name })
+		s.bare = nil
 	}
 }
 
@@ -149,12 +153,14 @@ func (s *sections) setProperty(at int, text string) {
 	case properties10["content_type"], properties10["content_encoding"]:
 		value = values.Symbol(text)
 	}
-	s.properties, s.bare = withElement(s.properties, at, value), nil
+	s.properties = withElement(s.properties, at, value)
+	s.bare = nil
 }
 
 // keepUser removes the user-id unless it is user's.
 func (s *sections) keepUser(user string) {
 	if id, has := s.property(propertyUser).(values.Binary); has && string(id) != user {
-		s.properties, s.bare = withElement(s.properties, propertyUser, nil), nil
+		s.properties = withElement(s.properties, propertyUser, nil)
+		s.bare = nil
 	}
 }

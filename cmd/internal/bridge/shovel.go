@@ -18,8 +18,14 @@ const ComponentShovel = "shovel"
 
 // checks judge the parameters of each component.
 var checks = map[string]func(name string, value []byte) error{
-	ComponentShovel:      func(name string, value []byte) error { _, err := readShovel(name, value); return err },
-	ComponentUpstream:    func(name string, value []byte) error { _, err := readUpstream(name, value); return err },
+	ComponentShovel: func(name string, value []byte) error {
+		_, err := readShovel(name, value)
+		return err
+	},
+	ComponentUpstream: func(name string, value []byte) error {
+		_, err := readUpstream(name, value)
+		return err
+	},
 	ComponentUpstreamSet: checkSet,
 }
 
@@ -36,12 +42,15 @@ func NeedsOwner(component, name string, value []byte) bool {
 		return true
 	}
 	s, err := readShovel(name, value)
-	return err != nil || slices.ContainsFunc(slices.Concat(s.source.places, s.destination.places), func(p place) bool { return p.here() && p.user == nil })
+	return err != nil || slices.ContainsFunc(slices.Concat(s.source.places, s.destination.places), func(p place) bool {
+		return p.here() && p.user == nil
+	})
 }
 
 const (
 	prefetchDefault = 1000
-	// prefetchMax is what 0, no limit to RabbitMQ, stands for: a destination recognises some 20,000 messages that come again.
+	// prefetchMax is what 0, no limit to RabbitMQ, stands for: a destination recognises some 20,000
+	// messages that come again.
 	prefetchMax    = 10_000
 	reconnectDelay = 5 * time.Second
 )
@@ -53,7 +62,8 @@ const (
 	noAck     = "no-ack"
 )
 
-// The protocols. Local is RabbitMQ's for an end that is its own: any URI without a host is one here.
+// The protocols. Local is RabbitMQ's for an end that is its own: any URI without a host is one
+// here.
 const (
 	amqp091 = "amqp091"
 	amqp10  = "amqp10"
@@ -98,7 +108,8 @@ type terminus struct {
 // shovelKeys are those that a shovel's definition may have.
 var shovelKeys = []string{
 	"ack-mode", "reconnect-delay",
-	"src-uri", "src-protocol", "src-queue", "src-queue-args", "src-exchange", "src-exchange-key", "src-predeclared", "src-address", "src-prefetch-count",
+	"src-uri", "src-protocol", "src-queue", "src-queue-args", "src-exchange", "src-exchange-key",
+	"src-predeclared", "src-address", "src-prefetch-count",
 	"prefetch-count", "src-delete-after", "delete-after", "src-consumer-args", "src-consumer-name", "src-delete-after-duration",
 	"dest-uri", "dest-protocol", "dest-queue", "dest-queue-args", "dest-exchange", "dest-exchange-key", "dest-predeclared", "dest-address",
 	"dest-add-forward-headers", "add-forward-headers", "dest-add-timestamp-header", "add-timestamp-header", "dest-publish-properties",
@@ -122,7 +133,8 @@ func readShovel(name string, value []byte) (*shovel, error) {
 		stamped:     x.flag("dest-add-timestamp-header", "add-timestamp-header"),
 	}
 	s.properties = x.properties()
-	if s.lifetime = time.Duration(x.number(0, "src-delete-after-duration")) * time.Second; s.lifetime == 0 && x.has("src-delete-after-duration") {
+	if s.lifetime = time.Duration(x.number(0, "src-delete-after-duration")) * time.Second; s.lifetime == 0 &&
+		x.has("src-delete-after-duration") {
 		x.fault("src-delete-after-duration should be a positive integer (seconds)")
 	}
 	src, dest := &s.source, &s.destination
@@ -283,7 +295,9 @@ var setters = map[string]setter{
 	"cluster_id":       setText(message.PropClusterID, func(m *message.Properties) *string { return &m.ClusterID }),
 	"delivery_mode":    setNumber(message.PropDeliveryMode, 2, func(m *message.Properties, n int) { m.DeliveryMode = uint8(n) }),
 	"priority":         setNumber(message.PropPriority, 255, func(m *message.Properties, n int) { m.Priority = uint8(n) }),
-	"timestamp":        setNumber(message.PropTimestamp, 1<<31-1, func(m *message.Properties, n int) { m.Timestamp = message.Timestamp(n) }),
+	"timestamp": setNumber(message.PropTimestamp, 1<<31-1, func(m *message.Properties, n int) {
+		m.Timestamp = message.Timestamp(n)
+	}),
 }
 
 // circular says why a shovel would feed itself, "" where it would not.

@@ -39,7 +39,10 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 			return err
 		}
 		defer guard.leave()
-		go func() { <-guard.gone; stop(guard.reason) }()
+		go func() {
+			<-guard.gone
+			stop(guard.reason)
+		}()
 	}
 	if err := to.connect(ctx); err != nil {
 		s.keepBuffer(ctx, w, from)
@@ -115,9 +118,13 @@ func (s *shovel) open(ctx context.Context, w *worker, at place) (src source, lef
 		return src, err
 	}
 	if src, err = subscribe(ctx, "from", nil); errors.Is(err, errStream) {
-		reader := &stream{subscribe: subscribe, at: position{Source: s.sourceDigest()}, store: func(ctx context.Context, value string) error {
-			return w.s.o.Positions.Store(ctx, w.bridge, value)
-		}}
+		reader := &stream{
+			subscribe: subscribe,
+			at:        position{Source: s.sourceDigest()},
+			store: func(ctx context.Context, value string) error {
+				return w.s.o.Positions.Store(ctx, w.bridge, value)
+			},
+		}
 		src, err = reader, reader.open(ctx, stored, s.firstOffset(), s.prefetch)
 	}
 	if left = int(w.counts.left.Load()); s.deleteAfter == queueLength && (left < 0 || left > backlog) {
@@ -142,7 +149,8 @@ func (s *shovel) firstOffset() any {
 // Hosts are left out: the anchor shows whether another host has the same stream.
 func (s *shovel) sourceDigest() string {
 	from := &s.source
-	return fmt.Sprintf("%x", digest(fmt.Appendf(nil, "%q %q %q %v", from.places[0].vhost, from.queue, from.address, from.consumerArgs[message.HeaderOffset])))
+	return fmt.Sprintf("%x",
+		digest(fmt.Appendf(nil, "%q %q %q %v", from.places[0].vhost, from.queue, from.address, from.consumerArgs[message.HeaderOffset])))
 }
 
 // readsStream reports whether a stored position is of this source. A deleted stream must not be
@@ -154,11 +162,19 @@ func (s *shovel) readsStream(stored string) bool {
 
 // changes returns the function that gives messages what the shovel's definition says.
 func (s *shovel) changes(w *worker, from place, to *outlet) func(*parcel) {
-	by := amqp.Table{"shovelled-by": w.s.o.Cluster(), "shovel-type": "dynamic", "shovel-name": w.bridge.Name, "shovel-vhost": w.bridge.Vhost}
+	by := amqp.Table{
+		"shovelled-by": w.s.o.Cluster(),
+		"shovel-type":  "dynamic",
+		"shovel-name":  w.bridge.Name,
+		"shovel-vhost": w.bridge.Vhost,
+	}
 	present := func() place { return s.destination.places[(to.attempt-1)%len(s.destination.places)] }
 	change091 := func(m *parcel) { s.change091(m, by, w.bridge.User, from, present()) }
 	change10 := func(m *sections) { s.change10(m, by, w.bridge.User, present()) }
-	return func(m *parcel) { m.change091, m.change10 = change091, change10 }
+	return func(m *parcel) {
+		m.change091 = change091
+		m.change10 = change10
+	}
 }
 
 func (s *shovel) change091(m *parcel, by amqp.Table, owner string, from, to place) {
@@ -174,8 +190,14 @@ func (s *shovel) change091(m *parcel, by amqp.Table, owner string, from, to plac
 	if s.forwarded {
 		about := maps.Clone(by)
 		for name, value := range map[string]string{
-			"src-uri": from.String(), "src-queue": s.source.queue, "src-exchange": orEmpty(s.source.exchange), "src-exchange-key": orEmpty(s.source.key),
-			"dest-uri": to.String(), "dest-queue": s.destination.queue, "dest-exchange": orEmpty(s.destination.exchange), "dest-exchange-key": orEmpty(s.destination.key),
+			"src-uri":           from.String(),
+			"src-queue":         s.source.queue,
+			"src-exchange":      orEmpty(s.source.exchange),
+			"src-exchange-key":  orEmpty(s.source.key),
+			"dest-uri":          to.String(),
+			"dest-queue":        s.destination.queue,
+			"dest-exchange":     orEmpty(s.destination.exchange),
+			"dest-exchange-key": orEmpty(s.destination.key),
 		} {
 			if value != "" {
 				about[name] = value

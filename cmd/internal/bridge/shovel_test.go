@@ -16,16 +16,22 @@ func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
 			"dest-properties":{"subject":"s"},"dest-application-properties":{"a":"b"},"dest-message-annotations":{"x-a":"b"}}`, ""},
 		{`7`, "JSON object"}, {`{`, "JSON object"}, {`null`, "JSON object"},
 		{`{}`, `Key "src-uri" not found in s|Key "dest-uri" not found in s|Must specify 'src-exchange' or 'src-queue'`},
-		{`{` + ends + `,"src-exchange":"x","dest-exchange":"y"}`, "Cannot specify 'src-exchange' and 'src-queue'|Cannot specify 'dest-exchange' and 'dest-queue'"},
+		{`{` + ends + `,"src-exchange":"x","dest-exchange":"y"}`,
+			"Cannot specify 'src-exchange' and 'src-queue'|Cannot specify 'dest-exchange' and 'dest-queue'"},
 		{`{` + ends + `,"ack-mode":"later"}`, `ack-mode should be one of ["on-confirm" "on-publish" "no-ack"], actually was "later"`},
 		{`{` + ends + `,"ack-mode":"no-ack","delete-after":5}`, "Cannot specify 'no-ack' and numerical 'delete-after'"},
-		{`{` + ends + `,"src-delete-after":-1}`, `should be a number greater than or equal to 0, "never" or "queue-length", actually was -1`},
-		{`{` + ends + `,"src-prefetch-count":"many","reconnect-delay":1.5,"dest-add-forward-headers":"yes"}`, "src-prefetch-count should be a number|reconnect-delay should be a number|dest-add-forward-headers should be boolean"},
+		{`{` + ends + `,"src-delete-after":-1}`,
+			`should be a number greater than or equal to 0, "never" or "queue-length", actually was -1`},
+		{`{` + ends + `,"src-prefetch-count":"many","reconnect-delay":1.5,"dest-add-forward-headers":"yes"}`,
+			"src-prefetch-count should be a number|reconnect-delay should be a number|dest-add-forward-headers should be boolean"},
 		{`{` + ends + `,"src-colour":"red"}`, `Unrecognised terms ["src-colour"] in s`},
-		{`{` + ends + `,"dest-publish-properties":{"delivery_mode":9,"colour":"red"}}`, "delivery_mode should be a number from 0 to 2|Unrecognised terms"},
-		{`{"src-uri":"http://h","src-queue":"q","dest-uri":["amqp://h/a/b",5],"dest-queue":"r"}`, "src-uri is not a valid URI|a vhost's name as %2F|dest-uri should be a URI"},
+		{`{` + ends + `,"dest-publish-properties":{"delivery_mode":9,"colour":"red"}}`,
+			"delivery_mode should be a number from 0 to 2|Unrecognised terms"},
+		{`{"src-uri":"http://h","src-queue":"q","dest-uri":["amqp://h/a/b",5],"dest-queue":"r"}`,
+			"src-uri is not a valid URI|a vhost's name as %2F|dest-uri should be a URI"},
 		{`{"src-uri":[],"src-queue":"q","dest-uri":"amqp://h"}`, "src-uri has no URI"},
-		{`{"src-protocol":"amqp10","src-uri":"amqp://h","dest-uri":"amqp://h","src-delete-after":"queue-length"}`, `Key "src-address" not found|AMQP 1.0 does not report`},
+		{`{"src-protocol":"amqp10","src-uri":"amqp://h","dest-uri":"amqp://h","src-delete-after":"queue-length"}`,
+			`Key "src-address" not found|AMQP 1.0 does not report`},
 		{`{"src-protocol":"local","src-uri":"amqp://h","src-queue":"q","dest-uri":"amqp://h"}`, "src-uri names a host"},
 	} {
 		err := Check(ComponentShovel, "s", []byte(c.value))
@@ -44,7 +50,9 @@ func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
 }
 
 func TestNoErrorAndNoListingHasAPassword(t *testing.T) {
-	for _, uri := range []string{"http://u:secret@h", "amqp://u:se%zzcret@h", "amqp://u:secret@h:port", "amqp://u:secret@h/a/b", "amqp://u:sec#ret@h"} {
+	for _, uri := range []string{
+		"http://u:secret@h", "amqp://u:se%zzcret@h", "amqp://u:secret@h:port", "amqp://u:secret@h/a/b", "amqp://u:sec#ret@h",
+	} {
 		for _, value := range []string{`{"src-uri":"` + uri + `"}`, `{"src-queue":{"a":"` + uri + `"}}`, `{"ack-mode":"` + uri + `"}`} {
 			if err := Check(ComponentShovel, "s", []byte(value)); err == nil || strings.Contains(err.Error(), "cret") {
 				t.Errorf("%s: %v", value, err)

@@ -103,7 +103,8 @@ func (s *socket) write(pieces ...[]byte) {
 // keepAlive sends frame whenever nothing was written for an interval.
 func (s *socket) keepAlive(frame []byte, every time.Duration) {
 	s.mu.Lock()
-	s.beat, s.beatEvery = frame, every
+	s.beat = frame
+	s.beatEvery = every
 	s.mu.Unlock()
 	signal(s.wake)
 }
@@ -191,7 +192,8 @@ func (s *socket) hand(m *parcel, to chan<- *parcel) {
 	s.mu.Unlock()
 	for {
 		s.mu.Lock()
-		parting, full := s.parting, s.heldBytes > heldBytesMax
+		parting := s.parting
+		full := s.heldBytes > heldBytesMax
 		s.mu.Unlock()
 		if parting || to == nil && !full {
 			return

@@ -93,7 +93,8 @@ func (s *stream) open(ctx context.Context, stored string, start any, prefetch in
 		}
 		return err
 	}
-	s.out, s.due = make(chan *parcel, prefetch), make(chan struct{}, 1)
+	s.out = make(chan *parcel, prefetch)
+	s.due = make(chan struct{}, 1)
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.stopped.Go(func() { contain(ctx, func() { s.pump(ctx, first) }) })
 	s.stopped.Go(func() { contain(ctx, func() { s.keep(ctx) }) })

@@ -38,7 +38,8 @@ func (b *Bridge) title() string {
 type Options struct {
 	Guard  *Guard
 	Rights Rights
-	// Known are the cluster's bridges, and which of them are to run on this node now; nil while the node does not know.
+	// Known are the cluster's bridges, and which of them are to run on this node now; nil while the
+	// node does not know.
 	Known func() map[Bridge]bool
 	// Here opens a connection to this cluster that logs in as a user without a password.
 	Here      func(user, vhost, title string) (net.Conn, error)

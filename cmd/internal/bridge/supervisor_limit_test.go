@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// crowd is a supervisor whose bridges never connect. Those with a reconnect delay keep retrying, and
-// the others end.
+// crowd is a supervisor whose bridges never connect. Those with a reconnect delay keep retrying,
+// and the others end.
 type crowd struct {
 	*Supervisor
 	t     *testing.T
@@ -159,7 +159,10 @@ func TestAPrefetchOverTheLimitIsReported(t *testing.T) {
 	} {
 		for prefetch, want := range map[int]uint64{0: 0, prefetchMax: 0, prefetchMax + 1: 1} {
 			var tally limits.Tally
-			reportPrefetch(tally.Recording(slog.New(slog.DiscardHandler)), Bridge{Component: component, Value: fmt.Sprintf(format, prefetch)})
+			reportPrefetch(tally.Recording(slog.New(slog.DiscardHandler)), Bridge{
+				Component: component,
+				Value:     fmt.Sprintf(format, prefetch),
+			})
 			if got := tally.Reached()[limits.BridgePrefetch].Count; got != want {
 				t.Errorf("%s with prefetch %d: %d reports, want %d", component, prefetch, got, want)
 			}

@@ -52,7 +52,8 @@ const (
 	scopeTLS scope = "amqps:// with a host"
 )
 
-// uriOption describes one option of RabbitMQ's URIs. The error of set says what the value should be.
+// uriOption describes one option of RabbitMQ's URIs. The error of set says what the value should
+// be.
 type uriOption struct {
 	scope scope
 	set   func(p *place, value string) error
@@ -60,17 +61,28 @@ type uriOption struct {
 
 // uriOptions are all options that a URI may have.
 var uriOptions = map[string]uriOption{
-	"auth_mechanism": {scope091, oneOf(map[string]string{"plain": mechanismPlain, "amqplain": mechanismAMQPlain, "external": mechanismExternal},
-		func(p *place, m string) { p.mechanisms = append(p.mechanisms, m) })},
-	"heartbeat":          {scope091, between(0, math.MaxUint16, func(p *place, n int) { p.heartbeat = new(time.Duration(n) * time.Second) })},
-	"connection_timeout": {scope091, between(1, math.MaxInt32, func(p *place, n int) { p.connectTimeout = time.Duration(n) * time.Millisecond })},
-	"channel_max":        {scope091, between(0, math.MaxUint16, func(p *place, n int) { p.channelMax = uint16(n) })},
-	"frame_max":          {scope091, frameSize(4096)},
+	"auth_mechanism": {scope091,
+		oneOf(map[string]string{"plain": mechanismPlain, "amqplain": mechanismAMQPlain, "external": mechanismExternal},
+			func(p *place, m string) { p.mechanisms = append(p.mechanisms, m) })},
+	"heartbeat": {scope091, between(0, math.MaxUint16, func(p *place, n int) {
+		p.heartbeat = new(time.Duration(n) * time.Second)
+	})},
+	"connection_timeout": {scope091, between(1, math.MaxInt32, func(p *place, n int) {
+		p.connectTimeout = time.Duration(n) * time.Millisecond
+	})},
+	"channel_max": {scope091, between(0, math.MaxUint16, func(p *place, n int) { p.channelMax = uint16(n) })},
+	"frame_max":   {scope091, frameSize(4096)},
 
 	"sasl": {scope10, oneOf(map[string]string{
-		"plain": mechanismPlain, "external": mechanismExternal, "anon": mechanismAnonymous, "anonymous": mechanismAnonymous, "none": mechanismAnonymous,
+		"plain":     mechanismPlain,
+		"external":  mechanismExternal,
+		"anon":      mechanismAnonymous,
+		"anonymous": mechanismAnonymous,
+		"none":      mechanismAnonymous,
 	}, func(p *place, m string) { p.mechanisms = []string{m} })},
-	"idle_time_out":  {scope10, between(0, math.MaxInt32, func(p *place, n int) { p.heartbeat = new(time.Duration(n) * time.Millisecond) })},
+	"idle_time_out": {scope10, between(0, math.MaxInt32, func(p *place, n int) {
+		p.heartbeat = new(time.Duration(n) * time.Millisecond)
+	})},
 	"max_frame_size": {scope10, frameSize(512)},
 	"hostname":       {scope10, setHostname},
 	"container_id":   {scope10, text(func(p *place) *string { return &p.containerID })},
@@ -79,10 +91,12 @@ var uriOptions = map[string]uriOption{
 	"certfile":               {scopeTLS, text(func(p *place) *string { return &p.certFile })},
 	"keyfile":                {scopeTLS, text(func(p *place) *string { return &p.keyFile })},
 	"server_name_indication": {scopeTLS, text(func(p *place) *string { return &p.serverName })},
-	"verify":                 {scopeTLS, oneOf(map[string]bool{"verify_peer": false, "verify_none": true}, func(p *place, b bool) { p.unverified = b })},
-	"depth":                  {scopeTLS, between(0, 255, func(p *place, n int) { p.intermediatesMax = &n })},
-	"versions":               {scopeTLS, setVersions},
-	// A TLS client always fails without the server's certificate, and always matches names as HTTPS does.
+	"verify": {scopeTLS,
+		oneOf(map[string]bool{"verify_peer": false, "verify_none": true}, func(p *place, b bool) { p.unverified = b })},
+	"depth":    {scopeTLS, between(0, 255, func(p *place, n int) { p.intermediatesMax = &n })},
+	"versions": {scopeTLS, setVersions},
+	// A TLS client always fails without the server's certificate, and always matches names as HTTPS
+	// does.
 	"fail_if_no_peer_cert":     {scopeTLS, oneOf(map[string]bool{"true": true, "false": false}, func(*place, bool) {})},
 	"customize_hostname_check": {scopeTLS, oneOf(map[string]bool{"https": true}, func(*place, bool) {})},
 }
@@ -116,7 +130,8 @@ func (p *place) setOption(name string, values []string, protocol string) error {
 		// The name is not quoted: after an unescaped ? it is a part of the password.
 		return fmt.Errorf("it has an unknown option; the options for this URI are %s", strings.Join(p.optionNames(protocol), ", "))
 	case !p.within(o.scope, protocol):
-		return fmt.Errorf("the option %s applies only to %s; the options for this URI are %s", name, o.scope, strings.Join(p.optionNames(protocol), ", "))
+		return fmt.Errorf("the option %s applies only to %s; the options for this URI are %s",
+			name, o.scope, strings.Join(p.optionNames(protocol), ", "))
 	case len(values) > 1 && name != "auth_mechanism":
 		return fmt.Errorf("the option %s is given more than once", name)
 	}
@@ -136,7 +151,9 @@ func (p *place) within(s scope, protocol string) bool {
 }
 
 func (p *place) optionNames(protocol string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(uriOptions)), func(name string) bool { return !p.within(uriOptions[name].scope, protocol) })
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(uriOptions)), func(name string) bool {
+		return !p.within(uriOptions[name].scope, protocol)
+	})
 }
 
 func oneOf[T any](choices map[string]T, set func(*place, T)) func(*place, string) error {

@@ -14,7 +14,8 @@ import (
 	"testing"
 )
 
-// Every option needs a sample here, which must change the parsed URI or be listed as always in effect.
+// Every option needs a sample here, which must change the parsed URI or be listed as always in
+// effect.
 func TestEveryURIOptionIsHonouredOrRefused(t *testing.T) {
 	samples := map[string]string{
 		"auth_mechanism": "amqplain", "heartbeat": "2", "connection_timeout": "500", "channel_max": "7", "frame_max": "8192",
@@ -28,7 +29,8 @@ func TestEveryURIOptionIsHonouredOrRefused(t *testing.T) {
 			for _, protocol := range []string{amqp091, amqp10} {
 				plain, _ := parseURI(base, protocol)
 				got, err := parseURI(base+"?"+name+"="+samples[name], protocol)
-				applies := o.scope == scopeTLS && plain.secure || o.scope == scope10 && protocol == amqp10 || o.scope == scope091 && protocol == amqp091
+				applies := o.scope == scopeTLS && plain.secure || o.scope == scope10 && protocol == amqp10 ||
+					o.scope == scope091 && protocol == amqp091
 				switch {
 				case applies != (err == nil):
 					t.Errorf("%s with %s over %s: %v", base, name, protocol, err)
@@ -41,7 +43,10 @@ func TestEveryURIOptionIsHonouredOrRefused(t *testing.T) {
 			}
 		}
 	}
-	for _, query := range []string{"colour=red", "password=secret", "secret", "heartbeat=secret", "heartbeat=1&heartbeat=2", "a=%secret", "keyfile=/k", "versions=tlsv1.1"} {
+	for _, query := range []string{
+		"colour=red", "password=secret", "secret", "heartbeat=secret", "heartbeat=1&heartbeat=2",
+		"a=%secret", "keyfile=/k", "versions=tlsv1.1",
+	} {
 		if _, err := parseURI("amqps://h?"+query, amqp091); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Errorf("%s: %v", query, err)
 		}

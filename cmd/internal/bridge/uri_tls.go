@@ -27,11 +27,13 @@ func (p place) tls() (*tls.Config, error) {
 		c.ServerName = ""
 	}
 	if len(p.versions) > 0 {
-		c.MinVersion, c.MaxVersion = slices.Min(p.versions), slices.Max(p.versions)
+		c.MinVersion = slices.Min(p.versions)
+		c.MaxVersion = slices.Max(p.versions)
 	}
 	if p.caFile != "" {
 		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(readPEM(p.caFile)) {
-			return nil, fmt.Errorf("cacertfile must name a PEM file with a certificate, of at most %d bytes, that the node can read", pemBytesMax)
+			return nil, fmt.Errorf(
+				"cacertfile must name a PEM file with a certificate, of at most %d bytes, that the node can read", pemBytesMax)
 		}
 	}
 	if p.certFile != "" {
@@ -59,7 +61,9 @@ func (p place) verifyServer(certificates []*x509.Certificate, roots *x509.CertPo
 		return fmt.Errorf("the server's certificate is not trusted: %w", err)
 	}
 	const ends = 2 // the server's own certificate and the root
-	if p.intermediatesMax != nil && !slices.ContainsFunc(chains, func(c []*x509.Certificate) bool { return len(c)-ends <= *p.intermediatesMax }) {
+	if p.intermediatesMax != nil && !slices.ContainsFunc(chains, func(c []*x509.Certificate) bool {
+		return len(c)-ends <= *p.intermediatesMax
+	}) {
 		return fmt.Errorf("the server's certificate has more intermediate CAs than depth=%d allows", *p.intermediatesMax)
 	}
 	return nil

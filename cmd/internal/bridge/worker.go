@@ -35,7 +35,14 @@ type Status struct {
 type End struct{ Protocol, URI, Queue, Exchange, Key, Address, Upstream string }
 
 func (t *terminus) shown(at place) End {
-	return End{Protocol: t.protocol, URI: at.String(), Queue: t.queue, Exchange: orEmpty(t.exchange), Key: orEmpty(t.key), Address: t.address}
+	return End{
+		Protocol: t.protocol,
+		URI:      at.String(),
+		Queue:    t.queue,
+		Exchange: orEmpty(t.exchange),
+		Key:      orEmpty(t.key),
+		Address:  t.address,
+	}
 }
 
 var (
@@ -88,23 +95,29 @@ func (w *worker) say(state, reason string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := &w.status
-	s.Vhost, s.Component, s.Name = w.bridge.Vhost, w.bridge.Component, w.bridge.Name
+	s.Vhost = w.bridge.Vhost
+	s.Component = w.bridge.Component
+	s.Name = w.bridge.Name
 	if s.State == state && s.Reason == reason {
 		return false
 	}
-	s.State, s.Reason, s.Since = state, reason, time.Now()
+	s.State = state
+	s.Reason = reason
+	s.Since = time.Now()
 	return true
 }
 
 func (w *worker) between(from, to End) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.status.From, w.status.To = from, to
+	w.status.From = from
+	w.status.To = to
 }
 
 // job is what a bridge does.
 type job interface {
-	// run connects both ends and moves messages until that ends. attempt tells which of several places are next.
+	// run connects both ends and moves messages until that ends. attempt tells which of several places
+	// are next.
 	run(ctx context.Context, w *worker, attempt int) error
 	// retries is the delay before it runs again, 0 for never.
 	retries() time.Duration
@@ -193,7 +206,8 @@ func (w *worker) retry(ctx context.Context, j job) {
 	}
 }
 
-// id is what the bridge's sessions are called: the same on each node that runs it, and another one for another bridge.
+// id is what the bridge's sessions are called: the same on each node that runs it, and another one
+// for another bridge.
 func (w *worker) id(end string) string {
 	name := sha256.Sum256([]byte(w.bridge.Component + "\x00" + w.bridge.Name))
 	return "bridge-" + w.bridge.VhostID + "-" + hex.EncodeToString(name[:12]) + "-" + end
@@ -201,7 +215,12 @@ func (w *worker) id(end string) string {
 
 // as is who the bridge is to its ends.
 func (w *worker) as(s session) who {
-	return who{vhost: w.bridge.Vhost, user: w.bridge.User, title: w.bridge.Component + " " + w.bridge.Name + " in " + w.bridge.Vhost, session: s}
+	return who{
+		vhost:   w.bridge.Vhost,
+		user:    w.bridge.User,
+		title:   w.bridge.Component + " " + w.bridge.Name + " in " + w.bridge.Vhost,
+		session: s,
+	}
 }
 
 func (w *worker) outlet(delay time.Duration, attempt int, dial func(context.Context, int) (destination, error)) *outlet {

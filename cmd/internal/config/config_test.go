@@ -57,7 +57,9 @@ func TestFlagsBeatEnvironmentBeatsFileBeatsDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Default()
-	want.NodeID, want.Groups, want.LogLevel = 4, 3, "warn"
+	want.NodeID = 4
+	want.Groups = 3
+	want.LogLevel = "warn"
 	if got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -105,13 +107,43 @@ func TestEverySettingIsAFlagAVariableAndAKey(t *testing.T) {
 
 func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 	want := Config{
-		Data: "/x: y", NodeID: 7, AMQP: ":1", AMQPS: ":2", Admin: ":3", Peer: "h:4", Cluster: "7=h:4,8=g:4", Groups: 64,
-		TLSCert: "a", TLSKey: "b", TLSCA: "c", PeerTLSCert: "d", PeerTLSKey: "e", PeerTLSCA: "f", DefaultUser: "'u\"",
-		DefaultPass: "p#: {x", LoadDefinitions: "d.json",
-		Link: ":9", LinkSource: "h:5,i:6", LinkTokenFile: "t", Standby: true, LinkSeed: 3, StandbyClients: "park",
-		LinkServeTokenFile: "st", LinkFenceTokenFile: "ft", LinkHoldSeconds: 1.25, LinkHoldDiskPercent: 7,
-		LinkTLSCert: "k", LinkTLSKey: "l", LinkTLSCA: "m", MaxMessageBytes: 5, DiskFreeMin: "0", DrainSeconds: 1.5, LogLevel: "debug", LogFormat: "json", Join: "",
-		ProductName: "understudy",
+		Data:                "/x: y",
+		NodeID:              7,
+		AMQP:                ":1",
+		AMQPS:               ":2",
+		Admin:               ":3",
+		Peer:                "h:4",
+		Cluster:             "7=h:4,8=g:4",
+		Groups:              64,
+		TLSCert:             "a",
+		TLSKey:              "b",
+		TLSCA:               "c",
+		PeerTLSCert:         "d",
+		PeerTLSKey:          "e",
+		PeerTLSCA:           "f",
+		DefaultUser:         "'u\"",
+		DefaultPass:         "p#: {x",
+		LoadDefinitions:     "d.json",
+		Link:                ":9",
+		LinkSource:          "h:5,i:6",
+		LinkTokenFile:       "t",
+		Standby:             true,
+		LinkSeed:            3,
+		StandbyClients:      "park",
+		LinkServeTokenFile:  "st",
+		LinkFenceTokenFile:  "ft",
+		LinkHoldSeconds:     1.25,
+		LinkHoldDiskPercent: 7,
+		LinkTLSCert:         "k",
+		LinkTLSKey:          "l",
+		LinkTLSCA:           "m",
+		MaxMessageBytes:     5,
+		DiskFreeMin:         "0",
+		DrainSeconds:        1.5,
+		LogLevel:            "debug",
+		LogFormat:           "json",
+		Join:                "",
+		ProductName:         "understudy",
 	}
 	b, err := want.YAML(true)
 	if err != nil {
@@ -157,7 +189,9 @@ func TestTextIsTakenAsItIsWrittenWhateverYAMLMakesOfIt(t *testing.T) {
 		t.Fatalf("only %d settings are text", len(keys))
 	}
 	for _, key := range keys {
-		for _, text := range []string{"0123456", "1e5", "1_000", "0x1F", "+7", "true", "No", "2026-01-31", "12:30", ".inf", "1.10", `"~"`, `""`} {
+		for _, text := range []string{
+			"0123456", "1e5", "1_000", "0x1F", "+7", "true", "No", "2026-01-31", "12:30", ".inf", "1.10", `"~"`, `""`,
+		} {
 			keywords := slices.Contains([]string{"choice", "sampling", "optional"}, kindName(allSettings()[key]))
 			if (key == "disk-free-min" || key == passKey) && text == `""` || keywords && (text == "No" || text == "0x1F") {
 				continue
@@ -199,10 +233,22 @@ func TestNumbersAreTakenAsYAMLWritesThemOrRefused(t *testing.T) {
 		key, text string
 		want      any // nil: a fault
 	}{
-		{"max-message-bytes", "1e6", int64(1_000_000)}, {"max-message-bytes", "1_000", int64(1000)}, {"max-message-bytes", "0x10", int64(16)},
-		{"max-message-bytes", "1.5", nil}, {"max-message-bytes", "[1]", nil}, {"groups", "4.7", nil}, {"groups", "true", nil},
-		{"link-hold-disk-percent", "0.8", nil}, {"node-id", "-1", nil}, {"node-id", "1e30", nil}, {"link-hold-seconds", "3_600", 3600.0},
-		{"drain-seconds", ".5", 0.5}, {"memory-high", "60%", 0.6}, {"standby", "2", nil}, {"standby", "TRUE", true}, {"standby", "1", true},
+		{"max-message-bytes", "1e6", int64(1_000_000)},
+		{"max-message-bytes", "1_000", int64(1000)},
+		{"max-message-bytes", "0x10", int64(16)},
+		{"max-message-bytes", "1.5", nil},
+		{"max-message-bytes", "[1]", nil},
+		{"groups", "4.7", nil},
+		{"groups", "true", nil},
+		{"link-hold-disk-percent", "0.8", nil},
+		{"node-id", "-1", nil},
+		{"node-id", "1e30", nil},
+		{"link-hold-seconds", "3_600", 3600.0},
+		{"drain-seconds", ".5", 0.5},
+		{"memory-high", "60%", 0.6},
+		{"standby", "2", nil},
+		{"standby", "TRUE", true},
+		{"standby", "1", true},
 	} {
 		got, err := load(t, nil, c.key+": "+c.text+"\n")
 		if c.want == nil && err == nil || c.want != nil && (err != nil || valueOf(t, got, c.key) != c.want) {
@@ -219,7 +265,8 @@ func TestNumbersAreTakenAsYAMLWritesThemOrRefused(t *testing.T) {
 
 func TestUnknownKeysOfTheFileAreFaults(t *testing.T) {
 	_, err := load(t, nil, "no-such: 1\nnor-this: 2\ngroups: many\n")
-	if err == nil || !strings.Contains(err.Error(), "no-such") || !strings.Contains(err.Error(), "nor-this") || !strings.Contains(err.Error(), "--groups: ") {
+	if err == nil || !strings.Contains(err.Error(), "no-such") || !strings.Contains(err.Error(), "nor-this") ||
+		!strings.Contains(err.Error(), "--groups: ") {
 		t.Errorf("error %v, want one that names both keys, and the value of a wrong type", err)
 	}
 }
@@ -229,7 +276,9 @@ func TestSettingsGoByTheirFormerNamesToo(t *testing.T) {
 		args, environ []string
 		file          string
 	}{
-		"a flag": {args: []string{"--prometheus", ":15692"}}, "a variable": {environ: []string{"UNDERSTUDY_PROMETHEUS=:15692"}}, "a key": {file: "prometheus: :15692\n"},
+		"a flag":     {args: []string{"--prometheus", ":15692"}},
+		"a variable": {environ: []string{"UNDERSTUDY_PROMETHEUS=:15692"}},
+		"a key":      {file: "prometheus: :15692\n"},
 	} {
 		if got, err := load(t, c.args, c.file, c.environ...); err != nil || got.Metrics != ":15692" {
 			t.Errorf("%s: %q, %v", name, got.Metrics, err)
@@ -263,9 +312,30 @@ func TestValuesOfAWrongTypeAndMissingFilesAreFaults(t *testing.T) {
 
 func TestValidateListsEveryFaultAtOnce(t *testing.T) {
 	c := Config{
-		Data: "", NodeID: 0, AMQP: "5672", AMQPS: "x:y", Admin: ":70000", Peer: "", Groups: 65, Join: "ftp://x",
-		PeerTLSCert: "only", TLSLoginFrom: "SAN", DefaultUser: "", MaxMessageBytes: MessageBytesMax + 1, DrainSeconds: -1, MemoryHigh: 1.1, DiskFreeMin: "1XB", LogLevel: "loud", LogFormat: "xml",
-		Cluster: "1=", Standby: true, LoadDefinitions: "d", StandbyClients: "eat", LinkServeTokenFile: "t", LinkTLSCert: "c", LinkHoldDiskPercent: 101,
+		Data:                "",
+		NodeID:              0,
+		AMQP:                "5672",
+		AMQPS:               "x:y",
+		Admin:               ":70000",
+		Peer:                "",
+		Groups:              65,
+		Join:                "ftp://x",
+		PeerTLSCert:         "only",
+		TLSLoginFrom:        "SAN",
+		DefaultUser:         "",
+		MaxMessageBytes:     MessageBytesMax + 1,
+		DrainSeconds:        -1,
+		MemoryHigh:          1.1,
+		DiskFreeMin:         "1XB",
+		LogLevel:            "loud",
+		LogFormat:           "xml",
+		Cluster:             "1=",
+		Standby:             true,
+		LoadDefinitions:     "d",
+		StandbyClients:      "eat",
+		LinkServeTokenFile:  "t",
+		LinkTLSCert:         "c",
+		LinkHoldDiskPercent: 101,
 	}
 	var f Faults
 	if !errors.As(c.Validate(), &f) {
@@ -316,7 +386,15 @@ func TestAClusterMustNameTheNode(t *testing.T) {
 }
 
 func TestALinkWithoutTLSServesThisMachineOnly(t *testing.T) {
-	for address, good := range map[string]bool{"127.0.0.1:7500": true, "[::1]:7500": true, "localhost:1": true, "": true, ":7500": true, "0.0.0.0:7500": false, "10.0.0.1:1": false} {
+	for address, good := range map[string]bool{
+		"127.0.0.1:7500": true,
+		"[::1]:7500":     true,
+		"localhost:1":    true,
+		"":               true,
+		":7500":          true,
+		"0.0.0.0:7500":   false,
+		"10.0.0.1:1":     false,
+	} {
 		c := Default()
 		c.LinkServeTokenFile, c.Link = "tokens", address
 		if err := c.Validate(); (err == nil) != good {
@@ -356,7 +434,9 @@ func TestLoopbackUsers(t *testing.T) {
 
 func TestWhatNobodySeesInAFileIsNamedWithItsLine(t *testing.T) {
 	for file, want := range map[string]string{
-		"groups: 2\ndefault-user: J\xfcrgen\n": "line 2 is not UTF-8", "groups: 2\ndata\u00a0: x: y\n": "line 2 has a no-break space", "```yaml\ngroups: 2\n```": "line 1 (```)",
+		"groups: 2\ndefault-user: J\xfcrgen\n": "line 2 is not UTF-8",
+		"groups: 2\ndata\u00a0: x: y\n":        "line 2 has a no-break space",
+		"```yaml\ngroups: 2\n```":              "line 1 (```)",
 	} {
 		if _, err := load(t, nil, file); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", file, err, want)

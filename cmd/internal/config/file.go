@@ -37,7 +37,8 @@ func (l *loader) file(path string) error {
 		return fmt.Errorf("settings file %s: %s", path, l.explain(text))
 	}
 	if more {
-		l.warnings = append(l.warnings, fmt.Sprintf(`settings file %s: the settings after a second "---" are ignored: remove that line`, path))
+		l.warnings = append(l.warnings,
+			fmt.Sprintf(`settings file %s: the settings after a second "---" are ignored: remove that line`, path))
 	}
 	l.entries(path, root)
 	return nil
@@ -60,8 +61,8 @@ func readLimited(path string, limit int) (string, error) {
 	return string(textfile.Decode(raw)), err
 }
 
-// parseMap parses the first YAML document, which must be a map or empty. more reports whether another
-// document with content follows.
+// parseMap parses the first YAML document, which must be a map or empty. more reports whether
+// another document with content follows.
 func parseMap(text string) (root *yaml.Node, more, ok bool) {
 	var first, second yaml.Node
 	d := yaml.NewDecoder(strings.NewReader(text))
@@ -174,7 +175,9 @@ func (l *loader) explain(text string) string {
 			break
 		}
 	}
-	line, value, form := lines[at], "", "write each setting as KEY: VALUE, such as node-id: 2"
+	line := lines[at]
+	value := ""
+	form := "write each setting as KEY: VALUE, such as node-id: 2"
 	if m := leadingKey.FindStringSubmatch(line); m != nil {
 		value = line[len(m[0]):]
 		if f := l.lookup(m[1]); f != nil {

@@ -13,7 +13,10 @@ func (l *loader) rabbitMQEnvironment(environ []string) {
 		name, text, _ := strings.Cut(v, "=")
 		env[name] = text
 	}
-	has := func(key string) bool { _, ok := l.given[key]; return ok }
+	has := func(key string) bool {
+		_, ok := l.given[key]
+		return ok
+	}
 	take := func(key, variable string) bool {
 		if env[variable] == "" || has(key) {
 			return false
@@ -33,7 +36,8 @@ func (l *loader) rabbitMQEnvironment(environ []string) {
 	case user != "" && user != guest:
 		if !has(passKey) && !has("default-pass-file") {
 			l.given[passKey] = given{guest, "RABBITMQ_DEFAULT_USER"}
-			l.warnings = append(l.warnings, "RABBITMQ_DEFAULT_PASS is not set, so a new cluster's user "+user+" has the password guest, as in RabbitMQ")
+			l.warnings = append(l.warnings,
+				"RABBITMQ_DEFAULT_PASS is not set, so a new cluster's user "+user+" has the password guest, as in RabbitMQ")
 		}
 	case named && env[ImageVariable] != "" && !has("loopback-users"): // its clients are in other containers
 		l.given["loopback-users"] = given{NoLoopbackUsers, ImageVariable}

@@ -13,7 +13,8 @@ import (
 )
 
 func allSettings() map[string]*pflag.Flag {
-	flags, all := pflag.NewFlagSet("serve", pflag.ContinueOnError), map[string]*pflag.Flag{}
+	flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+	all := map[string]*pflag.Flag{}
 	Flags(flags)
 	flags.VisitAll(func(f *pflag.Flag) { all[f.Name] = f })
 	return all
@@ -31,8 +32,8 @@ func inEverySource(t *testing.T, key, text string, check func(origin string, s S
 	check("--"+key, s, err)
 }
 
-// forms has, for each kind, what people write with the value that it stands for, and one wrong text.
-// HOST is the host of the setting's default.
+// forms has, for each kind, what people write with the value that it stands for, and one wrong
+// text. HOST is the host of the setting's default.
 var forms = map[string]struct {
 	good  map[string]string
 	wrong string
@@ -62,7 +63,11 @@ var forms = map[string]struct {
 	"hosts":         {map[string]string{`["*.a.b", 10.0.0.0/8]`: "*.a.b,10.0.0.0/8"}, "[]"},
 	"floors":        {map[string]string{"[1GiB, 5%]": "1GiB,5%", "1GiB,5%": "1GiB,5%", "2Gi": "2147483648", "0": "0"}, "plenty"},
 	"members": {map[string]string{
-		"{1: a:1, 2: b:2}": "1=a:1,2=b:2", "[1=a:1, 2=b:2]": "1=a:1,2=b:2", `{"1":"a:1"}`: "1=a:1", "[{1: a:1}]": "1=a:1", "1 = a:1, 2=b:2": "1=a:1,2=b:2",
+		"{1: a:1, 2: b:2}": "1=a:1,2=b:2",
+		"[1=a:1, 2=b:2]":   "1=a:1,2=b:2",
+		`{"1":"a:1"}`:      "1=a:1",
+		"[{1: a:1}]":       "1=a:1",
+		"1 = a:1, 2=b:2":   "1=a:1,2=b:2",
 	}, "[a:1]"},
 }
 
@@ -116,7 +121,11 @@ func TestEveryWrongValueIsReportedWithItsSettingAndOrigin(t *testing.T) {
 func TestASettingsNameAgreesWithItsKind(t *testing.T) {
 	for key, f := range allSettings() {
 		for pattern, want := range map[string]string{
-			"-(seconds|timeout)$": "seconds", "-bytes$": "size", "-percent$": "percent", "token-file$": "tokens", "-(cert|key|ca|pass-file)$": "path",
+			"-(seconds|timeout)$":       "seconds",
+			"-bytes$":                   "size",
+			"-percent$":                 "percent",
+			"token-file$":               "tokens",
+			"-(cert|key|ca|pass-file)$": "path",
 		} {
 			if regexp.MustCompile(pattern).MatchString(key) && !strings.HasSuffix(kindName(f), want) {
 				t.Errorf(`%s needs the tag as:"%s"`, key, want)
@@ -141,8 +150,13 @@ tls-ca: &ca /ca.pem
 peer-tls-ca: *ca
 `)
 	want := Default()
-	want.Groups, want.NodeID, want.Cluster, want.LinkSource = 3, 2, "1=a:7400,2=b:7400", "a:7500,b:7500"
-	want.Loopback, want.TLSCA, want.PeerTLSCA = "guest,ops", "/ca.pem", "/ca.pem"
+	want.Groups = 3
+	want.NodeID = 2
+	want.Cluster = "1=a:7400,2=b:7400"
+	want.LinkSource = "a:7500,b:7500"
+	want.Loopback = "guest,ops"
+	want.TLSCA = "/ca.pem"
+	want.PeerTLSCA = "/ca.pem"
 	if err != nil || got != want {
 		t.Errorf("got %+v, %v\nwant %+v", got, err, want)
 	}
@@ -171,7 +185,8 @@ func TestASyntaxErrorNamesItsLineAndCause(t *testing.T) {
 	} {
 		_, err := load(t, nil, "# settings\nlog-level: info\n"+line+"\nnode-id: 2\n")
 		text := fmt.Sprint(err)
-		if !strings.Contains(text, "understudy.yaml: line 3 "+want) || strings.Contains(text, "hush") || decoderWords.MatchString(strings.Replace(text, ".yaml: ", "", 1)) {
+		if !strings.Contains(text, "understudy.yaml: line 3 "+want) || strings.Contains(text, "hush") ||
+			decoderWords.MatchString(strings.Replace(text, ".yaml: ", "", 1)) {
 			t.Errorf("%q: %v, want line 3 %s", line, err, want)
 		}
 	}
@@ -195,14 +210,27 @@ func TestADoubtfulValueIsKeptAndNamedInAWarning(t *testing.T) {
 		return path
 	}
 	for _, c := range []struct{ key, text, want string }{
-		{passKey, "hush ", "trailing space"}, {passKey, "hush\r", "trailing space or line end"}, {passKey, " hush", "leading space"},
-		{passKey, "${PASS}", "${PASS} is used literally"}, {passKey, "a${hush}", "looks like a variable"}, {passKey, `"hush"`, "in quotes"},
-		{passKey, "${PASS:-hush}", "looks like a variable"}, {passKey, "hush$", ""}, {passKey, "hush hush", ""},
-		{"data", "${HOME}/d", "${HOME} is used literally"}, {"data", "~/d", "~ is not expanded"}, {"default-user", "$USER", "$USER is used"},
-		{"join", "http://a:${hush}@b:1", "looks like a variable"}, {"peer", "${HOST}:7400", "${HOST}"}, {"node-id", "010", "octal number 8"},
-		{"default-pass-file", secretFile("hush \n"), "trailing space"}, {"default-pass-file", secretFile("hush # old\n"), "comment"},
-		{"default-pass-file", secretFile("${PASS}\n"), "${PASS}"}, {"default-pass-file", secretFile("hush\r\n\r\n"), ""},
-		{"link-token-file", secretFile("# a\nhush # b\n"), "line 2"}, {"link-serve-token-file", secretFile("# a # b\n hush \n"), ""},
+		{passKey, "hush ", "trailing space"},
+		{passKey, "hush\r", "trailing space or line end"},
+		{passKey, " hush", "leading space"},
+		{passKey, "${PASS}", "${PASS} is used literally"},
+		{passKey, "a${hush}", "looks like a variable"},
+		{passKey, `"hush"`, "in quotes"},
+		{passKey, "${PASS:-hush}", "looks like a variable"},
+		{passKey, "hush$", ""},
+		{passKey, "hush hush", ""},
+		{"data", "${HOME}/d", "${HOME} is used literally"},
+		{"data", "~/d", "~ is not expanded"},
+		{"default-user", "$USER", "$USER is used"},
+		{"join", "http://a:${hush}@b:1", "looks like a variable"},
+		{"peer", "${HOST}:7400", "${HOST}"},
+		{"node-id", "010", "octal number 8"},
+		{"default-pass-file", secretFile("hush \n"), "trailing space"},
+		{"default-pass-file", secretFile("hush # old\n"), "comment"},
+		{"default-pass-file", secretFile("${PASS}\n"), "${PASS}"},
+		{"default-pass-file", secretFile("hush\r\n\r\n"), ""},
+		{"link-token-file", secretFile("# a\nhush # b\n"), "line 2"},
+		{"link-serve-token-file", secretFile("# a # b\n hush \n"), ""},
 	} {
 		s, err := loadSettings(t, []string{"--" + c.key, c.text}, "")
 		got := strings.Join(s.Warnings(), "\n")
@@ -220,7 +248,9 @@ func TestADoubtfulValueIsKeptAndNamedInAWarning(t *testing.T) {
 }
 
 func FuzzASettingsFileNeverShowsAParsersMessage(f *testing.F) {
-	for _, seed := range []string{"groups: 2\n", "cluster: {1: a:1}\n", "a: &a [*a]\njoin: *a", "<<: &a {<<: *a}", "groups: !!int x", "? [a]\n: b"} {
+	for _, seed := range []string{
+		"groups: 2\n", "cluster: {1: a:1}\n", "a: &a [*a]\njoin: *a", "<<: &a {<<: *a}", "groups: !!int x", "? [a]\n: b",
+	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, file string) {

@@ -84,7 +84,8 @@ func (s Settings) Validate() error {
 	for i, err := range faults {
 		if x, ok := err.(fault); ok {
 			value := s.given[x.key]
-			x.text, x.origin = withHint(x.text, value.text), value.origin
+			x.text = withHint(x.text, value.text)
+			x.origin = value.origin
 			faults[i] = x
 		}
 	}
@@ -99,7 +100,8 @@ func withHint(text, value string) string {
 	return text
 }
 
-// loader collects the text of each setting from all sources. A later source replaces an earlier one.
+// loader collects the text of each setting from all sources. A later source replaces an earlier
+// one.
 type loader struct {
 	known    *pflag.FlagSet // bound to the result
 	given    map[string]given
@@ -119,8 +121,8 @@ func (l *loader) fail(f *pflag.Flag, origin, format string, args ...any) {
 // measured reports whether a setting is a number, a size or a switch.
 func measured(f *pflag.Flag) bool { return f.Value.Type() != "string" || kindName(f) == "floors" }
 
-// put takes the text of a setting. An empty text leaves a measured setting as it was; it switches many
-// others off. A setting with several values also takes YAML's [a, b] and {1: a}.
+// put takes the text of a setting. An empty text leaves a measured setting as it was; it switches
+// many others off. A setting with several values also takes YAML's [a, b] and {1: a}.
 func (l *loader) put(f *pflag.Flag, text, origin string) {
 	trimmed := strings.TrimSpace(text)
 	if trimmed == "" && measured(f) {
@@ -135,8 +137,8 @@ func (l *loader) put(f *pflag.Flag, text, origin string) {
 	l.given[f.Name] = given{text, origin}
 }
 
-// environment takes the variables that are settings. It ignores other UNDERSTUDY_ variables, because
-// orchestrators derive some from the name of a service.
+// environment takes the variables that are settings. It ignores other UNDERSTUDY_ variables,
+// because orchestrators derive some from the name of a service.
 func (l *loader) environment(environ []string) {
 	for _, v := range environ {
 		name, text, _ := strings.Cut(v, "=")

@@ -18,8 +18,8 @@ const passKey = "default-pass"
 // passwordBytesMax limits the size of a password file.
 const passwordBytesMax = 1024
 
-// Password returns the password of --default-user, reading --default-pass-file if it is set. An error
-// is a Faults.
+// Password returns the password of --default-user, reading --default-pass-file if it is set. An
+// error is a Faults.
 func (c Config) Password() (string, error) {
 	var f Faults
 	switch {

@@ -10,7 +10,11 @@ import (
 
 func TestThePasswordIsGuestsOrOneThatWasGiven(t *testing.T) {
 	for _, c := range []struct{ user, given, want string }{
-		{"guest", "", "guest"}, {"guest", "secret", "secret"}, {"admin", "secret", "secret"}, {"admin", "guest", "guest"}, {"admin", "", ""},
+		{"guest", "", "guest"},
+		{"guest", "secret", "secret"},
+		{"admin", "secret", "secret"},
+		{"admin", "guest", "guest"},
+		{"admin", "", ""},
 	} {
 		settings := Default()
 		settings.DefaultUser, settings.DefaultPass = c.user, c.given
@@ -18,7 +22,8 @@ func TestThePasswordIsGuestsOrOneThatWasGiven(t *testing.T) {
 		if got != c.want || (err == nil) != (c.want != "") {
 			t.Errorf("%s with %q: %q, %v; want %q", c.user, c.given, got, err, c.want)
 		}
-		if err != nil && (!errors.As(err, new(Faults)) || !strings.Contains(err.Error(), "--default-pass-file") || !strings.Contains(err.Error(), "UNDERSTUDY_DEFAULT_PASS")) {
+		if err != nil && (!errors.As(err, new(Faults)) || !strings.Contains(err.Error(), "--default-pass-file") ||
+			!strings.Contains(err.Error(), "UNDERSTUDY_DEFAULT_PASS")) {
 			t.Errorf("%s: %v does not say how to give one", c.user, err)
 		}
 	}
@@ -27,8 +32,13 @@ func TestThePasswordIsGuestsOrOneThatWasGiven(t *testing.T) {
 func TestAFileHoldsThePasswordAsEditorsWriteIt(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "password")
 	for text, want := range map[string]string{
-		"secret": "secret", "secret\n": "secret", "secret\r\n": "secret", "\xef\xbb\xbfsecret\r\n": "secret", " p\u00e4ss #: \n": " p\u00e4ss #: ",
-		"\xff\xfes\x00\r\x00\n\x00": "s", "\nsecret\n  \n": "secret",
+		"secret":                              "secret",
+		"secret\n":                            "secret",
+		"secret\r\n":                          "secret",
+		"\xef\xbb\xbfsecret\r\n":              "secret",
+		" p\u00e4ss #: \n":                    " p\u00e4ss #: ",
+		"\xff\xfes\x00\r\x00\n\x00":           "s",
+		"\nsecret\n  \n":                      "secret",
 		strings.Repeat("x", passwordBytesMax): strings.Repeat("x", passwordBytesMax),
 	} {
 		c := fileWith(t, path, text)
@@ -41,7 +51,8 @@ func TestAFileHoldsThePasswordAsEditorsWriteIt(t *testing.T) {
 		strings.Repeat("x", passwordBytesMax+1): "more than 1024 bytes",
 	} {
 		c := fileWith(t, path, text)
-		if got, err := c.Password(); got != "" || err == nil || !strings.HasPrefix(err.Error(), "--default-pass-file: "+path+" ") || !strings.Contains(err.Error(), want) {
+		if got, err := c.Password(); got != "" || err == nil || !strings.HasPrefix(err.Error(), "--default-pass-file: "+path+" ") ||
+			!strings.Contains(err.Error(), want) {
 			t.Errorf("%.20q: %q, %v; want %q", text, got, err, want)
 		}
 	}
@@ -66,7 +77,9 @@ func fileWith(t *testing.T, path, text string) Config {
 
 func TestPrintedSettingsHideSecretsUnlessAsked(t *testing.T) {
 	c := Default()
-	c.DefaultUser, c.DefaultPass, c.Join = "default-pass", "hush", "http://a:hush@h:1,https://b:hush@i:2"
+	c.DefaultUser = "default-pass"
+	c.DefaultPass = "hush"
+	c.Join = "http://a:hush@h:1,https://b:hush@i:2"
 	for shown, yaml := range map[bool]func() ([]byte, error){
 		false: func() ([]byte, error) { return c.YAML(false) }, true: func() ([]byte, error) { return c.YAML(true) },
 	} {
@@ -76,7 +89,8 @@ func TestPrintedSettingsHideSecretsUnlessAsked(t *testing.T) {
 			t.Errorf("secrets shown %t: %v\n%s", shown, err, text)
 		}
 		got, err := load(t, nil, text)
-		if want := "http://a:***@h:1,https://b:***@i:2"; err != nil || got.DefaultUser != c.DefaultUser || !shown && (got.DefaultPass != "" || got.Join != want) {
+		if want := "http://a:***@h:1,https://b:***@i:2"; err != nil || got.DefaultUser != c.DefaultUser ||
+			!shown && (got.DefaultPass != "" || got.Join != want) {
 			t.Errorf("it reads back as %+v, %v", got, err)
 		}
 	}

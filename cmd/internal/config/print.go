@@ -27,7 +27,8 @@ func (c Config) YAML(secrets bool) ([]byte, error) {
 		case !secrets:
 			value.Value = safetext.Redact(value.Value)
 		}
-		key.HeadComment, note = note, ""
+		key.HeadComment = note
+		note = ""
 		kept = append(kept, key, value)
 	}
 	settings.Content = kept

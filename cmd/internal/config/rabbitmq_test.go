@@ -24,8 +24,11 @@ func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
 		}
 	}
 	for line, want := range map[string]string{
-		"loopback_users = none": "loopback-users: 'none'", "loopback_users.guest = false": "loopback-users: 'none'",
-		"listeners.tcp.default = 5673": "amqp: ':5673'", "default_user = it's": "default-user: 'it''s'", "default_pass = secret": "default-pass: '...'",
+		"loopback_users = none":        "loopback-users: 'none'",
+		"loopback_users.guest = false": "loopback-users: 'none'",
+		"listeners.tcp.default = 5673": "amqp: ':5673'",
+		"default_user = it's":          "default-user: 'it''s'",
+		"default_pass = secret":        "default-pass: '...'",
 		"auth_ldap.servers.1 = a\nauth_ldap.other_bind.user_dn = cn=a\nauth_ldap.other_bind.password = secret": "ldap-servers: 'ldap://a:389'",
 		"auth_oauth2.issuer = https://a\nmanagement.oauth_client_secret = secret":                              `"issuer": "https://a"`,
 	} {

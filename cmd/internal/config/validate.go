@@ -193,7 +193,8 @@ func (c Config) checkTLS(f *Faults) {
 		f.add("tls-cert", "has no effect without --amqps, nor have --tls-key and --tls-ca: set --amqps, such as :5671")
 	}
 	if c.TLSLoginFrom != certs.DistinguishedName && c.TLSLoginFrom != certs.CommonName {
-		f.add("tls-login-from", "%q is not a certificate field: expected %s or %s", c.TLSLoginFrom, certs.DistinguishedName, certs.CommonName)
+		f.add("tls-login-from", "%q is not a certificate field: expected %s or %s",
+			c.TLSLoginFrom, certs.DistinguishedName, certs.CommonName)
 	}
 	if (c.AdminTLSCert == "") != (c.AdminTLSKey == "") {
 		f.add("admin-tls-cert", "must be set together with --admin-tls-key")
@@ -293,7 +294,8 @@ func (c Config) checkTracing(f *Faults) {
 
 func (c Config) checkLimits(f *Faults) {
 	if c.MaxMessageBytes < 1 || c.MaxMessageBytes > MessageBytesMax {
-		f.add("max-message-bytes", "%d is out of range: expected 1 to %d bytes (%dMiB)", c.MaxMessageBytes, MessageBytesMax, MessageBytesMax>>20)
+		f.add("max-message-bytes", "%d is out of range: expected 1 to %d bytes (%dMiB)",
+			c.MaxMessageBytes, MessageBytesMax, MessageBytesMax>>20)
 	}
 	if !(c.MemoryHigh >= 0 && c.MemoryHigh <= 1) {
 		f.add("memory-high", "%v is out of range: expected 0 to 1, or a percentage such as 60%%", c.MemoryHigh)

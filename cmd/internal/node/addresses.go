@@ -32,7 +32,8 @@ func (n *Node) tellAddress(ctx context.Context) {
 }
 
 // correctPeerAddress records the configured peer address if this node is the only voter and the
-// cluster has another one, as after a restore. With more voters the difference is a problem instead.
+// cluster has another one, as after a restore. With more voters the difference is a problem
+// instead.
 func (n *Node) correctPeerAddress(ctx context.Context) {
 	select {
 	case <-n.met:
@@ -56,7 +57,8 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	}
 }
 
-// clientAddress is where clients find this node: as configured, or the AMQP port at the host where the other nodes find it.
+// clientAddress is where clients find this node: as configured, or the AMQP port at the host where
+// the other nodes find it.
 func (n *Node) clientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {
 		return n.cfg.AMQPAdvertise

@@ -25,9 +25,11 @@ func (n *Node) serveAdmin() error {
 	if err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
-	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics), n.metrics.WatchEncryption(n.encryption.Last),
+	if err := errors.Join(n.metrics.WatchLink(n.site.Metrics), n.metrics.WatchFailover(n.site.FailoverMetrics),
+		n.metrics.WatchEncryption(n.encryption.Last),
 		n.metrics.WatchLogins(n.identities.Status), n.metrics.WatchPlacement(n.management.PlacementMetrics),
-		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchDrills(n.drills.Passed), n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
+		n.metrics.WatchBackup(n.backedUp.age), n.metrics.WatchDrills(n.drills.Passed),
+		n.metrics.WatchHealth(n.ClusterID, n.management.Assess)); err != nil {
 		return fmt.Errorf("metrics: %w", err)
 	}
 	m := n.management
@@ -36,11 +38,37 @@ func (n *Node) serveAdmin() error {
 	metrics.Handle("/metrics/per-object", n.metrics.PerObject(m.Objects()))
 	metrics.Handle("/metrics/detailed", n.metrics.Detailed(m.Objects()))
 	page := admin.New(admin.Options{
-		State: m, Cluster: m, Connections: m, Accounts: n.accounts, Policies: m, Objects: m, Vhosts: m, Messages: m, Definitions: m, Bridges: m,
-		Sessions: m, Link: n.site, Failover: n.site.Failover(), Upgrades: n, Login: n.logins.Admin, Logins: m, Nobody: n.logins.Anonymous, Health: m,
-		Bearer: n.logins.Bearer, Explain: n.logins.Explain, SignIn: n.signIn, Pairing: n.pairing, Drills: n.drills, Encryption: m, Node: n.Control,
-		Placement: m, Rejoins: n.rejoin, Metrics: metrics, Version: n.o.Version, Logger: n.log,
-		Reader: func(ctx context.Context) admin.Reader { return m.For(ctx) },
+		State:       m,
+		Cluster:     m,
+		Connections: m,
+		Accounts:    n.accounts,
+		Policies:    m,
+		Objects:     m,
+		Vhosts:      m,
+		Messages:    m,
+		Definitions: m,
+		Bridges:     m,
+		Sessions:    m,
+		Link:        n.site,
+		Failover:    n.site.Failover(),
+		Upgrades:    n,
+		Login:       n.logins.Admin,
+		Logins:      m,
+		Nobody:      n.logins.Anonymous,
+		Health:      m,
+		Bearer:      n.logins.Bearer,
+		Explain:     n.logins.Explain,
+		SignIn:      n.signIn,
+		Pairing:     n.pairing,
+		Drills:      n.drills,
+		Encryption:  m,
+		Node:        n.Control,
+		Placement:   m,
+		Rejoins:     n.rejoin,
+		Metrics:     metrics,
+		Version:     n.o.Version,
+		Logger:      n.log,
+		Reader:      func(ctx context.Context) admin.Reader { return m.For(ctx) },
 	})
 	n.openAdmin(page, page.Plain())
 	return nil
@@ -57,7 +85,13 @@ func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.
 			caller.External = x.Lease.Identity()
 			caller.Tags = caller.External.Tags
 		}
-		r.Status, r.Body = admin.Relay(ctx, handler, admin.Relayed{Caller: caller, Peer: x.Peer, Method: x.Method, Path: x.Path, Body: x.Body})
+		r.Status, r.Body = admin.Relay(ctx, handler, admin.Relayed{
+			Caller: caller,
+			Peer:   x.Peer,
+			Method: x.Method,
+			Path:   x.Path,
+			Body:   x.Body,
+		})
 		return r
 	}
 }
@@ -65,17 +99,43 @@ func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.
 // manage makes what the admin API shows and changes.
 func (n *Node) manage() {
 	n.management = management.New(management.Options{
-		Config: n.cfg, Version: n.o.Version, Logger: n.log, Audit: n.audit, Accounts: n.accounts, Groups: n.groups, Broker: n.broker,
-		Clients: n.clients, Bridges: n.bridges, ClusterID: n.ClusterID, VhostHome: n.vhostHome, Ready: n.Ready, ReadOnly: n.site.ReadOnly, Listeners: n.Listeners,
-		Attempts: n.logins.Attempts, Alarms: n.alarms.own, Gauges: n.alarms.metrics, ClientsMax: n.clientsMax, Draining: n.draining.Load, Link: n.site,
-		AwaitStandby: n.holding.awaitStandby, BackupAge: n.backedUp.age, Limits: n.limits, Encryption: n.encryption,
-		Mover: n.mover, Relocator: n.relocator, Fragments: n.fragments, Restore: n.identities.Restore, Renewer: n.signIn, Reports: n.reports,
-		Rejoin:      func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
-		LoginProbes: func() map[string]string { return n.identities.Status().Probes },
+		Config:       n.cfg,
+		Version:      n.o.Version,
+		Logger:       n.log,
+		Audit:        n.audit,
+		Accounts:     n.accounts,
+		Groups:       n.groups,
+		Broker:       n.broker,
+		Clients:      n.clients,
+		Bridges:      n.bridges,
+		ClusterID:    n.ClusterID,
+		VhostHome:    n.vhostHome,
+		Ready:        n.Ready,
+		ReadOnly:     n.site.ReadOnly,
+		Listeners:    n.Listeners,
+		Attempts:     n.logins.Attempts,
+		Alarms:       n.alarms.own,
+		Gauges:       n.alarms.metrics,
+		ClientsMax:   n.clientsMax,
+		Draining:     n.draining.Load,
+		Link:         n.site,
+		AwaitStandby: n.holding.awaitStandby,
+		BackupAge:    n.backedUp.age,
+		Limits:       n.limits,
+		Encryption:   n.encryption,
+		Mover:        n.mover,
+		Relocator:    n.relocator,
+		Fragments:    n.fragments,
+		Restore:      n.identities.Restore,
+		Renewer:      n.signIn,
+		Reports:      n.reports,
+		Rejoin:       func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
+		LoginProbes:  func() map[string]string { return n.identities.Status().Probes },
 	})
 }
 
-// showMeanwhile answers on the admin port while the node is not started yet: that it lives, that it is not ready and why, and pages by path.
+// showMeanwhile answers on the admin port while the node is not started yet: that it lives, that it
+// is not ready and why, and pages by path.
 func (n *Node) showMeanwhile(reason string, pages map[string]http.HandlerFunc) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", contentTypeJSON)
@@ -106,7 +166,8 @@ func (f *swappableHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	(*f.now.Load()).ServeHTTP(w, r)
 }
 
-// openAdmin has the admin port answer by page from now on, and the port for metrics, which is for everybody, by plain.
+// openAdmin has the admin port answer by page from now on, and the port for metrics, which is for
+// everybody, by plain.
 func (n *Node) openAdmin(page, plain http.Handler) {
 	n.adminHandler.now.Store(&page)
 	n.metricsHandler.now.Store(&plain)
@@ -122,8 +183,8 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	n.metricsServer = n.serveHTTP(protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
 }
 
-// strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its ports, other programs' and that for metrics included:
-// who gives up HTTPS has not long to wait.
+// strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its
+// ports, other programs' and that for metrics included: who gives up HTTPS has not long to wait.
 func strictly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Strict-Transport-Security", "max-age=86400")

@@ -23,7 +23,9 @@ func secured(t *testing.T) (*Node, *certstest.Authority, certs.Files) {
 	authority := certstest.New(t)
 	files, _ := authority.Issue("admin")
 	c := settings(t, 1)
-	c.AdminTLSCert, c.AdminTLSKey, c.Metrics = files.Cert, files.Key, "127.0.0.1:0"
+	c.AdminTLSCert = files.Cert
+	c.AdminTLSKey = files.Key
+	c.Metrics = "127.0.0.1:0"
 	n := start(t, c)
 	ready(t, n)
 	return n, authority, files
@@ -48,7 +50,8 @@ func visit(t *testing.T, n *Node, a *certstest.Authority) visitor {
 	return visitor{c, bufio.NewReader(c)}
 }
 
-// ask gets a path, and answers the serial number of the certificate that was shown at the handshake.
+// ask gets a path, and answers the serial number of the certificate that was shown at the
+// handshake.
 func (v visitor) ask(t *testing.T, path string) (*http.Response, int64) {
 	t.Helper()
 	if err := v.SetDeadline(time.Now().Add(timeout)); err != nil {
@@ -100,8 +103,17 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	n, _, _ := secured(t)
 	for path, want := range map[string]int{
-		"/metrics": 200, "/metrics/per-object": 200, "/metrics/detailed": 200, "/health/live": 200, "/health/ready": 200, "/health/may-stop": 200,
-		"/": 404, "/api/login": 404, "/api/overview": 404, "/api/whoami": 404, "/debug/pprof/": 404,
+		"/metrics":            200,
+		"/metrics/per-object": 200,
+		"/metrics/detailed":   200,
+		"/health/live":        200,
+		"/health/ready":       200,
+		"/health/may-stop":    200,
+		"/":                   404,
+		"/api/login":          404,
+		"/api/overview":       404,
+		"/api/whoami":         404,
+		"/debug/pprof/":       404,
 	} {
 		answer, err := http.Get("http://" + address(n, protocolPrometheus) + path)
 		if err != nil || answer.StatusCode != want {
@@ -122,7 +134,10 @@ func TestANodeJoinsByHTTPS(t *testing.T) {
 		first, _, files := secured(t)
 		at := byName(address(first, protocolHTTPS))
 		c := settings(t, 2)
-		for _, wrong := range []struct{ join, says string }{{"http://" + at, "start its URL with https://"}, {"https://" + at, "with --admin-ca"}} {
+		for _, wrong := range []struct{ join, says string }{
+			{"http://" + at, "start its URL with https://"},
+			{"https://" + at, "with --admin-ca"},
+		} {
 			c.Join = wrong.join
 			_, err := Start(context.Background(), options(t, c))
 			wantError(t, err, wrong.says)

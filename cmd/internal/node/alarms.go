@@ -109,10 +109,12 @@ func (a *alarms) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, b
 	if own != 0 || !slices.ContainsFunc(nodes, func(x core.NodeInfo) bool { return x.Alarms != 0 }) {
 		return own.Reason(), nil
 	}
-	ids, byGroup := a.groups.Data(), map[uint64]string{}
+	ids := a.groups.Data()
+	byGroup := map[uint64]string{}
 	for _, id := range ids {
 		if reason := blockReason(a.groups.Self(), own, a.groups.Status(id).Voters, nodes); reason != "" {
-			byGroup[id], all = reason, reason
+			byGroup[id] = reason
+			all = reason
 		}
 	}
 	if len(byGroup) == 0 || len(byGroup) == len(ids) {

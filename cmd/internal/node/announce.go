@@ -90,7 +90,8 @@ type standing struct {
 func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 	hosts := a.hosts()
 	for _, id := range a.groups.Data() {
-		now, speaks := standing{hosts: hosts}, a.groups.Leads(id)
+		now := standing{hosts: hosts}
+		speaks := a.groups.Leads(id)
 		a.groups.View(id, func(m *core.Machine) {
 			link := m.Link()
 			now.generation = link.Generation.Number
@@ -102,7 +103,8 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 		}
 		before, known := told[id]
 		told[id] = now
-		moved, promoted := !known || !slices.Equal(before.hosts, hosts), !known || before.generation != now.generation
+		moved := !known || !slices.Equal(before.hosts, hosts)
+		promoted := !known || before.generation != now.generation
 		if !moved && !promoted {
 			continue
 		}
@@ -117,7 +119,9 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 func (a *announcer) listening(group uint64) (names []string) {
 	a.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
-			if v.Fragment == 0 && slices.ContainsFunc(hostExchanges, func(exchange string) bool { return m.HasBindings(v.Name, exchange) }) {
+			if v.Fragment == 0 && slices.ContainsFunc(hostExchanges, func(exchange string) bool {
+				return m.HasBindings(v.Name, exchange)
+			}) {
 				names = append(names, v.Name)
 			}
 		}

@@ -18,7 +18,8 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// next is the next message of a queue that a test accepts; what the queue is told more than once does no harm.
+	// next is the next message of a queue that a test accepts; what the queue is told more than once
+	// does no harm.
 	next := func(queue string, is func(amqp.Delivery) bool) {
 		t.Helper()
 		eventually(t, queue+" is told", func() bool {

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/link/source"
 )
 
-// A standby whose system group had nothing yet of its source was promoted and never served: it had neither the first vhost nor a user.
+// A standby whose system group had nothing yet of its source was promoted and never served: it had
+// neither the first vhost nor a user.
 func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)

@@ -91,8 +91,9 @@ func (b shovelBench) shovel(name string, protocols [2]string, uri string) {
 		}
 		return fmt.Sprintf(`"%s-predeclared":true,"%[1]s-queue":%q`, side, queue)
 	}
-	nodetest.Call(b.T, b.n, "PUT", "/api/parameters/shovel/%2F/"+name, fmt.Sprintf(`{"value":{"src-uri":"amqp://","dest-uri":%q,"reconnect-delay":1,%s,%s}}`,
-		uri, end("src", protocols[0], name+".from"), end("dest", protocols[1], name+".to")), 201)
+	nodetest.Call(b.T, b.n, "PUT", "/api/parameters/shovel/%2F/"+name,
+		fmt.Sprintf(`{"value":{"src-uri":"amqp://","dest-uri":%q,"reconnect-delay":1,%s,%s}}`,
+			uri, end("src", protocols[0], name+".from"), end("dest", protocols[1], name+".to")), 201)
 }
 
 func (b shovelBench) state(name, state, reason string) {
@@ -258,7 +259,9 @@ func TestAShovelDoesNotActOnAMessagesOwnDedupID(t *testing.T) {
 	b.declare("s.from", nil)
 	b.declare("s.to", nil)
 	for range 2 {
-		b.must(b.ch.Publish("", "s.from", false, false, amqp.Publishing{Headers: amqp.Table{"x-dedup-id": "same", "x-pub-queue": "elsewhere"}}))
+		b.must(b.ch.Publish("", "s.from", false, false, amqp.Publishing{
+			Headers: amqp.Table{"x-dedup-id": "same", "x-pub-queue": "elsewhere"},
+		}))
 	}
 	b.shovel("s", protocolPairs[0], "amqp://")
 	for range 2 {

@@ -19,10 +19,14 @@ func (n *Node) isAdministrator(owner string) bool {
 	return n.accounts.OwnerAdministers(owner)
 }
 
-// isOwnPort reports whether this node listens on a port, or another member advertises it to clients.
+// isOwnPort reports whether this node listens on a port, or another member advertises it to
+// clients.
 func (n *Node) isOwnPort(port int) bool {
 	return slices.ContainsFunc(n.Listeners(), func(l api.Listener) bool { return l.Port == port }) ||
-		slices.ContainsFunc(n.hosts(), func(address string) bool { _, advertised := management.HostPort(address); return advertised == port })
+		slices.ContainsFunc(n.hosts(), func(address string) bool {
+			_, advertised := management.HostPort(address)
+			return advertised == port
+		})
 }
 
 // inside is a connection from an insider.

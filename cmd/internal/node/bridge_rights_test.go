@@ -65,7 +65,8 @@ func TestAShovelNeverLogsInAsALoopbackUser(t *testing.T) {
 	for _, user := range []string{"pm", "boss"} {
 		for _, login := range []string{"", "guest:guest@"} {
 			set(user, "amqp091", "amqp://"+login+at+"/b", "own host")
-			set(user, "amqp091", "amqp://"+login+"[::ffff:"+strings.TrimSuffix(at, ":"+port)+"]:"+port+"/b?auth_mechanism=amqplain", "own host")
+			set(user, "amqp091", "amqp://"+login+"[::ffff:"+strings.TrimSuffix(at,
+				":"+port)+"]:"+port+"/b?auth_mechanism=amqplain", "own host")
 			set(user, "amqp10", "amqp://"+login+at+"?hostname=vhost:b", "own host")
 		}
 		set(user, "amqp10", "amqp://pm:secret@"+at+"/b?sasl=anon", "own host")
@@ -112,7 +113,10 @@ func TestAShovelNamesItsConsumerAndRemovesItselfAfterItsDuration(t *testing.T) {
 		return strings.Contains(text, `"consumer_tag":"night shift"`)
 	})
 	putAs(t, n, "boss", path, `{"value":{`+ends+`,"src-delete-after-duration":1}}`)
-	eventually(t, "the shovel is gone", func() bool { status, _ := nodetest.Ask(t, n, path); return status == 404 })
+	eventually(t, "the shovel is gone", func() bool {
+		status, _ := nodetest.Ask(t, n, path)
+		return status == 404
+	})
 }
 
 func TestAFederationLinkHasTheRightsOfTheUserWhoDirectedIt(t *testing.T) {
@@ -159,7 +163,8 @@ func TestQueuesThatFederateEachOtherComeToRest(t *testing.T) {
 		for vhost, other := range map[string]string{"a": "b", "b": "a"} {
 			channels[vhost], deliveries[vhost] = consumeIn(t, n, vhost, "q")
 			putAs(t, n, "boss", "/api/parameters/federation-upstream/"+vhost+"/up", `{"value":{"uri":"amqp:///`+other+`"}}`)
-			putAs(t, n, "boss", "/api/policies/"+vhost+"/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`)
+			putAs(t, n, "boss", "/api/policies/"+vhost+"/fed",
+				`{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`)
 		}
 		consumersAre := func(count int) {
 			t.Helper()

@@ -25,7 +25,13 @@ func (n *Node) openBridges() error {
 	}
 	guard.UseNetwork(n.o.host())
 	n.bridges = bridge.New(bridge.Options{
-		Guard: guard, Rights: n.bridgeRights(), Known: n.newBridgeFinder().knownBridges, Look: bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments), Here: n.enter, Cluster: n.ClusterID, Logger: n.log,
+		Guard:   guard,
+		Rights:  n.bridgeRights(),
+		Known:   n.newBridgeFinder().knownBridges,
+		Look:    bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments),
+		Here:    n.enter,
+		Cluster: n.ClusterID,
+		Logger:  n.log,
 		Positions: bridge.Positions{
 			Load: func(ctx context.Context, b bridge.Bridge) (string, error) { return n.management.BridgePosition(ctx, b) },
 			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
@@ -59,7 +65,8 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	if f.ready() != nil || f.groups.IsStandby() {
 		return nil
 	}
-	known, read := map[bridge.Bridge]bool{}, map[uint64]bool{}
+	known := map[bridge.Bridge]bool{}
+	read := map[uint64]bool{}
 	for _, group := range f.groups.Data() {
 		var list []bridge.Bridge
 		read[group] = f.groups.View(group, func(m *core.Machine) {
@@ -115,7 +122,8 @@ func (f *bridgeFinder) federated(group uint64, vhost string) ([]bridge.Federated
 	if known := f.federates[vhost]; time.Now().Before(known.until) {
 		return known.list, true
 	}
-	list, policies := []bridge.Federated{}, map[string]bridge.Federated{}
+	list := []bridge.Federated{}
+	policies := map[string]bridge.Federated{}
 	ok := f.groups.View(group, func(m *core.Machine) {
 		for _, p := range m.Policies(vhost) {
 			if keys := management.FederationKeys(p); len(keys) > 0 {
@@ -125,7 +133,8 @@ func (f *bridgeFinder) federated(group uint64, vhost string) ([]bridge.Federated
 	})
 	add := func(name, policy string, queue bool) {
 		if x, federates := policies[policy]; federates {
-			x.Name, x.Queue = name, queue
+			x.Name = name
+			x.Queue = queue
 			list = append(list, x)
 		}
 	}
@@ -166,7 +175,9 @@ func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
 			if home, ok := v.home(vhost); ok && home.Fragments != "" {
 				whole := session.Fragmented{Name: vhost, ID: home.ID, Fragments: home.Fragments}
 				for _, x := range fragments.Ask(context.Background(), all, whole, demandOf, groups.Object{Vhost: vhost, Name: name}) {
-					d.Ready, d.Consumers, d.Waiting = d.Ready+x.Ready, d.Consumers+x.Consumers, d.Waiting+x.Waiting
+					d.Ready += x.Ready
+					d.Consumers += x.Consumers
+					d.Waiting += x.Waiting
 				}
 			} else if r := v.groups.Replica(home.Group); ok && r != nil {
 				d, _ = readDemand(r, groups.Object{Vhost: vhost, Name: name})

@@ -68,7 +68,8 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 	for i := range 500 {
 		d := <-in
 		by, _ := d.Headers["x-shovelled"].([]any)
-		if string(d.Body) != fmt.Sprint(i) || d.Headers["n"] != int64(i) || d.MessageId != fmt.Sprint(i) || len(by) != 1 || d.Headers["x-message-number"] != nil {
+		if string(d.Body) != fmt.Sprint(i) || d.Headers["n"] != int64(i) || d.MessageId != fmt.Sprint(i) ||
+			len(by) != 1 || d.Headers["x-message-number"] != nil {
 			t.Fatalf("message %d is %q with %v", i, d.Body, d.Headers)
 		}
 	}
@@ -76,21 +77,29 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 	shovelIs(t, n, "loop", "stays stopped", func(s api.Shovel) bool {
 		return s.State == "terminated" && strings.Contains(s.Reason, "its own source queue 'to'")
 	})
-	if _, err := n.logins.Authenticate(t.Context(), login.Credentials{Peer: login.Bridge{Owner: "u", Vhost: "/"}, User: "guest", Password: "guest"}); err == nil {
+	if _, err := n.logins.Authenticate(t.Context(), login.Credentials{
+		Peer:     login.Bridge{Owner: "u", Vhost: "/"},
+		User:     "guest",
+		Password: "guest",
+	}); err == nil {
 		t.Error("a URI lets in who may come from this machine alone")
 	}
 	set("none", `{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp:///none","dest-queue":"to"}`, 201)
-	shovelIs(t, n, "none", "says why it does not run", func(s api.Shovel) bool { return s.State == "retrying" && strings.Contains(s.Reason, "none") })
+	shovelIs(t, n, "none", "says why it does not run", func(s api.Shovel) bool {
+		return s.State == "retrying" && strings.Contains(s.Reason, "none")
+	})
 }
 
-// The destination is another cluster, so that the shovel speaks to it as to any broker, and the source's nodes lead in turn.
+// The destination is another cluster, so that the shovel speaks to it as to any broker, and the
+// source's nodes lead in turn.
 func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, there := trio(t), start(t, settings(t, 1))
 		ready(t, there)
 		const messages = 3000
 		to := "amqp://guest:guest@" + nodetest.Address(there, "amqp")
-		nodetest.Call(t, nodes[0], "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+to+`","dest-queue":"to","reconnect-delay":1}}`, 201)
+		nodetest.Call(t, nodes[0], "PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+to+`","dest-queue":"to","reconnect-delay":1}}`, 201)
 		ch, err := nodetest.Dial(t, there).Channel()
 		if err != nil {
 			t.Fatal(err)
@@ -118,7 +127,8 @@ func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *tes
 			if i%(messages/4) == messages/8 {
 				leader := nodes[0].groups.Status(home.Group).Leader
 				next := leader%3 + 1
-				nodetest.Call(t, nodes[0], "POST", "/api/cluster/transfer-leader", fmt.Sprintf(`{"group":%d,"id":%d}`, home.Group, next), 204)
+				nodetest.Call(t, nodes[0], "POST",
+					"/api/cluster/transfer-leader", fmt.Sprintf(`{"group":%d,"id":%d}`, home.Group, next), 204)
 				runs[fmt.Sprint(next)] = true
 			}
 		}
@@ -141,7 +151,8 @@ func own(t *testing.T, n *Node, queue, exchange, key string) <-chan amqp.Deliver
 		_, err = ch.QueueDeclare(queue, true, false, false, false, nil)
 	}
 	if err == nil && exchange != "" {
-		err = errors.Join(ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil), ch.QueueBind(queue, key, exchange, false, nil))
+		err = errors.Join(ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil),
+			ch.QueueBind(queue, key, exchange, false, nil))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -159,8 +170,10 @@ func TestTwoBrokersThatFederateAnExchangeFromEachOtherGetEachMessageOnce(t *test
 		ready(t, a, b)
 		atA, atB := own(t, a, "q", "x", "k.*"), own(t, b, "q", "x", "k.*")
 		for n, other := range map[*Node]*Node{a: b, b: a} {
-			nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/other", `{"value":{"uri":"amqp://guest:guest@`+nodetest.Address(other, "amqp")+`","reconnect-delay":1}}`, 201)
-			nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"all"}}`, 201)
+			nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/other",
+				`{"value":{"uri":"amqp://guest:guest@`+nodetest.Address(other, "amqp")+`","reconnect-delay":1}}`, 201)
+			nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed",
+				`{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"all"}}`, 201)
 		}
 		for _, n := range []*Node{a, b} {
 			var text string
@@ -222,7 +235,8 @@ func TestAFederatedQueueIsDrawnWhileAConsumerWaits(t *testing.T) {
 		}
 		nodetest.Call(t, n, "PUT", "/api/queues/%2F/q", `{"durable":true}`, 201)
 		nodetest.Call(t, n, "PUT", "/api/parameters/federation-upstream/%2F/up", `{"value":{"uri":"amqp:///far"}}`, 201)
-		nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed", `{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`, 201)
+		nodetest.Call(t, n, "PUT", "/api/policies/%2F/fed",
+			`{"pattern":"^q$","apply-to":"queues","definition":{"federation-upstream":"up"}}`, 201)
 		eventually(t, "the link runs", func() bool {
 			_, text := nodetest.Ask(t, n, "/api/federation-links/%2F")
 			return strings.Contains(text, `"status":"running"`)
@@ -253,7 +267,8 @@ func TestAFollowedQueueKeepsItsMessagesKeysAndOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	in := own(t, to, "q", "", "")
-	f, err := bridge.NewFollower("amqp://guest:guest@"+nodetest.Address(from, "amqp"), "amqp://guest:guest@"+nodetest.Address(to, "amqp"), 10)
+	f, err := bridge.NewFollower("amqp://guest:guest@"+nodetest.Address(from, "amqp"),
+		"amqp://guest:guest@"+nodetest.Address(to, "amqp"), 10)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -264,7 +279,8 @@ func TestAFollowedQueueKeepsItsMessagesKeysAndOrder(t *testing.T) {
 		done <- f.Draw(t.Context(), "q", func() bridge.Mood { return bridge.Mood(mood.Load()) }, func() { moved.Add(1) })
 	}()
 	for i := range 100 {
-		if d := <-in; d.Exchange != "amq.topic" || d.RoutingKey != fmt.Sprint("k.", i) || len(d.Headers) != 1 || d.Headers["n"] != int64(i) {
+		if d := <-in; d.Exchange != "amq.topic" || d.RoutingKey != fmt.Sprint("k.", i) ||
+			len(d.Headers) != 1 || d.Headers["n"] != int64(i) {
 			t.Fatalf("message %d is %s %s %v", i, d.Exchange, d.RoutingKey, d.Headers)
 		}
 	}
@@ -283,7 +299,8 @@ func TestOnlyAdministratorsSayWhereAMessageWasPublished(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	nodetest.NewUser(t, n, "u", ".*", ".*", ".*")
-	conn, err := nodetest.DialConfig("amqp://u:secret@"+nodetest.Address(n, "amqp"), amqp.Config{Properties: amqp.Table{"x-session-id": "s"}})
+	conn, err := nodetest.DialConfig("amqp://u:secret@"+nodetest.Address(n, "amqp"),
+		amqp.Config{Properties: amqp.Table{"x-session-id": "s"}})
 	if err != nil {
 		t.Fatal(err)
 	}

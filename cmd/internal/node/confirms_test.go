@@ -22,10 +22,14 @@ func home(n *Node) uint64 {
 func confirmPolicy(t *testing.T, n *Node, fields ...message.Field) {
 	t.Helper()
 	definition := message.AppendTable(nil, message.Table(fields))
-	eventually(t, "the vhost is there", func() bool { _, ok := n.vhostHome(firstVhost); return ok })
+	eventually(t, "the vhost is there", func() bool {
+		_, ok := n.vhostHome(firstVhost)
+		return ok
+	})
 	pattern := ".*"
 	policy := api.NewPolicy{Pattern: &pattern, ApplyTo: "vhost", Definition: jsontable.DecodeRaw(definition)}
-	if err := n.management.SetPolicy(t.Context(), "", false, firstVhost, "confirms", policy); err != nil { // once: each time the gate is named anew
+	// once: each time the gate is named anew
+	if err := n.management.SetPolicy(t.Context(), "", false, firstVhost, "confirms", policy); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -104,12 +108,14 @@ func TestAnAbsentStandbyDegradesWhatThePolicySays(t *testing.T) {
 		from, to := pair(t)
 		source, standby := start(t, from), start(t, to)
 		ready(t, source, standby)
-		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, message.Field{Key: "link-on-loss", Value: "degrade(300ms)"})
+		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"},
+			message.Field{Key: "link-on-loss", Value: "degrade(300ms)"})
 		eventually(t, "the standby holds the gate", func() bool { return source.gateState() == entry.GateUp })
 		ch := confirming(t, source)
 		stop(t, standby)
 		mustConfirm(t, publish(t, ch))
-		// Where a busy machine has degraded the gate before, the standby's last word may still raise it once more.
+		// Where a busy machine has degraded the gate before, the standby's last word may still raise it
+		// once more.
 		eventually(t, "the gate is degraded", func() bool { return source.gateState() == entry.GateDegraded })
 		start(t, to)
 		eventually(t, "the standby holds the gate again", func() bool { return source.gateState() == entry.GateUp })

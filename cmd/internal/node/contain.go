@@ -33,7 +33,10 @@ func (n *Node) contained(scope panics.Scope, next http.Handler) http.Handler {
 			clear(w.Header())
 			w.Header().Set("Content-Type", contentTypeJSON)
 			w.WriteHeader(http.StatusInternalServerError)
-			_ = json.NewEncoder(w).Encode(api.Error{Error: "internal_server_error", Reason: "the request ended in a panic: see the node's log"})
+			_ = json.NewEncoder(w).Encode(api.Error{
+				Error:  "internal_server_error",
+				Reason: "the request ended in a panic: see the node's log",
+			})
 		}()
 		next.ServeHTTP(tracked, r)
 	})

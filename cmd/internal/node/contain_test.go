@@ -18,7 +18,8 @@ func TestAPanicInARequestIsA500AProblemAndAMetric(t *testing.T) {
 	t.Parallel()
 	n := serving(t, settings(t, 1))
 	w := httptest.NewRecorder()
-	n.contained(panics.Request, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("injected") })).ServeHTTP(w, httptest.NewRequest("GET", "/", nil))
+	n.contained(panics.Request, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic("injected") })).ServeHTTP(w,
+		httptest.NewRequest("GET", "/", nil))
 	if w.Code != http.StatusInternalServerError {
 		t.Errorf("status %d", w.Code)
 	}

@@ -9,8 +9,9 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A user who may read another queue only tries every way to read one that is kept busy, from several connections at once,
-// while what it may do otherwise changes all the time: each change has every decision made anew.
+// A user who may read another queue only tries every way to read one that is kept busy, from
+// several connections at once, while what it may do otherwise changes all the time: each change has
+// every decision made anew.
 func TestADeniedUserNeverReadsAMessage(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	n := start(t, settings(t, 1))

@@ -39,8 +39,11 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 // serveFedNodes makes this node's replicas answer the requests of nodes that have none.
 func (n *Node) serveFedNodes() {
 	later := func() *gate.Gate { return n.gate } // it does not exist yet
-	n.readers.gate, n.readers.log, n.holding = later, n.log, holding{n.groups, later}
-	n.lookups.groups, n.lookups.home = n.groups, n.fragments.Readable
+	n.readers.gate = later
+	n.readers.log = n.log
+	n.holding = holding{n.groups, later}
+	n.lookups.groups = n.groups
+	n.lookups.home = n.fragments.Readable
 	n.groups.Serve(kindRead, n.readers.serve)
 	n.groups.Serve(kindComplete, n.streams.serveComplete)
 	n.groups.Serve(kindAwait, n.holding.serveAwait)

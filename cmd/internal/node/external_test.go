@@ -27,7 +27,10 @@ func external(t *testing.T, n *Node, server *certstest.Authority, files certs.Fi
 		}
 		secure.Certificates = []tls.Certificate{pair}
 	}
-	c, err := amqp.DialConfig("amqps://"+address(n, protocolAMQPS)+"/", amqp.Config{SASL: []amqp.Authentication{&amqp.ExternalAuth{}}, TLSClientConfig: secure})
+	c, err := amqp.DialConfig("amqps://"+address(n, protocolAMQPS)+"/", amqp.Config{
+		SASL:            []amqp.Authentication{&amqp.ExternalAuth{}},
+		TLSClientConfig: secure,
+	})
 	if err == nil {
 		t.Cleanup(func() { _ = c.Close() })
 	}
@@ -39,7 +42,11 @@ func startExternal(t *testing.T, authority *certstest.Authority, from string) *N
 	t.Helper()
 	files, _ := authority.Issue("node")
 	c := settings(t, 1)
-	c.AMQPS, c.TLSCert, c.TLSKey, c.TLSCA, c.TLSLoginFrom = "127.0.0.1:0", files.Cert, files.Key, files.CA, from
+	c.AMQPS = "127.0.0.1:0"
+	c.TLSCert = files.Cert
+	c.TLSKey = files.Key
+	c.TLSCA = files.CA
+	c.TLSLoginFrom = from
 	n := start(t, c)
 	ready(t, n)
 	return n
@@ -54,7 +61,13 @@ func allow(t *testing.T, n *Node, name string) {
 	if err := n.accounts.PutUser(ctx, "test", name, api.NewUser{PasswordHash: &noPassword}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.accounts.SetPermission(ctx, "test", api.Permission{User: name, Vhost: "/", Configure: ".*", Write: ".*", Read: ".*"}); err != nil {
+	if err := n.accounts.SetPermission(ctx, "test", api.Permission{
+		User:      name,
+		Vhost:     "/",
+		Configure: ".*",
+		Write:     ".*",
+		Read:      ".*",
+	}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -87,7 +100,8 @@ func TestACertificateLogsItsUserIn(t *testing.T) {
 	}
 	n.audit.Keep(audit.Event{}) // and with it all before it
 	log, err := os.ReadFile(filepath.Join(n.cfg.Data, audit.Name))
-	if err != nil || !strings.Contains(string(log), `"user":"CN=alice"`) || !strings.Contains(string(log), "user 'CN=bob' of a certificate does not exist") {
+	if err != nil || !strings.Contains(string(log), `"user":"CN=alice"`) ||
+		!strings.Contains(string(log), "user 'CN=bob' of a certificate does not exist") {
 		t.Errorf("audit log: %s, %v", log, err)
 	}
 }

@@ -40,7 +40,8 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 		send(t, c, "work", "before")
 		other := fenceAt(t, n)
 		other.Cluster = "a-third"
-		if a, err := n.site.Switch().Fence(t.Context(), other); err != nil || a.Fenced || a.Cluster != n.ClusterID() || n.site.Link().SplitBrain {
+		if a, err := n.site.Switch().Fence(t.Context(), other); err != nil || a.Fenced ||
+			a.Cluster != n.ClusterID() || n.site.Link().SplitBrain {
 			t.Errorf("a fence for another cluster: %+v, %v", a, err)
 		}
 		for name, c := range map[string]struct {
@@ -64,7 +65,8 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 				t.Errorf("%s: %+v, %v", name, a, err)
 			}
 			now := n.site.Link()
-			if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) || !c.doubt && now.SplitBrainReason != before.SplitBrainReason {
+			if now.Fenced || c.doubt && !(now.SplitBrain && strings.Contains(now.SplitBrainReason, c.reason)) ||
+				!c.doubt && now.SplitBrainReason != before.SplitBrainReason {
 				t.Errorf("%s: fenced %v, two clusters suspected %v", name, n.site.Link().Fenced, n.site.Link().SplitBrain)
 			}
 		}
@@ -102,7 +104,8 @@ func TestADrainThatIsNotForThisClusterIsRefusedAndNothingWaits(t *testing.T) {
 	})
 }
 
-// Two switches that are asked for at the same time, on two nodes: each would fence the groups that the other has not come to.
+// Two switches that are asked for at the same time, on two nodes: each would fence the groups that
+// the other has not come to.
 func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)
@@ -122,7 +125,8 @@ func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testin
 				t.Errorf("group %d is fenced for the switch %s", g, fence.Switch)
 			}
 		}
-		if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil || len(a.Fences) != len(n.groups.All()) {
+		if a, err := h.Drain(t.Context(), wire.Drain{Cluster: n.ClusterID(), Switch: "first"}); err != nil ||
+			len(a.Fences) != len(n.groups.All()) {
 			t.Errorf("the first switch: %+v, %v", a, err)
 		}
 		for _, g := range n.groups.All() {

@@ -41,7 +41,10 @@ func (n *Node) form(ctx context.Context) {
 			return
 		}
 		if _, unregistered := n.groups.Unregistered(); n.formed.Load() && !unregistered {
-			n.meetOnce.Do(func() { since = time.Now(); close(n.met) })
+			n.meetOnce.Do(func() {
+				since = time.Now()
+				close(n.met)
+			})
 			if n.bootstrapping.Store(n.levels.unraised() && time.Since(since) < levelTimeout); !n.bootstrapping.Load() {
 				n.loadDefinitions(ctx)
 			}
@@ -110,8 +113,8 @@ type proposal struct {
 	at    time.Time
 }
 
-// missing answers the kind of the first thing that is missing, the group that has to have it, and what makes the command.
-// The commands do nothing when they come twice.
+// missing answers the kind of the first thing that is missing, the group that has to have it, and
+// what makes the command. The commands do nothing when they come twice.
 func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Command) {
 	switch {
 	case n.groups.ClusterID() == "":
@@ -122,7 +125,8 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 	return entry.KindUserPut, groups.System, n.firstUser
 }
 
-// firstUser is the administrator that a cluster starts with, who may do everything in the first vhost.
+// firstUser is the administrator that a cluster starts with, who may do everything in the first
+// vhost.
 func (n *Node) firstUser() entry.Command {
 	return &entry.UserPut{
 		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: api.TagAdministrator,
@@ -130,8 +134,8 @@ func (n *Node) firstUser() entry.Command {
 	}
 }
 
-// propose proposes the first thing that is missing, if this node leads the group that has to have it and knows what the
-// others hold.
+// propose proposes the first thing that is missing, if this node leads the group that has to have
+// it and knows what the others hold.
 func (n *Node) propose(last *proposal) {
 	if _, behind := n.groups.Unregistered(); behind {
 		return

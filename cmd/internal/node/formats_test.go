@@ -36,7 +36,10 @@ func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
 		make       func(t *testing.T, data string)
 	}{
 		{"folder", "(format 3); this is 0.2.0 and reads up to 2", func(t *testing.T, data string) { patchIdentity(t, data, "format", 3) }},
-		{"level", fmt.Sprintf("(feature level %d); this is 0.2.0 and reads up to %d", entry.Level+2, entry.Level), func(t *testing.T, data string) { patchIdentity(t, data, "level", entry.Level+2) }},
+		{"level", fmt.Sprintf("(feature level %d); this is 0.2.0 and reads up to %d", entry.Level+2, entry.Level),
+			func(t *testing.T, data string) {
+				patchIdentity(t, data, "level", entry.Level+2)
+			}},
 		{"log", "the log in data directory", patchLog},
 		{"store", "the store in data directory", state("state", 0)},
 		{"snapshot", "the store in data directory", state("staged", 0)},

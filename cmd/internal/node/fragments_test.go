@@ -29,7 +29,9 @@ func addJobs(t *testing.T, nodes ...*Node) session.Fragmented {
 	t.Helper()
 	adminCall(t, nodes[0], "PUT", "/api/vhosts/jobs", `{"fragments":2}`, 201)
 	for _, n := range nodes {
-		eventually(t, "the node knows the vhost", func() bool { return n.accounts.MayEnter("guest", "jobs") && n.management.HasVhost("jobs") })
+		eventually(t, "the node knows the vhost", func() bool {
+			return n.accounts.MayEnter("guest", "jobs") && n.management.HasVhost("jobs")
+		})
 	}
 	v, _ := nodes[0].accounts.Vhost("jobs")
 	return fragments.Of(v)
@@ -55,7 +57,10 @@ func sessionIn(v session.Fragmented, fragment int, prefix string) string {
 
 func dialJobs(t *testing.T, n *Node, id string) (*amqp.Connection, *amqp.Channel) {
 	t.Helper()
-	c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: "jobs", Properties: amqp.Table{"x-session-id": id}})
+	c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{
+		Vhost:      "jobs",
+		Properties: amqp.Table{"x-session-id": id},
+	})
 	succeed(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	h, err := c.Channel()
@@ -148,29 +153,48 @@ func TestAFragmentedVhostLooksLikeOneAtANodeWithoutReplicas(t *testing.T) {
 			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
 		}
 		all := proxy.management
-		if q, c, h, s := len(queuesOf(proxy, "jobs")), len(all.Consumers("jobs")), len(all.Channels("jobs")), len(all.Sessions("jobs")); q != 3 || c != 2 || h != 2 || s != 2 {
+		if q, c, h, s := len(queuesOf(proxy, "jobs")), len(all.Consumers("jobs")), len(all.Channels("jobs")),
+			len(all.Sessions("jobs")); q != 3 || c != 2 || h != 2 || s != 2 {
 			t.Errorf("%d queues, %d consumers, %d channels, %d sessions", q, c, h, s)
 		}
-		pick := api.QueuePick{Vhosts: []string{"jobs"}, By: "messages", Only: []string{api.OnlyUnconsumed}, Max: 10, Match: func(string) bool { return true }}
+		pick := api.QueuePick{
+			Vhosts: []string{"jobs"},
+			By:     "messages",
+			Only:   []string{api.OnlyUnconsumed},
+			Max:    10,
+			Match:  func(string) bool { return true },
+		}
 		if refs, kept, total := all.PickQueues(pick); kept != 1 || total != 3 || refs[0].Name != "q" {
 			t.Errorf("unconsumed: %v of %d", refs, total)
 		}
 		for _, c := range []struct {
 			path, name string
 			want       float64
-		}{{"/metrics", "rabbitmq_queues", 3}, {"/metrics", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_queue_messages_ready", 5}, {"/metrics/per-object", "rabbitmq_channel_consumers", 2}} {
+		}{
+			{"/metrics", "rabbitmq_queues", 3},
+			{"/metrics", "rabbitmq_queue_messages_ready", 5},
+			{"/metrics/per-object", "rabbitmq_queue_messages_ready", 5},
+			{"/metrics/per-object", "rabbitmq_channel_consumers", 2},
+		} {
 			if got := metricSum(t, c.path, c.name, full, proxy); got != c.want {
 				t.Errorf("%s in %s is %v, want %v", c.name, c.path, got, c.want)
 			}
 		}
-		got, err := all.GetMessages(t.Context(), "guest", "jobs", "q", api.GetMessages{Count: 4, AckMode: api.AckRequeue, Encoding: api.EncodingAuto})
+		got, err := all.GetMessages(t.Context(), "guest", "jobs", "q", api.GetMessages{
+			Count:    4,
+			AckMode:  api.AckRequeue,
+			Encoding: api.EncodingAuto,
+		})
 		if err != nil || len(got) != 4 || got[0].MessageCount != 4 {
 			t.Errorf("got %+v, %v", got, err)
 		}
 		if n, err := first.QueuePurge("q", false); err != nil || n != 5 {
 			t.Errorf("purged %d, %v", n, err)
 		}
-		talk(t, proxy, []exchange{{"GET", "/api/queues/jobs/q", "", 200, `"messages":0,`}, {"DELETE", "/api/sessions/jobs/" + ids[1], "", 204, ""}})
+		talk(t, proxy, []exchange{
+			{"GET", "/api/queues/jobs/q", "", 200, `"messages":0,`},
+			{"DELETE", "/api/sessions/jobs/" + ids[1], "", 204, ""},
+		})
 		wantClosed(t, closed, "session closed")
 		adminCall(t, proxy, "DELETE", "/api/vhosts/jobs", "", 204)
 		for _, group := range groups {
@@ -202,7 +226,13 @@ func TestConnectionsAreSpreadAndLimitedOverAllFragments(t *testing.T) {
 	}
 	adminCall(t, n, "DELETE", "/api/vhost-limits/jobs/max-connections", "", 204)
 	attach := func(fragment int, sole bool) error {
-		a := session.Attach{Vhost: "jobs", User: "guest", ClientID: "billing", Client: &session.Client{Sole: sole}, Group: v.Fragments.Groups()[fragment]}
+		a := session.Attach{
+			Vhost:    "jobs",
+			User:     "guest",
+			ClientID: "billing",
+			Client:   &session.Client{Sole: sole},
+			Group:    v.Fragments.Groups()[fragment],
+		}
 		_, err := n.broker.Attach(t.Context(), a, mute{})
 		return err
 	}
@@ -256,7 +286,10 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 		succeed(t, err)
 		responses, err := s.NewReceiver(ctx, "/management", &amqp10.ReceiverOptions{Name: "pair", RequestedSenderSettleMode: &settled})
 		succeed(t, err)
-		request := &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: "id", To: new("/queues/" + name), Subject: new("PUT")}}
+		request := &amqp10.Message{
+			Value:      body,
+			Properties: &amqp10.MessageProperties{MessageID: "id", To: new("/queues/" + name), Subject: new("PUT")},
+		}
 		if err := requests.Send(ctx, request, nil); err != nil {
 			return err // the refusal may arrive first
 		}
@@ -287,7 +320,9 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 			talk(t, n, []exchange{
 				{"PUT", "/api/queues/jobs/new", string(text), 400, reason},
 				{"POST", "/api/definitions", `{"queues":[{"vhost":"jobs","name":"new",` + string(text[1:]) + `]}`, 400, reason},
-				{"POST", "/api/definitions", `{"vhosts":[{"name":"more","fragments":2}],"queues":[{"vhost":"more","name":"new",` + string(text[1:]) + `]}`, 400, reason},
+				{"POST", "/api/definitions",
+					`{"vhosts":[{"name":"more","fragments":2}],"queues":[{"vhost":"more","name":"new",` +
+						string(text[1:]) + `]}`, 400, reason},
 			})
 		}
 		body["exclusive"] = q.exclusive
@@ -306,8 +341,10 @@ func TestEveryEntranceRefusesWhatFragmentsCannotHonor(t *testing.T) {
 	} {
 		wantError(t, try(channelOfJobs(t, n)), "540", "does not support "+feature)
 	}
-	wantError(t, errorOf(session10().NewReceiver(ctx, "", &amqp10.ReceiverOptions{DynamicAddress: true})), "does not support exclusive queues")
-	wantError(t, errorOf(session10().NewReceiver(ctx, "/queues/q", &amqp10.ReceiverOptions{SourceExpiryTimeout: 60})), "outlive their connection")
+	wantError(t, errorOf(session10().NewReceiver(ctx, "", &amqp10.ReceiverOptions{DynamicAddress: true})),
+		"does not support exclusive queues")
+	wantError(t, errorOf(session10().NewReceiver(ctx, "/queues/q", &amqp10.ReceiverOptions{SourceExpiryTimeout: 60})),
+		"outlive their connection")
 	browser := &amqp10.ReceiverOptions{SourceDistributionMode: amqp10.SourceDistributionModeCopy}
 	wantError(t, errorOf(session10().NewReceiver(ctx, "/queues/q", browser)), "does not support browsing")
 	expires := `"pattern":".*","definition":{"expires":1000}`
@@ -385,13 +422,15 @@ func TestOtherFragmentsWorkAndChangesWaitWhileTheFirstIsDown(t *testing.T) {
 		}
 		short, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
-		wantError(t, errorOf(n.fragments.Change(short, v, "", &entry.QueueDelete{Name: "q"})), "fragment 0 of vhost 'jobs' is unavailable", "nothing was changed")
+		wantError(t, errorOf(n.fragments.Change(short, v, "", &entry.QueueDelete{Name: "q"})),
+			"fragment 0 of vhost 'jobs' is unavailable", "nothing was changed")
 		if len(declared) > 0 {
 			t.Fatalf("the change has not waited: %v", <-declared)
 		}
 		other = start(t, other.cfg)
 		succeed(t, <-declared)
-		if a, b := topologyIn(other, v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1]); a != b || !strings.Contains(a, "queue new") {
+		if a, b := topologyIn(other, v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1]); a != b ||
+			!strings.Contains(a, "queue new") {
 			t.Errorf("the fragments have\n%s\nand\n%s", a, b)
 		}
 	})
@@ -409,7 +448,9 @@ func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) 
 		var clients sync.WaitGroup
 		begun := make(chan struct{}, len(nodes))
 		for i, n := range nodes {
-			c, r, staying := inVhost(t, n, "jobs"), rand.New(rand.NewPCG(1, uint64(i))), nodes[1+i%2]
+			c := inVhost(t, n, "jobs")
+			r := rand.New(rand.NewPCG(1, uint64(i)))
+			staying := nodes[1+i%2]
 			clients.Go(func() {
 				for k := range 30 {
 					if k == 10 {
@@ -435,7 +476,8 @@ func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) 
 		succeed(t, interrupted(t.Context(), nodes[0], v, slices.Insert(many, 0, entry.Addressed(&entry.QueueDeclare{Name: "last"}))...))
 		for _, n := range nodes {
 			eventually(t, "the fragments are equal", func() bool {
-				a, b := topologyIn(nodes[0], v.Fragments.Groups()[0]), topologyIn(n, v.Fragments.Groups()[1])
+				a := topologyIn(nodes[0], v.Fragments.Groups()[0])
+				b := topologyIn(n, v.Fragments.Groups()[1])
 				time.Sleep(20 * time.Millisecond) // the comparison is costly
 				return a == b && strings.Contains(a, "last true 1099")
 			})
@@ -462,7 +504,10 @@ func changeAtRandom(ctx context.Context, r *rand.Rand, h *amqp.Channel, n *Node,
 	case 7:
 		_, _ = h.QueuePurge(queue, false)
 	case 8:
-		_ = n.management.SetPolicy(ctx, "guest", false, "jobs", "p", api.NewPolicy{Pattern: &queue, Definition: map[string]json.RawMessage{"max-length": []byte("9")}})
+		_ = n.management.SetPolicy(ctx, "guest", false, "jobs", "p", api.NewPolicy{
+			Pattern:    &queue,
+			Definition: map[string]json.RawMessage{"max-length": []byte("9")},
+		})
 	default:
 		_ = interrupted(ctx, n, v, &entry.QueueDelete{Name: queue}, &entry.QueueDeclare{Name: queue, Durable: true})
 	}
@@ -474,7 +519,8 @@ func TestAPromotedStandbyHasAllFragments(t *testing.T) {
 		source, standby := start(t, from), start(t, to)
 		ready(t, source, standby)
 		v := addJobs(t, source)
-		adminCall(t, source, "PUT", "/api/policies/jobs/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+		adminCall(t, source, "PUT", "/api/policies/jobs/sync",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
 		adminCall(t, source, "PUT", "/api/queues/jobs/q", `{}`, 201)
 		for i := range 2 {
 			_, h := dialJobs(t, source, sessionIn(v, i, "s"))
@@ -484,7 +530,9 @@ func TestAPromotedStandbyHasAllFragments(t *testing.T) {
 		follows(t, source, standby)
 		stop(t, source)
 		succeed(t, errorOf(standby.site.Promote(t.Context())))
-		eventually(t, "the change is completed", func() bool { return strings.Contains(topologyIn(standby, v.Fragments.Groups()[1]), "queue late") })
+		eventually(t, "the change is completed", func() bool {
+			return strings.Contains(topologyIn(standby, v.Fragments.Groups()[1]), "queue late")
+		})
 		_, h := dialJobs(t, standby, sessionIn(v, 1, "s"))
 		if n, err := h.QueueDelete("q", false, false, false); n != 4 || err != nil || len(standby.management.Sessions("jobs")) != 2 {
 			t.Errorf("deleted %d messages: %v", n, err)
@@ -504,8 +552,16 @@ func TestTheNewestTopologyWinsOverTheFirstFragments(t *testing.T) {
 			var from entry.Topology
 			n.groups.View(second, func(m *core.Machine) { from = m.FragmentState(v.ID).Topology })
 			to := entry.Topology{Version: from.Version + 5, Step: uint64(step)}
-			cmd := &entry.TopologyCopy{VhostID: v.ID, From: from, To: to, Created: to.Version, Command: entry.Append(nil, &entry.QueueDeclare{Name: queue})}
-			succeed(t, n.groups.Commit(t.Context(), second, entry.Append(nil, cmd), func() bool { return strings.Contains(topologyIn(n, second), queue) }))
+			cmd := &entry.TopologyCopy{
+				VhostID: v.ID,
+				From:    from,
+				To:      to,
+				Created: to.Version,
+				Command: entry.Append(nil, &entry.QueueDeclare{Name: queue}),
+			}
+			succeed(t, n.groups.Commit(t.Context(), second, entry.Append(nil, cmd), func() bool {
+				return strings.Contains(topologyIn(n, second), queue)
+			}))
 			succeed(t, channelOfJobs(t, n).QueueBind(queue, "", "amq.fanout", false, nil))
 			if a, b := topologyIn(n, first), topologyIn(n, second); a != b {
 				t.Fatalf("the fragments have\n%s\nand\n%s", a, b)
@@ -552,7 +608,8 @@ func TestAShovelMovesEachMessageOnceThroughAFragmentedVhost(t *testing.T) {
 	v := addJobs(t, n)
 	talk(t, n, []exchange{
 		{"PUT", "/api/queues/jobs/in", `{}`, 201, ""},
-		{"PUT", "/api/parameters/shovel/jobs/s", `{"value":{"src-uri":"amqp:///jobs","src-queue":"in","dest-uri":"amqp:///jobs","dest-queue":"out"}}`, 201, ""},
+		{"PUT", "/api/parameters/shovel/jobs/s",
+			`{"value":{"src-uri":"amqp:///jobs","src-queue":"in","dest-uri":"amqp:///jobs","dest-queue":"out"}}`, 201, ""},
 	})
 	for i := range 2 {
 		_, h := dialJobs(t, n, sessionIn(v, i, "s"))

@@ -14,7 +14,8 @@ import (
 // The files of a data folder beside the log and the store. The first one's format is the folder's.
 func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 	var now strings.Builder
-	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n", datadir.Format, datadir.LogDir, datadir.StoreDir, datadir.ImagesDir)
+	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n",
+		datadir.Format, datadir.LogDir, datadir.StoreDir, datadir.ImagesDir)
 	fmt.Fprintf(&now, "%s: definitions as they were given to --load-definitions\n", pendingFile)
 	for _, x := range []struct {
 		file string

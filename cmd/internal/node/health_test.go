@@ -20,7 +20,8 @@ func TestGivenThreeNodesOfWhichOneIsDownNeitherOfTheOthersMayStop(t *testing.T) 
 	simulate(t, func(t *testing.T) {
 		nodes := trio(t)
 		for i, n := range nodes {
-			eventually(t, fmt.Sprintf("node %d may stop", i+1), func() bool { return mayStop(t, n) }) // once the others say that they are ready
+			// once the others say that they are ready
+			eventually(t, fmt.Sprintf("node %d may stop", i+1), func() bool { return mayStop(t, n) })
 		}
 		stop(t, nodes[2])
 		for i, n := range nodes[:2] {
@@ -51,7 +52,8 @@ func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T)
 	}
 	for _, g := range n.groups.All() { // its NodeUp is applied there, and so is what came before
 		n.groups.SetRegistered(g, false)
-		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable || !strings.Contains(text, fmt.Sprintf("catching up with Raft group %d", g)) {
+		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable ||
+			!strings.Contains(text, fmt.Sprintf("catching up with Raft group %d", g)) {
 			t.Errorf("without group %d: %d %s", g, status, text)
 		}
 		n.groups.SetRegistered(g, true)

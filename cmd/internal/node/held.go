@@ -30,7 +30,11 @@ func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) 
 	}
 	index, err := r.Raft().Committed(ctx)
 	for err == nil {
-		if _, err = r.FetchFrom(ctx, h.groups.Status(group).Leader, groups.Request{Kind: kindAwait, Index: index, Body: []byte(vhost)}); err == nil {
+		if _, err = r.FetchFrom(ctx, h.groups.Status(group).Leader, groups.Request{
+			Kind:  kindAwait,
+			Index: index,
+			Body:  []byte(vhost),
+		}); err == nil {
 			break
 		}
 		select {

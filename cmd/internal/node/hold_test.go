@@ -59,12 +59,16 @@ func startBeating(t *testing.T, link string, b wire.Beat) (end func()) {
 			}
 		}
 	})
-	end = sync.OnceFunc(func() { close(done); beating.Wait() })
+	end = sync.OnceFunc(func() {
+		close(done)
+		beating.Wait()
+	})
 	t.Cleanup(end)
 	return end
 }
 
-// fill makes the log longer than two of its segments. Nobody gets the messages, so that nothing but a hold keeps them.
+// fill makes the log longer than two of its segments. Nobody gets the messages, so that nothing but
+// a hold keeps them.
 func fill(t *testing.T, n *Node) {
 	t.Helper()
 	ch, err := dial(t, n).Channel()
@@ -98,8 +102,8 @@ func only(t *testing.T, n *Node) api.LinkHold {
 	return holds[0]
 }
 
-// A standby stays away and its source's log goes on: what is kept for it can be seen on both sides before it is lost, and
-// what has to be done after.
+// A standby stays away and its source's log goes on: what is kept for it can be seen on both sides
+// before it is lost, and what has to be done after.
 func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -129,7 +133,8 @@ func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 		})
 		asking()
 		eventually(t, "the hold is lost once nobody asks any more", func() bool { return only(t, source).State == "lost" })
-		if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") || !strings.Contains(h.Reason, "new initial snapshot") {
+		if h := only(t, source); h.Holding || !strings.Contains(h.Reason, "unreachable for more than 12s") ||
+			!strings.Contains(h.Reason, "new initial snapshot") {
 			t.Errorf("lost: %+v", h)
 		}
 

@@ -42,8 +42,8 @@ type joining struct {
 	log            *slog.Logger
 }
 
-// join asks the cluster behind the admin URLs to take this node as a learner, and answers what it told of itself. Meanwhile the admin
-// port says so.
+// join asks the cluster behind the admin URLs to take this node as a learner, and answers what it
+// told of itself. Meanwhile the admin port says so.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	n.showMeanwhile("the node is waiting to join its cluster (--join)", nil)
 	j, err := n.joining(n.password)
@@ -63,11 +63,19 @@ func (n *Node) joining(password string) (*joining, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--admin-ca: %w", err)
 	}
-	return &joining{cfg: n.cfg, password: password, unattended: n.unattended, timeout: joinLimit, pause: joinPause, web: web, log: n.log}, nil
+	return &joining{
+		cfg:        n.cfg,
+		password:   password,
+		unattended: n.unattended,
+		timeout:    joinLimit,
+		pause:      joinPause,
+		web:        web,
+		log:        n.log,
+	}, nil
 }
 
-// run asks until the cluster takes the node, and waits where it is not there yet or still forming. A refusal ends it at once, and so
-// does ctx. Errors list what each URL said last.
+// run asks until the cluster takes the node, and waits where it is not there yet or still forming.
+// A refusal ends it at once, and so does ctx. Errors list what each URL said last.
 func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 	bounded, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
@@ -147,7 +155,8 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 			return cluster, nil
 		}
 		if m.ID == j.cfg.NodeID {
-			return cluster, fmt.Errorf("that cluster has a node %d already, at %s: choose another --node-id, or remove that member first", m.ID, m.Address)
+			return cluster, fmt.Errorf("that cluster has a node %d already, at %s: choose another --node-id, or remove that member first",
+				m.ID, m.Address)
 		}
 	}
 	if j.unattended && slices.Contains(cluster.Removed, j.cfg.NodeID) {

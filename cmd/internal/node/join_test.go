@@ -38,7 +38,8 @@ func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 			}
 			defer answer.Body.Close()
 			var h api.Health
-			return json.NewDecoder(answer.Body).Decode(&h) == nil && answer.StatusCode == http.StatusServiceUnavailable && strings.Contains(h.Reason, "--join")
+			return json.NewDecoder(answer.Body).Decode(&h) == nil &&
+				answer.StatusCode == http.StatusServiceUnavailable && strings.Contains(h.Reason, "--join")
 		})
 		first := settings(t, 1)
 		first.Admin = addresses[1]
@@ -50,7 +51,8 @@ func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 	})
 }
 
-// tribunal is a cluster that answers a call of its API by what judge makes of the number of the call.
+// tribunal is a cluster that answers a call of its API by what judge makes of the number of the
+// call.
 func tribunal(t *testing.T, respond func(call int64) (status int, body string)) *joining {
 	t.Helper()
 	var calls atomic.Int64
@@ -61,14 +63,18 @@ func tribunal(t *testing.T, respond func(call int64) (status int, body string)) 
 	}))
 	t.Cleanup(s.Close)
 	c := config.Default()
-	c.NodeID, c.Peer, c.Join = 4, "10.0.0.4:7400", s.URL
+	c.NodeID = 4
+	c.Peer = "10.0.0.4:7400"
+	c.Join = s.URL
 	return &joining{cfg: c, web: http.DefaultClient, timeout: time.Hour, pause: time.Millisecond, log: slog.New(slog.DiscardHandler)}
 }
 
 func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 	const good = `{"id":"x","groups":4}`
 	j := tribunal(t, func(call int64) (int, string) {
-		return [...]int{503, 200, 200, 503, 200, 204}[call-1], [...]string{`{"reason":"users are not known yet"}`, `{"id":"","groups":4}`, good, "", good, ""}[call-1]
+		return [...]int{503, 200, 200, 503, 200, 204}[call-1], [...]string{
+			`{"reason":"users are not known yet"}`, `{"id":"","groups":4}`, good, "", good, "",
+		}[call-1]
 	})
 	if cluster, err := j.run(t.Context()); err != nil || cluster.ID != "x" {
 		t.Errorf("joined %q: %v", cluster.ID, err)
@@ -81,7 +87,8 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 		{403, `{"reason":"Not administrator user"}`, "Not administrator user: --default-user"},
 		{404, "no such page", "404 Not Found"},
 		{200, "<html>", "not from an Understudy admin API"},
-		{200, `{"id":"x","groups":4,"members":[{"id":4,"address":"10.0.0.9:7400"}]}`, "has a node 4 already, at 10.0.0.9:7400: choose another --node-id"},
+		{200, `{"id":"x","groups":4,"members":[{"id":4,"address":"10.0.0.9:7400"}]}`,
+			"has a node 4 already, at 10.0.0.9:7400: choose another --node-id"},
 		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
 		j := tribunal(t, func(int64) (int, string) { return c.status, c.body })

@@ -122,7 +122,8 @@ func (l *leveler) Run(ctx context.Context) {
 		level, by := l.raisable()
 		if !l.bootstrapping.Load() { // a new cluster's members have yet to report
 			if by != held && by != "" {
-				l.log.Info("the feature level is limited by a node or standby that has not reported a newer one", "all_read", level, "this_node_reads", l.reads, "held_by", by)
+				l.log.Info("the feature level is limited by a node or standby that has not reported a newer one",
+					"all_read", level, "this_node_reads", l.reads, "held_by", by)
 			}
 			held = by
 		}
@@ -137,7 +138,9 @@ func (l *leveler) Run(ctx context.Context) {
 // 0.1.0 does not count.
 func (l *leveler) unraised() bool {
 	id := l.dir.Identity()
-	return id.Made != "" && !id.Joined && slices.ContainsFunc(l.groups.All(), func(g uint64) bool { return l.groups.Known(g) && l.groups.Level(g) == 0 })
+	return id.Made != "" && !id.Joined && slices.ContainsFunc(l.groups.All(), func(g uint64) bool {
+		return l.groups.Known(g) && l.groups.Level(g) == 0
+	})
 }
 
 // due reports whether the cluster rises to level now: a new one at once, another at the time of its
@@ -157,7 +160,8 @@ func (l *leveler) due(level uint64) bool {
 	}
 	if g := l.groups.System().Raft(); g.Status().Leader == l.groups.Self() {
 		if next.Level > 0 {
-			l.log.Info("the feature level will be raised later: until then every node can be downgraded", "from", now, "to", level, "in", returnTime)
+			l.log.Info("the feature level will be raised later: until then every node can be downgraded",
+				"from", now, "to", level, "in", returnTime)
 		}
 		if err := g.Control(entry.Append(nil, next.Command(l.clusterID()))); err != nil {
 			l.log.Debug("proposal refused", "group", groups.System, "error", err)

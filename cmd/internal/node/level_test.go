@@ -94,7 +94,8 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 	})
 }
 
-// Until a day after the last node is newer, or an operator's word, all can go back, and the day begins again when one has.
+// Until a day after the last node is newer, or an operator's word, all can go back, and the day
+// begins again when one has.
 func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2)}
@@ -157,8 +158,9 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	})
 }
 
-// What only some members of a standby read is waited for, whoever reads: the others may lead tomorrow.
-// 0.1.0 raises its level within a second of its first start. One that was upgraded before is no new cluster.
+// What only some members of a standby read is waited for, whoever reads: the others may lead
+// tomorrow. 0.1.0 raises its level within a second of its first start. One that was upgraded before
+// is no new cluster.
 func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c := settings(t, 1)
@@ -184,7 +186,9 @@ func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
 		ready(t, source)
 		raised(t, newest, source) // at once: the cluster is new
 		other := settings(t, 2)
-		other.LinkSource, other.LinkTokenFile, other.Standby = to.LinkSource, to.LinkTokenFile, true
+		other.LinkSource = to.LinkSource
+		other.LinkTokenFile = to.LinkTokenFile
+		other.Standby = true
 		to.Cluster = fmt.Sprintf("1=%s,2=%s", to.Peer, other.Peer)
 		other.Cluster = to.Cluster
 		newer, older := startNewer(t, to), start(t, other)

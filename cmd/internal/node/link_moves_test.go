@@ -20,7 +20,8 @@ func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
 	t.Helper()
 	c := settings(t, id)
 	c.Join, c.Link = "http://"+address(member, protocolHTTP), site.Link
-	c.LinkServeTokenFile, c.LinkFenceTokenFile = site.LinkServeTokenFile, site.LinkFenceTokenFile
+	c.LinkServeTokenFile = site.LinkServeTokenFile
+	c.LinkFenceTokenFile = site.LinkFenceTokenFile
 	c.LinkSource, c.LinkTokenFile = site.LinkSource, site.LinkTokenFile
 	succeed(t, member.mover.SetBalance(t.Context(), false))
 	succeed(t, member.raft.Change(t.Context(), groups.System, replication.Add, id, c.Peer))
@@ -79,7 +80,8 @@ func TestNodesWithoutReplicasSeedFeedAndSwitchOverTheSites(t *testing.T) {
 		replicated(t, primary, standby)
 		standby = append(standby, joinAs(t, standby[0], 2, b))
 		group := nodetest.VhostOf(t, primary[0], "/").Group
-		nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
+		nodetest.Call(t, primary[0], "PUT", "/api/policies/%2F/sync",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync"}}`, 201)
 		eventually(t, "confirms wait", func() bool { return primary[1].groups.Link(group).Confirms == entry.GateUp })
 		send(t, dial(t, primary[0]), "work", "relayed")
 		beginMove(t, group, standby[0], standby[1])

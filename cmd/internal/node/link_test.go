@@ -34,7 +34,9 @@ func pair(t *testing.T) (source, standby config.Config) {
 	source.Link = loopback.Addresses(t, 1)[0]
 	source.LinkServeTokenFile, source.LinkFenceTokenFile = token, token
 	standby.Data = filepath.Join(t.TempDir(), "standby")
-	standby.LinkSource, standby.LinkTokenFile, standby.Standby = source.Link, token, true
+	standby.LinkSource = source.Link
+	standby.LinkTokenFile = token
+	standby.Standby = true
 	return source, standby
 }
 
@@ -55,8 +57,8 @@ func follows(t *testing.T, source, standby *Node) {
 	})
 }
 
-// A standby's node that let itself be called ready just before it took note of the cluster's id asked no source node, and the groups
-// that it led were attached to none, until it was restarted.
+// A standby's node that let itself be called ready just before it took note of the cluster's id
+// asked no source node, and the groups that it led were attached to none, until it was restarted.
 func TestAStandbyThatHasNotTakenNoteOfItsClustersIDIsNotReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		_, to := pair(t)
@@ -86,7 +88,9 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 		if readers := source.site.Link().Readers; len(readers) != 1 || readers[0].Standby != standby.ClusterID() {
 			t.Errorf("readers %+v", readers)
 		}
-		eventually(t, "the standby counts the session", func() bool { return standby.site.LiveSessions()[1]+standby.site.LiveSessions()[2] > 0 })
+		eventually(t, "the standby counts the session", func() bool {
+			return standby.site.LiveSessions()[1]+standby.site.LiveSessions()[2] > 0
+		})
 		eventually(t, "the standby knows since when it may lack something", func() bool {
 			return !slices.ContainsFunc(standby.site.Link().Groups, func(g api.LinkGroup) bool { return g.CompleteAge == nil })
 		})
@@ -95,7 +99,8 @@ func TestAStandbyTakesOverWhatItsSourceHad(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p.Generation != 1 || p.Source != source.ClusterID() || len(p.Groups) != len(standby.groups.All()) || p.Groups[0].MissingSince == nil {
+		if p.Generation != 1 || p.Source != source.ClusterID() ||
+			len(p.Groups) != len(standby.groups.All()) || p.Groups[0].MissingSince == nil {
 			t.Errorf("report %+v", p)
 		}
 		c = dial(t, standby)
@@ -123,7 +128,10 @@ func TestClientsOfAStandbyAreToldAtOpenAndMayComeBackAfterThePromotion(t *testin
 		if !errors.As(err, &closed) || closed.Code != amqp.ConnectionForced || !strings.Contains(closed.Reason, standbyReason) {
 			t.Fatalf("dialled a standby: %v", err)
 		}
-		eventually(t, "the standby knows the vhost", func() bool { _, ok := standby.vhostHome("/"); return ok })
+		eventually(t, "the standby knows the vhost", func() bool {
+			_, ok := standby.vhostHome("/")
+			return ok
+		})
 		for what, change := range map[string]func() error{
 			"a limit": func() error { return standby.management.SetVhostLimit(t.Context(), "guest", "/", "max-queues", 5) },
 			"a user": func() error {
@@ -170,7 +178,8 @@ func TestOnlyAStandbyIsPromoted(t *testing.T) {
 	})
 }
 
-// Standby stays set for good: it is of no effect on a cluster that has entries of its own, or was promoted.
+// Standby stays set for good: it is of no effect on a cluster that has entries of its own, or was
+// promoted.
 func TestAClusterWithADataOfItsOwnDoesNotBecomeAStandby(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -251,7 +260,8 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 		eventually(t, "the promoted cluster knows", func() bool { return !standby.site.Link().SplitBrain })
 		_, err := dialAs(source, "guest", "guest")
 		var refused *amqp.Error
-		if !errors.As(err, &refused) || refused.Code != amqp.ConnectionForced || !strings.Contains(refused.Reason, address(standby, protocolAMQP)) {
+		if !errors.As(err, &refused) || refused.Code != amqp.ConnectionForced ||
+			!strings.Contains(refused.Reason, address(standby, protocolAMQP)) {
 			t.Errorf("dialled a fenced source: %v", err)
 		}
 		if s := standby.site.Link().Sources; len(s) != 1 || !s[0].Fenced || s[0].Error != "" {
@@ -261,14 +271,17 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 		stop(t, standby)
 		standby = start(t, to) // it remembers, though nobody can tell it again
 		ready(t, standby)
-		eventually(t, "the promoted cluster has tried to tell its source", func() bool { return standby.site.Link().Sources[0].Error != "" })
+		eventually(t, "the promoted cluster has tried to tell its source", func() bool {
+			return standby.site.Link().Sources[0].Error != ""
+		})
 		if l := standby.site.Link(); l.SplitBrain {
 			t.Errorf("a source that had confirmed its fence is suspected to serve: %s", l.SplitBrainReason)
 		}
 	})
 }
 
-// A former source that was made a standby, or anything else, is no more: nobody will ever confirm its fence.
+// A former source that was made a standby, or anything else, is no more: nobody will ever confirm
+// its fence.
 func TestAFormerSourceThatIsAnotherClusterNowIsNotSuspectedToServe(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -301,8 +314,9 @@ func TestAStandbyKnowsWhereItsClientsWillFindIt(t *testing.T) {
 	})
 }
 
-// Groups are fenced one after the other, the system group first; one without a leader comes late. Until the last is, the node does not
-// say that it is fenced, and it lets nobody into those that are not.
+// Groups are fenced one after the other, the system group first; one without a leader comes late.
+// Until the last is, the node does not say that it is fenced, and it lets nobody into those that
+// are not.
 func TestAClusterThatIsBeingFencedLetsNobodyInAndSaysSoOnlyOnceEveryGroupIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)
@@ -366,7 +380,8 @@ func TestAPlannedSwitchLosesNothingAndFencesTheSource(t *testing.T) {
 	})
 }
 
-// The source of a switch that cannot be completed goes on, once the standby has recorded that it will not promote itself.
+// The source of a switch that cannot be completed goes on, once the standby has recorded that it
+// will not promote itself.
 func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -396,7 +411,9 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 		if s := standby.site.Link().Switch; s == nil || s.Step != "cancelled" {
 			t.Errorf("the standby says of the switch: %+v", s)
 		}
-		eventually(t, "the source delivers again", func() bool { return source.groups.Link(1).Fence.Drain == 0 && source.site.Link().Switch == nil })
+		eventually(t, "the source delivers again", func() bool {
+			return source.groups.Link(1).Fence.Drain == 0 && source.site.Link().Switch == nil
+		})
 		send(t, c, "work", "more")
 	})
 }
@@ -453,8 +470,13 @@ func TestALinkCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 		server, _ := ours.Issue("source")
 		mine, _ := ours.Issue("standby")
 		foreign, _ := theirs.Issue("standby")
-		from.LinkTLSCert, from.LinkTLSKey, from.LinkTLSCA = server.Cert, server.Key, server.CA
-		to.LinkTLSCert, to.LinkTLSKey, to.LinkTLSCA = foreign.Cert, foreign.Key, server.CA // it has the token, and the right source
+		from.LinkTLSCert = server.Cert
+		from.LinkTLSKey = server.Key
+		from.LinkTLSCA = server.CA
+		// it has the token, and the right source
+		to.LinkTLSCert = foreign.Cert
+		to.LinkTLSKey = foreign.Key
+		to.LinkTLSCA = server.CA
 		source, standby := start(t, from), start(t, to)
 		ready(t, source)
 		eventually(t, "the standby reports why it is refused", func() bool {

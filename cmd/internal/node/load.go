@@ -233,7 +233,8 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 			n.log.Info("definitions are loaded", "path", n.cfg.LoadDefinitions)
 			n.loader.pending.Store(nil)
 			return
-		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised(): // a new cluster may only be waiting for its feature level
+			// a new cluster may only be waiting for its feature level
+		case errors.As(err, new(api.Unavailable)), load.first && n.levels.unraised():
 			n.log.Warn("definitions are not loaded yet", "error", err)
 		case load.first:
 			n.o.Fatal(fmt.Errorf("load definitions: %w", err))

@@ -102,7 +102,8 @@ func TestEachFileOfAFolderOfDefinitionsIsLoaded(t *testing.T) {
 
 func TestAFirstStartLeavesOutWhatIsRefusedIfItIsToldTo(t *testing.T) {
 	c := settings(t, 1)
-	c.SkipRefused, c.LoadDefinitions = true, definitionsFile(t, `{"parameters":[{"component":"teleport","name":"s","vhost":"/","value":{}}],"queues":[{"name":"q","vhost":"/"}]}`)
+	c.SkipRefused, c.LoadDefinitions = true,
+		definitionsFile(t, `{"parameters":[{"component":"teleport","name":"s","vhost":"/","value":{}}],"queues":[{"name":"q","vhost":"/"}]}`)
 	n := start(t, c)
 	ready(t, n)
 	talk(t, n, []exchange{{"GET", "/api/queues/%2F/q", "", 200, ""}})

@@ -31,9 +31,9 @@ func identityHost(n *Node) identity.Host {
 	}
 }
 
-// reauthorizeWait bounds the time for which a change waits until all sessions are checked. New rules
-// take half a minute for 5,000 distinct tokens of the largest size. Further changes, such as the
-// deletion of a user, must not wait for that.
+// reauthorizeWait bounds the time for which a change waits until all sessions are checked. New
+// rules take half a minute for 5,000 distinct tokens of the largest size. Further changes, such as
+// the deletion of a user, must not wait for that.
 const reauthorizeWait = 2 * time.Second
 
 // awaitBriefly runs a check of all sessions, and returns when it ends or after reauthorizeWait.
@@ -60,7 +60,12 @@ func (n *Node) openAccounts() {
 		Events:   n.reports.Hub,
 	})
 	users := auth.New(auth.Options{Users: n.accounts.Registry()})
-	n.identities = identity.New(identity.Options{Host: identityHost(n), Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: n.ldap})
+	n.identities = identity.New(identity.Options{
+		Host:      identityHost(n),
+		Users:     users,
+		Keys:      keyStore{n.accounts, n.groups},
+		Directory: n.ldap,
+	})
 	n.signIn = signin.New(n.identities.OAuth())
 	n.accounts.UseLoginRules(n.identities)
 	n.logins = login.New(login.Options{

@@ -23,7 +23,10 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 	_, err := dialAs(n, "new", "secret") // it may have been made
 	wantReply(t, "open", err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 	talk(t, n, []exchange{{"GET", "/api/whoami", "", 200, "guest"}}) // to see what is wrong
-	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 503, "cannot reach a leader of the cluster; the login does not match the users that this node knew last"}})
+	talkAs(t, n, "new:secret", []exchange{
+		{"GET", "/api/whoami", "", 503,
+			"cannot reach a leader of the cluster; the login does not match the users that this node knew last"},
+	})
 	n.observer().Registered(groups.System, 1)
 	dial(t, n)
 	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 401, "not_authorized"}})
@@ -34,9 +37,12 @@ func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		addresses := loopback.Addresses(t, 3)
 		c := settings(t, 1)
-		c.Peer, c.Cluster = addresses[0], "1="+addresses[0]+",2="+addresses[1]+",3="+addresses[2]
+		c.Peer = addresses[0]
+		c.Cluster = "1=" + addresses[0] + ",2=" + addresses[1] + ",3=" + addresses[2]
 		n := start(t, c)
-		talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"}})
+		talk(t, n, []exchange{
+			{"GET", "/api/whoami", "", 503, "users are not known yet: no quorum: this node cannot reach a leader of the cluster"},
+		})
 		talk(t, n, []exchange{{"GET", "/health/ready", "", 503, "no quorum: 1 of 3 nodes reachable, 2 needed"}})
 		n.observer().Registered(groups.System, 1)
 		talk(t, n, []exchange{{"GET", "/api/whoami", "", 503, "users are not known yet: cluster is forming"}})

@@ -105,7 +105,11 @@ func (l *looker) queue(vhost, name string) (endpoint.Queue, bool) {
 	}
 	home, _ := l.home(vhost)
 	if home.Fragments != "" {
-		if sum, ok := l.fragments.Queue(context.Background(), session.Fragmented{Name: vhost, ID: home.ID, Fragments: home.Fragments}, name); ok {
+		if sum, ok := l.fragments.Queue(context.Background(), session.Fragmented{
+			Name:      vhost,
+			ID:        home.ID,
+			Fragments: home.Fragments,
+		}, name); ok {
 			x.Value = sum
 		}
 	}

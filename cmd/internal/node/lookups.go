@@ -16,9 +16,11 @@ import (
 type names [4]string
 
 var (
-	sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy { return m.SessionPolicy(x[0], x[1], x[2]) })
-	traitsQuery        = groups.NewQuery("vhost-traits", (*core.Machine).Traits)
-	tracePolicyQuery   = groups.NewQuery("trace-policy", readTracePolicy)
+	sessionPolicyQuery = groups.NewQuery("session-policy", func(m *core.Machine, x names) core.SessionPolicy {
+		return m.SessionPolicy(x[0], x[1], x[2])
+	})
+	traitsQuery      = groups.NewQuery("vhost-traits", (*core.Machine).Traits)
+	tracePolicyQuery = groups.NewQuery("trace-policy", readTracePolicy)
 )
 
 // lookups answers the broker's questions, and caches those that it asks for each message.
@@ -108,12 +110,13 @@ func (l *lookups) exchangeType(vhost, exchange string) (kind string, known bool)
 	if r == nil {
 		return "", false
 	}
-	x := l.exchangeTypes.ask(l.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange}, func(x groups.Found[string]) time.Duration {
-		if x.OK {
-			return withSummary
-		}
-		return notCached
-	})
+	x := l.exchangeTypes.ask(l.groups, r, groups.ExchangeType, groups.Object{Vhost: vhost, Name: exchange},
+		func(x groups.Found[string]) time.Duration {
+			if x.OK {
+				return withSummary
+			}
+			return notCached
+		})
 	return x.Value, x.OK
 }
 

@@ -60,7 +60,8 @@ func TestAMigrationFinishesOnlyWhenEveryVhostIsEmpty(t *testing.T) {
 
 	var leftovers migrate.Leftovers
 	moved, err := finishMigration(t, from, to, "billing")
-	if moved != 2 || !errors.As(err, &leftovers) || len(leftovers) != 2 || !strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
+	if moved != 2 || !errors.As(err, &leftovers) || len(leftovers) != 2 ||
+		!strings.Contains(err.Error(), "'orders' in vhost 'shop' has 1 message") {
 		t.Fatalf("one vhost: %d moved, %v", moved, err)
 	}
 	moved, err = finishMigration(t, from, to, "")

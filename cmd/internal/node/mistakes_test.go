@@ -74,13 +74,21 @@ func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
 		ready(t, n)
 		send(t, dial(t, n), "work", "newer")
 		stop(t, n)
-		for _, x := range []struct{ data, cause string }{{older, "older copy"}, {older, "older copy"}, {t.TempDir(), "directory is empty"}} {
+		for _, x := range []struct{ data, cause string }{
+			{older, "older copy"},
+			{older, "older copy"},
+			{t.TempDir(), "directory is empty"},
+		} {
 			c.Data = x.data
 			n = start(t, c)
-			eventually(t, "the node says: "+x.cause, func() bool { err := n.Ready(); return err != nil && strings.Contains(err.Error(), x.cause) })
+			eventually(t, "the node says: "+x.cause, func() bool {
+				err := n.Ready()
+				return err != nil && strings.Contains(err.Error(), x.cause)
+			})
 			eventually(t, "the others say: "+x.cause, func() bool {
 				return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
-					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) && strings.Contains(p.Remedy, "members remove 3")
+					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) &&
+						strings.Contains(p.Remedy, "members remove 3")
 				})
 			})
 			stop(t, n)
@@ -119,7 +127,9 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 		if err := n.groups.Propose(groups.System, entry.Append(nil, &entry.LevelRaise{Level: entry.Level})); err == nil {
 			t.Error("a control command is proposed behind the fence")
 		}
-		due, last, since := time.Now().Add(1500*time.Millisecond), uint64(0), time.Now()
+		due := time.Now().Add(1500 * time.Millisecond)
+		last := uint64(0)
+		since := time.Now()
 		eventually(t, "the log stands still after the queue was due", func() bool {
 			var sum uint64
 			for _, s := range n.groups.Statuses() {

@@ -60,7 +60,10 @@ func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		_, to := pair(t)
 		data := append([]byte{entry.Version + 1}, "what nobody knows yet"...)
-		newer := canned{applied: 2, entries: []replication.LinkEntry{{Index: 2, Term: 1, Data: data, Hash: entry.Origin().Next(1, data).Hash}}}
+		newer := canned{
+			applied: 2,
+			entries: []replication.LinkEntry{{Index: 2, Term: 1, Data: data, Hash: entry.Origin().Next(1, data).Hash}},
+		}
 		logs := map[uint64]source.Log{}
 		for g := range uint64(to.Groups) + 1 {
 			logs[g] = newer
@@ -69,7 +72,8 @@ func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
 		standby := start(t, to)
 		eventually(t, "all groups wait and say why", func() bool {
 			for _, g := range standby.site.Link().Groups {
-				if g.State != "waiting" || g.Error == nil || !strings.Contains(*g.Error, "upgrade all nodes of this standby") || g.Position.Index != 1 {
+				if g.State != "waiting" || g.Error == nil ||
+					!strings.Contains(*g.Error, "upgrade all nodes of this standby") || g.Position.Index != 1 {
 					return false
 				}
 			}

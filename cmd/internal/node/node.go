@@ -198,7 +198,8 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 		shares: descriptors.Of(listener.FilesMax()),
 	}
 	links, closeLinks := context.WithCancel(context.Background())
-	n.linkHost, n.closeLinks = o.host().Until(links), closeLinks
+	n.linkHost = o.host().Until(links)
+	n.closeLinks = closeLinks
 	n.log = panics.Recording(reached.Recording(n.newReports(o.Logger)))
 	n.o.Logger, n.metrics = n.log, telemetry.NewMetrics(n.log)
 	n.Control = &Control{n: n, suspending: make(chan struct{})}
@@ -277,16 +278,21 @@ func (n *Node) claim(ctx context.Context, seed *standby.Seed) error {
 	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
 	switch known := n.dir.Identity(); {
 	case n.invited != nil:
-		want.Groups, want.ClusterID, want.Joined = n.invited.Groups, n.invited.ID, true
+		want.Groups = n.invited.Groups
+		want.ClusterID = n.invited.ID
+		want.Joined = true
 	case n.dir.Fresh() && n.cfg.Join != "":
 		cluster, err := n.join(ctx)
 		if err != nil {
 			return err
 		}
-		want.Groups, want.ClusterID, want.Joined = cluster.Groups, cluster.ID, true
+		want.Groups = cluster.Groups
+		want.ClusterID = cluster.ID
+		want.Joined = true
 	case seed != nil: // a standby has its primary's number of groups
 		n.seeded = len(seed.Seed.Files)
-		want.Groups, want.ClusterID = len(seed.Seed.Files)-1, seed.Standby
+		want.Groups = len(seed.Seed.Files) - 1
+		want.ClusterID = seed.Standby
 		if !n.dir.Fresh() { // a rejoin claims the directory before the snapshot arrives
 			if err := n.dir.SetGroups(want.Groups); err != nil {
 				return err
@@ -340,31 +346,46 @@ func (n *Node) openStore() error {
 	submit := make(map[uint64]session.Submitter)
 	contents := make(map[uint64]session.Contents)
 	for _, r := range n.groups.Replicas()[1:] {
-		submit[r.ID], contents[r.ID] = r, r
+		submit[r.ID] = r
+		contents[r.ID] = r
 	}
 	n.groups.OnAdded(func(r *groups.Replica) { n.broker.AddGroup(r.ID, r, r) })
 	n.serveFedNodes()
 	n.openAccounts()
 	trace, published := n.trace()
 	n.broker = session.New(session.Options{
-		Trace: trace, Published: published,
-		Level: func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },
+		Trace:     trace,
+		Published: published,
+		Level:     func(group uint64) (uint64, string) { return n.groups.Level(group), n.levels.levelHeld() },
 		Read: func(group, stream, offset uint64, since int64) session.Reader {
 			return n.readers.read(n.groups.Replica(group), stream, offset, since)
 		},
 		Withheld: func(group, id uint64, on func(channel uint16) bool) []session.Delivery {
 			return n.gate.Withheld(group, id, on)
 		},
-		Node: n.cfg.NodeID, Submit: submit, Contents: contents, VhostHome: n.vhostHome, Access: n.accounts.Registry(), DeniedTo: n.denied,
-		OwnedElsewhere: usageElsewhere(n.groups), FindPolicy: n.lookups.sessionPolicy,
-		ExpiryMax: uint32(n.cfg.SessionExpiryMax), SessionsMax: uint32(n.cfg.SessionsPerUserMax),
-		IsTopic: n.lookups.isTopic, ExchangeType: n.lookups.exchangeType, HeldFrom: n.lookups.heldFrom, Logger: n.log, Reports: n.reports, Fragments: n.fragments,
-		AwaitVhost: n.awaitMove,
-		Pull:       n.pulls.Before,
-		Enter:      func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
-		Admit:      func(ctx context.Context) error { return n.site.Admit(ctx) },
+		Node:           n.cfg.NodeID,
+		Submit:         submit,
+		Contents:       contents,
+		VhostHome:      n.vhostHome,
+		Access:         n.accounts.Registry(),
+		DeniedTo:       n.denied,
+		OwnedElsewhere: usageElsewhere(n.groups),
+		FindPolicy:     n.lookups.sessionPolicy,
+		ExpiryMax:      uint32(n.cfg.SessionExpiryMax),
+		SessionsMax:    uint32(n.cfg.SessionsPerUserMax),
+		IsTopic:        n.lookups.isTopic,
+		ExchangeType:   n.lookups.exchangeType,
+		HeldFrom:       n.lookups.heldFrom,
+		Logger:         n.log,
+		Reports:        n.reports,
+		Fragments:      n.fragments,
+		AwaitVhost:     n.awaitMove,
+		Pull:           n.pulls.Before,
+		Enter:          func(ctx context.Context, group uint64) error { return n.site.Enter(ctx, group) },
+		Admit:          func(ctx context.Context) error { return n.site.Admit(ctx) },
 	})
-	n.alarms.flow, n.announcer.broker = n.broker.Flow(), n.broker
+	n.alarms.flow = n.broker.Flow()
+	n.announcer.broker = n.broker
 	n.reports.readBindings()
 	n.openSite()
 	return nil

@@ -118,7 +118,8 @@ func TestAClosedConnectionIsToldWhy(t *testing.T) {
 	client := dial(t, n)
 	closed := client.NotifyClose(make(chan *amqp.Error, 1))
 	eventually(t, "the connection is listed", func() bool { return len(n.management.Connections(t.Context())) == 1 })
-	if there, err := n.management.CloseConnection(t.Context(), n.management.Connections(t.Context())[0].Name, "for a test"); !there || err != nil {
+	if there, err := n.management.CloseConnection(t.Context(), n.management.Connections(t.Context())[0].Name,
+		"for a test"); !there || err != nil {
 		t.Fatalf("the connection was not closed: %v, %v", there, err)
 	}
 	wantClosed(t, closed, "for a test")
@@ -177,7 +178,8 @@ func TestANodeJoinsARunningClusterAndIsPromoted(t *testing.T) {
 		second := start(t, c)
 		ready(t, second)
 		if second.ClusterID() != first.ClusterID() || len(second.groups.All()) != len(first.groups.All()) {
-			t.Errorf("it is in cluster %s with %d groups, want %s with %d", second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
+			t.Errorf("it is in cluster %s with %d groups, want %s with %d",
+				second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
 		}
 		eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(context.Background(), "", 2) == nil })
 		eventually(t, "node 2 knows that it is a voter", func() bool {
@@ -282,8 +284,12 @@ func TestClientsAndNodesSpeakTLS(t *testing.T) {
 		var nodes []*Node
 		for _, c := range both {
 			c.Cluster = fmt.Sprintf("1=%s,2=%s", both[0].Peer, both[1].Peer)
-			c.AMQPS, c.TLSCert, c.TLSKey = "127.0.0.1:0", files.Cert, files.Key
-			c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA = files.Cert, files.Key, files.CA
+			c.AMQPS = "127.0.0.1:0"
+			c.TLSCert = files.Cert
+			c.TLSKey = files.Key
+			c.PeerTLSCert = files.Cert
+			c.PeerTLSKey = files.Key
+			c.PeerTLSCA = files.CA
 			nodes = append(nodes, start(t, c))
 		}
 		ready(t, nodes...)
@@ -306,7 +312,9 @@ func TestClientsAndNodesSpeakTLS(t *testing.T) {
 
 func TestUnusableCertificatesStopTheStart(t *testing.T) {
 	c := settings(t, 1)
-	c.AMQPS, c.TLSCert, c.TLSKey = "127.0.0.1:0", "/no/such/cert", "/no/such/key"
+	c.AMQPS = "127.0.0.1:0"
+	c.TLSCert = "/no/such/cert"
+	c.TLSKey = "/no/such/key"
 	_, err := Start(context.Background(), options(t, c))
 	wantError(t, err, "/no/such/cert")
 	wantUnlocked(t, c.Data)
@@ -314,7 +322,11 @@ func TestUnusableCertificatesStopTheStart(t *testing.T) {
 
 // queuesOf lists a vhost's queues.
 func queuesOf(n *Node, vhost string) (rows []api.Queue) {
-	refs, _, _ := n.management.PickQueues(api.QueuePick{Vhosts: []string{vhost}, Match: func(string) bool { return true }, Max: math.MaxInt})
+	refs, _, _ := n.management.PickQueues(api.QueuePick{
+		Vhosts: []string{vhost},
+		Match:  func(string) bool { return true },
+		Max:    math.MaxInt,
+	})
 	for _, row := range n.management.QueuesAt(refs, api.Ranges{}) {
 		rows = append(rows, row)
 	}

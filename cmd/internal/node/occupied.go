@@ -47,8 +47,8 @@ type sighting struct {
 
 func (s sighting) free() bool { return s.node == 0 && !s.failed }
 
-// occupant looks for an anonymous session on another node that holds an exclusive queue. A holder on
-// this node does not count: its end precedes this node's later declarations in the log.
+// occupant looks for an anonymous session on another node that holds an exclusive queue. A holder
+// on this node does not count: its end precedes this node's later declarations in the log.
 func (o *occupancy) occupant(vhost, queue string) sighting {
 	home, ok := o.vhostHome(vhost)
 	if queue == "" || !ok || home.Fragments != "" {
@@ -159,7 +159,8 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []management.Se
 // holder, after holderWait within one term, or when ctx ends. If the holder changes, the new
 // holder's node is asked.
 func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
-	look, timeout := time.NewTicker(occupantLook), time.NewTimer(holderWait)
+	look := time.NewTicker(occupantLook)
+	timeout := time.NewTimer(holderWait)
 	defer look.Stop()
 	defer timeout.Stop()
 	var (
@@ -169,7 +170,8 @@ func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 	)
 	ask := func() {
 		if !seen.failed && (answered == nil || seen.session != asked) {
-			call, asked = r.call(seen.node, seen.session), seen.session
+			call = r.call(seen.node, seen.session)
+			asked = seen.session
 			answered = call.answered
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 )
 
-// peers are nodes that answer a roll, by what is attached to them; one that is not there says nothing until its time is up.
+// peers are nodes that answer a roll, by what is attached to them; one that is not there says
+// nothing until its time is up.
 type peers struct {
 	attached map[uint64][]uint64
 	slow     time.Duration
@@ -65,7 +66,9 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		return sighting{node: node, session: management.SessionRef{Group: 1, Session: session}, term: term}
 	}
 	always := func(s sighting) timeline { return func(time.Duration) sighting { return s } }
-	stays, free, unanswered := always(held(2, 7, 1)), always(sighting{}), always(sighting{term: 1, failed: true})
+	stays := always(held(2, 7, 1))
+	free := always(sighting{})
+	unanswered := always(sighting{term: 1, failed: true})
 	elections := func(d time.Duration) sighting { return held(2, 7, 1+uint64(d/(4*time.Second))) }
 	freeAfter := func(d time.Duration) timeline { return switches(stays, d, free) }
 	for _, c := range []struct {
@@ -79,14 +82,19 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 		{"it says nothing", nil, stays, 10 * time.Second, 10 * time.Second},
 		{"it says that it has another one", map[uint64][]uint64{2: {6, 8}}, stays, 10 * time.Second, 10 * time.Second},
 		{"another node has one of that number", map[uint64][]uint64{2: {}, 3: {7}}, stays, 10 * time.Second, 10 * time.Second},
-		{"it has gone, and the queue comes free", map[uint64][]uint64{2: {}}, freeAfter(time.Second), time.Second, time.Second + 2*occupantLook},
+		{"it has gone, and the queue comes free", map[uint64][]uint64{2: {}},
+			freeAfter(time.Second), time.Second, time.Second + 2*occupantLook},
 		{"it says nothing, and the queue comes free", nil, freeAfter(4 * time.Second), 4 * time.Second, 4*time.Second + 2*occupantLook},
-		{"another client has the queue next", map[uint64][]uint64{2: {}, 3: {9}}, switches(stays, 1, always(held(3, 9, 1))), occupantLook, 2 * occupantLook},
+		{"another client has the queue next", map[uint64][]uint64{2: {}, 3: {9}},
+			switches(stays, 1, always(held(3, 9, 1))), occupantLook, 2 * occupantLook},
 		{"elections delay the release", nil, switches(elections, 25*time.Second, free), 25 * time.Second, 25*time.Second + occupantLook},
-		{"elections end, and the queue stays locked", nil, switches(elections, 11*time.Second, always(held(2, 7, 3))), 18 * time.Second, 18 * time.Second},
+		{"elections end, and the queue stays locked", nil, switches(elections, 11*time.Second, always(held(2, 7, 3))),
+			18 * time.Second, 18 * time.Second},
 		{"elections never end", nil, elections, holderWaitMax, holderWaitMax},
-		{"lookups fail during the wait", nil, switches(stays, time.Second, switches(unanswered, 3*time.Second, free)), 3 * time.Second, 3*time.Second + occupantLook},
-		{"the first lookups fail", map[uint64][]uint64{2: {7}}, switches(unanswered, time.Second, stays), time.Second, time.Second + occupantLook},
+		{"lookups fail during the wait", nil, switches(stays, time.Second, switches(unanswered, 3*time.Second, free)),
+			3 * time.Second, 3*time.Second + occupantLook},
+		{"the first lookups fail", map[uint64][]uint64{2: {7}}, switches(unanswered, time.Second, stays),
+			time.Second, time.Second + occupantLook},
 		{"every lookup fails", nil, unanswered, holderWait, holderWait},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -138,11 +146,17 @@ func TestAnAnswerThatFailsSaysNothingOfAnybody(t *testing.T) {
 		r := newRoll(func(context.Context, uint64, []management.SessionRef) ([]bool, error) {
 			return []bool{true, true}, errors.New("it is for others")
 		})
-		if c := r.call(2, management.SessionRef{Group: 1, Session: 7}); func() bool { <-c.answered; return c.attached[management.SessionRef{Group: 1, Session: 7}] }() {
+		if c := r.call(2, management.SessionRef{Group: 1, Session: 7}); func() bool {
+			<-c.answered
+			return c.attached[management.SessionRef{Group: 1, Session: 7}]
+		}() {
 			t.Error("an answer with an error counts")
 		}
 		r.ask = func(context.Context, uint64, []management.SessionRef) ([]bool, error) { return []bool{true, true}, nil }
-		if c := r.call(2, management.SessionRef{Group: 1, Session: 7}); func() bool { <-c.answered; return c.attached[management.SessionRef{Group: 1, Session: 7}] }() {
+		if c := r.call(2, management.SessionRef{Group: 1, Session: 7}); func() bool {
+			<-c.answered
+			return c.attached[management.SessionRef{Group: 1, Session: 7}]
+		}() {
 			t.Error("an answer about more than was asked counts")
 		}
 	})

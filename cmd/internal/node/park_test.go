@@ -102,7 +102,8 @@ func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
 	})
 }
 
-// A client that has waited for as long as a handshake may take is told what it would have been told at once.
+// A client that has waited for as long as a handshake may take is told what it would have been told
+// at once.
 func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
@@ -136,8 +137,8 @@ func takenOver(t *testing.T) *Node {
 	return n
 }
 
-// Between its promotion and its registration a node hears of no changes, and there are none: who comes then waits until it is
-// registered in every group.
+// Between its promotion and its registration a node hears of no changes, and there are none: who
+// comes then waits until it is registered in every group.
 func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := takenOver(t)
@@ -162,7 +163,8 @@ func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	})
 }
 
-// One of whose groups has lost its leader: who is to be told so, or wants another group's vhost, must not wait as in a promotion.
+// One of whose groups has lost its leader: who is to be told so, or wants another group's vhost,
+// must not wait as in a promotion.
 func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := takenOver(t)

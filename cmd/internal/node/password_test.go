@@ -73,7 +73,8 @@ func TestAnAdministratorOfTheDefinitionsMakesAPasswordNeedless(t *testing.T) {
 	talkAs(t, n, "boss:secret", []exchange{{"GET", "/api/users/admin", "", 404, ""}})
 }
 
-// TestNoUserIsMadeWithoutAPassword: each of two nodes was started with one, and stopped before the cluster had a user.
+// TestNoUserIsMadeWithoutAPassword: each of two nodes was started with one, and stopped before the
+// cluster had a user.
 func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		both := nodetest.Together(t, 2)
@@ -102,7 +103,8 @@ func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
 	})
 }
 
-// TestGivenServeWithoutFlags: guest comes from this machine alone, and everybody may ask whether the node is ready.
+// TestGivenServeWithoutFlags: guest comes from this machine alone, and everybody may ask whether
+// the node is ready.
 func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	n := start(t, settings(t, 1))
@@ -111,10 +113,13 @@ func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
 		from, host, header string
 		want               int
 	}{
-		"here": {"127.0.0.1:9", "localhost:15672", "", 200}, "here by IPv6": {"[::1]:9", "[::1]:15672", "", 200},
-		"another address": {"10.0.0.1:9", "10.0.0.2:15672", "", 401},
-		"a proxy here":    {"127.0.0.1:9", "localhost:15672", "X-Forwarded-For", 401}, "a newer proxy": {"127.0.0.1:9", "localhost", "Forwarded", 401},
-		"a proxy that says little": {"127.0.0.1:9", "localhost", "Via", 401}, "a foreign page in a browser here": {"127.0.0.1:9", "evil.example:15672", "", 401},
+		"here":                             {"127.0.0.1:9", "localhost:15672", "", 200},
+		"here by IPv6":                     {"[::1]:9", "[::1]:15672", "", 200},
+		"another address":                  {"10.0.0.1:9", "10.0.0.2:15672", "", 401},
+		"a proxy here":                     {"127.0.0.1:9", "localhost:15672", "X-Forwarded-For", 401},
+		"a newer proxy":                    {"127.0.0.1:9", "localhost", "Forwarded", 401},
+		"a proxy that says little":         {"127.0.0.1:9", "localhost", "Via", 401},
+		"a foreign page in a browser here": {"127.0.0.1:9", "evil.example:15672", "", 401},
 	} {
 		for path, want := range map[string]int{"/api/whoami": c.want, "/health/ready": 200} {
 			r := httptest.NewRequest("GET", path, nil)

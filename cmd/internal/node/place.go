@@ -10,16 +10,20 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// A cluster manager starts all nodes with the same settings, whenever they come: --cluster and --join, and its own number for each as
+// A cluster manager starts all nodes with the same settings, whenever they come: --cluster and
+// --join, and its own number for each as
 // --node-id. What a node is then, it finds out here.
 
-// successorStep is by how much the id of a node is above that of the removed one whose place it takes: no id is used twice.
+// successorStep is by how much the id of a node is above that of the removed one whose place it
+// takes: no id is used twice.
 const successorStep = 100
 
-// placeTimeout is how long a node with an empty folder waits to hear whether there is a cluster already.
+// placeTimeout is how long a node with an empty folder waits to hear whether there is a cluster
+// already.
 const placeTimeout = 3 * time.Second
 
-// findPlace leaves one of --cluster and --join where both are set, and gives a successor its id. It is called before anything runs.
+// findPlace leaves one of --cluster and --join where both are set, and gives a successor its id. It
+// is called before anything runs.
 func (n *Node) findPlace(ctx context.Context) {
 	c := &n.cfg
 	if c.Cluster == "" || c.Join == "" {
@@ -35,7 +39,9 @@ func (n *Node) findPlace(ctx context.Context) {
 		c.NodeID = known.NodeID
 	}
 	if n.unattended {
-		c.Cluster, c.Standby = "", false // it is what its cluster is
+		// it is what its cluster is
+		c.Cluster = ""
+		c.Standby = false
 	} else {
 		c.Join = ""
 	}
@@ -45,8 +51,9 @@ func (n *Node) findPlace(ctx context.Context) {
 	n.o.Config = *c
 }
 
-// removedMembers asks the cluster to join for its former members. Where nobody answers there are none: the cluster is new. If it is
-// not, its members keep out a node that they know and that has lost its data.
+// removedMembers asks the cluster to join for its former members. Where nobody answers there are
+// none: the cluster is new. If it is not, its members keep out a node that they know and that has
+// lost its data.
 func (n *Node) removedMembers(ctx context.Context) []uint64 {
 	password, _ := n.cfg.Password() // what is wrong with it, or with the authority, is told where they are needed
 	j, err := n.joining(password)

@@ -52,14 +52,17 @@ func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		first := start(t, settings(t, 1))
 		ready(t, first)
-		proxy, m, ctx := joined(t, first, 2, config.RoleProxy), first.management, t.Context()
+		proxy := joined(t, first, 2, config.RoleProxy)
+		m := first.management
+		ctx := t.Context()
 		numbering(t, proxy)()
 		isRefused(t, m.PromoteMember(ctx, "", 2), "is a proxy")
 		isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
 		isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
 		isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
 		succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
-		if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 || len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
+		if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 ||
+			len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
 			t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
 		}
 		if p := m.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
@@ -125,7 +128,10 @@ func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T
 
 		closed := dial(t, nodes[1]).NotifyClose(make(chan *amqp.Error, 1))
 		eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
-		eventually(t, "node 2 is empty", func() bool { d, _ := m.Drain(ctx, 2); return d.Done })
+		eventually(t, "node 2 is empty", func() bool {
+			d, _ := m.Drain(ctx, 2)
+			return d.Done
+		})
 		if reason := <-closed; reason == nil || !strings.Contains(reason.Reason, "node is drained") {
 			t.Errorf("the client was closed with %v", reason)
 		}
@@ -226,7 +232,9 @@ func TestOnlyTheFirstThreeNodesOfABalancedClusterGetEveryGroup(t *testing.T) {
 		for id := uint64(2); id <= 5; id++ {
 			succeeds(t, first.mover.AddMember(t.Context(), id, settings(t, id).Peer, false))
 		}
-		eventually(t, "nodes 2 and 3 are the learners", func() bool { return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3}) })
+		eventually(t, "nodes 2 and 3 are the learners", func() bool {
+			return slices.Equal(first.groups.Status(1).Learners, []uint64{2, 3})
+		})
 	})
 }
 

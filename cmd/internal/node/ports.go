@@ -73,7 +73,8 @@ func occupied(flag string, err error) error {
 	return fmt.Errorf("--%s: %w (choose another address, or stop the process that uses it)", flag, err)
 }
 
-// clientsMax is how many clients may be connected: what the limit of open files leaves beside the log, the store and other ports.
+// clientsMax is how many clients may be connected: what the limit of open files leaves beside the
+// log, the store and other ports.
 func (n *Node) clientsMax() int { return n.shares.Clients(n.raft.Stats().Segments) }
 
 // These bound what a slow or silent caller can hold.
@@ -83,7 +84,8 @@ const (
 	httpIdleTimeout   = 2 * time.Minute
 )
 
-// serveHTTP serves the port of a protocol, with TLS if secure is not nil, to so many connections at once.
+// serveHTTP serves the port of a protocol, with TLS if secure is not nil, to so many connections at
+// once.
 func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
 	return n.serveOn(n.listeners, protocol, h, secure, connectionsMax)
 }
@@ -118,12 +120,13 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 	return s
 }
 
-// complaints take what net/http says of single connections: a handshake that fails is the caller's, and
-// one that is broken off is as a rule somebody's look whether the port is open.
+// complaints take what net/http says of single connections: a handshake that fails is the caller's,
+// and one that is broken off is as a rule somebody's look whether the port is open.
 type complaints struct{ log *slog.Logger }
 
 func (c complaints) Write(line []byte) (int, error) {
-	text, level := strings.TrimSpace(string(line)), slog.LevelError
+	text := strings.TrimSpace(string(line))
+	level := slog.LevelError
 	if strings.Contains(text, "TLS handshake error") {
 		level = slog.LevelInfo
 		if strings.HasSuffix(text, "EOF") || strings.HasSuffix(text, "connection reset by peer") {

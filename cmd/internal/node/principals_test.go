@@ -47,7 +47,8 @@ func administratorToken(t *testing.T, n *Node, subject string) string {
 		`{"value":{"resource_server_id":"r","scope_prefix":"","signing_keys":{"default":{"kty":"MAC","value":"`+key+`"}}}}`, 201)
 	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(key)}, nil)
 	succeed(t, err)
-	signed, err := signer.Sign(fmt.Appendf(nil, `{"aud":"r","sub":%q,"exp":%d,"scope":"tag:administrator configure:*/* write:*/* read:*/*"}`,
+	signed, err := signer.Sign(fmt.Appendf(nil,
+		`{"aud":"r","sub":%q,"exp":%d,"scope":"tag:administrator configure:*/* write:*/* read:*/*"}`,
 		subject, time.Now().Add(time.Hour).Unix()))
 	succeed(t, err)
 	token, err := signed.CompactSerialize()
@@ -84,7 +85,8 @@ func TestNoRouteCreditsALocalAdministratorWithANamesakesRequest(t *testing.T) {
 				authorization = "Bearer " + administratorToken(t, n, name)
 			}
 			send := func(method, path, body string) string {
-				r, w := httptest.NewRequest(method, "http://localhost"+path, strings.NewReader(body)), httptest.NewRecorder()
+				r := httptest.NewRequest(method, "http://localhost"+path, strings.NewReader(body))
+				w := httptest.NewRecorder()
 				if authorization != "" {
 					r.Header.Set("Authorization", authorization)
 				}

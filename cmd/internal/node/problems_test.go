@@ -58,7 +58,8 @@ var provocations = map[string]func(t *testing.T) *Node{
 	},
 	api.ProblemBridge: func(t *testing.T) *Node {
 		n := serving(t, settings(t, 1))
-		administer(t, n, "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://`+loopback.Addresses(t, 1)[0]+`","dest-queue":"q"}}`)
+		administer(t, n, "PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://`+loopback.Addresses(t, 1)[0]+`","dest-queue":"q"}}`)
 		return n
 	},
 	api.ProblemVersions: func(t *testing.T) *Node {
@@ -100,16 +101,18 @@ var provocations = map[string]func(t *testing.T) *Node{
 	},
 	api.ProblemPlainPort: func(t *testing.T) *Node {
 		c := settings(t, 1)
-		c.Cluster, c.Peer = "1="+c.Peer, strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
+		c.Cluster = "1=" + c.Peer
+		c.Peer = strings.Replace(c.Peer, "127.0.0.1", "0.0.0.0", 1)
 		return serving(t, c)
 	},
 }
 
 // provokedIn are the files whose tests bring the other problems about.
 var provokedIn = map[string][]string{
-	"mistakes_test.go":                             {api.ProblemNodeExcluded},
-	"bridge_holding_test.go":                       {api.ProblemBridgeWaits, api.ProblemSetAside},
-	"../admin/management/watch_test.go":            {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate, api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
+	"mistakes_test.go":       {api.ProblemNodeExcluded},
+	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},
+	"../admin/management/watch_test.go": {api.ProblemMemory, api.ProblemDisk, api.ProblemCertificate,
+		api.ProblemGuest, api.ProblemNodeSilent, api.ProblemNoLeader},
 	"../../../interop/rabbitmq/cases/disk_test.go": {api.ProblemReadOnly},
 }
 
@@ -131,7 +134,8 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 		t.Errorf("there are %d problems, and tests of %d", len(all), len(provocations)+len(elsewhere))
 	}
 	for _, found := range all {
-		if id := found[1]; !strings.Contains(read("../../../docs/troubleshooting.md"), "\n### "+id+"\n") || provocations[id] == nil && !elsewhere[id] {
+		if id := found[1]; !strings.Contains(read("../../../docs/troubleshooting.md"), "\n### "+id+"\n") ||
+			provocations[id] == nil && !elsewhere[id] {
 			t.Errorf("%s has no heading in the manual, or no test", id)
 		}
 	}

@@ -75,7 +75,8 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, longLag)
 		eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
 		late := joinWithoutReplicas(t, source, 3) // and this one with its first client
-		nodes, channels := []*Node{proxy, late}, []*amqp.Channel{early, confirming(t, late)}
+		nodes := []*Node{proxy, late}
+		channels := []*amqp.Channel{early, confirming(t, late)}
 		declareDurable(t, early, "s", streamArguments)
 		reader := consumeStream(t, proxy, "s")
 		mustConfirm(t, publishBody(t, early, "s", []byte("before")))
@@ -128,10 +129,17 @@ func TestAnIdleProxyKnowsTheLagAndIsFenced(t *testing.T) {
 		follows(t, source, standby)
 		stop(t, standby)
 		succeeds(t, busy.ExchangeDeclare("x", "direct", true, false, false, true, nil))
-		eventually(t, "the proxy blocks publishers", func() bool { _, blocked := proxy.broker.Flow().Blocked(firstVhost); return blocked })
+		eventually(t, "the proxy blocks publishers", func() bool {
+			_, blocked := proxy.broker.Flow().Blocked(firstVhost)
+			return blocked
+		})
 
 		closed := idle.NotifyClose(make(chan *amqp.Error, 1))
-		succeeds(t, source.groups.ProposeLocal(home(source), &entry.LinkFence{Cluster: source.ClusterID(), Switch: "s", Hosts: "elsewhere:5672"}))
+		succeeds(t, source.groups.ProposeLocal(home(source), &entry.LinkFence{
+			Cluster: source.ClusterID(),
+			Switch:  "s",
+			Hosts:   "elsewhere:5672",
+		}))
 		nodetest.WantClosed(t, closed, "connect to elsewhere:5672")
 	})
 }
@@ -147,7 +155,8 @@ func TestAProxyServesObjectsThatOnlyAnEarlierVersionCouldDeclare(t *testing.T) {
 		ch := channelOf(t, dial(t, proxy))
 		declareDurable(t, ch, "old\x01", nil)
 		_, err = ch.QueueDeclare("new\x01", true, false, false, false, nil)
-		nodetest.WantReply(t, "a new queue", err, amqp.PreconditionFailed, `PRECONDITION_FAILED - invalid queue name "new\x01": control characters and invalid UTF-8 are not allowed`)
+		nodetest.WantReply(t, "a new queue", err, amqp.PreconditionFailed,
+			`PRECONDITION_FAILED - invalid queue name "new\x01": control characters and invalid UTF-8 are not allowed`)
 	})
 }
 
@@ -159,7 +168,9 @@ func TestHeldConfirmsStayHeldWhileTheirNodeGainsAndLosesTheReplica(t *testing.T)
 		ready(t, standby)
 		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, longLag)
 		eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
-		nodes, channels, group := []*Node{source, other}, []*amqp.Channel{confirming(t, source), confirming(t, other)}, home(source)
+		nodes := []*Node{source, other}
+		channels := []*amqp.Channel{confirming(t, source), confirming(t, other)}
+		group := home(source)
 		stop(t, standby)
 		for round := range 3 {
 			for i, n := range nodes {
@@ -217,7 +228,9 @@ func TestAProxyServesABacklogWhileAReplicaDies(t *testing.T) {
 func TestAStreamsReaderContinuesWhileItsNodeGainsAndLosesTheReplica(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		first, second := withProxy(t, settings(t, 1))
-		nodes, group, ch := []*Node{first, second}, home(first), confirming(t, second)
+		nodes := []*Node{first, second}
+		group := home(first)
+		ch := confirming(t, second)
 		declareDurable(t, ch, "s", streamArguments)
 		size := func(i int) int { return map[bool]int{false: 10, true: readBytes + 1000}[i == 2] }
 		readers := []<-chan amqp.Delivery{consumeStream(t, first, "s"), consumeStream(t, second, "s")}
@@ -295,14 +308,16 @@ func TestAProxyAppliesSessionPoliciesAndTopicPermissions(t *testing.T) {
 		if forbidden() {
 			t.Fatal("a topic permission applies to a direct exchange")
 		}
-		adminCall(t, replica, "PUT", "/api/policies/%2F/p", `{"pattern":"app","apply-to":"connections","definition":{"session":"connection-name"}}`, 201)
+		adminCall(t, replica, "PUT", "/api/policies/%2F/p",
+			`{"pattern":"app","apply-to":"connections","definition":{"session":"connection-name"}}`, 201)
 		if forbidden() { // it also waits for the feed
 			t.Fatal("a topic permission applies to a direct exchange")
 		}
 		if p, err := proxy.lookups.sessionPolicy(firstVhost, "u", "app"); err != nil || p.Policy != "p" {
 			t.Errorf("the session policy is %+v: %v", p, err)
 		}
-		succeeds(t, admin.ExchangeDelete("x", false, false), admin.ExchangeDeclare("x", "topic", true, false, false, false, nil), ch.Qos(1, 0, false))
+		succeeds(t, admin.ExchangeDelete("x", false, false),
+			admin.ExchangeDeclare("x", "topic", true, false, false, false, nil), ch.Qos(1, 0, false))
 		if !forbidden() {
 			t.Error("the proxy has kept the type of a deleted exchange")
 		}

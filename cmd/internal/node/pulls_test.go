@@ -66,7 +66,10 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 		}
 		for range 3 {
 			var d amqp.Delivery
-			eventually(t, "a get has a message", func() (ok bool) { d, ok = get(); return ok }) // it gives up on a stalled host
+			eventually(t, "a get has a message", func() (ok bool) {
+				d, ok = get()
+				return ok
+			}) // it gives up on a stalled host
 			arrives(d.Body)
 		}
 		if q := queueIn(t, replica, v, 0); q.Ready != 5 {
@@ -84,7 +87,8 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 			t.Error("a get of an empty queue has a message")
 		}
 		eventually(t, "the origin lets go", func() bool { return queueIn(t, replica, v, 0).Waiting == 0 })
-		origin, destination := queueIn(t, replica, v, 0).Counters, queueIn(t, replica, v, 1).Counters
+		origin := queueIn(t, replica, v, 0).Counters
+		destination := queueIn(t, replica, v, 1).Counters
 		if origin != (core.QueueCounters{Published: 8}) || destination.Published+destination.Redelivered != 0 {
 			t.Errorf("the pulls show in the counters: %+v, %+v", origin, destination)
 		}
@@ -110,7 +114,11 @@ func (drainer) Ending() bool          { return false }
 func drain(t *testing.T, n *Node, v session.Fragmented, fragment int, count uint64) (bodies [][]byte) {
 	t.Helper()
 	events, ref := make(drainer, 64), entry.Ref{Channel: 1}
-	s, err := n.broker.Attach(t.Context(), session.Attach{Vhost: "jobs", User: "guest", Properties: message.Table{{Key: "x-session-id", Value: sessionIn(v, fragment, "drain")}}}, events)
+	s, err := n.broker.Attach(t.Context(), session.Attach{
+		Vhost:      "jobs",
+		User:       "guest",
+		Properties: message.Table{{Key: "x-session-id", Value: sessionIn(v, fragment, "drain")}},
+	}, events)
 	succeeds(t, err)
 	do := func(cmd entry.Addressed) {
 		s.Do(cmd)
@@ -157,7 +165,9 @@ func TestAPullWaitsForASynchronousStandbyAtBothEnds(t *testing.T) {
 			stop(t, standby)
 			failures := pullCounter(t, source, "understudy_pull_failures_total")
 			change()
-			eventually(t, "a pull waits in vain", func() bool { return pullCounter(t, source, "understudy_pull_failures_total") > failures })
+			eventually(t, "a pull waits in vain", func() bool {
+				return pullCounter(t, source, "understudy_pull_failures_total") > failures
+			})
 		}
 
 		without(func() { publishBody(t, publisher, "q", []byte("first")) })
@@ -202,7 +212,9 @@ func TestPullsOvertakeANewerBacklogAndOutlastAMoveAndAFragmentThatIsDown(t *test
 		adminCall(t, n, http.MethodPut, "/api/vhosts/jobs", `{"fragments":3}`, http.StatusCreated)
 		registered, _ := n.accounts.Vhost("jobs")
 		v := fragments.Of(registered)
-		own, moving, staying := channelIn(t, n, v, 0), channelIn(t, n, v, 1), channelIn(t, n, v, 2)
+		own := channelIn(t, n, v, 0)
+		moving := channelIn(t, n, v, 1)
+		staying := channelIn(t, n, v, 2)
 		send := func(ch *amqp.Channel, bodies ...string) {
 			t.Helper()
 			for _, body := range bodies {

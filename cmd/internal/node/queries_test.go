@@ -23,7 +23,9 @@ func TestQueriesReadARemoteGroup(t *testing.T) {
 		full := start(t, settings(t, 1))
 		ready(t, full)
 		proxy := joinWithoutReplicas(t, full, 2)
-		ctx, set, group := t.Context(), proxy.groups, nodetest.VhostOf(t, full, "/").Group
+		ctx := t.Context()
+		set := proxy.groups
+		group := nodetest.VhostOf(t, full, "/").Group
 		h, err := dial(t, proxy).Channel()
 		if err != nil {
 			t.Fatal(err)
@@ -39,7 +41,8 @@ func TestQueriesReadARemoteGroup(t *testing.T) {
 				t.Fatalf("right after the declaration of %q: %+v, %v", name, q, err)
 			}
 		}
-		if err := testNames.Each(ctx, set, group, "/", 3, func(part []string) { got = append(got, part...) }); err != nil || !slices.Equal(got, want) {
+		if err := testNames.Each(ctx, set, group, "/", 3, func(part []string) { got = append(got, part...) }); err != nil ||
+			!slices.Equal(got, want) {
 			t.Errorf("the listing has %q, %v; want %q", got, err, want)
 		}
 		eventually(t, "bulletins carry the level", func() bool { return set.Known(group) && set.Level(group) == entry.Level })
@@ -50,7 +53,8 @@ func TestQueriesReadARemoteGroup(t *testing.T) {
 		if answers, failed := testPadding.AskEach(ctx, set, set.Data(), 16<<20); len(answers) != len(set.Data()) || len(failed) > 0 {
 			t.Errorf("%d answers that do not fit into one response, and the errors %v", len(answers), failed)
 		}
-		if _, err := testPadding.Ask(ctx, set, group, 31<<20); !errors.Is(err, groups.ErrUnavailable) || !strings.Contains(err.Error(), "exceeds") {
+		if _, err := testPadding.Ask(ctx, set, group, 31<<20); !errors.Is(err, groups.ErrUnavailable) ||
+			!strings.Contains(err.Error(), "exceeds") {
 			t.Errorf("a result that is too large: %v", err)
 		}
 		if _, err := groups.Link.Ask(ctx, set, 99, struct{}{}); !errors.Is(err, groups.ErrUnavailable) {
@@ -63,7 +67,8 @@ func TestQueriesReadARemoteGroup(t *testing.T) {
 func TestAQuerySkipsDeadReplicasAndThoseThatAreBehind(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes := three(t)
-		proxy, group := joinWithoutReplicas(t, nodes[0], 4), nodetest.VhostOf(t, nodes[0], "/").Group
+		proxy := joinWithoutReplicas(t, nodes[0], 4)
+		group := nodetest.VhostOf(t, nodes[0], "/").Group
 		has := func(queue string) (bool, error) {
 			q, err := groups.Queue.Ask(t.Context(), proxy.groups, group, groups.Object{Vhost: "/", Name: queue})
 			return q.OK, err
@@ -78,7 +83,10 @@ func TestAQuerySkipsDeadReplicasAndThoseThatAreBehind(t *testing.T) {
 			t.Fatalf("the leader is node %d", last)
 		}
 		nodetest.Stop(t, nodes[2-last])
-		eventually(t, "a replica without a quorum answers", func() bool { there, _ := has("q"); return there })
+		eventually(t, "a replica without a quorum answers", func() bool {
+			there, _ := has("q")
+			return there
+		})
 
 		nodetest.Stop(t, nodes[last-1])
 		behind := start(t, nodes[2].cfg)

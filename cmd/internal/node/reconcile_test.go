@@ -17,7 +17,10 @@ import (
 func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	id := uuid.NewString()
-	registered := func(m *core.Machine) bool { _, is := m.RegisteredVhost("v"); return is }
+	registered := func(m *core.Machine) bool {
+		_, is := m.RegisteredVhost("v")
+		return is
+	}
 	put := func(n *Node) {
 		carryOut(t, n, groups.System, &entry.VhostPut{ID: id, Name: "v", Groups: 2}, registered)
 	}
@@ -25,7 +28,10 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 		carryOut(t, n, groups.System, &entry.VhostBury{ID: id}, func(m *core.Machine) bool { return !registered(m) })
 	}
 	create := func(n *Node, group uint64) {
-		carryOut(t, n, group, &entry.VhostCreate{ID: id, Name: "v"}, func(m *core.Machine) bool { _, is := m.HeldVhost(id); return is })
+		carryOut(t, n, group, &entry.VhostCreate{ID: id, Name: "v"}, func(m *core.Machine) bool {
+			_, is := m.HeldVhost(id)
+			return is
+		})
 	}
 	for name, point := range map[string]struct {
 		before func(n *Node)
@@ -73,13 +79,15 @@ func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
 // permitIn lets guest do everything in a vhost that others made.
 func permitIn(t *testing.T, n *Node, vhost string) {
 	t.Helper()
-	status, text := request(t, n, "guest:guest", "PUT", "/api/permissions/"+url.PathEscape(vhost)+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+	status, text := request(t, n, "guest:guest", "PUT", "/api/permissions/"+url.PathEscape(vhost)+"/guest",
+		`{"configure":".*","write":".*","read":".*"}`)
 	if status/100 != 2 {
 		t.Fatalf("permission: %d %s", status, text)
 	}
 }
 
-// carryOut has a group carry out a command, and nothing come of it; done says whether the group has.
+// carryOut has a group carry out a command, and nothing come of it; done says whether the group
+// has.
 func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(*core.Machine) bool) {
 	t.Helper()
 	if err := local(n, group).Raft().Control(entry.Append(nil, cmd)); err != nil {
@@ -103,7 +111,9 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, step := range []func() error{
-		old.takePassword, func() error { return old.claim(ctx, nil) }, old.openAudit, old.openStore, old.openClients, func() error { return old.startRaft("") },
+		old.takePassword, func() error {
+			return old.claim(ctx, nil)
+		}, old.openAudit, old.openStore, old.openClients, func() error { return old.startRaft("") },
 	} {
 		if err := step(); err != nil {
 			t.Fatal(err)

@@ -31,7 +31,10 @@ type Recovered struct {
 // their old data. After an error it can be called again. o.Config needs Data and Peer. Groups of
 // which the node has no replica are an error, unless discard lets them begin empty.
 func ForceNewCluster(ctx context.Context, o Options, discard bool) (r Recovered, err error) {
-	err = offline(ctx, o, func(n *Node) (err error) { r, err = n.recover(ctx, discard); return err })
+	err = offline(ctx, o, func(n *Node) (err error) {
+		r, err = n.recover(ctx, discard)
+		return err
+	})
 	return r, err
 }
 
@@ -125,7 +128,8 @@ func (n *Node) stayAlone(g replication.Machine) error {
 	return g.ApplyConf(index, term, conf)
 }
 
-// renew waits until every group has applied its whole log under this node's lead, and replaces the cluster's id.
+// renew waits until every group has applied its whole log under this node's lead, and replaces the
+// cluster's id.
 func (n *Node) renew(ctx context.Context, id string) error {
 	for _, r := range n.groups.Locals() {
 		g := r.Raft()

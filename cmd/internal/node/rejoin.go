@@ -11,11 +11,19 @@ func (n *Node) Rejoining() <-chan struct{} { return n.rejoin.Accepted() }
 
 func (n *Node) openRejoin() (err error) {
 	o := rejoin.Options{
-		Config: n.cfg, Dir: n.dir, Groups: n.groups, Members: n.mover, Keys: n.keys, Logger: n.log, Ready: n.Ready, RepickAfter: n.o.repickAfter,
-		Host:     n.linkHost,
-		Lossless: n.site.Lossless, HeardLossless: n.site.HeardLossless,
-		Automatic: func() bool { return n.site.Failover().Enabled() },
-		Audit:     func(e audit.Event) { n.audit.Keep(e) },
+		Config:        n.cfg,
+		Dir:           n.dir,
+		Groups:        n.groups,
+		Members:       n.mover,
+		Keys:          n.keys,
+		Logger:        n.log,
+		Ready:         n.Ready,
+		RepickAfter:   n.o.repickAfter,
+		Host:          n.linkHost,
+		Lossless:      n.site.Lossless,
+		HeardLossless: n.site.HeardLossless,
+		Automatic:     func() bool { return n.site.Failover().Enabled() },
+		Audit:         func(e audit.Event) { n.audit.Keep(e) },
 	}
 	for _, l := range n.listeners {
 		if l.protocol == protocolLink {

@@ -54,8 +54,9 @@ type rejoining struct {
 	primary  *Node
 }
 
-// requestRejoin switches over to a standby that knows the addresses of the first known nodes, and asks
-// for a rejoin. The new primary replaces a plan after repickAfter, or after the default time if that is 0.
+// requestRejoin switches over to a standby that knows the addresses of the first known nodes, and
+// asks for a rejoin. The new primary replaces a plan after repickAfter, or after the default time
+// if that is 0.
 func requestRejoin(t *testing.T, known int, repickAfter time.Duration) rejoining {
 	t.Helper()
 	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
@@ -158,8 +159,11 @@ func TestARejoinWaitsForARequestAndForATokenThatTheNewPrimaryAccepts(t *testing.
 
 		// A cluster that serves refuses a plan, and so does any cluster without the token.
 		offer := map[string]any{
-			"former": former.ClusterID(), "primary": primary.ClusterID(), "generation": entry.Generation{Number: 1}, "sources": []string{b.Link},
-			"plan": map[string]any{"standby": uuid.NewString(), "first": 1, "members": map[string]string{"1": a.Peer}},
+			"former":     former.ClusterID(),
+			"primary":    primary.ClusterID(),
+			"generation": entry.Generation{Number: 1},
+			"sources":    []string{b.Link},
+			"plan":       map[string]any{"standby": uuid.NewString(), "first": 1, "members": map[string]string{"1": a.Peer}},
 		}
 		for file, allowed := range map[string]bool{a.LinkFenceTokenFile: true, a.LinkTokenFile: false} {
 			var reply map[string]any

@@ -58,10 +58,15 @@ func TestClientsOfANodeWithoutReplicasCountOnce(t *testing.T) {
 			path, name string
 			want       float64
 		}{
-			{"/metrics", "rabbitmq_global_messages_received_total", 6}, {"/metrics", "rabbitmq_global_consumers", 2}, {"/metrics", "rabbitmq_global_publishers", 2},
-			{"/metrics", "rabbitmq_queues", 1}, {"/metrics/per-object", "rabbitmq_channel_consumers", 2},
+			{"/metrics", "rabbitmq_global_messages_received_total", 6},
+			{"/metrics", "rabbitmq_global_consumers", 2},
+			{"/metrics", "rabbitmq_global_publishers", 2},
+			{"/metrics", "rabbitmq_queues", 1},
+			{"/metrics/per-object", "rabbitmq_channel_consumers", 2},
 		} {
-			eventually(t, fmt.Sprint(c.name, " adds up to ", c.want), func() bool { return metricSum(t, c.path, c.name, full, proxy) == c.want })
+			eventually(t, fmt.Sprint(c.name, " adds up to ", c.want), func() bool {
+				return metricSum(t, c.path, c.name, full, proxy) == c.want
+			})
 		}
 		for _, n := range []*Node{full, proxy} {
 			if c, err := nodetest.DialAs(n, "app", "secret"); err == nil {
@@ -100,7 +105,10 @@ func TestLookupsOfAMQP10WorkWithoutAReplica(t *testing.T) {
 		succeed(t, err)
 		ask := func(method, path string, body any, want string) {
 			t.Helper()
-			succeed(t, requests.Send(ctx, &amqp10.Message{Value: body, Properties: &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method}}, nil))
+			succeed(t, requests.Send(ctx, &amqp10.Message{
+				Value:      body,
+				Properties: &amqp10.MessageProperties{MessageID: "id", To: &path, Subject: &method},
+			}, nil))
 			m, err := responses.Receive(ctx, nil)
 			succeed(t, err)
 			succeed(t, responses.AcceptMessage(ctx, m))
@@ -113,7 +121,10 @@ func TestLookupsOfAMQP10WorkWithoutAReplica(t *testing.T) {
 		ask("GET", "/bindings?src=amq.direct&dstq=q&key=k", amqp10.Null{}, "binding_key:k")
 		relay, err := s.NewSender(ctx, "", nil)
 		succeed(t, err)
-		succeed(t, relay.Send(ctx, &amqp10.Message{Value: "x", Properties: &amqp10.MessageProperties{To: new("/exchanges/amq.direct/k")}}, nil))
+		succeed(t, relay.Send(ctx, &amqp10.Message{
+			Value:      "x",
+			Properties: &amqp10.MessageProperties{To: new("/exchanges/amq.direct/k")},
+		}, nil))
 		ask("GET", "/queues/q", amqp10.Null{}, "message_count:1")
 		ask("GET", "/api/queues/%2F/q", amqp10.Null{}, `"messages":1`)
 	})
@@ -127,11 +138,17 @@ func TestAnAlarmBlocksOnlyTheVhostsOnItsNode(t *testing.T) {
 		nodetest.Call(t, first, "PUT", "/api/vhosts/far", `{}`, 201)
 		moveByRequest(t, nodetest.VhostOf(t, first, "far").Group, first, second)
 		gauge.now.Store(&lowOnDisk)
-		eventually(t, "the other node blocks the vhost on the first", func() bool { _, yes := second.broker.Flow().Blocked("/"); return yes })
+		eventually(t, "the other node blocks the vhost on the first", func() bool {
+			_, yes := second.broker.Flow().Blocked("/")
+			return yes
+		})
 		if reason, yes := second.broker.Flow().Blocked("far"); yes {
 			t.Errorf("a vhost on a node without alarms is blocked: %s", reason)
 		}
 		gauge.now.Store(&well)
-		eventually(t, "the block ends", func() bool { _, yes := second.broker.Flow().Blocked("/"); return !yes })
+		eventually(t, "the block ends", func() bool {
+			_, yes := second.broker.Flow().Blocked("/")
+			return !yes
+		})
 	})
 }

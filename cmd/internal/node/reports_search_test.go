@@ -131,7 +131,8 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	}
 	read, scopes := ".*", []string{"read:*/*/*"}
 	if c.ReportReaders == config.ReadersPermitted {
-		read, scopes = `^([^a]|amq\.[^r])`, []string{"read:*/q*", "read:*/x*/*", "read:*/relay/*", "read:*/amq.f*/*", "read:*/heard*"}
+		read = `^([^a]|amq\.[^r])`
+		scopes = []string{"read:*/q*", "read:*/x*/*", "read:*/relay/*", "read:*/amq.f*/*", "read:*/heard*"}
 	}
 	for _, x := range core.BuiltinExchanges() {
 		if s.fragmented && x.Name != core.ExchangeTrace {
@@ -169,7 +170,9 @@ func (s *flowSearch) listen() {
 	s.monitor = ch
 	succeeds(s.T, ch.ExchangeDeclare("relay", "topic", true, false, false, false, nil))
 	for i, exchange := range s.own {
-		live, kept, stream := fmt.Sprint("heard.live", i), fmt.Sprint("heard.kept", i), fmt.Sprint("heard.stream", i)
+		live := fmt.Sprint("heard.live", i)
+		kept := fmt.Sprint("heard.kept", i)
+		stream := fmt.Sprint("heard.stream", i)
 		_, err := ch.QueueDeclare(live, false, false, !s.fragmented, false, nil)
 		succeeds(s.T, err, ch.QueueBind(live, "#", exchange, false, nil))
 		s.live[exchange], err = ch.Consume(live, "", true, false, false, false, nil)
@@ -279,7 +282,9 @@ func (s *flowSearch) heard(exchange string, d amqp.Delivery) {
 	if exchange == relayed {
 		sources = s.own // users may bind the public ones to that exchange
 	}
-	if d.Type != lastCopy && !slices.ContainsFunc(sources, func(source string) bool { return strings.Contains(text, reportMarks[source]) }) {
+	if d.Type != lastCopy && !slices.ContainsFunc(sources, func(source string) bool {
+		return strings.Contains(text, reportMarks[source])
+	}) {
 		s.Fatalf("a listener of %s got a message that is no report of it: %.300s", exchange, text)
 	}
 	s.counts["reports of "+exchange]++
@@ -387,7 +392,8 @@ func TestAUserWhoLosesTheTagLosesTheReports(t *testing.T) {
 func losesTheTag(t *testing.T, n *Node) {
 	newUser(t, n, "local", ".*", ".*", ".*")
 	setTags(t, n, "local", "monitoring")
-	issue, rights := admitTokens(t, n), []string{"configure:*/*", "write:*/*/*", "read:*/*/*"}
+	issue := admitTokens(t, n)
+	rights := []string{"configure:*/*", "write:*/*/*", "read:*/*/*"}
 	for _, user := range []struct {
 		name, password string
 		demote         func(*amqp.Connection)

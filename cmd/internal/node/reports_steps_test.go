@@ -154,7 +154,10 @@ func asText(value any) string {
 
 // step has a user do one random thing.
 func (s *flowSearch) step() {
-	u, queue, exchange, other := pickOne(s.r, s.users), s.queue(), s.exchange(), s.exchange()
+	u := pickOne(s.r, s.users)
+	queue := s.queue()
+	exchange := s.exchange()
+	other := s.exchange()
 	key := pickOne(s.r, []string{"#"}, []string{s.queue()})
 	switch n := s.r.IntN(100); {
 	case n < 35:
@@ -219,7 +222,8 @@ func (s *flowSearch) bridge(u *flowUser, queue, exchange, key string) {
 		upstream := map[string]any{"uri": "amqp://", "exchange": exchange, "queue": queue}
 		u.http("PUT", "parameters/federation-upstream/%2F/u", asText(map[string]any{"value": upstream}))
 		u.http("PUT", "policies/%2F/p0", asText(map[string]any{
-			"pattern": "^" + pickOne(s.r, []string{s.queue(), s.exchange() + "$"}), "definition": map[string]any{"federation-upstream": "u"},
+			"pattern":    "^" + pickOne(s.r, []string{s.queue(), s.exchange() + "$"}),
+			"definition": map[string]any{"federation-upstream": "u"},
 		}))
 		return
 	}

@@ -105,7 +105,8 @@ func TestEventsDescribeChangesWithoutSecrets(t *testing.T) {
 	_, err = ch.Consume("q", "tag", false, false, false, false, nil)
 	succeeds(t, err, c.Close())
 	l.expect(`queue.created name=q exclusive=true type=rabbit_classic_queue arguments=[{<<"x-max-length">>,signedint,5}]`,
-		"exchange.created name=x type=topic", "binding.created routing_key=k", "consumer.created queue=q consumer_tag=tag ack_required=true",
+		"exchange.created name=x type=topic", "binding.created routing_key=k",
+		"consumer.created queue=q consumer_tag=tag ack_required=true",
 		"channel.closed consumer_count=1", "consumer.deleted consumer_tag=tag", "binding.deleted source_name=x", "exchange.deleted name=x",
 		"queue.deleted name=q user_who_performed_action=rmq-internal", "connection.closed")
 
@@ -113,11 +114,13 @@ func TestEventsDescribeChangesWithoutSecrets(t *testing.T) {
 		request string
 		events  []string
 	}{
-		{`PUT users/u {"password":"s3cret","tags":"management"}`, []string{"user.created name=u user_who_performed_action=guest", "user.tags.set tags=[management]"}},
+		{`PUT users/u {"password":"s3cret","tags":"management"}`,
+			[]string{"user.created name=u user_who_performed_action=guest", "user.tags.set tags=[management]"}},
 		{`PUT users/u {"password":"s3cret2","tags":""}`, []string{"user.password.changed name=u", "user.tags.set tags=[]"}},
 		{`PUT permissions/%2F/u {"configure":"c","write":"w","read":"r"}`, []string{"permission.created user=u read=r"}},
 		{`PUT user-limits/u/max-channels {"value":3}`, []string{"user.limits.set username=u max-channels=3"}},
-		{`PUT policies/%2F/p {"pattern":"^reports$","definition":{"max-length":99}}`, []string{"policy.set name=p", "queue.policy.updated name=reports"}},
+		{`PUT policies/%2F/p {"pattern":"^reports$","definition":{"max-length":99}}`,
+			[]string{"policy.set name=p", "queue.policy.updated name=reports"}},
 		{`DELETE policies/%2F/p `, []string{"policy.cleared name=p", "queue.policy.cleared name=reports"}},
 		{`PUT parameters/federation-upstream/%2F/f {"value":{"uri":["amqp://u:s3cret@127.0.0.1:1?heartbeat=5"]}}`,
 			[]string{"parameter.set name=f value=map[uri:[amqp://***@127.0.0.1:1?***]]"}},
@@ -150,7 +153,9 @@ func TestEachEventIsPublishedOncePerCluster(t *testing.T) {
 		}
 		l := listenTo(t, dial(t, nodes[0]), core.ExchangeEvent, "queue.*")
 		for _, n := range nodes {
-			eventually(t, "the node knows the binding and the vhost", func() bool { return n.reports.WantsEvents() && n.accounts.MayEnter("guest", "other") })
+			eventually(t, "the node knows the binding and the vhost", func() bool {
+				return n.reports.WantsEvents() && n.accounts.MayEnter("guest", "other")
+			})
 		}
 		// A node's events keep their order, so its duplicates would arrive before its event of the
 		// second round.
@@ -184,9 +189,14 @@ func TestTheFirehoseReportsPublishesAndDeliveries(t *testing.T) {
 		t.Errorf("the firehose is not listed or exported: %s", text)
 	}
 	body := bytes.Repeat([]byte("0123456789"), 150_000)
-	succeeds(t, ch.Publish("amq.direct", "k", false, false, amqp.Publishing{Body: body, Priority: 3, Headers: amqp.Table{"BCC": []any{"b"}, "h": "v"}}))
+	succeeds(t, ch.Publish("amq.direct", "k", false, false, amqp.Publishing{
+		Body:     body,
+		Priority: 3,
+		Headers:  amqp.Table{"BCC": []any{"b"}, "h": "v"},
+	}))
 	if d := l.next(); d.RoutingKey != "publish.amq.direct" || !bytes.Equal(d.Body, body) ||
-		fmt.Sprint(d.Headers["routed_queues"], d.Headers["routing_keys"], d.Headers["properties"]) != "[q] [k b] map[headers:map[h:v] priority:3]" {
+		fmt.Sprint(d.Headers["routed_queues"], d.Headers["routing_keys"],
+			d.Headers["properties"]) != "[q] [k b] map[headers:map[h:v] priority:3]" {
 		t.Fatalf("got %s with %d bytes: %v", d.RoutingKey, len(d.Body), d.Headers)
 	}
 	for redelivered := range 2 {
@@ -254,7 +264,9 @@ func TestReportsContinueAfterARestartAndAPromotionWithoutRepeats(t *testing.T) {
 func TestTheLogExchangeNeedsItsSettingAndReadPermission(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
-	c.LogExchange, c.LogExchangeLevel, c.EventExchangeVhost = true, "debug", "other"
+	c.LogExchange = true
+	c.LogExchangeLevel = "debug"
+	c.EventExchangeVhost = "other"
 	n := start(t, c)
 	ready(t, n)
 	adminCall(t, n, "PUT", "/api/vhosts/other", "", 201)

@@ -24,7 +24,10 @@ func Restore(ctx context.Context, o RestoreOptions) (r standby.Restored, err err
 		return r, err
 	}
 	n := newNode(o.Options, dir)
-	n.cfg.LinkSource, n.cfg.Standby, n.cfg.Cluster, n.cfg.Join = "", false, "", ""
+	n.cfg.LinkSource = ""
+	n.cfg.Standby = false
+	n.cfg.Cluster = ""
+	n.cfg.Join = ""
 	if r, err = n.restore(ctx, o.Past); err == nil {
 		return r, n.release()
 	}

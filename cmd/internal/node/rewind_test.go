@@ -32,7 +32,10 @@ func both(t *testing.T) (a, b config.Config) {
 
 // back are the settings with which a's node becomes a standby of b.
 func back(a, b config.Config) config.Config {
-	a.LinkSource, a.LinkTokenFile, a.LinkSeed, a.Groups = b.Link, a.LinkServeTokenFile, a.NodeID, 9
+	a.LinkSource = b.Link
+	a.LinkTokenFile = a.LinkServeTokenFile
+	a.LinkSeed = a.NodeID
+	a.Groups = 9
 	return a
 }
 
@@ -73,7 +76,8 @@ func imaged(t *testing.T, n *Node) {
 	})
 }
 
-// crashed is a source that was lost with a tail that its standby, which is promoted, does not have. A message of before was settled in the tail.
+// crashed is a source that was lost with a tail that its standby, which is promoted, does not have.
+// A message of before was settled in the tail.
 func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 	t.Helper()
 	a, b = both(t)
@@ -144,7 +148,8 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 			}
 		}
 
-		// And the one that had been promoted comes back in the same way: its log has its own promotion in it.
+		// And the one that had been promoted comes back in the same way: its log has its own promotion in
+		// it.
 		stop(t, promoted)
 		send(t, c, "work", "7")
 		if _, err := windBack(t, b, a); err != nil {
@@ -184,7 +189,8 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 	})
 }
 
-// TestWhatDoesNotFitIsNotWoundBack: each leaves the former node's folder as it was, and nothing of a new one.
+// TestWhatDoesNotFitIsNotWoundBack: each leaves the former node's folder as it was, and nothing of
+// a new one.
 func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	a, b, former, promoted := crashed(t)
@@ -248,7 +254,8 @@ func damage(t *testing.T, images string) {
 	}
 }
 
-// TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew: at any moment there is the former folder or a whole new one.
+// TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew: at any moment there is the former folder
+// or a whole new one.
 func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b, _, promoted := crashed(t)
@@ -281,7 +288,10 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 		c := back(a, b)
 		c.LinkSource = loopback.Addresses(t, 1)[0] // nobody there: it does not need to be asked
 		standby := start(t, c)
-		eventually(t, "the groups stand on it", func() bool { at, _ := local(standby, 1).State.Applied(); return at > 0 })
+		eventually(t, "the groups stand on it", func() bool {
+			at, _ := local(standby, 1).State.Applied()
+			return at > 0
+		})
 		stop(t, standby)
 		standby = start(t, back(a, b))
 		ready(t, standby)

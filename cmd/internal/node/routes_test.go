@@ -73,7 +73,8 @@ var changes = [][3]string{
 	{"POST", "/api/bindings/VHOST/e/it/q/gone", `{"routing_key":"k"}`},
 	{"POST", "/api/bindings/VHOST/e/it/e/it", `{"routing_key":"k"}`},
 	{"POST", "/api/bindings/VHOST/e/it/e/gone", `{"routing_key":"k"}`},
-	{"POST", "/api/exchanges/VHOST/it/publish", `{"payload":"a","properties":{"timestamp":7,"headers":{"n":9007199254740993,"list":[1.5,null]}}}`},
+	{"POST", "/api/exchanges/VHOST/it/publish",
+		`{"payload":"a","properties":{"timestamp":7,"headers":{"n":9007199254740993,"list":[1.5,null]}}}`},
 	{"POST", "/api/exchanges/VHOST/it/publish", `{"payload":"/w==","payload_encoding":"base64","properties":{"timestamp":0}}`},
 	{"POST", "/api/exchanges/VHOST/it/publish", `{"payload":"c","properties":{"headers":{"n":9007199254740993}}}`},
 	{"POST", "/api/exchanges/VHOST/amq.topic/publish", `{"payload":"refused","routing_key":"b"}`},
@@ -112,7 +113,10 @@ var changes = [][3]string{
 func populate(t *testing.T, n *Node, vhost string) (responses []string) {
 	t.Helper()
 	connect := func(id string) *amqp.Channel {
-		c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{Vhost: vhost, Properties: amqp.Table{"x-session-id": id}})
+		c, err := nodetest.DialConfig("amqp://guest:guest@"+address(n, protocolAMQP), amqp.Config{
+			Vhost:      vhost,
+			Properties: amqp.Table{"x-session-id": id},
+		})
 		succeed(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		h, err := c.Channel()
@@ -155,9 +159,14 @@ func requestsOf(route, vhost string) []string {
 	const spans = "?lengths_age=10&lengths_incr=5&msg_rates_age=10&msg_rates_incr=5"
 	switch route {
 	case "/api/queues", "/api/queues/{vhost}":
-		return []string{path, path + spans, path + "?sort=messages&sort_reverse=true&page=1&page_size=2", path + "?only=unconsumed", path + "?sort=type"}
+		return []string{
+			path, path + spans, path + "?sort=messages&sort_reverse=true&page=1&page_size=2",
+			path + "?only=unconsumed", path + "?sort=type",
+		}
 	case "/api/overview":
-		return []string{path + "?columns=object_totals,queue_totals,message_stats,churn_rates", path + spans + "&columns=queue_totals,message_stats"}
+		return []string{
+			path + "?columns=object_totals,queue_totals,message_stats,churn_rates", path + spans + "&columns=queue_totals,message_stats",
+		}
 	case "/api/queues/{vhost}/{name}/messages":
 		return []string{path, strings.Replace(path, "/it/", "/log/", 1), strings.Replace(path, "/it/", "/missing/", 1)}
 	}
@@ -240,28 +249,42 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 		}
 		compareRoutes(t, first, second, "far")
 
-		far, near := nodetest.VhostOf(t, first, "far").Group, nodetest.VhostOf(t, first, "near").Group
+		far := nodetest.VhostOf(t, first, "far").Group
+		near := nodetest.VhostOf(t, first, "near").Group
 		if far == near {
 			t.Fatalf("both vhosts are in group %d", far)
 		}
 		finder := first.newBridgeFinder()
 		var before, after map[bridge.Bridge]bool
-		eventually(t, "both shovels are known", func() bool { before = finder.knownBridges(); return len(before) == 2 })
+		eventually(t, "both shovels are known", func() bool {
+			before = finder.knownBridges()
+			return len(before) == 2
+		})
 		moveByRequest(t, far, first, second)
-		eventually(t, "the node knows its bridges", func() bool { after = finder.knownBridges(); return after != nil })
+		eventually(t, "the node knows its bridges", func() bool {
+			after = finder.knownBridges()
+			return after != nil
+		})
 		if len(after) != 2 {
 			t.Errorf("a shovel whose replica has left counts as deleted: %v, then %v", before, after)
 		}
 		compareRoutes(t, second, first, "far")
 		nodetest.Talk(t, first, []nodetest.Exchange{
-			{Method: "POST", Path: "/api/vhosts/far/move", Body: fmt.Sprintf(`{"to_group":%d}`, near), Status: 409, Says: "'log' is a stream"},
+			{
+				Method: "POST",
+				Path:   "/api/vhosts/far/move",
+				Body:   fmt.Sprintf(`{"to_group":%d}`, near),
+				Status: 409,
+				Says:   "'log' is a stream",
+			},
 		})
 
 		// The only replica of far is down: nothing of it looks empty, and near works.
 		nodetest.Stop(t, second)
 		for _, route := range recordedRoutes(t, "GET") {
 			for i, path := range requestsOf(route, "far") {
-				if status, body := nodetest.Ask(t, first, path); needsGroup(route) && (status != http.StatusServiceUnavailable || !strings.Contains(body, "Raft group")) {
+				if status, body := nodetest.Ask(t, first, path); needsGroup(route) &&
+					(status != http.StatusServiceUnavailable || !strings.Contains(body, "Raft group")) {
 					t.Errorf("GET %s while the group is down: %d %.200s", path, status, body)
 				}
 				path = requestsOf(route, "near")[i]

@@ -14,7 +14,10 @@ import (
 func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
-		to.Standby, to.LinkSeed, to.Groups = false, 1, 7 // the number of groups is the source's
+		// the number of groups is the source's
+		to.Standby = false
+		to.LinkSeed = 1
+		to.Groups = 7
 		source := start(t, from)
 		ready(t, source)
 		send(t, dial(t, source), "work", "from the snapshot")

@@ -54,7 +54,10 @@ func (n *Node) fetchSeed(ctx context.Context) (*standby.Seed, error) {
 	pages := map[string]http.HandlerFunc{
 		"/api/link": func(w http.ResponseWriter, _ *http.Request) {
 			why := fmt.Sprintf("downloading the initial snapshot from the primary: %.1f %%", 100**ratio.Load())
-			_ = json.NewEncoder(w).Encode(api.Link{Role: "standby", Groups: []api.LinkGroup{{State: string(link.Seeding), Role: "standby", Error: &why}}})
+			_ = json.NewEncoder(w).Encode(api.Link{
+				Role:   "standby",
+				Groups: []api.LinkGroup{{State: string(link.Seeding), Role: "standby", Error: &why}},
+			})
 		},
 		"/metrics": func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Content-Type", "text/plain; version=0.0.4")

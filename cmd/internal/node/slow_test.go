@@ -64,7 +64,10 @@ func (r *relay) carry(near net.Conn) {
 		return
 	}
 	var back sync.WaitGroup
-	back.Go(func() { _, _ = io.Copy(near, far); _ = near.Close() })
+	back.Go(func() {
+		_, _ = io.Copy(near, far)
+		_ = near.Close()
+	})
 	_, _ = io.Copy(far, near)
 	_ = far.Close()
 	back.Wait()
@@ -109,7 +112,8 @@ func elsewhere(t *testing.T, n *Node) string {
 	return ""
 }
 
-// publisher is a client that hears whether it has to wait, and a channel of it with confirms and a queue.
+// publisher is a client that hears whether it has to wait, and a channel of it with confirms and a
+// queue.
 func publisher(t *testing.T, n *Node, vhost string) (*amqp.Connection, *amqp.Channel, <-chan amqp.Blocking) {
 	t.Helper()
 	c := inVhost(t, n, vhost)
@@ -212,7 +216,8 @@ func messagesIn(n *Node, queue string) (count uint64) {
 	return count
 }
 
-// unsettled has a client hold a delivery, so that a drain takes its time, and answers how to settle it.
+// unsettled has a client hold a delivery, so that a drain takes its time, and answers how to settle
+// it.
 func unsettled(t *testing.T, n *Node) (settle func()) {
 	t.Helper()
 	c := dial(t, n)

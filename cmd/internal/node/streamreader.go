@@ -183,7 +183,8 @@ func (r *streamReader) Next(limit int) (list []message.Numbered, err error) {
 
 func (r *streamReader) advance(list []message.Numbered) {
 	if len(list) > 0 {
-		r.at.Offset, r.at.Since = list[len(list)-1].Offset+1, 0
+		r.at.Offset = list[len(list)-1].Offset + 1
+		r.at.Since = 0
 	}
 }
 
@@ -224,7 +225,8 @@ func (r *streamReader) fetch() error {
 	defer r.mu.Unlock()
 	switch behind := r.at.Offset < r.end; {
 	case len(list) > 0:
-		r.pause, r.due = 0, r.due || r.at.Offset != r.end
+		r.pause = 0
+		r.due = r.due || r.at.Offset != r.end
 	case behind || err != nil || r.replica.Current(): // the last is no longer fed, and reads here soon
 		r.pause = min(max(2*r.pause, readPauseFirst), readPauseLast)
 	default:
@@ -255,10 +257,13 @@ func (r *streamReader) request() (list []message.Numbered, err error) {
 				if partial = append(partial, after...); uint64(len(partial)) >= size {
 					return []message.Numbered{{Offset: offset, Record: partial}}, nil
 				}
-				q.Offset, q.Since, q.Skip = offset, 0, uint64(len(partial))
+				q.Offset = offset
+				q.Since = 0
+				q.Skip = uint64(len(partial))
 				break
 			}
-			list, rest = append(list, message.Numbered{Offset: offset, Record: after[:size:size]}), after[size:]
+			list = append(list, message.Numbered{Offset: offset, Record: after[:size:size]})
+			rest = after[size:]
 		}
 		if len(list) > 0 {
 			return list, nil
@@ -279,7 +284,9 @@ func cutMessageHead(b []byte) (offset, size uint64, rest []byte, ok bool) {
 func (r *streamReader) signal(end uint64) {
 	r.mu.Lock()
 	wake := r.wake
-	r.end, r.due, r.wake = max(r.end, end), true, nil
+	r.end = max(r.end, end)
+	r.due = true
+	r.wake = nil
 	r.mu.Unlock()
 	if wake != nil {
 		wake()
@@ -324,7 +331,8 @@ func (r *streamReader) Close() error {
 
 func (r *streamReader) closeLocal() (err error) {
 	if r.local != nil {
-		err, r.local = r.local.Close(), nil
+		err = r.local.Close()
+		r.local = nil
 	}
 	return err
 }

@@ -142,7 +142,14 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 		return false
 	}
 	files := group.State.Files()
-	question, err := json.Marshal(streamQuestion{Want: wantStream, Group: group.ID, Stream: l.Stream, From: l.From, To: l.To, Newest: !l.Wanted})
+	question, err := json.Marshal(streamQuestion{
+		Want:   wantStream,
+		Group:  group.ID,
+		Stream: l.Stream,
+		From:   l.From,
+		To:     l.To,
+		Newest: !l.Wanted,
+	})
 	if err != nil {
 		return false
 	}
@@ -185,7 +192,10 @@ func (f *streamFetcher) ask(ctx context.Context, peer uint64, question []byte) (
 func (f *streamFetcher) nextGap() (group *groups.Replica, l streams.Lack, some bool) {
 	for _, replica := range f.groups.Locals() {
 		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
-			group, l, some = replica, list[0], true // they are in order
+			// they are in order
+			group = replica
+			l = list[0]
+			some = true
 		}
 	}
 	return group, l, some

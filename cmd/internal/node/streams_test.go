@@ -19,7 +19,8 @@ import (
 // streamArguments are those of a stream.
 var streamArguments = amqp.Table{"x-queue-type": "stream"}
 
-// fillStream declares a stream and publishes messages 0 to n-1, which are confirmed when it comes back.
+// fillStream declares a stream and publishes messages 0 to n-1, which are confirmed when it comes
+// back.
 func fillStream(t *testing.T, c *amqp.Connection, name string, from, to int) {
 	t.Helper()
 	ch, err := c.Channel()
@@ -116,7 +117,10 @@ func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
 	}
 	for _, step := range []func() error{
 		func() error { return ch.Qos(2, 0, false) },
-		func() error { _, err := ch.QueueDeclare("q", true, false, false, false, nil); return err },
+		func() error {
+			_, err := ch.QueueDeclare("q", true, false, false, false, nil)
+			return err
+		},
 		func() error { return ch.Publish("", "q", false, false, amqp.Publishing{Body: []byte("a")}) },
 	} {
 		if err := step(); err != nil {
@@ -233,8 +237,15 @@ func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
 			offset      any
 			from, until int // the first message is one of these
 		}{
-			{"first", 0, 0}, {"last", half + 1, 2*half - 1}, {int64(54321), 54321, 54321}, {int32(-100), 2*half - 100, 2*half - 100},
-			{between, half, half}, {"1h", 0, 0}, {time.Unix(0, 0), 0, 0}, {"next", 2 * half, 2 * half}, {int64(3 * half), 2 * half, 2 * half},
+			{"first", 0, 0},
+			{"last", half + 1, 2*half - 1},
+			{int64(54321), 54321, 54321},
+			{int32(-100), 2*half - 100, 2*half - 100},
+			{between, half, half},
+			{"1h", 0, 0},
+			{time.Unix(0, 0), 0, 0},
+			{"next", 2 * half, 2 * half},
+			{int64(3 * half), 2 * half, 2 * half},
 		} {
 			ch, err := client.Channel()
 			if err == nil {
@@ -285,7 +296,8 @@ func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
 		}
 		eventually(t, "the message is there", func() bool { return count() == 1 })
 		eventually(t, "the message is gone", func() bool { return count() == 0 })
-		if q, _ := n.management.Queue("/", "s", api.Ranges{}); q.Type != "stream" || q.Stream == nil || q.FirstOffset != 1 || q.NextOffset != 1 || q.Leader == "" {
+		if q, _ := n.management.Queue("/", "s", api.Ranges{}); q.Type != "stream" || q.Stream == nil ||
+			q.FirstOffset != 1 || q.NextOffset != 1 || q.Leader == "" {
 			t.Errorf("it is listed as %+v", q)
 		}
 	})

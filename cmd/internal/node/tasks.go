@@ -50,7 +50,13 @@ func (n *Node) newTasks() {
 		Groups: set, Logger: log, Pulled: n.metrics.Pulled, Failed: n.metrics.PullFailed,
 		AwaitStandby: func(ctx context.Context, group uint64, vhost string) error { return n.gate.Await(ctx, group, vhost) },
 	})
-	n.encryption = encryption.New(encryption.Options{Node: n.Name(), Dir: n.dir, Keys: n.cfg.EncryptionKeys(), Spare: n.alarms.spareBytes, Logger: log})
+	n.encryption = encryption.New(encryption.Options{
+		Node:   n.Name(),
+		Dir:    n.dir,
+		Keys:   n.cfg.EncryptionKeys(),
+		Spare:  n.alarms.spareBytes,
+		Logger: log,
+	})
 	if n.alarms.gauges == nil {
 		n.alarms.gauges = alarm.System(n.cfg.Data)
 	}

@@ -60,7 +60,8 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	}, n.tracer.Published
 }
 
-// tracePolicies is what policies say of which messages are traced, looked up once in a while for each destination.
+// tracePolicies is what policies say of which messages are traced, looked up once in a while for
+// each destination.
 type tracePolicies struct {
 	vhosts []string // that have any
 	known  sync.Map // core.Sampling by destination
@@ -151,8 +152,9 @@ func (l *lookups) fedSampling(ours core.Sampling, vhost string, replica *groups.
 	return ours
 }
 
-// stepsOver tells of steps of traced messages. What a node applies before it is registered it has told of in an earlier life, or its clients were
-// another process's; on a standby, which registers nowhere, that is what its log had when the process began.
+// stepsOver tells of steps of traced messages. What a node applies before it is registered it has
+// told of in an earlier life, or its clients were another process's; on a standby, which registers
+// nowhere, that is what its log had when the process began.
 func (n *Node) stepsOver(group uint64, fx *core.Effects) {
 	if n.tracer == nil {
 		return

@@ -147,7 +147,12 @@ func TestTracingCase01_AMessagesWayIsInItsPublishersTrace(t *testing.T) {
 			t.Errorf("%+v, want trace %s and parent %s", s, publishersTrace, parent)
 		}
 		parent = s.ID
-		for key, want := range map[string]any{"messaging.system": "rabbitmq", "messaging.destination.name": "orders", "understudy.vhost": "/", "understudy.node": int64(1)} {
+		for key, want := range map[string]any{
+			"messaging.system":           "rabbitmq",
+			"messaging.destination.name": "orders",
+			"understudy.vhost":           "/",
+			"understudy.node":            int64(1),
+		} {
 			if s.Attributes[key] != want {
 				t.Errorf("%s: %s is %v, want %v", s.Name, key, s.Attributes[key], want)
 			}
@@ -157,11 +162,14 @@ func TestTracingCase01_AMessagesWayIsInItsPublishersTrace(t *testing.T) {
 		}
 	}
 	publish, deliver := all[0], all[1]
-	if publish.Kind != "consumer" || deliver.Kind != "producer" || publish.Text("messaging.message.id") != "m1" || deliver.Text("messaging.message.id") != "m1" ||
-		publish.Text("messaging.message.body.size") != "4" || deliver.Text("network.peer.address") != "127.0.0.1" || deliver.Text("understudy.attempt") != "1" {
+	if publish.Kind != "consumer" || deliver.Kind != "producer" || publish.Text("messaging.message.id") != "m1" ||
+		deliver.Text("messaging.message.id") != "m1" ||
+		publish.Text("messaging.message.body.size") != "4" || deliver.Text("network.peer.address") != "127.0.0.1" ||
+		deliver.Text("understudy.attempt") != "1" {
 		t.Errorf("publish is %+v\ndeliver is %+v", publish, deliver)
 	}
-	if logged, committed := publish.Events["logged"], publish.Events["committed"]; logged.Before(publish.Start) || committed.Before(logged) || publish.End.Before(committed) {
+	if logged, committed := publish.Events["logged"], publish.Events["committed"]; logged.Before(publish.Start) ||
+		committed.Before(logged) || publish.End.Before(committed) {
 		t.Errorf("publish from %v to %v was logged at %v and committed at %v", publish.Start, publish.End, logged, committed)
 	}
 }
@@ -170,7 +178,12 @@ func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace = "1" })
 	x.queue("q", amqp.Table{"x-queue-type": "quorum"}) // which shows how many deliveries have failed
 	for _, p := range []amqp.Publishing{
-		{Body: []byte("all"), MessageId: "m", ContentType: "text/plain", Headers: amqp.Table{"traceparent": publishersParent, "tracestate": "a=b", "baggage": "c=d", "n": int32(1)}},
+		{
+			Body:        []byte("all"),
+			MessageId:   "m",
+			ContentType: "text/plain",
+			Headers:     amqp.Table{"traceparent": publishersParent, "tracestate": "a=b", "baggage": "c=d", "n": int32(1)},
+		},
 		{Body: []byte("headers"), Headers: amqp.Table{"a": "b"}},
 		{Body: []byte("none"), Headers: amqp.Table{}},
 	} {
@@ -190,8 +203,10 @@ func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
 func TestTracingCase03_AContextThatIsNoneHarmsNobody(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("q", nil)
-	for i, text := range []string{"", "00", strings.ToUpper(publishersParent), publishersParent + "0", publishersParent[1:], "ff" + publishersParent[2:],
-		"00-00000000000000000000000000000000-" + publishersSpan + "-01", "00-" + publishersTrace + "-0000000000000000-01", strings.Repeat("0", 200), "00-" + publishersTrace} {
+	for i, text := range []string{"", "00", strings.ToUpper(publishersParent),
+		publishersParent + "0", publishersParent[1:], "ff" + publishersParent[2:],
+		"00-00000000000000000000000000000000-" + publishersSpan + "-01", "00-" + publishersTrace + "-0000000000000000-01",
+		strings.Repeat("0", 200), "00-" + publishersTrace} {
 		x.publish("", "q", amqp.Publishing{Headers: amqp.Table{"traceparent": text}, Body: fmt.Append(nil, i)})
 		if d := x.get("q"); d.Headers["traceparent"] != text || string(d.Body) != fmt.Sprint(i) {
 			t.Errorf("%q came with %v", text, d.Headers)
@@ -253,7 +268,8 @@ func TestTracingCase06_AMandatoryMessageToNowhereIsAnError(t *testing.T) {
 	if r := <-returned; string(r.Body) != "back" || r.ReplyCode != amqp.NoRoute {
 		t.Errorf("returned %+v", r)
 	}
-	if s := x.await("publish nowhere")[0]; s.Error != "no-route" || s.Text("error.type") != "no-route" || s.Text("understudy.queues") != "0" {
+	if s := x.await("publish nowhere")[0]; s.Error != "no-route" ||
+		s.Text("error.type") != "no-route" || s.Text("understudy.queues") != "0" {
 		t.Errorf("%+v", s)
 	}
 }
@@ -325,7 +341,8 @@ func TestTracingCase10_TheNextAttemptLinksToTheOneBefore(t *testing.T) {
 	}
 	x.get("q")
 	all := x.await("deliver q", "deliver q", "requeue q")
-	if first, second := all[0], all[1]; !slices.Equal(second.Links, []string{first.ID}) || second.Text("understudy.attempt") != "2" || all[2].Parent != first.ID {
+	if first, second := all[0], all[1]; !slices.Equal(second.Links, []string{first.ID}) ||
+		second.Text("understudy.attempt") != "2" || all[2].Parent != first.ID {
 		t.Errorf("attempts are %+v\nand %+v", first, second)
 	}
 }
@@ -361,7 +378,9 @@ func TestTracingCase17_TheLastSpansArriveWhenTheNodeIsStopped(t *testing.T) {
 func TestTracingCase20_SpansHaveNothingThatIsNobodysBusiness(t *testing.T) {
 	x := startTraced(t, nil)
 	newUser(t, x.n, "mark-user", ".*", ".*", ".*")
-	c, err := amqp.DialConfig("amqp://mark-user:secret@"+address(x.n, "amqp")+"/", amqp.Config{Properties: amqp.Table{"session": "mark-session", "connection_name": "mark-name"}})
+	c, err := amqp.DialConfig("amqp://mark-user:secret@"+address(x.n, "amqp")+"/", amqp.Config{
+		Properties: amqp.Table{"session": "mark-session", "connection_name": "mark-name"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -422,7 +441,8 @@ func TestAPolicySaysWhatIsTraced(t *testing.T) {
 func TestAMessageThatAnExchangeHoldsBackStaysInItsTrace(t *testing.T) {
 	x := startTraced(t, nil)
 	x.queue("q", nil)
-	if err := x.ch.ExchangeDeclare("late", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}); err != nil {
+	if err := x.ch.ExchangeDeclare("late", "x-delayed-message", true, false, false,
+		false, amqp.Table{"x-delayed-type": "fanout"}); err != nil {
 		t.Fatal(err)
 	}
 	if err := x.ch.QueueBind("q", "", "late", false, nil); err != nil {
@@ -439,7 +459,8 @@ func TestAMessageThatAnExchangeHoldsBackStaysInItsTrace(t *testing.T) {
 	}
 }
 
-// A message of AMQP 1.0 has its context in its application properties, and what the broker adds in its annotations.
+// A message of AMQP 1.0 has its context in its application properties, and what the broker adds in
+// its annotations.
 func TestMessagesOfAMQP10TakePart(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace, c.TraceInject = "1", true })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -47,7 +47,8 @@ func readSkips(dir *datadir.Dir) (ids []core.CommandID, err error) {
 		var id core.CommandID
 		_, _ = fmt.Sscanf(line, "%d-%d-%d-%d-%d-%d", &id.Group, &id.Stamp, &id.Node, &id.Seq, &id.Offset, &id.Kind)
 		if id.String() != line {
-			return nil, fmt.Errorf("%s, line %d: %q is not a command id: copy the six numbers from the problem group-stopped", path, i+1, line)
+			return nil, fmt.Errorf("%s, line %d: %q is not a command id: copy the six numbers from the problem group-stopped",
+				path, i+1, line)
 		}
 		ids = append(ids, id)
 	}
@@ -85,7 +86,8 @@ func (n *Node) servesInPart(since *time.Time) bool {
 	return n.unhealthy() != nil || prepared && time.Since(*since) > lateGroupWait
 }
 
-// excluded returns the cause and the remedy if this node's data directory keeps it out of its cluster.
+// excluded returns the cause and the remedy if this node's data directory keeps it out of its
+// cluster.
 func (n *Node) excluded() error {
 	for _, f := range n.raft.Faults() {
 		if f.Node == n.cfg.NodeID {

@@ -127,7 +127,8 @@ func TestReplicasAreEqualAfterSkippingACommand(t *testing.T) {
 		keptTheRest(t, nodes[1])
 		nodetest.Eventually(t, "the replicas are equal", func() bool {
 			g := nodetest.VhostOf(t, nodes[0], "/").Group
-			return local(nodes[0], g).State.Fingerprint() == local(nodes[1], g).State.Fingerprint() && local(nodes[1], g).State.Fingerprint() == local(nodes[2], g).State.Fingerprint()
+			return local(nodes[0], g).State.Fingerprint() == local(nodes[1], g).State.Fingerprint() &&
+				local(nodes[1], g).State.Fingerprint() == local(nodes[2], g).State.Fingerprint()
 		})
 	})
 }

@@ -27,7 +27,12 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 	for i := range min(len(members), len(running)) {
 		members[i].Version = running[i].Version()
 	}
-	u := api.Upgrade{Level: n.groups.Level(groups.System), Next: n.levels.reads, Readers: slices.Concat(members, standbys), HeldBy: []string{}}
+	u := api.Upgrade{
+		Level:   n.groups.Level(groups.System),
+		Next:    n.levels.reads,
+		Readers: slices.Concat(members, standbys),
+		HeldBy:  []string{},
+	}
 	for _, r := range members {
 		u.Next = max(u.Next, r.Level)
 	}
@@ -42,14 +47,17 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 	return u
 }
 
-// FinishUpgrade raises the cluster's feature level to what all read, and answers once every group has it here.
+// FinishUpgrade raises the cluster's feature level to what all read, and answers once every group
+// has it here.
 func (n *Node) FinishUpgrade(ctx context.Context) error {
 	if err := n.site.ReadOnly(); err != nil {
 		return err
 	}
 	u := n.Upgrade(ctx)
 	if len(u.HeldBy) > 0 {
-		return api.Conflict{Err: fmt.Errorf("feature level %d is not supported by %s: upgrade there first", u.Next, strings.Join(u.HeldBy, ", "))}
+		return api.Conflict{
+			Err: fmt.Errorf("feature level %d is not supported by %s: upgrade there first", u.Next, strings.Join(u.HeldBy, ", ")),
+		}
 	}
 	raised := func() bool {
 		return !slices.ContainsFunc(n.groups.All(), func(g uint64) bool { return n.groups.Level(g) < u.Next })
@@ -59,7 +67,9 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	g, now := n.groups.System().Raft(), core.Rise{Level: u.Next} // due by whatever clock the leader has
+	// due by whatever clock the leader has
+	g := n.groups.System().Raft()
+	now := core.Rise{Level: u.Next}
 	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)
 	if err == nil {
 		err = n.dir.RaiseLevel(u.Next)

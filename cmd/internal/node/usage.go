@@ -55,7 +55,8 @@ func usageElsewhere(set *groups.Set) func(user, owner string) (connections, chan
 		ids := slices.DeleteFunc(slices.Clone(set.Data()), func(id uint64) bool { return leaderlessElsewhere(set, id) })
 		answers, _ := usageOf.AskEach(ctx, set, ids, usageRequest{User: user, Except: set.Self(), ByOwner: true, Owner: owner})
 		for _, x := range answers {
-			connections, channels = connections+x.Connections, channels+x.Channels
+			connections += x.Connections
+			channels += x.Channels
 		}
 		return connections, channels
 	}

@@ -25,7 +25,10 @@ func workOf(n *Node) (sum core.Work) {
 	for _, g := range n.groups.All() {
 		n.groups.View(g, func(m *core.Machine) {
 			w := m.Work()
-			sum.Steps, sum.Peak, sum.Refused, sum.Deferred = sum.Steps+w.Steps, max(sum.Peak, w.Peak), sum.Refused+w.Refused, sum.Deferred+w.Deferred
+			sum.Steps += w.Steps
+			sum.Peak = max(sum.Peak, w.Peak)
+			sum.Refused += w.Refused
+			sum.Deferred += w.Deferred
 		})
 	}
 	return sum
@@ -73,7 +76,9 @@ var entrances = map[string]func(t *testing.T, n *Node, exchange, s string) error
 	},
 	"1.0": func(t *testing.T, n *Node, exchange, s string) error {
 		ctx := context.Background()
-		conn, err := amqp10.Dial(ctx, "amqp://"+dial(t, n).RemoteAddr().String(), &amqp10.ConnOptions{SASLType: amqp10.SASLTypePlain("guest", "guest")})
+		conn, err := amqp10.Dial(ctx, "amqp://"+dial(t, n).RemoteAddr().String(), &amqp10.ConnOptions{
+			SASLType: amqp10.SASLTypePlain("guest", "guest"),
+		})
 		succeed(t, err)
 		defer conn.Close()
 		session, err := conn.NewSession(ctx, nil)
@@ -100,7 +105,8 @@ func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 	ch := channelOf(t, dial(t, n))
 	for seed := range *workSeeds {
 		r := rand.New(rand.NewPCG(seed, 1))
-		exchange, header := fmt.Sprint("x", seed), strings.Repeat("x", 20_000+r.IntN(40_000))
+		exchange := fmt.Sprint("x", seed)
+		header := strings.Repeat("x", 20_000+r.IntN(40_000))
 		selector := amqp091.Table{"x-selector": "s LIKE '%" + strings.Repeat("x", 10+r.IntN(1000)) + "y' OR s IS NOT NULL"}
 		succeed(t, ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil))
 		before, bound := map[string]uint64{}, 0
@@ -120,12 +126,15 @@ func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 				before[name] = steps
 			}
 		}
-		administer(t, n, "PUT", "/api/policies/%2F/p", fmt.Sprintf(`{"pattern":"(?:.?){%d}[0-8]$","definition":{"max-length":%d}}`, 500+r.IntN(500), seed+1))
-		if _, body := request(t, n, "guest:guest", "GET", "/api/queues/%2F/"+exchange+"-298", ""); !strings.Contains(body, fmt.Sprintf(`"max-length":%d`, seed+1)) {
+		administer(t, n, "PUT", "/api/policies/%2F/p",
+			fmt.Sprintf(`{"pattern":"(?:.?){%d}[0-8]$","definition":{"max-length":%d}}`, 500+r.IntN(500), seed+1))
+		if _, body := request(t, n, "guest:guest", "GET", "/api/queues/%2F/"+exchange+"-298", ""); !strings.Contains(body,
+			fmt.Sprintf(`"max-length":%d`, seed+1)) {
 			t.Errorf("seed %d: the last queue lacks the policy that was just set: %s", seed, body)
 		}
 	}
-	status, body := request(t, n, "guest:guest", "PUT", "/api/policies/%2F/p", `{"pattern":"`+strings.Repeat("(?:.?){1000}", 85)+`!","definition":{"max-length":1}}`)
+	status, body := request(t, n, "guest:guest", "PUT", "/api/policies/%2F/p",
+		`{"pattern":"`+strings.Repeat("(?:.?){1000}", 85)+`!","definition":{"max-length":1}}`)
 	if status != 400 || !strings.Contains(body, "limit is 10000") {
 		t.Errorf("an oversized pattern: %d %s", status, body)
 	}

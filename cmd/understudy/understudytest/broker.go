@@ -37,11 +37,16 @@ func StartCluster(t testing.TB, n int) []*Broker {
 	if n < 1 {
 		t.Fatalf("understudytest: a cluster needs at least 1 broker, not %d", n)
 	}
-	cluster, members := make([]*Broker, n), make([]string, n)
+	cluster := make([]*Broker, n)
+	members := make([]string, n)
 	for i := range cluster {
-		c, addresses := config.Default(), loopback.Addresses(t, 3)
+		c := config.Default()
+		addresses := loopback.Addresses(t, 3)
 		c.NodeID, c.Groups, c.Data = uint64(i+1), 1, t.TempDir()
-		c.AMQP, c.Admin, c.Peer, c.Link = addresses[0], addresses[1], addresses[2], ""
+		c.AMQP = addresses[0]
+		c.Admin = addresses[1]
+		c.Peer = addresses[2]
+		c.Link = ""
 		c.DiskFreeMin = "0" // other tests may fill the disk
 		cluster[i], members[i] = &Broker{t: t, cfg: c, cluster: cluster}, fmt.Sprintf("%d=%s", c.NodeID, c.Peer)
 	}

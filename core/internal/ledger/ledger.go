@@ -104,7 +104,9 @@ func (l *Ledger) tail(p *Pool) *chunk {
 		switch {
 		case c.live == 0:
 			l.unstore(c)
-			c.base, c.first, c.records = l.last, 0, c.records[:0]
+			c.base = l.last
+			c.first = 0
+			c.records = c.records[:0]
 			return c
 		case l.last == c.base+uint64(len(c.records)) && len(c.records) < cap(c.records):
 			return c
@@ -146,7 +148,8 @@ func (l *Ledger) find(tag uint64) int {
 	return l.found
 }
 
-// Get answers a delivery, nil if the tag is not in flight. The record may be read until the next change.
+// Get answers a delivery, nil if the tag is not in flight. The record may be read until the next
+// change.
 func (l *Ledger) Get(tag uint64) *Record {
 	at := l.find(tag)
 	if at < 0 {
@@ -272,11 +275,13 @@ func (l *Ledger) Clear(p *Pool) {
 		l.unstore(c)
 		p.put(c)
 	}
-	l.chunks, l.n, l.last = nil, 0, 0
+	l.chunks = nil
+	l.n = 0
+	l.last = 0
 }
 
-// Changes reports which chunks differ from what the last call reported, and which are gone. Settled slots are in the
-// slice, with number 0; the slice is valid during the call only.
+// Changes reports which chunks differ from what the last call reported, and which are gone. Settled
+// slots are in the slice, with number 0; the slice is valid during the call only.
 func (l *Ledger) Changes(put func(base uint64, records []Record), del func(base uint64)) {
 	for _, base := range l.dropped {
 		del(base)
@@ -285,7 +290,8 @@ func (l *Ledger) Changes(put func(base uint64, records []Record), del func(base 
 	for _, c := range l.chunks {
 		if c.dirty && c.live > 0 {
 			put(c.base, c.records)
-			c.dirty, c.stored = false, true
+			c.dirty = false
+			c.stored = true
 		}
 	}
 }
@@ -293,7 +299,8 @@ func (l *Ledger) Changes(put func(base uint64, records []Record), del func(base 
 // Load adds a chunk that Changes reported, by ascending base. last is the highest tag given out.
 func (l *Ledger) Load(p *Pool, base uint64, records []Record) {
 	c := p.get(len(records))
-	c.base, c.stored = base, true
+	c.base = base
+	c.stored = true
 	c.records = append(c.records, records...)
 	for i := range records {
 		if records[i].Number != 0 {

@@ -26,7 +26,8 @@ func (l *List) First() uint64 {
 	return c.refs[c.start].Number
 }
 
-// Push adds a message at its place by number: the end for a new one, its original place for one that returns.
+// Push adds a message at its place by number: the end for a new one, its original place for one
+// that returns.
 func (l *List) Push(p *Pool, r Ref) {
 	if l.n == 0 {
 		l.begin(p, r)
@@ -53,7 +54,8 @@ func (l *List) begin(p *Pool, r Ref) {
 	}
 	c := l.chunks[l.head]
 	c.refs = append(c.refs[:0], r)
-	c.start, c.dirty = 0, true
+	c.start = 0
+	c.dirty = true
 	l.n = 1
 }
 
@@ -64,16 +66,20 @@ func (l *List) fresh(p *Pool, want int) *chunk {
 	return c
 }
 
-// grow makes room behind the full last chunk c: by moving its references down, into a bigger chunk or into one more.
+// grow makes room behind the full last chunk c: by moving its references down, into a bigger chunk
+// or into one more.
 func (l *List) grow(p *Pool, c *chunk) *chunk {
 	if c.start >= cap(c.refs)/2 {
 		n := copy(c.refs, c.live())
-		c.refs, c.start = c.refs[:n], 0
+		c.refs = c.refs[:n]
+		c.start = 0
 		return c
 	}
 	if cap(c.refs) < ChunkRefs {
 		big := p.get(cap(c.refs) + 1)
-		big.id, big.stored, big.dirty = c.id, c.stored, true
+		big.id = c.id
+		big.stored = c.stored
+		big.dirty = true
 		big.refs = append(big.refs, c.live()...)
 		l.chunks[len(l.chunks)-1] = big
 		p.put(c)
@@ -135,7 +141,9 @@ func (l *List) drain(p *Pool) {
 			l.dropped = append(l.dropped, c.id)
 			c.stored = false
 		}
-		c.refs, c.start, c.dirty = c.refs[:0], 0, false
+		c.refs = c.refs[:0]
+		c.start = 0
+		c.dirty = false
 		return
 	}
 	l.chunks[l.head] = nil
@@ -144,7 +152,8 @@ func (l *List) drain(p *Pool) {
 	if l.head*2 >= len(l.chunks) {
 		n := copy(l.chunks, l.chunks[l.head:])
 		clear(l.chunks[n:])
-		l.chunks, l.head = l.chunks[:n], 0
+		l.chunks = l.chunks[:n]
+		l.head = 0
 	}
 	if l.n == 0 && cap(l.chunks) > classes[1] {
 		l.chunks = nil
@@ -189,8 +198,8 @@ func (l *List) insert(p *Pool, r Ref) {
 	}
 }
 
-// insertFront puts a message before all others. What returns mostly comes back from the newest to the oldest, so a new
-// chunk is filled from its end.
+// insertFront puts a message before all others. What returns mostly comes back from the newest to
+// the oldest, so a new chunk is filled from its end.
 func (l *List) insertFront(p *Pool, r Ref) {
 	c := l.chunks[l.head]
 	if c.start == 0 {
@@ -260,16 +269,20 @@ func (l *List) Part(from, limit int) (refs []Ref) {
 	return refs
 }
 
-// Detach takes all messages out, as a list of their own, and answers the id of its newest chunk: those of chunks that come
-// later are higher. It takes no time.
+// Detach takes all messages out, as a list of their own, and answers the id of its newest chunk:
+// those of chunks that come later are higher. It takes no time.
 func (l *List) Detach() (all List, last uint32) {
 	// A chunk may have the id of a row that is to be deleted first: both belong to one list.
 	all = List{chunks: l.chunks, head: l.head, n: l.n, dropped: l.dropped}
-	l.chunks, l.head, l.n, l.dropped = nil, 0, 0, nil
+	l.chunks = nil
+	l.head = 0
+	l.n = 0
+	l.dropped = nil
 	return all, l.lastID
 }
 
-// Behind has new chunks get ids behind last, which those have that were detached before the list was loaded.
+// Behind has new chunks get ids behind last, which those have that were detached before the list
+// was loaded.
 func (l *List) Behind(last uint32) { l.lastID = max(l.lastID, last) }
 
 // Clear drops everything.
@@ -277,7 +290,9 @@ func (l *List) Clear(p *Pool) {
 	for _, c := range l.chunks[l.head:] {
 		l.release(p, c)
 	}
-	l.chunks, l.head, l.n = nil, 0, 0
+	l.chunks = nil
+	l.head = 0
+	l.n = 0
 }
 
 // Bytes sums the sizes of the messages' records, in time proportional to their number.

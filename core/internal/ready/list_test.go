@@ -118,7 +118,8 @@ func TestListBehavesAsASortedSlice(t *testing.T) {
 		if got := contents(l); !slices.Equal(got, m.refs) {
 			t.Fatalf("holds %v, want %v", got, m.refs)
 		}
-		from, limit := rapid.IntRange(0, len(m.refs)+1).Draw(t, "from"), rapid.IntRange(1, 700).Draw(t, "most")
+		from := rapid.IntRange(0, len(m.refs)+1).Draw(t, "from")
+		limit := rapid.IntRange(1, 700).Draw(t, "most")
 		if got, want := l.Part(from, limit), m.refs[min(from, len(m.refs)):min(from+limit, len(m.refs))]; !slices.Equal(got, want) {
 			t.Fatalf("%d from %d on are %v, want %v", limit, from, got, want)
 		}
@@ -203,8 +204,9 @@ func TestReadyMessageTakesTwentyFourBytes(t *testing.T) {
 	runtime.KeepAlive(l)
 }
 
-// TestADetachedListTakesTheRowsAlongThatItMustDelete: a chunk may have been emptied and filled again since its row was
-// written. Whoever reports the detached list reports the deletion, and it comes before the new row.
+// TestADetachedListTakesTheRowsAlongThatItMustDelete: a chunk may have been emptied and filled
+// again since its row was written. Whoever reports the detached list reports the deletion, and it
+// comes before the new row.
 func TestADetachedListTakesTheRowsAlongThatItMustDelete(t *testing.T) {
 	var p Pool
 	var l List
@@ -214,7 +216,9 @@ func TestADetachedListTakesTheRowsAlongThatItMustDelete(t *testing.T) {
 	l.Pop(&p)
 	l.Push(&p, Ref{Number: 2})
 	all, _ := l.Detach()
-	l.Changes(func(id uint32, _ []Ref) { t.Errorf("row %d of an empty list", id) }, func(id uint32) { t.Errorf("the rest deletes row %d", id) })
+	l.Changes(func(id uint32, _ []Ref) {
+		t.Errorf("row %d of an empty list", id)
+	}, func(id uint32) { t.Errorf("the rest deletes row %d", id) })
 	rows := map[uint32]bool{1: true}
 	all.Changes(func(id uint32, _ []Ref) { rows[id] = true }, func(id uint32) { delete(rows, id) })
 	if len(rows) != 1 {

@@ -8,8 +8,8 @@ import (
 // ChunkNotes is the most notes that a chunk holds.
 const ChunkNotes = 256
 
-// Note is what a queue keeps beside a message for as long as it holds it, ready or in flight. Only messages that need
-// one have one.
+// Note is what a queue keeps beside a message for as long as it holds it, ready or in flight. Only
+// messages that need one have one.
 type Note struct {
 	Number  uint64 // of the message; 0 marks a removed note
 	Expires int64  // stamp in milliseconds, 0 for never
@@ -26,7 +26,8 @@ type noteChunk struct {
 	base   uint64 // number of the first note ever added: for the search
 }
 
-// Notes is the notes of one queue, by message number. The zero Notes is empty, and small: most queues never have one.
+// Notes is the notes of one queue, by message number. The zero Notes is empty, and small: most
+// queues never have one.
 type Notes struct {
 	n int
 	*noteChunks
@@ -61,7 +62,8 @@ func (l *Notes) Add(p *Pool, x Note) {
 	l.n++
 }
 
-// tail answers the chunk that takes the next note. The first chunk of a queue grows as it is needed.
+// tail answers the chunk that takes the next note. The first chunk of a queue grows as it is
+// needed.
 func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	end := l.end(number)
 	if end > 0 {
@@ -71,7 +73,8 @@ func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	}
 	var c *noteChunk
 	if n := len(p.notes); n > 0 {
-		c, p.notes = p.notes[n-1], p.notes[:n-1]
+		c = p.notes[n-1]
+		p.notes = p.notes[:n-1]
 	} else {
 		c = new(noteChunk)
 	}
@@ -201,11 +204,12 @@ func (l *Notes) Clear() {
 			l.dropped = append(l.dropped, c.id)
 		}
 	}
-	l.chunks, l.n = nil, 0
+	l.chunks = nil
+	l.n = 0
 }
 
-// Changes reports which chunks differ from what the last call reported, and which are gone. Removed notes are in the
-// slice, with number 0; it is valid during the call only.
+// Changes reports which chunks differ from what the last call reported, and which are gone. Removed
+// notes are in the slice, with number 0; it is valid during the call only.
 func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) {
 	if l.noteChunks == nil {
 		return
@@ -217,7 +221,8 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 	for _, c := range l.chunks {
 		if c.dirty {
 			put(c.id, c.notes[c.first:])
-			c.dirty, c.stored = false, true
+			c.dirty = false
+			c.stored = true
 		}
 	}
 }

@@ -10,7 +10,10 @@ import (
 
 func TestNotesBehaveAsAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p, l, want, rows := &Pool{}, &Notes{}, map[uint64]Note{}, map[uint32][]Note{}
+		p := &Pool{}
+		l := &Notes{}
+		want := map[uint64]Note{}
+		rows := map[uint32][]Note{}
 		next := uint64(0)
 		checkpoint := func() {
 			l.Changes(func(id uint32, notes []Note) { rows[id] = slices.Clone(notes) }, func(id uint32) { delete(rows, id) })
@@ -66,7 +69,9 @@ func TestNotesBehaveAsAMap(t *testing.T) {
 }
 
 func TestNotesOfASteadyQueueAllocateNothing(t *testing.T) {
-	p, l, number := &Pool{}, &Notes{}, uint64(0)
+	p := &Pool{}
+	l := &Notes{}
+	number := uint64(0)
 	round := func() {
 		for range 3 * ChunkNotes {
 			number++

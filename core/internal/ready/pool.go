@@ -3,13 +3,15 @@ package ready
 // ChunkRefs is the most references that a chunk holds.
 const ChunkRefs = 512
 
-// classes are the capacities that chunks come in: a queue of three messages must not cost what one of millions does.
+// classes are the capacities that chunks come in: a queue of three messages must not cost what one
+// of millions does.
 var classes = [...]int{16, 128, ChunkRefs}
 
 // pooledMax bounds the idle chunks that a Pool keeps per class.
 const pooledMax = 256
 
-// Ref refers to one ready message. It has no pointers, so that the garbage collector never looks at millions of them.
+// Ref refers to one ready message. It has no pointers, so that the garbage collector never looks at
+// millions of them.
 type Ref struct {
 	Number uint64 // vhost-wide message number; never 0
 	Loc    uint64 // a message.Loc: where the record lies on this node
@@ -33,7 +35,8 @@ type Pool struct {
 	notes []*noteChunk
 }
 
-// get answers an empty chunk with room for at least want references, or as many as a chunk may hold.
+// get answers an empty chunk with room for at least want references, or as many as a chunk may
+// hold.
 func (p *Pool) get(want int) *chunk {
 	k := 0
 	for k < len(classes)-1 && classes[k] < want {

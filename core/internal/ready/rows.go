@@ -2,8 +2,9 @@ package ready
 
 import "slices"
 
-// Changes reports which chunks differ from what the last call reported, and which are gone. The slices given to put are
-// valid during the call only, and may begin with references that are consumed already: those before First.
+// Changes reports which chunks differ from what the last call reported, and which are gone. The
+// slices given to put are valid during the call only, and may begin with references that are
+// consumed already: those before First.
 func (l *List) Changes(put func(id uint32, refs []Ref), del func(id uint32)) {
 	for _, id := range l.dropped {
 		del(id)
@@ -15,13 +16,14 @@ func (l *List) Changes(put func(id uint32, refs []Ref), del func(id uint32)) {
 	for _, c := range l.chunks[l.head:] {
 		if c.dirty {
 			put(c.id, c.live())
-			c.dirty, c.stored = false, true
+			c.dirty = false
+			c.stored = true
 		}
 	}
 }
 
-// Exact has the next Changes report the first chunk anew if its row may have references that are consumed by now; it says whether there is
-// such a chunk.
+// Exact has the next Changes report the first chunk anew if its row may have references that are
+// consumed by now; it says whether there is such a chunk.
 func (l *List) Exact() bool {
 	if l.n == 0 {
 		return false
@@ -34,7 +36,8 @@ func (l *List) Exact() bool {
 // Load adds a chunk that Changes reported, in any order; Loaded must follow.
 func (l *List) Load(p *Pool, id uint32, refs []Ref) {
 	c := p.get(len(refs))
-	c.id, c.stored = id, true
+	c.id = id
+	c.stored = true
 	c.refs = append(c.refs, refs...)
 	l.chunks = append(l.chunks, c)
 	l.lastID = max(l.lastID, id)

@@ -1,6 +1,7 @@
 package route
 
-// Bounds of the cache. Keys are routing keys of at most 255 bytes, so that the first bounds its memory too (4 MiB).
+// Bounds of the cache. Keys are routing keys of at most 255 bytes, so that the first bounds its
+// memory too (4 MiB).
 const (
 	cacheKeysMax = 16384
 	cacheIDsMax  = 1 << 20 / 4 // 1 MiB of them
@@ -9,8 +10,8 @@ const (
 // span is a result: ids[from:to] of the cache, and the steps that finding it took.
 type span struct{ from, to, steps int }
 
-// cache remembers results by exchange and routing key; any change of a binding drops all of it. Results that depend on
-// headers never enter.
+// cache remembers results by exchange and routing key; any change of a binding drops all of it.
+// Results that depend on headers never enter.
 type cache struct {
 	ids  []uint32
 	keys int
@@ -25,7 +26,8 @@ func (c *cache) get(x *exchange, key []byte) (ids []uint32, steps int, ok bool) 
 	return c.ids[s.from:s.to], s.steps, ok
 }
 
-// put remembers a result, for every key if it did not depend on it. The cache is emptied first where it is full.
+// put remembers a result, for every key if it did not depend on it. The cache is emptied first
+// where it is full.
 func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int) {
 	if len(ids) > cacheIDsMax {
 		return
@@ -41,7 +43,8 @@ func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int
 		c.warm = append(c.warm, x)
 	}
 	if !byKey {
-		x.whole, x.hasAll = s, true
+		x.whole = s
+		x.hasAll = true
 		return
 	}
 	if x.cached == nil {
@@ -53,8 +56,12 @@ func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int
 // drop forgets everything.
 func (c *cache) drop() {
 	for _, x := range c.warm {
-		x.cached, x.hasAll, x.warm = nil, false, false
+		x.cached = nil
+		x.hasAll = false
+		x.warm = false
 	}
 	clear(c.warm)
-	c.warm, c.ids, c.keys = c.warm[:0], c.ids[:0], 0
+	c.warm = c.warm[:0]
+	c.ids = c.ids[:0]
+	c.keys = 0
 }

@@ -10,8 +10,8 @@ import (
 // HeaderDelay is how long an exchange that delays holds a message back, in milliseconds.
 const HeaderDelay = "x-delay"
 
-// Wait is what a message's headers say of its delay: an integer, a floating-point number or either as text. 0 is for none, and below 0 is what
-// has been delayed already.
+// Wait is what a message's headers say of its delay: an integer, a floating-point number or either
+// as text. 0 is for none, and below 0 is what has been delayed already.
 func Wait(headers message.Table) int64 {
 	value, _ := headers.Get(HeaderDelay)
 	if n, ok := message.Integer(value); ok {

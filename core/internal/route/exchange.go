@@ -30,12 +30,14 @@ type bucket struct {
 }
 
 func (u *bucket) add(b *binding) {
-	b.at, b.slot = u, len(u.list)
+	b.at = u
+	b.slot = len(u.list)
 	u.list = append(u.list, b)
 	u.weight += b.weight
 }
 
-// remove takes time that does not grow with the bucket: a fanout exchange may have very many bindings.
+// remove takes time that does not grow with the bucket: a fanout exchange may have very many
+// bindings.
 func (u *bucket) remove(b *binding) {
 	last := len(u.list) - 1
 	u.list[b.slot] = u.list[last]

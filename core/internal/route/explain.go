@@ -39,17 +39,21 @@ func (y *Way) Passes(source string, d Dest, key string, args message.Table) bool
 	return x != nil && y.taken[x.index[ident{d, key, Identity(args)}]]
 }
 
-// Explain finds the way of a message that an exchange gets with some keys, one at least, and the queues that it comes to.
+// Explain finds the way of a message that an exchange gets with some keys, one at least, and the
+// queues that it comes to.
 func (r *Router) Explain(exchange []byte, keys [][]byte, headers func() message.Table) (queues []uint32, way *Way) {
 	way = &Way{router: r, taken: map[*binding]bool{}}
 	first := r.exchanges[string(exchange)]
 	if first == nil {
 		return r.RouteAll(exchange, keys, headers, nil), way
 	}
-	r.walk.way, r.walk.waited = way, true // what comes behind a delay is on the way, too
+	// what comes behind a delay is on the way, too
+	r.walk.way = way
+	r.walk.waited = true
 	r.walk.keys = append(r.walk.keys[:0], keys...)
 	queues = r.search(first, headers, nil)
-	r.walk.way, r.walk.waited = nil, false
+	r.walk.way = nil
+	r.walk.waited = false
 	way.ByChance = r.walk.byChance
 	for _, name := range way.Exchanges {
 		if r.exchanges[name].delays && Wait(headers()) > 0 {

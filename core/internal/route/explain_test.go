@@ -17,8 +17,15 @@ func TestAWayHasAllThatAMessageComesBy(t *testing.T) {
 		source string
 		to     Dest
 		key    string
-	}{{"in", Dest{Queue: 1}, "eu.*"}, {"in", Dest{Queue: 1}, "#.new"}, {"in", Dest{Exchange: "copies"}, "eu.new"}, {"in", Dest{Queue: 9}, "us.*"}, {"copies", Dest{Queue: 2}, ""},
-		{"copies", Dest{Exchange: "in"}, ""}, {"rest", Dest{Queue: 3}, ""}}
+	}{
+		{"in", Dest{Queue: 1}, "eu.*"},
+		{"in", Dest{Queue: 1}, "#.new"},
+		{"in", Dest{Exchange: "copies"}, "eu.new"},
+		{"in", Dest{Queue: 9}, "us.*"},
+		{"copies", Dest{Queue: 2}, ""},
+		{"copies", Dest{Exchange: "in"}, ""},
+		{"rest", Dest{Queue: 3}, ""},
+	}
 	for _, b := range bindings {
 		if err := r.Bind(b.source, b.to, b.key, nil); err != nil {
 			t.Fatal(err)
@@ -35,7 +42,8 @@ func TestAWayHasAllThatAMessageComesBy(t *testing.T) {
 		{"asia", []uint32{3}, []string{"in", "rest"}, [][2]string{{"in", "rest"}}, []bool{false, false, false, false, false, false, true}},
 	} {
 		queues, way := r.Explain([]byte("in"), [][]byte{[]byte(c.key)}, func() message.Table { return nil })
-		if !reflect.DeepEqual(queues, c.queues) || !reflect.DeepEqual(way.Exchanges, c.exchanges) || !reflect.DeepEqual(way.Alternates, c.alternates) {
+		if !reflect.DeepEqual(queues, c.queues) || !reflect.DeepEqual(way.Exchanges, c.exchanges) ||
+			!reflect.DeepEqual(way.Alternates, c.alternates) {
 			t.Errorf("%s comes to %v by %+v", c.key, queues, way)
 		}
 		for i, b := range bindings {

@@ -13,8 +13,8 @@ type match struct {
 	fields []message.Field
 }
 
-// parseMatch reads a binding's arguments. Fields whose key begins with "x-" count only for the kinds "-with-x", and
-// x-match itself never does.
+// parseMatch reads a binding's arguments. Fields whose key begins with "x-" count only for the
+// kinds "-with-x", and x-match itself never does.
 func parseMatch(args message.Table) (*match, error) {
 	kind := "all"
 	if v, ok := args.Get("x-match"); ok {
@@ -35,7 +35,8 @@ func parseMatch(args message.Table) (*match, error) {
 	return m, nil
 }
 
-// holds reports whether the walk's message matches. With no fields to look at, all is true and any is false.
+// holds reports whether the walk's message matches. With no fields to look at, all is true and any
+// is false.
 func (m *match) holds(w *walk) bool {
 	for i := range m.fields {
 		w.steps += weigh(m.fields[i].Value)
@@ -98,9 +99,9 @@ func (h *headers) get(key string) (value any, ok bool) {
 	return h.table.Get(key)
 }
 
-// equal compares two field values as RabbitMQ (Erlang's =:=) does: whole numbers and timestamps by value whatever their
-// width, floats likewise, longstr and byte arrays by their bytes, tables and arrays field by field in order. A whole number is
-// never equal to a float.
+// equal compares two field values as RabbitMQ (Erlang's =:=) does: whole numbers and timestamps by
+// value whatever their width, floats likewise, longstr and byte arrays by their bytes, tables and
+// arrays field by field in order. A whole number is never equal to a float.
 func equal(a, b any) bool {
 	switch x := a.(type) {
 	case message.Table:
@@ -175,8 +176,8 @@ func equalFloat(a float64, b any) bool {
 	return false
 }
 
-// whole answers the two's complement of a whole number and its sign: together they are the number, also of those above
-// the range of int64.
+// whole answers the two's complement of a whole number and its sign: together they are the number,
+// also of those above the range of int64.
 func whole(v any) (bits uint64, negative, ok bool) {
 	if t, isTime := v.(message.Timestamp); isTime {
 		return uint64(t), false, true

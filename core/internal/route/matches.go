@@ -5,7 +5,8 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// Matches reports whether a message with these fields satisfies a selector, as it would a binding's.
+// Matches reports whether a message with these fields satisfies a selector, as it would a
+// binding's.
 func Matches(s *selector.Selector, fields message.Table) (matches, gaveUp bool) {
 	h := headers{read: func() message.Table { return fields }}
 	h.open()

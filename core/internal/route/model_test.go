@@ -224,7 +224,8 @@ func TestRouterAgreesWithTheModel(t *testing.T) {
 				}
 				for _, name := range exchangeNames {
 					want := m.route(name, headers, keys...)
-					got := r.RouteAll([]byte(name), [][]byte{[]byte(keys[0]), []byte(keys[1])}, func() message.Table { return headers }, nil)
+					got := r.RouteAll([]byte(name), [][]byte{[]byte(keys[0]), []byte(keys[1])},
+						func() message.Table { return headers }, nil)
 					if !slices.Equal(got, want) {
 						t.Fatalf("route %s %q %v: got %v, want %v", name, keys, headers, got, want)
 					}

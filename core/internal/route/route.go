@@ -10,11 +10,12 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ErrMatch says that a headers binding's x-match is none of all, any, all-with-x and any-with-x; it is wrapped with what
-// it is.
+// ErrMatch says that a headers binding's x-match is none of all, any, all-with-x and any-with-x; it
+// is wrapped with what it is.
 var ErrMatch = errors.New("invalid x-match field")
 
-// ErrWeight says that the key of a binding of a consistent hash exchange is no number from 1 to WeightMax.
+// ErrWeight says that the key of a binding of a consistent hash exchange is no number from 1 to
+// WeightMax.
 var ErrWeight = errors.New("invalid weight")
 
 // ErrKey says that a binding of a local random exchange has a key.
@@ -50,7 +51,8 @@ func ParseKind(s string) (Kind, bool) {
 	return Direct + Kind(at), at >= 0
 }
 
-// Dest is where a binding leads: another exchange, or where Exchange is empty the queue with id Queue.
+// Dest is where a binding leads: another exchange, or where Exchange is empty the queue with id
+// Queue.
 type Dest struct {
 	Exchange string
 	Queue    uint32
@@ -89,16 +91,17 @@ func (r *Router) Declare(name string, kind Kind) {
 	}
 }
 
-// PropertyPrefix begins the names under which the properties of a message are among its headers, ahead of them. A client's own header of such a
-// name counts where the message lacks the property.
+// PropertyPrefix begins the names under which the properties of a message are among its headers,
+// ahead of them. A client's own header of such a name counts where the message lacks the property.
 const PropertyPrefix = "\x00"
 
-// Configure says where what exchange name routes nowhere goes, "" for nowhere, and which header's or property's value a hashing exchange
-// looks at, "" for the routing key.
+// Configure says where what exchange name routes nowhere goes, "" for nowhere, and which header's
+// or property's value a hashing exchange looks at, "" for the routing key.
 func (r *Router) Configure(name, alternate, hashed string) {
 	if x := r.exchanges[name]; x != nil && (x.alternate != alternate || x.hashed != hashed) {
 		r.countReader(x, -1)
-		x.alternate, x.hashed = alternate, hashed
+		x.alternate = alternate
+		x.hashed = hashed
 		r.countReader(x, 1)
 		r.cache.drop()
 	}
@@ -110,7 +113,8 @@ func (r *Router) countReader(x *exchange, n int) {
 	}
 }
 
-// ReadsProperties says whether somebody goes by properties: the headers of a message to route have to hold them.
+// ReadsProperties says whether somebody goes by properties: the headers of a message to route have
+// to hold them.
 func (r *Router) ReadsProperties() bool { return r.readers > 0 }
 
 // Seed gives the next Route its number to choose by, for exchanges that choose at random.
@@ -149,11 +153,12 @@ func (r *Router) Exclude(source string, d Dest, key string, args message.Table, 
 // Waited says whether the messages to come have waited: no exchange holds them back.
 func (r *Router) Waited(yes bool) { r.walk.waited = yes }
 
-// Held are the exchanges that hold back the message of the last Route or RouteAll, by name: what they lead to is not among its queues. It is valid until the next.
+// Held are the exchanges that hold back the message of the last Route or RouteAll, by name: what
+// they lead to is not among its queues. It is valid until the next.
 func (r *Router) Held() []string { return r.walk.held }
 
-// Delete removes an exchange and the bindings from it. Bindings to it lead nowhere from now on, also if its name is
-// declared again; Unbind forgets them.
+// Delete removes an exchange and the bindings from it. Bindings to it lead nowhere from now on,
+// also if its name is declared again; Unbind forgets them.
 func (r *Router) Delete(name string) {
 	if x := r.exchanges[name]; x != nil {
 		x.gone = true
@@ -164,7 +169,10 @@ func (r *Router) Delete(name string) {
 }
 
 // Name maps a routing key of the default exchange to a queue.
-func (r *Router) Name(queue string, id uint32) { r.names[queue], r.last = &name{queue, id}, nil }
+func (r *Router) Name(queue string, id uint32) {
+	r.names[queue] = &name{queue, id}
+	r.last = nil
+}
 
 // Unname undoes Name. Bindings to the queue are the caller's to undo.
 func (r *Router) Unname(queue string) {
@@ -172,9 +180,10 @@ func (r *Router) Unname(queue string) {
 	r.last = nil
 }
 
-// Bind binds d to source. A binding is told from others by destination, key and Identity(args); repeating one does
-// nothing. Errors: ErrMatch (headers exchanges only), ErrWeight (consistent hash exchanges only), ErrKey (local random exchanges only),
-// ErrExchange where source or the destination exchange is not declared.
+// Bind binds d to source. A binding is told from others by destination, key and Identity(args);
+// repeating one does nothing. Errors: ErrMatch (headers exchanges only), ErrWeight (consistent hash
+// exchanges only), ErrKey (local random exchanges only), ErrExchange where source or the
+// destination exchange is not declared.
 func (r *Router) Bind(source string, d Dest, key string, args message.Table) error {
 	x := r.exchanges[source]
 	if x == nil {
@@ -224,8 +233,8 @@ func (r *Router) Unbind(source string, d Dest, key string, args message.Table) {
 	}
 }
 
-// Identity is the part of args that tells bindings apart: equal for the same fields in any order, as RabbitMQ has it. Of
-// fields with one key the first counts.
+// Identity is the part of args that tells bindings apart: equal for the same fields in any order,
+// as RabbitMQ has it. Of fields with one key the first counts.
 func Identity(args message.Table) string {
 	if len(args) == 0 {
 		return ""
@@ -236,11 +245,13 @@ func Identity(args message.Table) string {
 	return string(message.AppendTable(nil, sorted))
 }
 
-// Route appends to out the ids of the queues that a message to exchange with key goes to: each once, ascending. An exchange
-// that is not declared leads nowhere. headers is called at most once, and only if a headers exchange is on the way; nil means
-// that there are none.
+// Route appends to out the ids of the queues that a message to exchange with key goes to: each
+// once, ascending. An exchange that is not declared leads nowhere. headers is called at most once,
+// and only if a headers exchange is on the way; nil means that there are none.
 func (r *Router) Route(exchange, key []byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held, r.walk.steps, r.walk.gaveUp = r.walk.held[:0], 0, false
+	r.walk.held = r.walk.held[:0]
+	r.walk.steps = 0
+	r.walk.gaveUp = false
 	if len(exchange) == 0 {
 		if r.last == nil || r.last.queue != string(key) {
 			if r.last = r.names[string(key)]; r.last == nil {
@@ -274,10 +285,13 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 	return out
 }
 
-// RouteAll is Route for a message that has several keys, one at least. Every exchange on the way looks at all of them, and its
-// alternate gets what none of them leads on from it; an exchange that goes by a key's hash goes by the first one's.
+// RouteAll is Route for a message that has several keys, one at least. Every exchange on the way
+// looks at all of them, and its alternate gets what none of them leads on from it; an exchange that
+// goes by a key's hash goes by the first one's.
 func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message.Table, out []uint32) []uint32 {
-	r.walk.held, r.walk.steps, r.walk.gaveUp = r.walk.held[:0], 0, false
+	r.walk.held = r.walk.held[:0]
+	r.walk.steps = 0
+	r.walk.gaveUp = false
 	if len(exchange) > 0 {
 		x := r.exchanges[string(exchange)]
 		if x == nil {
@@ -297,7 +311,8 @@ func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message
 // search walks from x by the walk's keys, past the cache.
 func (r *Router) search(x *exchange, headers func() message.Table, out []uint32) []uint32 {
 	start := len(out)
-	r.walk.exchanges, r.walk.steps = r.exchanges, 0
+	r.walk.exchanges = r.exchanges
+	r.walk.steps = 0
 	out = compact(r.walk.run(x, headers, out), start)
 	slices.Sort(r.walk.held)
 	return out

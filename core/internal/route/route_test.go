@@ -112,7 +112,17 @@ func TestTopicPatterns(t *testing.T) {
 }
 
 func TestUnbindingOnePatternLeavesAnother(t *testing.T) {
-	keys := map[string]string{"": "", "a": "a", "a.b": "a.b", "a.*": "a.x", "a.#": "a.x.y", "a.b.c": "a.b.c", "a.*.d": "a.x.d", "a.#.e": "a.x.y.e", "#": "z"}
+	keys := map[string]string{
+		"":      "",
+		"a":     "a",
+		"a.b":   "a.b",
+		"a.*":   "a.x",
+		"a.#":   "a.x.y",
+		"a.b.c": "a.b.c",
+		"a.*.d": "a.x.d",
+		"a.#.e": "a.x.y.e",
+		"#":     "z",
+	}
 	for gone := range keys {
 		for stays, key := range keys {
 			if gone == stays {
@@ -321,13 +331,19 @@ func TestHeadersAreReadOnlyWhenAsked(t *testing.T) {
 	f := newFixture(t)
 	f.bind("f", other("t"), "")
 	f.bind("t", queue(1), "#")
-	f.Route([]byte("f"), nil, func() message.Table { t.Error("read"); return nil }, nil)
+	f.Route([]byte("f"), nil, func() message.Table {
+		t.Error("read")
+		return nil
+	}, nil)
 	f.bind("f", other("h"), "")
 	f.bind("h", queue(2), "", "a", nil)
 	f.Declare("h2", route.Headers)
 	f.bind("f", other("h2"), "")
 	reads := 0
-	f.Route([]byte("f"), nil, func() message.Table { reads++; return nil }, nil)
+	f.Route([]byte("f"), nil, func() message.Table {
+		reads++
+		return nil
+	}, nil)
 	if reads != 1 {
 		t.Errorf("read %d times", reads)
 	}
@@ -391,7 +407,9 @@ func BenchmarkCacheHit(b *testing.B) {
 	for id := range uint32(10) {
 		f.bind("t", queue(id), "stock.*.nyse")
 	}
-	exchange, key, out := []byte("t"), []byte("stock.ibm.nyse"), make([]uint32, 0, 16)
+	exchange := []byte("t")
+	key := []byte("stock.ibm.nyse")
+	out := make([]uint32, 0, 16)
 	b.ReportAllocs()
 	for b.Loop() {
 		out = f.Route(exchange, key, nil, out[:0])
@@ -403,7 +421,9 @@ func BenchmarkTenThousandTopicBindings(b *testing.B) {
 	for id := range uint32(10000) {
 		f.bind("t", queue(id), fmt.Sprintf([]string{"a.%d.#", "a.*.%d", "#.%d", "*.%d.b"}[id%4], id))
 	}
-	exchange, key, out := []byte("t"), []byte("a.4000.x.00000000"), make([]uint32, 0, 16)
+	exchange := []byte("t")
+	key := []byte("a.4000.x.00000000")
+	out := make([]uint32, 0, 16)
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		copy(key[len(key)-8:], fmt.Appendf(nil, "%08d", i%1e8)) // a key that the cache does not have

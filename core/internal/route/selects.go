@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// Selects says whether an exchange of the kind looks at selectors: one that chooses among its bindings does not.
+// Selects says whether an exchange of the kind looks at selectors: one that chooses among its
+// bindings does not.
 func (k Kind) Selects() bool { return k <= Headers }
 
 // Select has a binding, named as for Bind, lead on only what the selector asks for.
@@ -35,7 +36,8 @@ func (w *walk) selects(b *binding) bool {
 	w.openHeaders()
 	matches, steps, gaveUp := b.selector.Decide(w.headers.named)
 	if w.steps += steps; gaveUp {
-		w.gaveUp, w.gaveUpAt = true, b.queue
+		w.gaveUp = true
+		w.gaveUpAt = b.queue
 	}
 	return matches
 }
@@ -45,8 +47,16 @@ func (w *walk) selects(b *binding) bool {
 func (r *Router) Undecided() (queue uint32, gaveUp bool) { return r.walk.gaveUpAt, r.walk.gaveUp }
 
 // jmsNames are what selectors call properties.
-var jmsNames = map[string]string{"JMSCorrelationID": "correlation_id", "JMSDeliveryMode": "delivery_mode", "JMSMessageID": "message_id", "JMSPriority": "priority",
-	"JMSTimestamp": "timestamp", "JMSType": "type", "JMSXGroupID": "app_id", "JMSXUserID": "user_id"}
+var jmsNames = map[string]string{
+	"JMSCorrelationID": "correlation_id",
+	"JMSDeliveryMode":  "delivery_mode",
+	"JMSMessageID":     "message_id",
+	"JMSPriority":      "priority",
+	"JMSTimestamp":     "timestamp",
+	"JMSType":          "type",
+	"JMSXGroupID":      "app_id",
+	"JMSXUserID":       "user_id",
+}
 
 // named answers what a selector calls so: a property, or a header.
 func (h *headers) named(name string) any {

@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// node is a place in the trie of a topic exchange's patterns: where one is after the words on the way from the root. '*'
-// is one word, '#' any number of them; words lie between dots and may be empty; the empty key has no words.
+// node is a place in the trie of a topic exchange's patterns: where one is after the words on the
+// way from the root. '*' is one word, '#' any number of them; words lie between dots and may be
+// empty; the empty key has no words.
 type node struct {
 	bucket bucket // bindings whose pattern ends here
 	words  map[string]*node
@@ -65,8 +66,9 @@ func (n *node) prune() {
 	}
 }
 
-// normal splits a pattern into words, and writes each run of wildcards that has a '#' as its stars and one '#' behind
-// them. The meaning is the same; "#.#.#" and the like become one place in the trie rather than many that are all tried.
+// normal splits a pattern into words, and writes each run of wildcards that has a '#' as its stars
+// and one '#' behind them. The meaning is the same; "#.#.#" and the like become one place in the
+// trie rather than many that are all tried.
 func normal(pattern string) []string {
 	if pattern == "" {
 		return nil
@@ -89,8 +91,8 @@ func normal(pattern string) []string {
 	return out
 }
 
-// topicWalk follows all patterns at once, word by word: its work is at most the nodes that match a beginning of the key,
-// for each word of it. The slices are kept for the next walk.
+// topicWalk follows all patterns at once, word by word: its work is at most the nodes that match a
+// beginning of the key, for each word of it. The slices are kept for the next walk.
 type topicWalk struct {
 	here, next []*node
 	step       uint64

@@ -25,11 +25,14 @@ type walk struct {
 	way       *Way // what is noted for somebody who asks; nil for messages
 }
 
-// run appends the ids that exchange first leads to by w.keys, in no order and maybe several times. Each exchange is visited
-// once, so cycles end; it is left by whichever of the keys, not by the one alone that led to it.
+// run appends the ids that exchange first leads to by w.keys, in no order and maybe several times.
+// Each exchange is visited once, so cycles end; it is left by whichever of the keys, not by the one
+// alone that led to it.
 func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []uint32 {
 	w.round++
-	w.byKey, w.byHeaders, w.byChance = false, false, false
+	w.byKey = false
+	w.byHeaders = false
+	w.byChance = false
 	w.headers = headers{read: read}
 	first.round = w.round
 	w.todo = append(w.todo[:0], first)

@@ -10,11 +10,15 @@ import (
 )
 
 var values = []any{
-	nil, true, false, uint8(200), int8(-3), uint16(40000), int16(-4), uint32(0), uint32(255), uint32(256), uint64(0), uint64(255), uint64(1 << 40),
-	int32(-5), int64(-6), float32(1.5), math.Pi, "", "text", strings.Repeat("x", 255), strings.Repeat("y", 256), Symbol("amqp:accepted:list"), Binary{0, 1, 2},
-	Timestamp(1735689600000), Char('ü'), UUID{1, 15: 16}, Decimal{1, 2, 3, 4}, Decimal{7: 1}, Decimal{15: 1}, List{}, List{uint32(1), "two", nil},
+	nil, true, false, uint8(200), int8(-3), uint16(40000), int16(-4), uint32(0), uint32(255),
+	uint32(256), uint64(0), uint64(255), uint64(1 << 40),
+	int32(-5), int64(-6), float32(1.5), math.Pi, "", "text", strings.Repeat("x", 255),
+	strings.Repeat("y", 256), Symbol("amqp:accepted:list"), Binary{0, 1, 2},
+	Timestamp(1735689600000), Char('ü'), UUID{1, 15: 16}, Decimal{1, 2, 3, 4}, Decimal{7: 1},
+	Decimal{15: 1}, List{}, List{uint32(1), "two", nil},
 	Map{}, Map{{Symbol("a"), int64(1)}, {"b", List{true}}}, Array{Symbol("a"), Symbol("b")}, Array{int32(1), int32(-1)}, Array{true, false},
-	Array{List{uint8(1)}, List{}}, Array{Map{{"k", "v"}}}, Array{Array{uint16(1)}}, Described{uint64(0x24), List{}}, Described{Symbol("x:y"), "z"}, Described{uint64(0x77), Described{uint64(0x31), List{}}},
+	Array{List{uint8(1)}, List{}}, Array{Map{{"k", "v"}}}, Array{Array{uint16(1)}}, Described{uint64(0x24), List{}},
+	Described{Symbol("x:y"), "z"}, Described{uint64(0x77), Described{uint64(0x31), List{}}},
 }
 
 func TestValuesComeBackAsTheyWere(t *testing.T) {
@@ -70,7 +74,8 @@ func section(s Section, value any) []byte { return AppendSection(nil, s, value) 
 func join(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 
 func TestTheHeadOfAMessageIsTold(t *testing.T) {
-	header, properties := section(SectionHeader, List{true}), section(SectionProperties, List{"id"})
+	header := section(SectionHeader, List{true})
+	properties := section(SectionProperties, List{"id"})
 	annotations := section(SectionMessageAnnotations, Map{{Symbol("x-a"), "b"}})
 	body := section(SectionData, Binary("body"))
 	whole := join(header, annotations, properties, body)
@@ -92,8 +97,11 @@ func TestTheHeadOfAMessageIsTold(t *testing.T) {
 }
 
 func TestMessagesOutOfOrderAreRefused(t *testing.T) {
-	header, data, value := section(SectionHeader, List{}), section(SectionData, Binary("x")), section(SectionValue, "v")
-	sequence, footer := section(SectionSequence, List{}), section(SectionFooter, Map{})
+	header := section(SectionHeader, List{})
+	data := section(SectionData, Binary("x"))
+	value := section(SectionValue, "v")
+	sequence := section(SectionSequence, List{})
+	footer := section(SectionFooter, Map{})
 	for name, c := range map[string]struct {
 		message []byte
 		good    bool

@@ -85,7 +85,8 @@ func AppendSection(dst []byte, s Section, value any) []byte {
 	return Append(dst, Described{Descriptor: uint64(s), Value: value})
 }
 
-// BeginSection begins a section whose value is a list or a map. What it answers for at goes to Finish.
+// BeginSection begins a section whose value is a list or a map. What it answers for at goes to
+// Finish.
 func BeginSection(dst []byte, s Section) (_ []byte, at int) {
 	c := byte(codeMap32)
 	if s == SectionHeader || s == SectionProperties {
@@ -151,7 +152,8 @@ func fixed(value any) (c byte, b []byte) {
 	panic(fmt.Sprintf("amqp10: %T has no encoding", value))
 }
 
-// Begin begins a list, map or array whose constructor has sizes of four octets. What it answers for at goes to Finish.
+// Begin begins a list, map or array whose constructor has sizes of four octets. What it answers for
+// at goes to Finish.
 func Begin(dst []byte, c byte) (_ []byte, at int) {
 	return append(dst, c, 0, 0, 0, 0, 0, 0, 0, 0), len(dst) + 1
 }

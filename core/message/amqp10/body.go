@@ -5,7 +5,8 @@ import (
 	"errors"
 )
 
-// Body checks the body of a message, and the footer behind it, in pieces of any size. The zero value is ready.
+// Body checks the body of a message, and the footer behind it, in pieces of any size. The zero
+// value is ready.
 type Body struct {
 	pending []byte // the beginning of a section, while its size is not known; some octets
 	skip    uint64 // octets left of the section at hand
@@ -13,7 +14,8 @@ type Body struct {
 	ended   bool // a footer was there
 }
 
-// pendingMax is more than the descriptors, the constructor and the size of any section take that a client has a use for.
+// pendingMax is more than the descriptors, the constructor and the size of any section take that a
+// client has a use for.
 const pendingMax = 512
 
 // Take looks at the next piece.
@@ -34,7 +36,8 @@ func (x *Body) Take(piece []byte) error {
 	return nil
 }
 
-// next reads the beginning of a section from what is pending and piece. What ends within it is pending then.
+// next reads the beginning of a section from what is pending and piece. What ends within it is
+// pending then.
 func (x *Body) next(piece []byte) (rest []byte, err error) {
 	b, held := piece, len(x.pending)
 	if held > 0 {
@@ -54,8 +57,8 @@ func (x *Body) next(piece []byte) (rest []byte, err error) {
 	return nil, nil
 }
 
-// begin reads the beginning of a section, and answers how many octets that was. What is pending of one is too short to be
-// read, so that its end is always in the piece at hand.
+// begin reads the beginning of a section, and answers how many octets that was. What is pending of
+// one is too short to be read, so that its end is always in the piece at hand.
 func (x *Body) begin(b []byte) (int, error) {
 	s, start, err := sectionAt(b)
 	if err != nil {
@@ -143,8 +146,9 @@ func AppendDataHead(dst []byte, size uint64) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, codeBinary32), uint32(size))
 }
 
-// LoneData says whether a body that begins with b is one section of data that ends after size octets of it, and how
-// many octets stand before the data. A footer, or another section behind it, shows by the size of the whole.
+// LoneData says whether a body that begins with b is one section of data that ends after size
+// octets of it, and how many octets stand before the data. A footer, or another section behind it,
+// shows by the size of the whole.
 func LoneData(b []byte) (head int, size uint64, ok bool) {
 	s, start, err := sectionAt(b)
 	if err != nil || s != SectionData || len(b) == start || b[start] != codeBinary8 && b[start] != codeBinary32 {

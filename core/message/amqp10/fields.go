@@ -6,7 +6,8 @@ type Fields struct {
 	left int
 }
 
-// FieldsOf begins with the first element of an encoded list. Of anything else, or nil, there are none.
+// FieldsOf begins with the first element of an encoded list. Of anything else, or nil, there are
+// none.
 func FieldsOf(list []byte) Fields {
 	if len(list) == 0 || list[0] != codeList8 && list[0] != codeList32 {
 		return Fields{}
@@ -32,7 +33,8 @@ func (f *Fields) Next() []byte {
 		f.left = 0
 		return nil
 	}
-	f.b, f.left = rest, f.left-1
+	f.b = rest
+	f.left--
 	if value[0] == codeNull {
 		return nil
 	}

@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 )
 
-// Go values of AMQP's types: nil, bool, uint8 to uint64, int8 to int64, float32, float64, string and these.
+// Go values of AMQP's types: nil, bool, uint8 to uint64, int8 to int64, float32, float64, string
+// and these.
 type (
 	// Symbol is an ASCII name.
 	Symbol string

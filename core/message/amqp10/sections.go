@@ -5,7 +5,8 @@ import "errors"
 // Section is the descriptor of a part of a message.
 type Section uint64
 
-// The sections of a message, in their order. A body is one or more of data, one or more of sequence, or one value.
+// The sections of a message, in their order. A body is one or more of data, one or more of
+// sequence, or one value.
 const (
 	SectionHeader Section = 0x70 + iota
 	SectionDeliveryAnnotations
@@ -28,23 +29,25 @@ var sectionNames = map[Symbol]Section{
 // ErrIncomplete says that octets end before what was asked for.
 var ErrIncomplete = errors.New("incomplete AMQP 1.0 message")
 
-// Head is what stands before the body of a message. Fields are views: each is the section's value, without its
-// descriptor; nil where the section is missing.
+// Head is what stands before the body of a message. Fields are views: each is the section's value,
+// without its descriptor; nil where the section is missing.
 type Head struct {
 	Header                []byte
 	DeliveryAnnotations   []byte
 	MessageAnnotations    []byte
 	Properties            []byte
 	ApplicationProperties []byte
-	// Bare is where the bare message begins, Body where the body does: offsets in what ParseHead was given.
+	// Bare is where the bare message begins, Body where the body does: offsets in what ParseHead was
+	// given.
 	Bare, Body int
 }
 
-// ParseHead reads what stands before the body of the message that b begins with. ErrIncomplete says that b ends within
-// it: a message may come in several frames.
+// ParseHead reads what stands before the body of the message that b begins with. ErrIncomplete says
+// that b ends within it: a message may come in several frames.
 func ParseHead(b []byte, h *Head) error { return parseHead(b, h, false) }
 
-// ParseSections reads sections that ParseHead has passed, and that were kept without the body behind them.
+// ParseSections reads sections that ParseHead has passed, and that were kept without the body
+// behind them.
 func ParseSections(b []byte, h *Head) error { return parseHead(b, h, true) }
 
 func parseHead(b []byte, h *Head, alone bool) error {
@@ -134,7 +137,8 @@ func sectionAt(b []byte) (s Section, start int, err error) {
 	return s, 1 + size, nil
 }
 
-// octets is how many of b's octets its first value takes, which is not described. Only what tells the size is read.
+// octets is how many of b's octets its first value takes, which is not described. Only what tells
+// the size is read.
 func octets(b []byte) (int, error) {
 	size, head, err := announced(b)
 	if err != nil {
@@ -146,7 +150,8 @@ func octets(b []byte) (int, error) {
 	return head + int(size), nil
 }
 
-// announced reads the constructor at the start of b, and the size that it tells: octets behind the first head.
+// announced reads the constructor at the start of b, and the size that it tells: octets behind the
+// first head.
 func announced(b []byte) (size uint64, head int, err error) {
 	if len(b) == 0 {
 		return 0, 0, ErrIncomplete

@@ -53,8 +53,8 @@ const (
 // Bounds of a value.
 const (
 	depthMax = 32
-	// emptiesMax is how many elements without octets (null, true, an empty list) the arrays of one value may have beyond
-	// the value's own octets.
+	// emptiesMax is how many elements without octets (null, true, an empty list) the arrays of one
+	// value may have beyond the value's own octets.
 	emptiesMax = 64
 )
 
@@ -90,8 +90,8 @@ var widths = func() (list [256]uint8) {
 	return list
 }()
 
-// simple is how many octets a number or a short text at the start of b takes, 0 for anything else: nearly all that comes with each
-// message.
+// simple is how many octets a number or a short text at the start of b takes, 0 for anything else:
+// nearly all that comes with each message.
 func simple(b []byte) int {
 	if len(b) == 0 {
 		return 0
@@ -106,7 +106,8 @@ func simple(b []byte) int {
 	return n
 }
 
-// sizes answers how many octets behind constructor c tell the size of what follows them, and the size where c itself does.
+// sizes answers how many octets behind constructor c tell the size of what follows them, and the
+// size where c itself does.
 func sizes(c byte) (prefix, size int) {
 	switch c >> 4 {
 	case 0x4:
@@ -244,7 +245,8 @@ func spent(inner []byte) error {
 	return nil
 }
 
-// counted splits the count from the content of a list, map or array. Of lists and maps each element takes an octet.
+// counted splits the count from the content of a list, map or array. Of lists and maps each element
+// takes an octet.
 func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 	width := 4
 	if c>>4 == 0xc || c>>4 == 0xe {

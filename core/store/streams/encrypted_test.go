@@ -19,7 +19,9 @@ func TestEncryptedStreamsReuseNoKeystream(t *testing.T) {
 	const fetched, total = 600, 2000
 	from := source(t, total)
 	for seed := range uint64(8) {
-		r, rng, ledger := newRig(t), rand.New(rand.NewPCG(seed, 0)), atresttest.NewLedger(t.Errorf)
+		r := newRig(t)
+		rng := rand.New(rand.NewPCG(seed, 0))
+		ledger := atresttest.NewLedger(t.Errorf)
 		keys := []atrest.Key{{}}
 		var fs *atrest.FS
 		saved := uint64(fetched)
@@ -79,8 +81,14 @@ func TestEncryptedStreamsReuseNoKeystream(t *testing.T) {
 func TestAnEncryptedFileWithoutARowIsReplaced(t *testing.T) {
 	key, from := atrest.NewKey(), source(t, 10)
 	for _, write := range []func(r *rig){
-		func(r *rig) { r.add(1, 0, 0, false); r.must(r.set.Flush()) },
-		func(r *rig) { r.must(r.set.Expect(1, [][2]uint64{{0, 1}})); r.fetch(from, 1000) },
+		func(r *rig) {
+			r.add(1, 0, 0, false)
+			r.must(r.set.Flush())
+		},
+		func(r *rig) {
+			r.must(r.set.Expect(1, [][2]uint64{{0, 1}}))
+			r.fetch(from, 1000)
+		},
 	} {
 		r, ledger := newRig(t), atresttest.NewLedger(t.Errorf)
 		for range 2 { // without Loaded the first file stays

@@ -9,8 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
-// A node may lack messages that its streams have: it has come by a snapshot, which carries no files, or a file is damaged or gone. Another node
-// has them. Who fetches them asks Lacking, has the other node Copy them, and hands them to Fill, which makes a file of them; or says Lost.
+// A node may lack messages that its streams have: it has come by a snapshot, which carries no
+// files, or a file is damaged or gone. Another node has them. Who fetches them asks Lacking, has
+// the other node Copy them, and hands them to Fill, which makes a file of them; or says Lost.
 
 // ErrLost says that no node has what a reader wants.
 var ErrLost = errors.New("messages of a stream are lost")
@@ -29,8 +30,8 @@ type gap struct {
 	lost     bool // nobody had it when it was asked for last
 }
 
-// Expect says which messages a stream has, in runs from an offset up to another one, while nothing is written: what there is no file for is
-// lacking.
+// Expect says which messages a stream has, in runs from an offset up to another one, while nothing
+// is written: what there is no file for is lacking.
 func (s *Set) Expect(id uint64, runs [][2]uint64) error {
 	x := s.Stream(id)
 	if err := x.KeepFrom(runs[0][0]); err != nil {
@@ -73,7 +74,8 @@ func (s *Set) Retain(has func(id uint64) bool) {
 	}
 }
 
-// Lacking lists what there is to fetch, what readers wait for first, and then the newest of each stream first.
+// Lacking lists what there is to fetch, what readers wait for first, and then the newest of each
+// stream first.
 func (s *Set) Lacking() []Lack { return s.gaps(func(l gap) bool { return l.wanted || !l.lost }) }
 
 // Nowhere lists what nobody had when it was asked for last.
@@ -110,7 +112,8 @@ func (s *Set) gaps(counts func(gap) bool) (list []Lack) {
 	return list
 }
 
-// gapBefore answers the first run of lacking messages behind an offset that begins before another one. The stream is locked.
+// gapBefore answers the first run of lacking messages behind an offset that begins before another
+// one. The stream is locked.
 func (x *Stream) gapBefore(offset, end uint64) *gap {
 	for i := range x.gaps {
 		if l := &x.gaps[i]; offset < l.to && l.from < end {
@@ -130,7 +133,8 @@ func (x *Stream) gapOf(offset uint64) *gap {
 	return nil
 }
 
-// want takes note that a reader waits for a message that is lacking. It is an error once nobody has it.
+// want takes note that a reader waits for a message that is lacking. It is an error once nobody has
+// it.
 func (x *Stream) want(r *Reader, l *gap) error {
 	if x.set.wanted == nil || l.lost && r.asked {
 		return fmt.Errorf("%w: %d to %d, in %s", ErrLost, l.from, l.to-1, x.dir)
@@ -141,7 +145,9 @@ func (x *Stream) want(r *Reader, l *gap) error {
 		x.gaps = slices.Insert(x.gaps, slices.IndexFunc(x.gaps, func(o gap) bool { return o.from == l.from })+1, rest)
 		l = x.gapOf(r.next)
 	}
-	r.asked, l.wanted, l.lost = true, true, false
+	r.asked = true
+	l.wanted = true
+	l.lost = false
 	x.set.wanted()
 	return nil
 }
@@ -151,7 +157,8 @@ func (s *Set) Lost(l Lack) {
 	x := s.Stream(l.Stream)
 	x.mu.Lock()
 	if at := x.gapOf(l.From); at != nil {
-		at.lost, at.wanted = true, false
+		at.lost = true
+		at.wanted = false
 	}
 	x.mu.Unlock()
 	x.wake()
@@ -220,7 +227,10 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 		x.mu.Unlock()
 		return nil
 	}
-	f.bytes, f.next, f.until, f.changed = from+int64(len(blocks)), b.next, b.until, true
+	f.bytes = from + int64(len(blocks))
+	f.next = b.next
+	f.until = b.until
+	f.changed = true
 	x.filledUp(b.first, b.next)
 	x.mu.Unlock()
 	x.set.markSideChanged(x)
@@ -295,27 +305,32 @@ func span(blocks []byte) (b brought, err error) {
 		if len(rest) >= headBytes {
 			h, ok = readHead(rest)
 		}
-		if !ok || h.count == 0 || int(h.length) > len(rest)-headBytes || !h.whole(rest[:headBytes+int(h.length)]) || b.next != 0 && h.first != b.next {
+		if !ok || h.count == 0 || int(h.length) > len(rest)-headBytes ||
+			!h.whole(rest[:headBytes+int(h.length)]) || b.next != 0 && h.first != b.next {
 			return b, fmt.Errorf("%w: the block received from another node is invalid", ErrDamaged)
 		}
 		if b.next == 0 {
-			b.first, b.since = h.first, h.stamp
+			b.first = h.first
+			b.since = h.stamp
 		}
-		b.next, b.until = h.first+uint64(h.count), h.stamp
+		b.next = h.first + uint64(h.count)
+		b.until = h.stamp
 		rest = rest[headBytes+int(h.length):]
 	}
 	return b, nil
 }
 
-// markSideChanged has the next Collect look at a stream that another goroutine than the writer's has changed.
+// markSideChanged has the next Collect look at a stream that another goroutine than the writer's
+// has changed.
 func (s *Set) markSideChanged(x *Stream) {
 	s.sideMu.Lock()
 	s.sideChanged = append(s.sideChanged, x)
 	s.sideMu.Unlock()
 }
 
-// Copy answers messages of a stream for another node: from an offset on and up to another one, about so many bytes. newest asks for those that
-// lie in one file with the last instead. There are none where this node lacks them too.
+// Copy answers messages of a stream for another node: from an offset on and up to another one,
+// about so many bytes. newest asks for those that lie in one file with the last instead. There are
+// none where this node lacks them too.
 func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) {
 	x := s.find(id)
 	if x == nil || from >= to {
@@ -366,7 +381,8 @@ func (r *Reader) appendBlock(dst []byte, to uint64) []byte {
 		}
 		r.block = rest
 	}
-	r.block, r.next = nil, h.first+uint64(h.count)
+	r.block = nil
+	r.next = h.first + uint64(h.count)
 	if h.count == 0 {
 		return dst[:start]
 	}

@@ -8,7 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// fetch gets the first of what r lacks from another node, as a node does; false if it lacks nothing.
+// fetch gets the first of what r lacks from another node, as a node does; false if it lacks
+// nothing.
 func (r *rig) fetch(from *rig, limit int) bool {
 	r.t.Helper()
 	list := r.set.Lacking()

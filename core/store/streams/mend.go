@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// mend takes a damaged block out of a file, so that it is lacking, and fetched as all else. What lies behind it goes into a file of its own; where
-// that is not to be found all of it is lacking.
+// mend takes a damaged block out of a file, so that it is lacking, and fetched as all else. What
+// lies behind it goes into a file of its own; where that is not to be found all of it is lacking.
 func (x *Stream) mend(f *file, at int64, first uint64) error {
 	x.set.mending.Lock()
 	defer x.set.mending.Unlock()
@@ -32,7 +32,8 @@ type behind struct {
 	folders  []string
 }
 
-// copyBehind copies what a file has behind a damaged block; rest is nil where the next block is not to be found.
+// copyBehind copies what a file has behind a damaged block; rest is nil where the next block is not
+// to be found.
 func (x *Stream) copyBehind(f *file, at int64, first uint64) (rest *file, c behind, err error) {
 	x.mu.Lock()
 	is := *f
@@ -105,8 +106,8 @@ func (c *behind) close(fs vfs.FS) (err error) {
 	return err
 }
 
-// cut has a file end where it is damaged. rest is the file that has what lies behind, up to a place in the damaged one; false says that this has
-// more by now.
+// cut has a file end where it is damaged. rest is the file that has what lies behind, up to a place
+// in the damaged one; false says that this has more by now.
 func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -119,7 +120,10 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 		if copied != f.bytes {
 			return false
 		}
-		rest.next, rest.until, rest.bytes, rest.changed = f.next, f.until, copied-rest.bytes, true
+		rest.next = f.next
+		rest.until = f.until
+		rest.bytes = copied - rest.bytes
+		rest.changed = true
 		l.to = rest.first
 		x.files = slices.Insert(x.files, i+1, rest)
 	}
@@ -132,7 +136,10 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 	} else {
 		left := *f
 		left.marks = slices.DeleteFunc(slices.Clone(f.marks), func(m mark) bool { return m.at >= at })
-		left.bytes, left.next, left.marked, left.changed = at, l.from, min(f.marked, at), true
+		left.bytes = at
+		left.next = l.from
+		left.marked = min(f.marked, at)
+		left.changed = true
 		x.files[i] = &left
 	}
 	f.next = f.first // who is in it searches anew

@@ -42,12 +42,14 @@ type Reader struct {
 	silent bool // it does not ask for it
 }
 
-// Read makes a reader that begins with the message of an offset, or the first behind it that came at a time or later.
+// Read makes a reader that begins with the message of an offset, or the first behind it that came
+// at a time or later.
 func (x *Stream) Read(offset uint64, since int64) *Reader {
 	return &Reader{stream: x, next: offset, since: since}
 }
 
-// Await calls wake once there may be messages behind those that the reader has read; false if there are some now.
+// Await calls wake once there may be messages behind those that the reader has read; false if there
+// are some now.
 func (r *Reader) Await(wake func()) bool {
 	x := r.stream
 	x.mu.Lock()
@@ -66,7 +68,8 @@ func (r *Reader) Await(wake func()) bool {
 	return true
 }
 
-// Next answers up to so many messages, with records that are valid until it is called again; none where the reader is at the end. It may answer fewer than there are.
+// Next answers up to so many messages, with records that are valid until it is called again; none
+// where the reader is at the end. It may answer fewer than there are.
 func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 	r.list = r.list[:0]
 	for len(r.list) < limit {
@@ -104,7 +107,8 @@ func (r *Reader) mend(damage error) error {
 		return damage
 	}
 	err := r.stream.mend(r.of, r.blockAt, r.blockFirst)
-	r.block, r.rest = nil, nil
+	r.block = nil
+	r.rest = nil
 	return errors.Join(err, r.leave())
 }
 
@@ -112,10 +116,12 @@ func (r *Reader) damaged() error {
 	return fmt.Errorf("%w: %s at %d", ErrDamaged, r.stream.path(r.of), r.blockAt)
 }
 
-// nextBlock takes the next block; false if there is none. It reads nothing where that would take what was answered away.
+// nextBlock takes the next block; false if there is none. It reads nothing where that would take
+// what was answered away.
 func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	h, whole := head{}, false
-	r.blockAt, r.blockFirst = r.at-int64(len(r.rest)), r.due
+	r.blockAt = r.at - int64(len(r.rest))
+	r.blockFirst = r.due
 	if len(r.rest) >= headBytes {
 		h, whole = readHead(r.rest)
 		if !whole || h.length > lengthMax {
@@ -140,7 +146,9 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 		return true, nil
 	}
 	r.since = 0
-	r.block, r.first, r.stamp = block[headBytes:], h.first, h.stamp
+	r.block = block[headBytes:]
+	r.first = h.first
+	r.stamp = h.stamp
 	return true, nil
 }
 
@@ -167,12 +175,13 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 	if _, err := r.f.ReadAt(r.buf, r.at); err != nil && !errors.Is(err, io.EOF) {
 		return false, fmt.Errorf("%s: %w", r.stream.path(r.of), err)
 	}
-	r.rest, r.at = r.buf, r.at+int64(n)
+	r.rest = r.buf
+	r.at += int64(n)
 	return true, nil
 }
 
-// position finds the file that has the next message, and answers how long it is. Where the reader is at the end, so is its place in the file; there
-// may be none.
+// position finds the file that has the next message, and answers how long it is. Where the reader
+// is at the end, so is its place in the file; there may be none.
 func (r *Reader) position() (end int64, err error) {
 	f, end, err := r.search()
 	if f == nil || err != nil {
@@ -188,9 +197,12 @@ func (r *Reader) position() (end int64, err error) {
 		return 0, err
 	}
 	r.next = max(r.next, f.first)
-	r.of, r.rest, r.asked = f, nil, false
+	r.of = f
+	r.rest = nil
+	r.asked = false
 	from, err := r.seek(end)
-	r.at, r.due = from.at, from.offset
+	r.at = from.at
+	r.due = from.offset
 	return end, err
 }
 
@@ -201,7 +213,8 @@ func (x *Stream) lost(f *file) bool {
 	return !slices.Contains(x.files, f)
 }
 
-// search answers the file to go on with, nil for the one that the reader has, and up to where there is something in it.
+// search answers the file to go on with, nil for the one that the reader has, and up to where there
+// is something in it.
 func (r *Reader) search() (f *file, end int64, err error) {
 	x := r.stream
 	x.mu.Lock()
@@ -240,8 +253,8 @@ func (r *Reader) want(l *gap) error {
 	return r.stream.want(r, l)
 }
 
-// seek answers where in the reader's file a block begins that has the next message, or is not far ahead of the one that has it. It takes note of
-// where blocks lie, as far as it had to look.
+// seek answers where in the reader's file a block begins that has the next message, or is not far
+// ahead of the one that has it. It takes note of where blocks lie, as far as it had to look.
 func (r *Reader) seek(end int64) (mark, error) {
 	x, f := r.stream, r.of
 	x.mu.Lock()
@@ -267,7 +280,8 @@ func (r *Reader) seek(end int64) (mark, error) {
 	}
 	x.mu.Lock()
 	if looked.marked > f.marked && looked.marked <= f.bytes {
-		f.marks, f.marked = looked.marks, looked.marked
+		f.marks = looked.marks
+		f.marked = looked.marked
 	}
 	x.mu.Unlock()
 	return looked.before(r.next, f.first), nil
@@ -278,7 +292,8 @@ func (f *file) passed(offset uint64) bool {
 	return len(f.marks) > 0 && f.marks[len(f.marks)-1].offset > offset
 }
 
-// before is the last marked block that has a message, or comes before it: the first one of the file where none is marked.
+// before is the last marked block that has a message, or comes before it: the first one of the file
+// where none is marked.
 func (f *file) before(offset, first uint64) mark {
 	n, _ := slices.BinarySearchFunc(f.marks, offset+1, func(m mark, offset uint64) int { return cmp.Compare(m.offset, offset) })
 	if n > 0 {
@@ -299,7 +314,8 @@ func (r *Reader) Close() error {
 func (r *Reader) leave() (err error) {
 	if r.f != nil {
 		err = r.f.Close()
-		r.f, r.of = nil, nil
+		r.f = nil
+		r.of = nil
 	}
 	return err
 }

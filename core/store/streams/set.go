@@ -38,8 +38,9 @@ type Set struct {
 // fetchedBytes is how large a file of what was fetched becomes: retention removes it whole.
 const fetchedBytes = 64 << 20
 
-// New makes a set whose files lie in a folder, which need not be there. Load and Loaded tell it of those that there are. wanted is called when a
-// reader waits for messages that are lacking (Lacking); nil says that nobody fetches any.
+// New makes a set whose files lie in a folder, which need not be there. Load and Loaded tell it of
+// those that there are. wanted is called when a reader waits for messages that are lacking
+// (Lacking); nil says that nobody fetches any.
 func New(fs vfs.FS, dir string, wanted func()) *Set {
 	return &Set{fs: fs, dir: dir, wanted: wanted, fileBytes: fetchedBytes, streams: map[uint64]*Stream{}}
 }
@@ -47,7 +48,8 @@ func New(fs vfs.FS, dir string, wanted func()) *Set {
 // Linked says, before Load, that others have the files too: one is copied before it is written to.
 func (s *Set) Linked() { s.linked = true }
 
-// rowBytes is the length of a row's value: its version, the next offset, the length, and two stamps.
+// rowBytes is the length of a row's value: its version, the next offset, the length, and two
+// stamps.
 const rowBytes = 1 + 4*8
 
 var errRow = errors.New("a row about a stream's file is malformed")
@@ -59,11 +61,19 @@ func (s *Set) Load(key, value []byte) error {
 	}
 	x := s.Stream(binary.BigEndian.Uint64(key))
 	n := func(i int) uint64 { return binary.BigEndian.Uint64(value[1+8*i:]) }
-	x.files = append(x.files, &file{linked: s.linked, first: binary.BigEndian.Uint64(key[8:]), next: n(0), bytes: int64(n(1)), since: int64(n(2)), until: int64(n(3))})
+	x.files = append(x.files, &file{
+		linked: s.linked,
+		first:  binary.BigEndian.Uint64(key[8:]),
+		next:   n(0),
+		bytes:  int64(n(1)),
+		since:  int64(n(2)),
+		until:  int64(n(3)),
+	})
 	return nil
 }
 
-// Loaded ends loading. Files that no row is about are removed, and those that are gone or too short are forgotten.
+// Loaded ends loading. Files that no row is about are removed, and those that are gone or too short
+// are forgotten.
 func (s *Set) Loaded() error {
 	there, err := s.list(s.dir)
 	if err != nil {
@@ -156,7 +166,8 @@ func (s *Set) End(id uint64) {
 	s.mu.Lock()
 	delete(s.streams, id)
 	s.mu.Unlock()
-	x.buf, x.count = nil, 0
+	x.buf = nil
+	x.count = 0
 	x.mu.Lock()
 	x.over = true
 	x.mu.Unlock()
@@ -186,8 +197,8 @@ type Unsaved struct {
 	gone    []string // of files, then of folders
 }
 
-// Collect tells, in rows to put and delete, which files there are since the last call, and answers what has to be on disk before
-// the rows are; nil for nothing.
+// Collect tells, in rows to put and delete, which files there are since the last call, and answers
+// what has to be on disk before the rows are; nil for nothing.
 func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsaved, error) {
 	s.sideMu.Lock()
 	for _, x := range s.sideChanged {
@@ -213,7 +224,9 @@ func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsav
 		}
 	}
 	clear(s.changed)
-	s.changed, s.ended, s.full = s.changed[:0], nil, 0
+	s.changed = s.changed[:0]
+	s.ended = nil
+	s.full = 0
 	return u, nil
 }
 
@@ -242,7 +255,8 @@ func syncFolders(fs vfs.FS, folders []string) error {
 	return nil
 }
 
-// Remove removes the files that the rows do not have any more, once those are on disk. What it fails to remove Loaded does.
+// Remove removes the files that the rows do not have any more, once those are on disk. What it
+// fails to remove Loaded does.
 func (u *Unsaved) Remove() {
 	if u != nil {
 		for _, name := range u.gone {

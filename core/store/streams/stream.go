@@ -47,7 +47,8 @@ type Stream struct {
 	waiting map[*Reader]func()
 }
 
-// file is a run of messages that lie in a file. Where it ends the next one begins, unless this node lacks some.
+// file is a run of messages that lie in a file. Where it ends the next one begins, unless this node
+// lacks some.
 type file struct {
 	first, next  uint64 // offsets of its first message, and behind its last
 	bytes        int64
@@ -70,8 +71,8 @@ const markBytes = 256 << 10
 
 func (x *Stream) path(f *file) string { return x.set.fs.PathJoin(x.dir, fmt.Sprintf("%020d", f.first)) }
 
-// Room answers a buffer to which a message is to be appended: the one of an offset, that came at a time. begins says that a new
-// file begins with it. Added takes the buffer back.
+// Room answers a buffer to which a message is to be appended: the one of an offset, that came at a
+// time. begins says that a new file begins with it. Added takes the buffer back.
 func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 	if begins || x.count > 0 && offset != x.next || len(x.buf) >= bufferBytes {
 		if err := x.flush(); err != nil {
@@ -85,7 +86,8 @@ func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 		x.complete()
 	}
 	if x.count == 0 {
-		x.open, x.head = len(x.buf), head{first: offset, stamp: stamp}
+		x.open = len(x.buf)
+		x.head = head{first: offset, stamp: stamp}
 		x.buf = append(x.buf, make([]byte, headBytes)...)
 	}
 	x.next = offset
@@ -140,13 +142,15 @@ func (x *Stream) roll(offset uint64, stamp int64) {
 // fullMax bounds the files of all streams that wait for the next Collect: as many are open.
 const fullMax = 64
 
-// leaveTail has what was written to a file synced and closed by the next Collect, or at once where many wait for that.
+// leaveTail has what was written to a file synced and closed by the next Collect, or at once where
+// many wait for that.
 func (x *Stream) leaveTail() error {
 	f := x.tail
 	if f == nil {
 		return nil
 	}
-	x.tail, x.tailOf = nil, nil
+	x.tail = nil
+	x.tailOf = nil
 	if x.set.full >= fullMax {
 		return errors.Join(f.SyncData(), f.Close())
 	}
@@ -205,13 +209,17 @@ func (x *Stream) written(f *file, at int64, first uint64) {
 		return
 	}
 	f.mark(x.buf)
-	f.bytes, f.next, f.until, f.changed = at+int64(len(x.buf)), x.next, x.stamp, true
+	f.bytes = at + int64(len(x.buf))
+	f.next = x.next
+	f.until = x.stamp
+	f.changed = true
 	if x.buf = x.buf[:0]; cap(x.buf) > 2*bufferBytes {
 		x.buf = nil
 	}
 }
 
-// mark takes note of where the blocks that are written behind the file lie, if it has come that far.
+// mark takes note of where the blocks that are written behind the file lie, if it has come that
+// far.
 func (f *file) mark(b []byte) {
 	if f.marked != f.bytes {
 		return
@@ -337,7 +345,8 @@ func (x *Stream) collect(u *Unsaved, put func(key, value []byte), del func(key [
 	u.files = append(u.files, x.full...)
 	if x.tail != nil {
 		u.files = append(u.files, x.tail)
-		x.tail, x.tailOf = nil, nil
+		x.tail = nil
+		x.tailOf = nil
 	}
 	if len(x.buf) == 0 {
 		x.buf = nil // a burst's room would be kept for good, by each stream

@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// A snapshot for another cluster, or for a backup, has the messages of streams too: Whole tells them, and Take makes files of them.
+// A snapshot for another cluster, or for a backup, has the messages of streams too: Whole tells
+// them, and Take makes files of them.
 
 // ErrLacking says that this node has yet to fetch messages that others have.
 var ErrLacking = errors.New("this node is still fetching messages of a stream from other nodes")
@@ -14,8 +15,9 @@ var ErrLacking = errors.New("this node is still fetching messages of a stream fr
 // partBytes is about how much Whole tells at once.
 const partBytes = 4 << 20
 
-// Whole tells the messages of a stream from an offset up to another one, as they lie in files: begins says that a file begins with them. What is
-// removed meanwhile is left out, and so is what no node has. Errors: visit's; ErrLacking; a file that cannot be read.
+// Whole tells the messages of a stream from an offset up to another one, as they lie in files:
+// begins says that a file begins with them. What is removed meanwhile is left out, and so is what
+// no node has. Errors: visit's; ErrLacking; a file that cannot be read.
 func (s *Set) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) error) error {
 	x := s.find(id)
 	if x == nil {
@@ -71,8 +73,8 @@ func (s *Set) Bytes() (sum uint64) {
 	return sum
 }
 
-// leaveOut says where to go on behind a message that cannot be had, in what was a file up to an end: only what has gone, or is on no node, is
-// left out.
+// leaveOut says where to go on behind a message that cannot be had, in what was a file up to an
+// end: only what has gone, or is on no node, is left out.
 func (x *Stream) leaveOut(offset, end uint64, err error) (next uint64, _ error) {
 	x.mu.Lock()
 	l := x.gapOf(offset)
@@ -104,7 +106,8 @@ func (x *Stream) look(offset uint64) error {
 	return errors.Join(err, r.Close())
 }
 
-// Take adds messages that Whole has told somewhere else, behind those that there are, and puts them on disk. The next Collect has the rows.
+// Take adds messages that Whole has told somewhere else, behind those that there are, and puts them
+// on disk. The next Collect has the rows.
 func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 	b, err := span(blocks)
 	if err != nil {

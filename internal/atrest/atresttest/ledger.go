@@ -85,7 +85,9 @@ type watchedFile struct {
 func (f *watchedFile) WriteAt(b []byte, offset int64) (int, error) {
 	content, at := b, int(offset)-atrest.HeaderBytes
 	if offset == 0 && len(b) >= atrest.HeaderBytes {
-		f.header, content, at = fileHeader(b), b[atrest.HeaderBytes:], 0
+		f.header = fileHeader(b)
+		content = b[atrest.HeaderBytes:]
+		at = 0
 	} else if !f.known {
 		_, _ = f.ReadAt(f.header[:], 0) // a short file is plain
 	}

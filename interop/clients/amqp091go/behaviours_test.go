@@ -53,16 +53,38 @@ func wholePath(t *testing.T, b broker) {
 	queue := b.queue(t, ch)
 	must(t, ch.Confirm(false))
 	sent := amqp.Publishing{
-		ContentType: "text/plain", ContentEncoding: "identity", DeliveryMode: amqp.Persistent, Priority: 3, CorrelationId: "c", ReplyTo: "r",
-		MessageId: "m", Timestamp: time.Unix(1_700_000_000, 0), Type: "t", UserId: "guest", AppId: "a", Headers: amqp.Table{"k": "v"}, Body: []byte("body"),
+		ContentType:     "text/plain",
+		ContentEncoding: "identity",
+		DeliveryMode:    amqp.Persistent,
+		Priority:        3,
+		CorrelationId:   "c",
+		ReplyTo:         "r",
+		MessageId:       "m",
+		Timestamp:       time.Unix(1_700_000_000, 0),
+		Type:            "t",
+		UserId:          "guest",
+		AppId:           "a",
+		Headers:         amqp.Table{"k": "v"},
+		Body:            []byte("body"),
 	}
 	c, err := ch.PublishWithDeferredConfirm("", queue, false, false, sent)
 	must(t, err)
 	confirmed(t, c)
 	d := expect(t, consume(t, ch, queue, false), "body")
 	got := amqp.Publishing{
-		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode, Priority: d.Priority, CorrelationId: d.CorrelationId, ReplyTo: d.ReplyTo,
-		MessageId: d.MessageId, Timestamp: d.Timestamp, Type: d.Type, UserId: d.UserId, AppId: d.AppId, Headers: d.Headers, Body: d.Body,
+		ContentType:     d.ContentType,
+		ContentEncoding: d.ContentEncoding,
+		DeliveryMode:    d.DeliveryMode,
+		Priority:        d.Priority,
+		CorrelationId:   d.CorrelationId,
+		ReplyTo:         d.ReplyTo,
+		MessageId:       d.MessageId,
+		Timestamp:       d.Timestamp,
+		Type:            d.Type,
+		UserId:          d.UserId,
+		AppId:           d.AppId,
+		Headers:         d.Headers,
+		Body:            d.Body,
 	}
 	if !reflect.DeepEqual(got, sent) || d.Exchange != "" || d.RoutingKey != queue || d.Redelivered {
 		t.Errorf("got %+v, sent %+v", d, sent)
@@ -78,7 +100,8 @@ func returnBeforeConfirm(t *testing.T, b broker) {
 	queue := b.queue(t, ch)
 	must(t, ch.Confirm(false))
 	// Without buffers, the library hands over what it reads in the order in which it came.
-	returns, acks := ch.NotifyReturn(make(chan amqp.Return)), ch.NotifyPublish(make(chan amqp.Confirmation))
+	returns := ch.NotifyReturn(make(chan amqp.Return))
+	acks := ch.NotifyPublish(make(chan amqp.Confirmation))
 	const n = 1000
 	go func() {
 		for i := 1; i <= n; i++ {
@@ -86,7 +109,8 @@ func returnBeforeConfirm(t *testing.T, b broker) {
 			if i%3 == 0 {
 				key = "nowhere"
 			}
-			_ = ch.PublishWithContext(context.Background(), "", key, true, false, amqp.Publishing{MessageId: fmt.Sprint(i), Body: []byte(key)})
+			_ = ch.PublishWithContext(context.Background(), "", key, true, false,
+				amqp.Publishing{MessageId: fmt.Sprint(i), Body: []byte(key)})
 		}
 	}()
 	returned := map[string]bool{}
@@ -347,9 +371,21 @@ func headerTypes(t *testing.T, b broker) {
 	ch := b.channel(t)
 	queue := b.queue(t, ch)
 	sent := amqp.Table{
-		"bool": true, "int8": int8(-8), "uint8": uint8(200), "int16": int16(-300), "int32": int32(-70000), "int64": int64(-1 << 40),
-		"float32": float32(1.5), "float64": 2.25, "decimal": amqp.Decimal{Scale: 2, Value: 314}, "string": "ünïcode", "bytes": []byte{0, 1, 255},
-		"time": time.Unix(1_700_000_000, 0), "void": nil, "table": amqp.Table{"in": amqp.Table{}}, "array": []any{"a", int32(1), amqp.Table{"x": "y"}, []any(nil)},
+		"bool":    true,
+		"int8":    int8(-8),
+		"uint8":   uint8(200),
+		"int16":   int16(-300),
+		"int32":   int32(-70000),
+		"int64":   int64(-1 << 40),
+		"float32": float32(1.5),
+		"float64": 2.25,
+		"decimal": amqp.Decimal{Scale: 2, Value: 314},
+		"string":  "ünïcode",
+		"bytes":   []byte{0, 1, 255},
+		"time":    time.Unix(1_700_000_000, 0),
+		"void":    nil,
+		"table":   amqp.Table{"in": amqp.Table{}},
+		"array":   []any{"a", int32(1), amqp.Table{"x": "y"}, []any(nil)},
 	}
 	must(t, ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Headers: sent}))
 	got := next(t, consume(t, ch, queue, true)).Headers
@@ -417,7 +453,8 @@ func redeclaration(t *testing.T, b broker) {
 	ch := open(t, conn)
 	queue := b.queue(t, ch)
 	_, err := ch.QueueDeclare(queue, false, false, false, false, nil)
-	refused(t, err, amqp.PreconditionFailed, "PRECONDITION_FAILED - inequivalent arg 'durable' for queue '"+queue+"' in vhost '/': received 'false' but current is 'true'")
+	refused(t, err, amqp.PreconditionFailed,
+		"PRECONDITION_FAILED - inequivalent arg 'durable' for queue '"+queue+"' in vhost '/': received 'false' but current is 'true'")
 	must(t, open(t, conn).ExchangeDeclare("redeclared", "fanout", true, false, false, false, nil))
 	err = open(t, conn).ExchangeDeclare("redeclared", "topic", true, false, false, false, nil)
 	refused(t, err, amqp.PreconditionFailed, "PRECONDITION_FAILED - inequivalent arg 'type' for exchange 'redeclared' in vhost '/': received 'topic' but current is 'fanout'")
@@ -527,7 +564,10 @@ func product(t *testing.T, b broker) {
 		t.Errorf("server properties %v", props)
 	}
 	able, _ := props["capabilities"].(amqp.Table)
-	for _, name := range []string{"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify", "per_consumer_qos", "authentication_failure_close"} {
+	for _, name := range []string{
+		"publisher_confirms", "exchange_exchange_bindings", "basic.nack", "consumer_cancel_notify",
+		"per_consumer_qos", "authentication_failure_close",
+	} {
 		if able[name] != true {
 			t.Errorf("capability %s is %v", name, able[name])
 		}

@@ -48,7 +48,11 @@ func expiredDeadLetter(t *testing.T, b broker) {
 	if d.Expiration != "" || d.Exchange != "" || d.RoutingKey != dead || string(d.Body) != "body" || d.Headers["mine"] != "kept" {
 		t.Errorf("got %+v", d)
 	}
-	for header, want := range map[string]string{"x-first-death-reason": "expired", "x-first-death-queue": queue, "x-first-death-exchange": "amq.direct"} {
+	for header, want := range map[string]string{
+		"x-first-death-reason":   "expired",
+		"x-first-death-queue":    queue,
+		"x-first-death-exchange": "amq.direct",
+	} {
 		if d.Headers[header] != want {
 			t.Errorf("%s is %v, want %s", header, d.Headers[header], want)
 		}
@@ -62,7 +66,14 @@ func expiredDeadLetter(t *testing.T, b broker) {
 		t.Errorf("time of death %v", death["time"])
 	}
 	delete(death, "time")
-	want := amqp.Table{"count": int64(1), "reason": "expired", "queue": queue, "exchange": "amq.direct", "routing-keys": []any{"key"}, "original-expiration": "50"}
+	want := amqp.Table{
+		"count":               int64(1),
+		"reason":              "expired",
+		"queue":               queue,
+		"exchange":            "amq.direct",
+		"routing-keys":        []any{"key"},
+		"original-expiration": "50",
+	}
 	if fmt.Sprint(death) != fmt.Sprint(want) {
 		t.Errorf("death %v, want %v", death, want)
 	}
@@ -96,7 +107,8 @@ func priorities(t *testing.T, b broker) {
 	ch := b.channel(t)
 	queue := declare(t, ch, "", amqp.Table{"x-max-priority": int32(10)})
 	for _, p := range []uint8{0, 5, 255, 9} {
-		must(t, ch.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{Priority: p, Body: fmt.Append(nil, p)}))
+		must(t, ch.PublishWithContext(context.Background(), "", queue, false, false,
+			amqp.Publishing{Priority: p, Body: fmt.Append(nil, p)}))
 	}
 	expect(t, consume(t, ch, queue, true), "255", "9", "5", "0")
 }
@@ -154,7 +166,10 @@ func directReply(t *testing.T, b broker) {
 	queue := declare(t, server, "", nil)
 	answers, err := client.Consume("amq.rabbitmq.reply-to", "", true, false, false, false, nil)
 	must(t, err)
-	must(t, client.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to", Body: []byte("question")}))
+	must(t, client.PublishWithContext(context.Background(), "", queue, false, false, amqp.Publishing{
+		ReplyTo: "amq.rabbitmq.reply-to",
+		Body:    []byte("question"),
+	}))
 	request := next(t, consume(t, server, queue, true))
 	publish(t, server, "", request.ReplyTo, "answer")
 	expect(t, answers, "answer")
@@ -190,6 +205,7 @@ func refusedArguments(t *testing.T, b broker) {
 	} {
 		ch := open(t, conn)
 		_, err := ch.QueueDeclare("refused", true, false, false, false, amqp.Table{x.key: x.value})
-		refused(t, err, amqp.PreconditionFailed, fmt.Sprintf("PRECONDITION_FAILED - invalid arg '%s' for queue 'refused' in vhost '/': %s", x.key, x.want))
+		refused(t, err, amqp.PreconditionFailed,
+			fmt.Sprintf("PRECONDITION_FAILED - invalid arg '%s' for queue 'refused' in vhost '/': %s", x.key, x.want))
 	}
 }

@@ -21,7 +21,8 @@ const timeout = harness.Patience
 // broker is what a test talks to.
 type broker struct{ url string }
 
-// otherBroker names an environment variable with the URL of another broker to run the tests against, to compare with.
+// otherBroker names an environment variable with the URL of another broker to run the tests
+// against, to compare with.
 const otherBroker = "INTEROP_AMQP_URL"
 
 // startBroker starts a node.
@@ -103,7 +104,10 @@ func publishConfirmed(t *testing.T, conn *amqp.Connection, exchange, key string,
 	var last *amqp.DeferredConfirmation
 	for _, body := range bodies {
 		var err error
-		last, err = ch.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: []byte(body)})
+		last, err = ch.PublishWithDeferredConfirm(exchange, key, false, false, amqp.Publishing{
+			DeliveryMode: amqp.Persistent,
+			Body:         []byte(body),
+		})
 		must(t, err)
 	}
 	confirmed(t, last)

@@ -26,8 +26,9 @@ const module = "github.com/rabbitmq/amqp091-go"
 // shippedFiles are the files of the module that carry the build tag "integration".
 var shippedFiles = []string{"connection_test.go", "integration_test.go", "recovery_test.go"}
 
-// alone names shipped tests that take long enough for a process of their own: in `make interop` this one opens and closes 80,000
-// channels, eight at a time, and on a slow disk that takes minutes.
+// alone names shipped tests that take long enough for a process of their own: in `make interop`
+// this one opens and closes 80,000 channels, eight at a time, and on a slow disk that takes
+// minutes.
 var alone = []string{"TestChannelCounterShouldNotPanicIssue136"}
 
 // verdict is what a shipped test came to: pass, fail, skip, or none when its process ended before.
@@ -156,7 +157,8 @@ func runShipped(t *testing.T, binary string, node *harness.Node, groups [][]stri
 			defer func() { <-turns }()
 			cmd := exec.CommandContext(ctx, binary, "-test.v", "-test.run", "^("+strings.Join(group, "|")+")$", "-test.timeout", "8m")
 			cmd.Dir = filepath.Dir(binary)
-			cmd.Env = append(os.Environ(), "AMQP_URL="+node.URL(), "UNDERSTUDY_DATA="+node.Data, "RABBITMQ_RABBITMQCTL_PATH="+filepath.Join(cmd.Dir, "rabbitmqctl"))
+			cmd.Env = append(os.Environ(), "AMQP_URL="+node.URL(), "UNDERSTUDY_DATA="+node.Data,
+				"RABBITMQ_RABBITMQCTL_PATH="+filepath.Join(cmd.Dir, "rabbitmqctl"))
 			out, _ := cmd.CombinedOutput() // the verdicts are in the output
 			mu.Lock()
 			defer mu.Unlock()

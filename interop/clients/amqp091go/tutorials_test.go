@@ -37,7 +37,8 @@ func workQueues(t *testing.T, b broker) {
 	doomed := open(t, dying)
 	must(t, doomed.Qos(1, 0, false))
 	must(t, living.Qos(1, 0, false))
-	first, second := consume(t, doomed, queue, false), consume(t, living, queue, false)
+	first := consume(t, doomed, queue, false)
+	second := consume(t, living, queue, false)
 	publish(t, boss, "", queue, "1", "2", "3", "4")
 	held := next(t, first)
 	if held.Redelivered {
@@ -84,7 +85,8 @@ func publishSubscribe(t *testing.T, b broker) {
 func routing(t *testing.T, b broker) {
 	ch := b.channel(t)
 	must(t, ch.ExchangeDeclare("logs_direct", "direct", true, false, false, false, nil))
-	all, errors := subscribe(t, b, "logs_direct", "info", "warning", "error"), subscribe(t, b, "logs_direct", "error")
+	all := subscribe(t, b, "logs_direct", "info", "warning", "error")
+	errors := subscribe(t, b, "logs_direct", "error")
 	for _, severity := range []string{"info", "error", "debug", "warning", "error"} {
 		publish(t, ch, "logs_direct", severity, severity)
 	}

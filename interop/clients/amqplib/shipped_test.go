@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// shippedVersion is the last one whose npm package holds its tests, generatorVersion the one of the library by which some
-// of them make their cases.
+// shippedVersion is the last one whose npm package holds its tests, generatorVersion the one of the
+// library by which some of them make their cases.
 const (
 	shippedVersion   = "2.2.0"
 	generatorVersion = "0.4.1"
@@ -61,7 +61,8 @@ func copyPackage(t *testing.T, modules string, node *harness.Node) string {
 	return dir
 }
 
-// viaIPv6 has the one test that goes to the IPv6 loopback reach the node there, or on a machine that has none over IPv4.
+// viaIPv6 has the one test that goes to the IPv6 loopback reach the node there, or on a machine
+// that has none over IPv4.
 func viaIPv6(t *testing.T, dir string, node *harness.Node) {
 	t.Helper()
 	if l, err := net.Listen("tcp", "[::1]:0"); err != nil {
@@ -99,8 +100,8 @@ func replace(t *testing.T, path, from, to string) {
 
 var verdict = regexp.MustCompile(`^\s*(not ok|ok) \d+ - (.*)$`)
 
-// verdicts reads node's TAP: the names of the tests (and the suites that hold them) that failed, and how many tests passed,
-// by the count at the end.
+// verdicts reads node's TAP: the names of the tests (and the suites that hold them) that failed,
+// and how many tests passed, by the count at the end.
 func verdicts(tap string) (failed []string, passed int) {
 	for line := range strings.Lines(tap) {
 		m := verdict.FindStringSubmatch(strings.TrimRight(line, "\n"))

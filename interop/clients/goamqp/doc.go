@@ -1,4 +1,5 @@
-// Package goamqp holds the black-box tests with Azure's Go client library for AMQP 1.0, and with RabbitMQ's, which is built on it.
+// Package goamqp holds the black-box tests with Azure's Go client library for AMQP 1.0, and with
+// RabbitMQ's, which is built on it.
 //
 // Guarantees: each test runs against the built broker over real sockets.
 //

@@ -31,8 +31,8 @@ func dial(t *testing.T, ctx context.Context, node *harness.Node) *amqp.Session {
 	return session
 }
 
-// TestDurableMessagesOutliveKill9AndServeBothVersions publishes over AMQP 1.0, kills the node as soon as all is accepted,
-// and consumes one half over each version.
+// TestDurableMessagesOutliveKill9AndServeBothVersions publishes over AMQP 1.0, kills the node as
+// soon as all is accepted, and consumes one half over each version.
 func TestDurableMessagesOutliveKill9AndServeBothVersions(t *testing.T) {
 	const messages = 10_000
 	node := harness.Start(t, harness.Options{Nodes: 1}).Node(1)

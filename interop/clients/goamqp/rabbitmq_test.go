@@ -20,7 +20,8 @@ func rabbitmq(t *testing.T) programs.Client {
 	}
 }
 
-// TestEveryPartOfTheProtocolWithRabbitMQsClient lacks failures: the client has no word for a delivery that has failed and may be tried again.
+// TestEveryPartOfTheProtocolWithRabbitMQsClient lacks failures: the client has no word for a
+// delivery that has failed and may be tried again.
 func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { rabbitmq(t).Basics10(t, "failed") }
 
 func TestNodeKilledUnderRabbitMQsClientsSession(t *testing.T) { rabbitmq(t).SessionFailover10(t) }

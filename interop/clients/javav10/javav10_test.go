@@ -24,7 +24,8 @@ func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { client(t, "ra
 
 func TestNodeKilledUnderRabbitMQsClient(t *testing.T) { client(t, "rabbitmq").Failover10(t) }
 
-// TestEveryPartOfTheProtocolWithQpidJMS lacks the properties that JMS has no words for, or sets itself.
+// TestEveryPartOfTheProtocolWithQpidJMS lacks the properties that JMS has no words for, or sets
+// itself.
 func TestEveryPartOfTheProtocolWithQpidJMS(t *testing.T) {
 	client(t, "jms").Basics10(t, "ttl", "id", "user", "type", "encoding", "created", "t", "x")
 }

@@ -17,9 +17,9 @@ const (
 	queue = "session.q"
 )
 
-// TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode kills the node while the worker runs its first task and holds the
-// others. Each task must be run exactly once, by this worker: another one that waits at the queue gets none. Its remote
-// control's exclusive queue must be its own at once.
+// TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode kills the node while the worker runs its
+// first task and holds the others. Each task must be run exactly once, by this worker: another one
+// that waits at the queue gets none. Its remote control's exclusive queue must be its own at once.
 func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	p := client(t).Start(t, append(programs.Addresses(t, cluster), "AMQP_SESSION=celery-worker"), "celery-session")

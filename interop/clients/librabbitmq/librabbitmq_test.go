@@ -19,7 +19,8 @@ func client(t *testing.T) programs.Client {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"basics", "failover"} {
-		if err := programs.Run("programs", "gcc", "-std=gnu11", "-Wall", "-Wextra", "-Werror", "-O1", "-o", filepath.Join(dir, name), name+".c", "broker.c", "-lrabbitmq"); err != nil {
+		if err := programs.Run("programs", "gcc", "-std=gnu11", "-Wall", "-Wextra", "-Werror", "-O1",
+			"-o", filepath.Join(dir, name), name+".c", "broker.c", "-lrabbitmq"); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -30,7 +30,8 @@ func TestShippedTestsOfWatermillPass(t *testing.T) {
 	}
 	passed := strings.Count(verdicts.String(), "--- PASS")
 	if err != nil || passed < passesMin {
-		t.Fatalf("%d tests pass, want at least %d: %v\n%s\nthe output ends with:\n%s", passed, passesMin, err, &verdicts, out[max(0, len(out)-8000):])
+		t.Fatalf("%d tests pass, want at least %d: %v\n%s\nthe output ends with:\n%s",
+			passed, passesMin, err, &verdicts, out[max(0, len(out)-8000):])
 	}
 	t.Logf("%d tests pass, %d skip themselves", passed, strings.Count(verdicts.String(), "--- SKIP"))
 }

@@ -45,7 +45,8 @@ func traced(n *harness.Node) []string {
 
 func trace(n *harness.Node) string { return n.Log + ".strace" }
 
-// syncs counts the calls of fdatasync and fsync that all nodes have begun so far. strace writes line by line.
+// syncs counts the calls of fdatasync and fsync that all nodes have begun so far. strace writes
+// line by line.
 func syncs(t *testing.T, c *harness.Cluster) int {
 	t.Helper()
 	total := 0
@@ -84,7 +85,10 @@ func publishOneByOne(t *testing.T, ch *amqp.Channel) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*harness.Patience)
 	defer cancel()
 	for i := range publishes {
-		c, err := ch.PublishWithDeferredConfirm("", "sequential", false, false, amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Append(nil, i)})
+		c, err := ch.PublishWithDeferredConfirm("", "sequential", false, false, amqp.Publishing{
+			DeliveryMode: amqp.Persistent,
+			Body:         fmt.Append(nil, i),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

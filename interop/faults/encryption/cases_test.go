@@ -25,7 +25,8 @@ const token = "a token of the encryption tests"
 // keepSeed makes the primary write an initial snapshot that nobody fetches.
 func (s *site) keepSeed() {
 	harness.Eventually(s.t, func(ctx context.Context) error {
-		q, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.first().Link+"/link/v1/seed", strings.NewReader(`{"reader":"backup-idle"}`))
+		q, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.first().Link+"/link/v1/seed",
+			strings.NewReader(`{"reader":"backup-idle"}`))
 		q.Header.Set("Authorization", "Bearer "+token)
 		r, err := http.DefaultClient.Do(q)
 		if err == nil && r.Body.Close() == nil && r.StatusCode != http.StatusOK {
@@ -40,7 +41,10 @@ func wantKinds(t *testing.T, files map[string]encrypted.File, passes func(encryp
 	t.Helper()
 	names := slices.Sorted(maps.Keys(files))
 	for _, pattern := range patterns {
-		if !slices.ContainsFunc(names, func(name string) bool { ok, _ := filepath.Match(pattern, name); return ok && passes(files[name]) }) {
+		if !slices.ContainsFunc(names, func(name string) bool {
+			ok, _ := filepath.Match(pattern, name)
+			return ok && passes(files[name])
+		}) {
 			t.Errorf("no file like %s is as expected among %v", pattern, names)
 		}
 	}
@@ -84,8 +88,10 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 			encrypted.WantOnlyCiphertext(t, n.Data, marker)
 		}
 	}
-	wantKinds(t, encrypted.WantOnlyCiphertext(t, primary.first().Data, marker), isEncrypted, append(kinds, "images/*/MANIFEST-*", "link-pair/*")...)
-	wantKinds(t, encrypted.WantOnlyCiphertext(t, standby.first().Data, marker), isEncrypted, "log/*.seg", "streams/*/*/*", "drill/data/log/*.seg", "drill/data/streams/*/*/*")
+	wantKinds(t, encrypted.WantOnlyCiphertext(t, primary.first().Data, marker), isEncrypted,
+		append(kinds, "images/*/MANIFEST-*", "link-pair/*")...)
+	wantKinds(t, encrypted.WantOnlyCiphertext(t, standby.first().Data, marker), isEncrypted, "log/*.seg",
+		"streams/*/*/*", "drill/data/log/*.seg", "drill/data/streams/*/*/*")
 	backups := encrypted.Files(t, place, marker)
 	wantKinds(t, backups, func(encrypted.File) bool { return true }, "*/snapshot-1", "*/*.log")
 	for name, f := range backups {
@@ -100,8 +106,14 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 func TestEncryptionCase11PowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, harness.Options{Cuttable: true}).startEncrypted()
-	rng, rounds := rand.New(rand.NewPCG(*seed, 11)), cmp.Or(*runs, map[bool]int{false: 3, true: 18}[*long])
-	l, err := load.Start(t.Context(), load.Options{URLs: s.URLs(), Queues: []load.Queue{{Name: "work", Producers: 1, Consumers: 1}}, Rate: 300, Seed: *seed})
+	rng := rand.New(rand.NewPCG(*seed, 11))
+	rounds := cmp.Or(*runs, map[bool]int{false: 3, true: 18}[*long])
+	l, err := load.Start(t.Context(), load.Options{
+		URLs:   s.URLs(),
+		Queues: []load.Queue{{Name: "work", Producers: 1, Consumers: 1}},
+		Rate:   300,
+		Seed:   *seed,
+	})
 	must(t, err)
 	defer l.Stop()
 	progress := func() {
@@ -186,7 +198,10 @@ func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	wantKinds(t, encrypted.WantOnlyCiphertext(t, data, marker), isEncrypted, "lost-tail-*.jsonl", "former/*/log/*.seg")
 	tails, _ := filepath.Glob(data + "/lost-tail-*")
 	formers, _ := filepath.Glob(data + "/former/*")
-	for _, args := range [][]string{{"encryption", "decrypt", tails[0]}, {"link", "lost-tail", "--data", formers[0], "--admin-url", "http://" + west.first().Admin}} {
+	for _, args := range [][]string{
+		{"encryption", "decrypt", tails[0]},
+		{"link", "lost-tail", "--data", formers[0], "--admin-url", "http://" + west.first().Admin},
+	} {
 		wantExit(t, 2, args, "is encrypted with key")
 		if got := strings.Count(wantExit(t, 0, append(args, east.keys.Args()...)), `"command":"Publish"`); got != 6 {
 			t.Errorf("%v lists %d publishes, want 6", args, got)
@@ -200,7 +215,8 @@ func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	}
 	west.KillAll() // and back, by the rewind of a stopped node
 	source := east.first().Link
-	wantExit(t, 0, append([]string{"link", "rejoin", "--data", west.first().Data, "--source", source}, west.keys.Args()...), "was rewound", "--encryption-key-file")
+	wantExit(t, 0, append([]string{"link", "rejoin", "--data", west.first().Data, "--source", source}, west.keys.Args()...),
+		"was rewound", "--encryption-key-file")
 	encrypted.WantOnlyCiphertext(t, west.first().Data, marker)
 	west.first().Without("--pair-file")
 	west.start("--link-seed", "1", "--link-source", source).follows(east)
@@ -222,7 +238,8 @@ func TestEncryptionCase13ABackupRestoresWithItsAgeKeyAlone(t *testing.T) {
 	for _, encrypt := range []bool{false, true} {
 		next := newSite(t, harness.Options{Nodes: 1})
 		n := next.first()
-		restore, keys := []string{"restore", "--from", place, "--data", n.Data, "--peer", n.Peer}, map[bool][]string{true: next.keys.Args()}[encrypt]
+		restore := []string{"restore", "--from", place, "--data", n.Data, "--peer", n.Peer}
+		keys := map[bool][]string{true: next.keys.Args()}[encrypt]
 		wantExit(t, 2, restore, "--identity-file", "age1")
 		wantExit(t, 2, append(restore, "--identity-file", file(t, encrypted.Succeed(t, "backup", "generate-key"))), "is encrypted to age1")
 		if _, err := os.Stat(n.Data); err == nil {
@@ -297,7 +314,9 @@ func TestPlainCopiesAndUnusableKeysAreProblems(t *testing.T) {
 		encrypted.WantOnlyCiphertext(t, s.first().Data, marker)
 	}
 	m, err := standby.first().Metrics(t.Context())
-	if err != nil || m["understudy_encryption_enabled"] != 1 || m["understudy_encryption_bytes"] == 0 || m["understudy_encryption_pending_bytes"] != 0 {
-		t.Errorf("enabled %v, %v bytes, %v pending: %v", m["understudy_encryption_enabled"], m["understudy_encryption_bytes"], m["understudy_encryption_pending_bytes"], err)
+	if err != nil || m["understudy_encryption_enabled"] != 1 || m["understudy_encryption_bytes"] == 0 ||
+		m["understudy_encryption_pending_bytes"] != 0 {
+		t.Errorf("enabled %v, %v bytes, %v pending: %v",
+			m["understudy_encryption_enabled"], m["understudy_encryption_bytes"], m["understudy_encryption_pending_bytes"], err)
 	}
 }

@@ -57,7 +57,8 @@ func newSite(t *testing.T, o harness.Options) *site {
 	if o.Nodes == 0 && *long {
 		o.Nodes = 3
 	}
-	o.Direct, o.Args = true, append(o.Args, "--groups", "1", "--link-hold-disk-percent", "100", "--log-level", "debug")
+	o.Direct = true
+	o.Args = append(o.Args, "--groups", "1", "--link-hold-disk-percent", "100", "--log-level", "debug")
 	o.NodeArgs = func(n *harness.Node) []string { return []string{"--link", n.Link} }
 	return &site{harness.New(t, o), t, encrypted.NewKeys(t)}
 }
@@ -140,7 +141,10 @@ func (s *site) shows(id, words string) {
 func (s *site) channel(use func(*amqp.Channel)) {
 	s.t.Helper()
 	var conn *amqp.Connection
-	harness.Eventually(s.t, func(context.Context) (err error) { conn, err = amqp.Dial(s.first().URL()); return err })
+	harness.Eventually(s.t, func(context.Context) (err error) {
+		conn, err = amqp.Dial(s.first().URL())
+		return err
+	})
 	defer conn.Close()
 	ch, err := conn.Channel()
 	must(s.t, err)
@@ -159,7 +163,10 @@ func (s *site) publish(from, to int) {
 		var confirms []*amqp.DeferredConfirmation
 		for i := from; i < to; i++ {
 			for _, key := range []string{queue, stream} {
-				c, err := ch.PublishWithDeferredConfirm("", key, false, false, amqp.Publishing{Body: []byte(body(i)), Headers: amqp.Table{marker: marker}})
+				c, err := ch.PublishWithDeferredConfirm("", key, false, false, amqp.Publishing{
+					Body:    []byte(body(i)),
+					Headers: amqp.Table{marker: marker},
+				})
 				must(s.t, err)
 				confirms = append(confirms, c)
 			}
@@ -219,6 +226,7 @@ func (s *site) backUp(token string) (place, identity string) {
 	s.t.Helper()
 	key := encrypted.Succeed(s.t, "backup", "generate-key")
 	place = s.t.TempDir()
-	encrypted.Succeed(s.t, "backup", "run", "--source", s.first().Link, "--link-token-file", token, "--to", place, "--encrypt-to", strings.Fields(key)[3])
+	encrypted.Succeed(s.t, "backup", "run", "--source", s.first().Link, "--link-token-file", token,
+		"--to", place, "--encrypt-to", strings.Fields(key)[3])
 	return place, file(s.t, key)
 }

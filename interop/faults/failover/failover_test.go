@@ -62,7 +62,8 @@ func TestNothingConfirmedIsLostDoubledOrDisorderedWhateverHappensToANode(t *test
 	var cluster *harness.Cluster
 	var results []result
 	for i, f := range rounds {
-		if cluster != nil && (f.released || rounds[i-1].released || f.power != rounds[i-1].power) { // an upgraded cluster keeps its level for a day
+		// an upgraded cluster keeps its level for a day
+		if cluster != nil && (f.released || rounds[i-1].released || f.power != rounds[i-1].power) {
 			cluster.Stop()
 			cluster = nil
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
-// fault is something bad with a name. do does it, holds it and makes it good again; it answers the node that suffered
-// (0: all or none) and what was done in words.
+// fault is something bad with a name. do does it, holds it and makes it good again; it answers the
+// node that suffered (0: all or none) and what was done in words.
 type fault struct {
 	name string
 	do   func(ctx context.Context, r *round) (victim int, what string, err error)
@@ -129,7 +129,8 @@ func pause(ctx context.Context, r *round, id int) (int, string, error) {
 	return id, fmt.Sprintf("node %d stopped for 5 s", id), r.cluster.Node(id).Resume()
 }
 
-// partitionFull cuts one node off for long enough that it closes its clients: the leader, two times in three.
+// partitionFull cuts one node off for long enough that it closes its clients: the leader, two times
+// in three.
 func partitionFull(ctx context.Context, r *round) (int, string, error) {
 	victim := r.leader
 	if r.rng.IntN(3) == 0 {
@@ -164,8 +165,9 @@ func partitionOneWay(ctx context.Context, r *round) (int, string, error) {
 	return victim, what, nil
 }
 
-// slowDisk makes each sync of one node, leader or not, take 100 ms longer for 6 s. A follower with a slow disk slows
-// nobody down, so that the node's own account of its syncs is what tells that the fault bit.
+// slowDisk makes each sync of one node, leader or not, take 100 ms longer for 6 s. A follower with
+// a slow disk slows nobody down, so that the node's own account of its syncs is what tells that the
+// fault bit.
 func slowDisk(ctx context.Context, r *round) (int, string, error) {
 	victim := r.leader
 	if r.rng.IntN(2) == 0 {
@@ -198,7 +200,8 @@ func hangFollower(ctx context.Context, r *round) (int, string, error) {
 	return hang(ctx, r, r.follower())
 }
 
-// hang has a node's disk neither take nor refuse anything for a while, in which the others have to go on.
+// hang has a node's disk neither take nor refuse anything for a while, in which the others have to
+// go on.
 func hang(ctx context.Context, r *round, victim int) (int, string, error) {
 	r.begin()
 	stop, err := r.cluster.Node(victim).HangDisk()
@@ -248,10 +251,12 @@ func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 	return 0, fmt.Sprintf("leadership handed to node %d", to), nil
 }
 
-// roll replaces nodes of a release by this version's, one at a time; then so many go back, and forward again.
+// roll replaces nodes of a release by this version's, one at a time; then so many go back, and
+// forward again.
 func roll(back int) func(context.Context, *round) (int, string, error) {
 	return func(ctx context.Context, r *round) (int, string, error) {
-		old, now := r.fault.release(r.t, r.seed), harness.Binary(r.t)
+		old := r.fault.release(r.t, r.seed)
+		now := harness.Binary(r.t)
 		runs := map[int]string{1: old.Binary(r.t), 2: old.Binary(r.t), 3: old.Binary(r.t)}
 		r.begin()
 		for _, step := range []struct {
@@ -270,7 +275,8 @@ func roll(back int) func(context.Context, *round) (int, string, error) {
 	}
 }
 
-// tellOutdated waits until the nodes of this version say of all others, and of none besides, that they are outdated.
+// tellOutdated waits until the nodes of this version say of all others, and of none besides, that
+// they are outdated.
 func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 	for id, binary := range runs {
 		if binary != now {

@@ -109,7 +109,8 @@ type moving struct {
 // startMoving moves the busy group, and every third time another.
 func startMoving(c *harness.Cluster, busy, seed uint64) *moving {
 	ctx, cancel := context.WithCancel(context.Background())
-	m, rng := &moving{cancel: cancel}, rand.New(rand.NewPCG(seed, 2))
+	m := &moving{cancel: cancel}
+	rng := rand.New(rand.NewPCG(seed, 2))
 	m.ended.Go(func() {
 		for i := 1; ctx.Err() == nil; i++ {
 			group := busy

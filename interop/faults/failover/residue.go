@@ -12,9 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// residue is what lies in the state over a fault: messages that nobody consumes, some of them held unacknowledged by a
-// connection to each node. Fingerprints are compared with it in place, since states that differed while there were
-// messages may be equal again once all queues are empty.
+// residue is what lies in the state over a fault: messages that nobody consumes, some of them held
+// unacknowledged by a connection to each node. Fingerprints are compared with it in place, since
+// states that differed while there were messages may be equal again once all queues are empty.
 type residue struct {
 	queue string
 
@@ -79,7 +79,8 @@ func (r *residue) publish(ch *amqp.Channel) error {
 		if err != nil {
 			return err
 		}
-		confirms, r.sent = append(confirms, c), r.sent+1
+		confirms = append(confirms, c)
+		r.sent++
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), harness.Patience)
 	defer cancel()
@@ -91,7 +92,8 @@ func (r *residue) publish(ch *amqp.Channel) error {
 	return nil
 }
 
-// letGo closes the connections that still hold something; those that the fault broke are closed already.
+// letGo closes the connections that still hold something; those that the fault broke are closed
+// already.
 func (r *residue) letGo() error {
 	for _, conn := range r.holders {
 		if err := conn.CloseDeadline(time.Now().Add(2 * time.Second)); err != nil && !errors.Is(err, amqp.ErrClosed) {

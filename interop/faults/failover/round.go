@@ -31,8 +31,8 @@ type result struct {
 	seed       uint64
 	what, bite string
 	after      int64 // confirmed since the fault began
-	// first new confirm and first new delivery of something published after the fault began, on a node that did not
-	// suffer; 0 if there was none
+	// first new confirm and first new delivery of something published after the fault began, on a node
+	// that did not suffer; 0 if there was none
 	confirm, delivery time.Duration
 	// pause is the longest time in which those nodes confirmed nothing, where the fault asks for it
 	pause  time.Duration
@@ -154,8 +154,8 @@ func faultsOf(res *result) error {
 	return errors.Join(faults...)
 }
 
-// mixed says whether the mixed loads of all rounds that were judged had messages end in every way. One round alone may see
-// nothing of what is rare.
+// mixed says whether the mixed loads of all rounds that were judged had messages end in every way.
+// One round alone may see nothing of what is rare.
 func mixed(results []result) error {
 	ends := map[string]int{}
 	for _, res := range results {
@@ -186,7 +186,9 @@ func (r *round) prepare(ctx context.Context) error {
 	defer cancel()
 	var err error
 	both := !r.fault.released // which knows AMQP 0-9-1 alone
-	addresses, share, offset := urls(r.cluster), 1, 0
+	addresses := urls(r.cluster)
+	share := 1
+	offset := 0
 	if r.sites != nil { // twelve processes share the host
 		share, offset = 6, 1+r.rng.IntN(6) // both proxies get some of the seven clients
 	}
@@ -267,7 +269,8 @@ func (r *round) follower() int {
 	return others[r.rng.IntN(len(others))]
 }
 
-// recover waits until the healed cluster serves: nodes ready, as much again confirmed and delivered.
+// recover waits until the healed cluster serves: nodes ready, as much again confirmed and
+// delivered.
 func (r *round) recover() error {
 	if err := r.cluster.WaitReady(harness.Patience); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
@@ -281,7 +284,8 @@ func (r *round) recover() error {
 // progress waits for so many more messages to be confirmed and delivered.
 func (r *round) progress(timeout time.Duration, n int64) error {
 	h := r.load.History
-	confirmed, delivered := h.Confirmed(), h.Delivered()
+	confirmed := h.Confirmed()
+	delivered := h.Delivered()
 	return harness.Await(timeout, func(context.Context) error {
 		if c, d := h.Confirmed()-confirmed, h.Delivered()-delivered; c < n || d < n {
 			return fmt.Errorf("%d of %d messages confirmed, %d delivered", c, n, d)
@@ -304,7 +308,8 @@ func (r *round) settle(ctx context.Context) error {
 	}
 	drain, cancel := context.WithTimeout(context.Background(), harness.Patience)
 	defer cancel()
-	return errors.Join(err, r.load.Drain(drain), r.mixed.Drain(drain), r.mixed.Delete(drain), r.residue.letGo(), r.load.Anywhere(drain, r.residue.collect), r.load.Delete(drain))
+	return errors.Join(err, r.load.Drain(drain), r.mixed.Drain(drain), r.mixed.Delete(drain), r.residue.letGo(),
+		r.load.Anywhere(drain, r.residue.collect), r.load.Delete(drain))
 }
 
 // makeGood undoes a fault that failed half way.
@@ -321,8 +326,8 @@ func (r *round) makeGood() error {
 	return errors.Join(errs...)
 }
 
-// firstAfter finds the first confirm and the first delivery, on a node other than the victim, of a message published
-// after the fault began.
+// firstAfter finds the first confirm and the first delivery, on a node other than the victim, of a
+// message published after the fault began.
 func (r *round) firstAfter(victim int) (confirm, delivery time.Duration) {
 	survivor := func(url int) bool { return url+1 != victim }
 	fresh := map[checker.ID]bool{}
@@ -352,7 +357,8 @@ func (r *round) firstAfter(victim int) (confirm, delivery time.Duration) {
 	return confirm, delivery
 }
 
-// longestPause is the longest time between two confirms on nodes other than the victim, from the beginning of the fault to its end.
+// longestPause is the longest time between two confirms on nodes other than the victim, from the
+// beginning of the fault to its end.
 func (r *round) longestPause(victim int) time.Duration {
 	at := []checker.Time{r.began, max(r.began, r.healed)}
 	for _, p := range r.load.History.Producers {
@@ -386,12 +392,14 @@ func (r *round) bites(victim int) string {
 		seen = append(seen, fmt.Sprintf("node %d fell %d entries behind", behind, limit))
 	}
 	if before, during := r.confirmTimes(); during > 2*before && during-before > 40*time.Millisecond {
-		seen = append(seen, fmt.Sprintf("confirms took %v instead of %v", during.Round(time.Millisecond), before.Round(100*time.Microsecond)))
+		seen = append(seen, fmt.Sprintf("confirms took %v instead of %v",
+			during.Round(time.Millisecond), before.Round(100*time.Microsecond)))
 	}
 	return strings.Join(seen, ", ")
 }
 
-// confirmTimes are the 90th percentiles of the time to a confirm before the fault and in the 5 s since it began.
+// confirmTimes are the 90th percentiles of the time to a confirm before the fault and in the 5 s
+// since it began.
 func (r *round) confirmTimes() (before, during time.Duration) {
 	var was, is []time.Duration
 	for _, p := range r.load.History.Producers {

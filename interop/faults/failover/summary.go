@@ -16,7 +16,8 @@ func (r *result) line() string {
 		checked = r.report.String() + " | mixed: " + r.mixed.String()
 	}
 	return fmt.Sprintf("round %2d %-17s seed %-6d %-6s %s | bite: %s | %d confirmed since | first confirm %s, delivery %s, longest pause %s | %s | %.0f s",
-		r.number, r.fault, r.seed, verdict, r.what, r.bite, r.after, seconds(r.confirm), seconds(r.delivery), seconds(r.pause), checked, r.took.Seconds())
+		r.number, r.fault, r.seed, verdict, r.what, r.bite, r.after, seconds(r.confirm),
+		seconds(r.delivery), seconds(r.pause), checked, r.took.Seconds())
 }
 
 func seconds(d time.Duration) string {
@@ -82,18 +83,22 @@ func add(rs []result) map[string]*totals {
 	return all
 }
 
-// table is the account of all rounds: one row per fault, times from the fault to the first new confirm and delivery on
-// a node that did not suffer, as median and maximum.
+// table is the account of all rounds: one row per fault, times from the fault to the first new
+// confirm and delivery on a node that did not suffer, as median and maximum.
 func table(rs []result) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%-18s %6s %6s %9s %5s %7s %6s %8s %7s %6s %7s  %-18s %-18s\n", "fault", "rounds", "failed", "confirmed", "lost", "phantom", "copies", "disorder", "corrupt", "mixed", "dead", "confirm med/max", "delivery med/max")
+	fmt.Fprintf(&b, "%-18s %6s %6s %9s %5s %7s %6s %8s %7s %6s %7s  %-18s %-18s\n",
+		"fault", "rounds", "failed", "confirmed", "lost", "phantom", "copies", "disorder",
+		"corrupt", "mixed", "dead", "confirm med/max", "delivery med/max")
 	all := add(rs)
 	for _, f := range faults {
 		t := all[f.name]
 		if t == nil {
 			continue
 		}
-		fmt.Fprintf(&b, "%-18s %6d %6d %9d %5d %7d %6d %8d %7d %6d %7d  %-18s %-18s\n", f.name, t.rounds, t.failed, t.after, t.lost, t.phantom, t.copies, t.disorder, t.spoil, t.mixed, t.dead, spread(t.confirms), spread(t.deliveries))
+		fmt.Fprintf(&b, "%-18s %6d %6d %9d %5d %7d %6d %8d %7d %6d %7d  %-18s %-18s\n",
+			f.name, t.rounds, t.failed, t.after, t.lost, t.phantom, t.copies, t.disorder,
+			t.spoil, t.mixed, t.dead, spread(t.confirms), spread(t.deliveries))
 	}
 	return b.String()
 }

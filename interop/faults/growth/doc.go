@@ -1,5 +1,6 @@
 // Package growth tests proxies, placement and moves where they need processes: for the command
-// line, power cuts, sockets, upgrades and restores. cmd/internal/testing/simulation has the other tests.
+// line, power cuts, sockets, upgrades and restores. cmd/internal/testing/simulation has the other
+// tests.
 //
 // Guarantees: with -long, the tests use their documented sizes. Without it they take the same steps
 // with less load. Files with the build tag interop run only in make failover.

@@ -33,7 +33,8 @@ func confirmUntil(t *testing.T, url, queue string, count int, fault func()) (age
 	go func() {
 		defer close(ended)
 		for {
-			confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte(strconv.Itoa(len(confirmed)))})
+			confirm, err := ch.PublishWithDeferredConfirm("", queue, false, false,
+				amqp.Publishing{Body: []byte(strconv.Itoa(len(confirmed)))})
 			if err != nil || !confirm.Wait() {
 				return
 			}
@@ -112,7 +113,10 @@ func TestTheMemoryClassLosesOnlyItsLastWritesAndOnlyWithAllPower(t *testing.T) {
 	if lost := round("killed", c.KillAll); len(lost) > 0 || reportsLoss(first) {
 		t.Errorf("all processes were killed: %d messages are lost, reported: %v", len(lost), reportsLoss(first))
 	}
-	if lost := round("one host", func() { c.KillAll(); cut(first) }); len(lost) > 0 || reportsLoss(first) {
+	if lost := round("one host", func() {
+		c.KillAll()
+		cut(first)
+	}); len(lost) > 0 || reportsLoss(first) {
 		t.Errorf("one host lost power: %d messages are lost, reported: %v", len(lost), reportsLoss(first))
 	}
 	for i := range max(*runs, 1) {

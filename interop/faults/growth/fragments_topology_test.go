@@ -16,8 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Nodes are killed while a client declares and binds queues. Every queue that exists afterwards must
-// get a message from every fragment, also in a restored backup.
+// Nodes are killed while a client declares and binds queues. Every queue that exists afterwards
+// must get a message from every fragment, also in a restored backup.
 func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 	const fragments = 4
 	ctx := t.Context()
@@ -35,7 +35,8 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 			defer close(ended)
 			for {
 				name := fmt.Sprint("q", answered.Load())
-				if _, err := h.QueueDeclare(name, true, false, false, false, nil); err != nil || h.QueueBind(name, "", "amq.fanout", false, nil) != nil {
+				if _, err := h.QueueDeclare(name, true, false, false, false, nil); err != nil ||
+					h.QueueBind(name, "", "amq.fanout", false, nil) != nil {
 					return
 				}
 				answered.Add(1)
@@ -64,7 +65,8 @@ func TestFragmentsKeepOneTopologyOverKillsADrillAndARestore(t *testing.T) {
 		}
 		harness.Eventually(t, func(context.Context) error { // a follower may lag
 			for i := range answered.Load() {
-				if q, err := h.QueueDeclarePassive(fmt.Sprint("q", i), true, false, false, false, nil); err != nil || q.Messages != rounds*fragments {
+				if q, err := h.QueueDeclarePassive(fmt.Sprint("q", i), true, false, false, false, nil); err != nil ||
+					q.Messages != rounds*fragments {
 					return fmt.Errorf("%+v, %w", q, err)
 				}
 			}

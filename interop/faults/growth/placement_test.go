@@ -69,7 +69,10 @@ func TestDataOfAnEarlierReleaseMovesOnlyWhenAskedAndNotWhileAMemberIsOld(t *test
 	staysPut()
 
 	must(t, c.Node(5).Replace(t.Context(), harness.Binary(t)))
-	harness.Eventually(t, func(context.Context) error { _, err := o.try("upgrade finish"); return err })
+	harness.Eventually(t, func(context.Context) error {
+		_, err := o.try("upgrade finish")
+		return err
+	})
 	staysPut()
 	if plan := o.run("groups plan"); !strings.Contains(plan, "balancing is off") || !strings.Contains(plan, "remove the replica") {
 		t.Errorf("the plan is:\n%s", plan)
@@ -89,7 +92,10 @@ func TestReplaceTakesADeadNodesPlaceWithEitherSettingOfBalancing(t *testing.T) {
 			o.isRefused("members remove 3", "no quorum")
 			replaced := make(chan error, 1)
 			command := "members replace 2 4=" + c.Node(4).Peer
-			go func() { _, err := o.try(command); replaced <- err }()
+			go func() {
+				_, err := o.try(command)
+				replaced <- err
+			}()
 			must(t, errors.Join(c.Join(t.Context(), 4), <-replaced))
 			o.run("%s", command)
 			o.settle(harness.Patience, threeAmong(1, 3, 4))

@@ -119,7 +119,8 @@ func TestSessionsOfAKilledProxyResumeWithTheirTags(t *testing.T) {
 		ch = openChannel(t, next, session())
 		for k, d := range consumeSome(t, ch, held) {
 			if was := first[k+2]; d.DeliveryTag != was.DeliveryTag || string(d.Body) != string(was.Body) || !d.Redelivered {
-				t.Fatalf("node %d delivers %q with tag %d, not %q with tag %d again", next.ID, d.Body, d.DeliveryTag, was.Body, was.DeliveryTag)
+				t.Fatalf("node %d delivers %q with tag %d, not %q with tag %d again",
+					next.ID, d.Body, d.DeliveryTag, was.Body, was.DeliveryTag)
 			}
 		}
 	}

@@ -44,10 +44,12 @@ func file(t *testing.T, text string) string {
 	return path
 }
 
-// command returns a subcommand of the binary, which runs in an empty directory and ends with the test.
+// command returns a subcommand of the binary, which runs in an empty directory and ends with the
+// test.
 func command(t *testing.T, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(bounded(t), harness.Binary(t), args...)
-	cmd.Dir, cmd.SysProcAttr = t.TempDir(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Dir = t.TempDir()
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
 
@@ -86,7 +88,8 @@ func send(t *testing.T, ch *amqp.Channel, queue, body string) {
 	}
 }
 
-// receive waits for a message in the queue of one of the channels, and returns that channel's index.
+// receive waits for a message in the queue of one of the channels, and returns that channel's
+// index.
 func receive(t *testing.T, queue string, channels ...*amqp.Channel) (d amqp.Delivery, from int) {
 	t.Helper()
 	harness.Eventually(t, func(context.Context) (err error) {

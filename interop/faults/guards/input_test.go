@@ -78,7 +78,9 @@ func TestSelectorsTimesCCKeysDoNotStallTheGroup(t *testing.T) {
 	other, ch := channel(t, n, "/", "other"), channel(t, n, "/")
 	for i := range 10 {
 		q, err := ch.QueueDeclare(fmt.Sprint("q", i), true, false, false, false, nil)
-		check(t, err, ch.QueueBind(q.Name, "#", "amq.topic", false, amqp.Table{"x-selector": fmt.Sprint(strings.Repeat("a+", 2039), "a=", i)}))
+		check(t, err, ch.QueueBind(q.Name, "#", "amq.topic", false, amqp.Table{
+			"x-selector": fmt.Sprint(strings.Repeat("a+", 2039), "a=", i),
+		}))
 	}
 	check(t, ch.Confirm(false))
 	confirm, err := ch.PublishWithDeferredConfirm("amq.topic", "k", false, false, amqp.Publishing{
@@ -140,7 +142,8 @@ func TestListingsPrintNoControlCharacters(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 	channel(t, n, "/", "left\u202eright")
-	if out := run(t, "queues", "list", "--admin-url", "http://"+n.Admin); !strings.Contains(out, "right") || strings.Contains(out, "\u202e") {
+	if out := run(t, "queues", "list", "--admin-url", "http://"+n.Admin); !strings.Contains(out, "right") ||
+		strings.Contains(out, "\u202e") {
 		t.Errorf("printed %+q", out)
 	}
 }

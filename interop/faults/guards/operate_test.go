@@ -130,7 +130,10 @@ func TestSettingsFromAPipeAreUsed(t *testing.T) {
 	serve := command(t, "serve", "--config", "/dev/stdin", "--groups", "1", "--amqp", a[0], "--admin", a[1], "--peer", a[2])
 	serve.Stdin = strings.NewReader("data: " + data + "\n")
 	check(t, serve.Start())
-	defer func() { _ = serve.Process.Kill(); _ = serve.Wait() }()
+	defer func() {
+		_ = serve.Process.Kill()
+		_ = serve.Wait()
+	}()
 	awaitLive(t, a[1])
 	if _, err := os.Stat(data); err != nil {
 		t.Errorf("the node does not use the data directory of its settings: %v", err)

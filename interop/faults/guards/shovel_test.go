@@ -18,7 +18,8 @@ func shovel(t *testing.T, n *harness.Node, vhost, fields string) error {
 	return n.Put(bounded(t), "/api/parameters/shovel/"+vhost+"/s", `{"value":{`+fields+`}}`)
 }
 
-// remote returns a URI without a vhost, with which a shovel logs in at a node as another broker would.
+// remote returns a URI without a vhost, with which a shovel logs in at a node as another broker
+// would.
 func remote(t *testing.T, n *harness.Node, vhosts ...string) string {
 	check(t, n.Put(bounded(t), "/api/users/mover", `{"password":"moves","tags":""}`))
 	for _, vhost := range append(vhosts, "%2F") {
@@ -60,7 +61,8 @@ func TestAShovelConvertsAsTheBrokerDoes(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 	ch := channel(t, n, "/", "direct", "a", "b")
-	check(t, shovel(t, n, "%2F", `"src-protocol":"amqp10","src-uri":"`+remote(t, n)+`","src-address":"/queues/a","dest-uri":"amqp://","dest-queue":"b"`))
+	check(t, shovel(t, n, "%2F",
+		`"src-protocol":"amqp10","src-uri":"`+remote(t, n)+`","src-address":"/queues/a","dest-uri":"amqp://","dest-queue":"b"`))
 	replyTo, s := "/queues/replies", session10(t, n)
 	for _, queue := range []string{"direct", "a"} {
 		send10(t, s, queue, &amqp10.Message{
@@ -80,10 +82,12 @@ func TestAShovelConvertsAsTheBrokerDoes(t *testing.T) {
 // the failover. The shovel must not have moved the first copy.
 func TestWithSyncAShovelDuplicatesNothingOverAFailover(t *testing.T) {
 	t.Parallel()
-	p, destination := harness.StartPair(t, harness.PairOptions{Args: oneGroup}), start(t)
+	p := harness.StartPair(t, harness.PairOptions{Args: oneGroup})
+	destination := start(t)
 	primary, standby := p.Source.Node(1), p.Standby.Node(1)
 	ch, far := channel(t, primary, "/", "out"), channel(t, destination, "/", "in")
-	check(t, primary.Put(bounded(t), "/api/policies/%2F/sync", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`))
+	check(t, primary.Put(bounded(t), "/api/policies/%2F/sync",
+		`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`))
 	harness.Eventually(t, func(ctx context.Context) error {
 		if metrics, err := primary.Metrics(ctx); metrics[`understudy_link_confirm_mode{group="1",mode="up"}`] != 1 {
 			return errors.Join(errors.New("the primary does not wait for the standby yet"), err)

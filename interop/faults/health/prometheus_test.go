@@ -38,7 +38,8 @@ rule_files: [%q]
 scrape_configs: [{job_name: understudy, file_sd_configs: [{files: [%q]}]}]`, rules, p.targets))
 	cmd := exec.Command("prometheus", "--config.file", config, "--storage.tsdb.path", filepath.Join(dir, "data"),
 		"--web.listen-address", p.address, "--log.level", "error")
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%v: make clients installs it", err)
 	}
@@ -108,11 +109,15 @@ func (p *prometheus) awaitQuiet(t *testing.T) {
 	p.await(t, "ALERTS", false)
 }
 
-// healthyPair leaves a pair alone, under traffic, for longer than any rule waits. No alert may fire,
-// and every panel of the dashboard has to have data.
+// healthyPair leaves a pair alone, under traffic, for longer than any rule waits. No alert may
+// fire, and every panel of the dashboard has to have data.
 func healthyPair(t *testing.T, r *rig) (expectation, func()) {
 	if p := r.prometheus; p != nil {
-		clients, err := load.Start(t.Context(), load.Options{URLs: r.primary.URLs(), Queues: []load.Queue{{Name: "work", Producers: 1}}, Rate: 1})
+		clients, err := load.Start(t.Context(), load.Options{
+			URLs:   r.primary.URLs(),
+			Queues: []load.Queue{{Name: "work", Producers: 1}},
+			Rate:   1,
+		})
 		must(t, err)
 		defer clients.Stop()
 		p.await(t, `min(count_over_time(understudy_health[10m])) >= 35 and count(up == 1) == 6`, true)

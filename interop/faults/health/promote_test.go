@@ -29,7 +29,9 @@ func onTerminal(t *testing.T, line string, args ...string) (string, error) {
 	must(t, err)
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), harness.Binary(t), args...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = terminal, terminal, &stderr
+	cmd.Stdin = terminal
+	cmd.Stdout = terminal
+	cmd.Stderr = &stderr
 	err = cmd.Run()
 	return stderr.String(), err
 }

@@ -111,7 +111,8 @@ func checkRefusals(ctx context.Context, t *testing.T, n *harness.Node, w want) e
 		if err != nil {
 			break
 		}
-		if out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...); code == 0 || !strings.Contains(out, w.says) {
+		if out, code := understudy(ctx, t, append(strings.Fields(command), "--admin-url", "http://"+n.Admin)...); code == 0 ||
+			!strings.Contains(out, w.says) {
 			err = fmt.Errorf("understudy %s: exit code %d: %s", command, code, out)
 		}
 	}
@@ -129,7 +130,9 @@ func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
 	errs := []error{
 		route(ctx, n, "/metrics", true, texts...), route(ctx, n, "/api/problems", true, id), route(ctx, n, "/health/cluster", id == "", id),
 	}
-	for _, path := range []string{"/health/active", "/api/health/checks/is-in-service", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F"} {
+	for _, path := range []string{
+		"/health/active", "/api/health/checks/is-in-service", "/api/health/checks/ready-to-serve-clients", "/api/aliveness-test/%2F",
+	} {
 		errs = append(errs, route(ctx, n, path, s.Active))
 	}
 	var members []struct {

@@ -14,8 +14,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// crowd is many clients that come back as soon as they have lost their connection, to the next node, each with a queue that it consumes
-// from and a message that it publishes there whenever it has come.
+// crowd is many clients that come back as soon as they have lost their connection, to the next
+// node, each with a queue that it consumes from and a message that it publishes there whenever it
+// has come.
 type crowd struct {
 	urls     []string
 	wait     sync.WaitGroup
@@ -95,8 +96,8 @@ func (c *crowd) all(t *testing.T, n int64, before int64, what string) {
 	t.Logf("%s: %d clients are there after %.1f s", what, n, time.Since(begin).Seconds())
 }
 
-// Clients of a node that is gone come back all at once. Their logins are right: not one is refused, however many wait for theirs to be
-// checked.
+// Clients of a node that is gone come back all at once. Their logins are right: not one is refused,
+// however many wait for theirs to be checked.
 func TestThousandsOfClientsComeBackAtOnce(t *testing.T) {
 	clients := int64(scaled(6000))
 	cluster := harness.Start(t, harness.Options{Nodes: 3, Direct: true})

@@ -51,7 +51,8 @@ func must1(t *testing.T) func(int64, error) int64 {
 	}
 }
 
-// largest samples the size of a node's data folder until the answered function is called, which answers the largest.
+// largest samples the size of a node's data folder until the answered function is called, which
+// answers the largest.
 func largest(n *harness.Node) (stop func() int64) {
 	end, answer := make(chan struct{}), make(chan int64)
 	go func() {
@@ -68,7 +69,10 @@ func largest(n *harness.Node) (stop func() int64) {
 			}
 		}
 	}()
-	return func() int64 { close(end); return <-answer }
+	return func() int64 {
+		close(end)
+		return <-answer
+	}
 }
 
 func ready(t *testing.T, n *harness.Node) time.Duration {

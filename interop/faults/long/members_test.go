@@ -70,12 +70,14 @@ func progress(t *testing.T, l *load.Load, n int64) {
 	})
 }
 
-// members runs a verb against a node until it succeeds: a learner cannot be promoted before it has caught up.
+// members runs a verb against a node until it succeeds: a learner cannot be promoted before it has
+// caught up.
 func members(t *testing.T, n *harness.Node, args ...string) {
 	t.Helper()
 	begin := time.Now()
 	harness.Eventually(t, func(ctx context.Context) error {
-		cmd := exec.CommandContext(ctx, harness.Binary(t), append(append([]string{"members"}, args...), "--admin-url", "http://"+n.Admin)...)
+		cmd := exec.CommandContext(ctx, harness.Binary(t),
+			append(append([]string{"members"}, args...), "--admin-url", "http://"+n.Admin)...)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			return fmt.Errorf("members %s: %w: %s", strings.Join(args, " "), err, out)
 		}

@@ -30,7 +30,8 @@ func (tr traffic) examine(body []byte, i int) error {
 	if len(body) != tr.bytes {
 		return fmt.Errorf("message %d has %d bytes instead of %d", i, len(body), tr.bytes)
 	}
-	first, last := binary.BigEndian.Uint64(body), binary.BigEndian.Uint64(body[len(body)-8:])
+	first := binary.BigEndian.Uint64(body)
+	last := binary.BigEndian.Uint64(body[len(body)-8:])
 	if first != uint64(i) || last != first {
 		return fmt.Errorf("message %d came where %d was expected (its end says %d)", first, i, last)
 	}
@@ -86,7 +87,8 @@ func (c *confirms) read(n int) {
 			count++
 		}
 		c.mu.Lock()
-		c.count, c.err = count, err
+		c.count = count
+		c.err = err
 		c.mu.Unlock()
 		c.moved.Signal()
 		if err != nil {
@@ -119,8 +121,8 @@ func (c *confirms) wait(n int, flush func() error) error {
 	return c.err
 }
 
-// consume takes all messages in order and acknowledges them; it ends behind a reply that says that the acks are
-// committed.
+// consume takes all messages in order and acknowledges them; it ends behind a reply that says that
+// the acks are committed.
 func (tr traffic) consume(url string) error {
 	conn, err := rawclient.Dial(url)
 	if err != nil {

@@ -132,7 +132,8 @@ func publish(t *testing.T, n *harness.Node, count, size int) {
 	must(t, ch.Confirm(false))
 	body := bytes.Repeat([]byte("an order "), size/9+1)[:size]
 	for i := range count {
-		confirm, err := ch.PublishWithDeferredConfirm("", "orders", false, false, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent})
+		confirm, err := ch.PublishWithDeferredConfirm("", "orders", false, false,
+			amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent})
 		must(t, err)
 		if (i%100 == 99 || i == count-1) && !confirm.Wait() {
 			t.Fatal("a publish was not confirmed")
@@ -143,7 +144,10 @@ func publish(t *testing.T, n *harness.Node, count, size int) {
 func wantOrders(t *testing.T, n *harness.Node, want int) {
 	t.Helper()
 	var conn *amqp.Connection
-	harness.Eventually(t, func(context.Context) (err error) { conn, err = amqp.Dial(n.URL()); return err })
+	harness.Eventually(t, func(context.Context) (err error) {
+		conn, err = amqp.Dial(n.URL())
+		return err
+	})
 	defer conn.Close()
 	ch, err := conn.Channel()
 	must(t, err)

@@ -1,9 +1,9 @@
 // Package s3 tests backup and restore against MinIO, directly and behind a proxy that stalls in the
 // middle of a body. Run it with "make interop CLIENT=s3".
 //
-// The tests run the program that UNDERSTUDY_MINIO names, or else install MinIO from conda-forge with
-// micromamba into the user's cache directory. MinIO listens on loopback, with update checks and
-// telemetry off.
+// The tests run the program that UNDERSTUDY_MINIO names, or else install MinIO from conda-forge
+// with micromamba into the user's cache directory. MinIO listens on loopback, with update checks
+// and telemetry off.
 //
 // Guarantees: a pass means that a backup with a multipart upload was restored byte for byte.
 //

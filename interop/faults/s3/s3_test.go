@@ -73,7 +73,10 @@ func startMinIO(t *testing.T) string {
 	}
 	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	check(t, server.Start())
-	t.Cleanup(func() { _ = server.Process.Kill(); _ = server.Wait() })
+	t.Cleanup(func() {
+		_ = server.Process.Kill()
+		_ = server.Wait()
+	})
 	client, err := minio.New(addresses[0], &minio.Options{Creds: credentials.NewStaticV4(user, secret, ""), MaxRetries: 1})
 	check(t, err)
 	harness.Eventually(t, func(ctx context.Context) error {
@@ -97,7 +100,8 @@ func stalling(t *testing.T, body io.ReadCloser, over <-chan struct{}) io.ReadClo
 	return r
 }
 
-// stallingProxy forwards to a server and stalls in the first large upload and the first large download.
+// stallingProxy forwards to a server and stalls in the first large upload and the first large
+// download.
 func stallingProxy(t *testing.T, address string) string {
 	const large = 8 << 20
 	var uploaded, downloaded atomic.Bool
@@ -127,7 +131,9 @@ func command(t *testing.T, address string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
 	t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, harness.Binary(t), args...)
-	cmd.Env = []string{"AWS_ENDPOINT_URL=http://" + address, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret}
+	cmd.Env = []string{
+		"AWS_ENDPOINT_URL=http://" + address, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=" + user, "AWS_SECRET_ACCESS_KEY=" + secret,
+	}
 	return cmd
 }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// holding is a session on node 1 that holds the deliveries 1, 2 and 3 of a queue on channel 1, and whose connection is lost.
+// holding is a session on node 1 that holds the deliveries 1, 2 and 3 of a queue on channel 1, and
+// whose connection is lost.
 func holding(t *testing.T, flags ...any) (id, q string) {
 	t.Helper()
 	c := shared()

@@ -70,8 +70,9 @@ func runCut(c *harness.Cluster, at cutAt, properties table) (t *talk, passed [2]
 	return t, [2]int64{cut.passed[0].Load(), cut.passed[1].Load()}, err
 }
 
-// TestACutConversationIsTheConversationWithoutACut is the guarantee of sessions in one: at whatever octet the connection is cut,
-// the conversation that goes on at another node is the one that would have been held without it.
+// TestACutConversationIsTheConversationWithoutACut is the guarantee of sessions in one: at whatever
+// octet the connection is cut, the conversation that goes on at another node is the one that would
+// have been held without it.
 func TestACutConversationIsTheConversationWithoutACut(t *testing.T) {
 	c := shared()
 	uncut, passed, err := runCut(c, cutAt{octet: -1}, nil)

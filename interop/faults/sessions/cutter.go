@@ -15,7 +15,8 @@ const (
 	endHalfOpen               // it hears nothing more: the client is gone without a word
 )
 
-// cutter forwards one connection, and cuts it after so many octets of one direction. The client's side is closed at the cut.
+// cutter forwards one connection, and cuts it after so many octets of one direction. The client's
+// side is closed at the cut.
 type cutter struct {
 	listener net.Listener
 	target   string
@@ -53,7 +54,8 @@ func (c *cutter) serve() {
 	if err != nil {
 		return
 	}
-	c.near, c.far = near, far
+	c.near = near
+	c.far = far
 	var both sync.WaitGroup
 	both.Go(func() { c.pump(far, near, 0, c.up) })
 	both.Go(func() { c.pump(near, far, 1, !c.up) })

@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// fault is what becomes of a cluster while a conversation goes on; node is the one that the client is connected to.
+// fault is what becomes of a cluster while a conversation goes on; node is the one that the client
+// is connected to.
 type fault struct {
 	name string
 	do   func(ctx context.Context, c *harness.Cluster, node *harness.Node) error
@@ -47,7 +48,8 @@ var faults = []fault{
 			if err != nil {
 				return err
 			}
-			cmd := exec.CommandContext(ctx, binary, "members", "transfer-leader", fmt.Sprint(group), fmt.Sprint(leader%3+1), "--admin-url", "http://"+node.Admin)
+			cmd := exec.CommandContext(ctx, binary, "members", "transfer-leader", fmt.Sprint(group),
+				fmt.Sprint(leader%3+1), "--admin-url", "http://"+node.Admin)
 			if out, err := cmd.CombinedOutput(); err != nil {
 				return fmt.Errorf("%w: %s", err, out)
 			}
@@ -68,8 +70,8 @@ var faults = []fault{
 
 var binary string
 
-// TestAConversationSurvivesWhatBecomesOfItsNode: a step of the conversation comes after the fault, and the trace is that of one
-// without it.
+// TestAConversationSurvivesWhatBecomesOfItsNode: a step of the conversation comes after the fault,
+// and the trace is that of one without it.
 func TestAConversationSurvivesWhatBecomesOfItsNode(t *testing.T) {
 	binary = harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -118,8 +120,8 @@ func nodeOf(c *harness.Cluster, url string) *harness.Node {
 	return members[slices.IndexFunc(members, func(n *harness.Node) bool { return n.URL() == url })]
 }
 
-// TestASessionGoesOnAtANodeThatCameBackBySnapshot: the node was down while the others dropped the log that it would need. (In the
-// short run they have not: it catches up from the log.)
+// TestASessionGoesOnAtANodeThatCameBackBySnapshot: the node was down while the others dropped the
+// log that it would need. (In the short run they have not: it catches up from the log.)
 func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
 	megabytes := 8
 	if *long {
@@ -231,8 +233,8 @@ func logBegins(c *harness.Cluster, leader int, group, had uint64) error {
 	})
 }
 
-// outcome is a scenario on a feature that a resumed session must not change: what it answers is the same with interruptions
-// as without.
+// outcome is a scenario on a feature that a resumed session must not change: what it answers is the
+// same with interruptions as without.
 type outcome struct {
 	name string
 	run  func(t *talk, interrupt func() error) error
@@ -278,7 +280,12 @@ var outcomes = []outcome{
 	{"delivery limit", func(t *talk, interrupt func() error) error {
 		return steps(
 			queueWith(t, "dead", table{}),
-			queueWith(t, "q", table{"x-queue-type": "quorum", "x-delivery-limit": 2, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": t.prefix + "dead"}),
+			queueWith(t, "q", table{
+				"x-queue-type":              "quorum",
+				"x-delivery-limit":          2,
+				"x-dead-letter-exchange":    "",
+				"x-dead-letter-routing-key": t.prefix + "dead",
+			}),
 			func() error { return t.publish(1, t.message("", t.prefix+"q", "m")) },
 			func() error { return t.consume(1, t.prefix+"q", "c", table{}) },
 			func() error { return t.receive(1, "c", 1) },

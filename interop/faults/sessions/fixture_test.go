@@ -35,7 +35,8 @@ func firstSeed(t *testing.T) uint64 {
 	return first
 }
 
-// suite stands for the whole package where the harness asks for a test: the shared cluster outlives each of them.
+// suite stands for the whole package where the harness asks for a test: the shared cluster outlives
+// each of them.
 type suite struct {
 	testing.TB
 	failed  bool
@@ -74,7 +75,8 @@ var counter atomic.Int64
 // unique is a name that no other test of this run has.
 func unique(prefix string) string { return fmt.Sprintf("%s%d", prefix, counter.Add(1)) }
 
-// client is a connection with channel 1 open, for tests in which every wait is for one certain thing.
+// client is a connection with channel 1 open, for tests in which every wait is for one certain
+// thing.
 type client struct {
 	*rawclient.Frames
 	t testing.TB
@@ -136,7 +138,8 @@ func (c *client) quiet() {
 	c.call("basic.qos-ok", 1, "basic.qos", 0, 0, true)
 }
 
-// publish sends a message to a queue and waits for its confirm; the channel must be in confirm mode.
+// publish sends a message to a queue and waits for its confirm; the channel must be in confirm
+// mode.
 func (c *client) publish(channel uint16, queue, body string, p props) {
 	c.t.Helper()
 	b := rawclient.AppendCall(nil, channel, "basic.publish", "", queue)

@@ -21,7 +21,8 @@ import (
 
 // The application under test. It has no code for failover.
 
-// publishUntil publishes "NAME NUMBER" with numbers from 1 until stop, and answers the last one once all are confirmed.
+// publishUntil publishes "NAME NUMBER" with numbers from 1 until stop, and answers the last one
+// once all are confirmed.
 func publishUntil(ctx context.Context, s *resume.Session, queue, name string, stop <-chan struct{}) (int, error) {
 	p, err := s.Publisher(ctx)
 	if err != nil {
@@ -60,7 +61,8 @@ func (x *seen) take(body string) {
 	x.total++
 }
 
-// consumeInto works on each delivery for a moment before it acknowledges it; now and then it acknowledges several at once.
+// consumeInto works on each delivery for a moment before it acknowledges it; now and then it
+// acknowledges several at once.
 func consumeInto(c *resume.Consumer, x *seen) error {
 	var unacked int
 	for d := range c.Deliveries() {
@@ -143,7 +145,8 @@ func (h *helped) dial(first int) *resume.Session {
 	return s
 }
 
-// publish runs publishers by those names until stop is closed, and answers how many messages are in.
+// publish runs publishers by those names until stop is closed, and answers how many messages are
+// in.
 func (h *helped) publish(stop <-chan struct{}, names ...string) (wait func() int) {
 	var running sync.WaitGroup
 	for _, name := range names {
@@ -196,8 +199,8 @@ func (h *helped) evaluate(total int) {
 	}
 }
 
-// TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie runs publishers and a consumer through session/resume while every two
-// seconds a node is killed or connections are cut.
+// TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie runs publishers and a consumer through
+// session/resume while every two seconds a node is killed or connections are cut.
 func TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie(t *testing.T) {
 	length := 10 * time.Second
 	if *long {
@@ -249,7 +252,8 @@ func disturb(t *testing.T, ctx context.Context, c *harness.Cluster, doors []*doo
 func TestTheHelpersExampleRuns(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	program := filepath.Join(t.TempDir(), "example")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "github.com/understudy-mq/understudy/session/resume/example").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program,
+		"github.com/understudy-mq/understudy/session/resume/example").CombinedOutput(); err != nil {
 		t.Fatalf("%v %s", err, out)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Patience)

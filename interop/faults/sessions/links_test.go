@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// link10 is a connection of AMQP 1.0 with one session, over frames: client libraries that recover links by their unsettled maps are rare.
+// link10 is a connection of AMQP 1.0 with one session, over frames: client libraries that recover
+// links by their unsettled maps are rare.
 type link10 struct {
 	t testing.TB
 	net.Conn
@@ -86,7 +87,8 @@ func (c *link10) await(x wire.Composite) []byte {
 	}
 }
 
-// attach attaches a link whose terminus outlives its connection, with a map of these tags, and answers the tags of the broker's map.
+// attach attaches a link whose terminus outlives its connection, with a map of these tags, and
+// answers the tags of the broker's map.
 func (c *link10) attach(receiver bool, tags ...string) (theirs []string) {
 	c.t.Helper()
 	x := &wire.Attach{Name: "link", Receiver: receiver, Source: wire.Append(nil, &wire.Source{}), Target: wire.Append(nil, &wire.Target{})}
@@ -127,7 +129,8 @@ func (c *link10) publish(id uint32, body string, resume bool) {
 	}
 }
 
-// receive takes n messages, and answers their tags and what they are: a body, behind a + if it is resumed.
+// receive takes n messages, and answers their tags and what they are: a body, behind a + if it is
+// resumed.
 func (c *link10) receive(n int) (tags, got []string) {
 	c.t.Helper()
 	c.send(&wire.Flow{IncomingWindow: 1000, Handle: wire.Some(1), DeliveryCount: wire.Some(0), LinkCredit: wire.Some(uint32(n))})
@@ -148,8 +151,9 @@ func (c *link10) receive(n int) (tags, got []string) {
 	return tags, got
 }
 
-// A client goes on with its links where they were, over the death of its node and the promotion of the standby: what it had not settled
-// comes again under its tags, what it sends again is there once.
+// A client goes on with its links where they were, over the death of its node and the promotion of
+// the standby: what it had not settled comes again under its tags, what it sends again is there
+// once.
 func TestLinksGoOnBehindADeadNodeAndAPromotion(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()

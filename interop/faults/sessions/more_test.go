@@ -100,7 +100,8 @@ func TestAClientThatFallsSilentIsDetached(t *testing.T) {
 	awaitDetached(t, c.Node(2), id)
 }
 
-// awaitDetached waits until the cluster has noticed that the session's connection is gone: who comes before that takes it over.
+// awaitDetached waits until the cluster has noticed that the session's connection is gone: who
+// comes before that takes it over.
 func awaitDetached(t *testing.T, n *harness.Node, id string) {
 	t.Helper()
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
@@ -137,7 +138,8 @@ func TestSessionsAreListedShownAndClosed(t *testing.T) {
 	a := connect(t, c.Node(1).URL(), session(id))
 	a.declare(own, true)
 	verb := func(arguments ...string) (string, error) {
-		out, err := exec.CommandContext(t.Context(), binary, append(arguments, "--admin-url", "http://"+c.Node(2).Admin)...).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), binary,
+			append(arguments, "--admin-url", "http://"+c.Node(2).Admin)...).CombinedOutput()
 		return string(out), err
 	}
 	for _, arguments := range [][]string{{"sessions", "list"}, {"sessions", "show", id}} {
@@ -164,7 +166,9 @@ func TestSessionsAreListedShownAndClosed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"attached", "detached", "resumed_total", "expired_total", "taken_over_total", "redelivered_total", "duplicates_dropped_total"} {
+	for _, name := range []string{
+		"attached", "detached", "resumed_total", "expired_total", "taken_over_total", "redelivered_total", "duplicates_dropped_total",
+	} {
 		if _, there := metrics["understudy_sessions_"+name]; !there {
 			t.Errorf("no metric understudy_sessions_%s", name)
 		}

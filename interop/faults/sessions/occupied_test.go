@@ -9,14 +9,16 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// TestADeclarationOutlivesAPartitionFromItsQueuesOwner: the node of a plain client's connection is cut off, in silence, and the client
-// declares its exclusive queue again on a connection to another node that has been open all the time. To hear 405 would be the
-// end of many programs; the queue is free as soon as the cluster has given the node up.
+// TestADeclarationOutlivesAPartitionFromItsQueuesOwner: the node of a plain client's connection is
+// cut off, in silence, and the client declares its exclusive queue again on a connection to another
+// node that has been open all the time. To hear 405 would be the end of many programs; the queue is
+// free as soon as the cluster has given the node up.
 func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 	c := harmed()
 	for _, l := range []struct {
 		name string
-		// owner's node is lost by cut, from the view of the node that the declaration comes to; until is waited for.
+		// owner's node is lost by cut, from the view of the node that the declaration comes to; until is
+		// waited for.
 		leads bool
 		cut   func(leader, owner *harness.Node)
 		until func(t *testing.T, owner *client, leader, at *harness.Node)
@@ -29,7 +31,10 @@ func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 			}},
 	} {
 		t.Run(l.name, func(t *testing.T) {
-			t.Cleanup(func() { c.Heal(); again(t, c) })
+			t.Cleanup(func() {
+				c.Heal()
+				again(t, c)
+			})
 			declared := func() error {
 				c.Heal()
 				again(t, c)
@@ -39,7 +44,9 @@ func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 					lost = leader
 				}
 				q := unique("q")
-				owner, other, declarer := connect(t, lost.URL(), nil), connect(t, at.URL(), nil), connect(t, at.URL(), nil)
+				owner := connect(t, lost.URL(), nil)
+				other := connect(t, at.URL(), nil)
+				declarer := connect(t, at.URL(), nil)
 				owner.declare(q, true)
 				other.send(1, "queue.declare", q, false, false, true)
 				want(t, "while the owner is there", other.next("channel.close").Number(0), 405)
@@ -62,14 +69,19 @@ func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 	}
 }
 
-// TestADeclarationAtANodeThatIsCutOffEndsTheConnection: the client's own node is the lost one. Nobody can say what became of the queue.
+// TestADeclarationAtANodeThatIsCutOffEndsTheConnection: the client's own node is the lost one.
+// Nobody can say what became of the queue.
 func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 	c := harmed()
 	again(t, c)
-	t.Cleanup(func() { c.Heal(); again(t, c) })
+	t.Cleanup(func() {
+		c.Heal()
+		again(t, c)
+	})
 	leader, others := leaderAndOthers(t, c)
 	q := unique("q")
-	owner, declarer := connect(t, leader.URL(), nil), connect(t, others[0].URL(), nil)
+	owner := connect(t, leader.URL(), nil)
+	declarer := connect(t, others[0].URL(), nil)
 	owner.declare(q, true)
 	harness.Eventually(t, func(context.Context) error { // the client's node has heard of the queue
 		return others[0].Get(context.Background(), "/api/queues/%2F/"+q, new(harness.Queue))

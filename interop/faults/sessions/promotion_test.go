@@ -40,8 +40,8 @@ func newPromotedRun(t *testing.T, ctx context.Context, pair *harness.Pair) *prom
 	return r
 }
 
-// loseTheLastMoment cuts the standby off, kills the source once n more messages were delivered and acknowledged, and promotes
-// the standby when the source has been silent for longer than silence.
+// loseTheLastMoment cuts the standby off, kills the source once n more messages were delivered and
+// acknowledged, and promotes the standby when the source has been silent for longer than silence.
 func (r *promotedRun) loseTheLastMoment(n int, silence time.Duration) {
 	r.t.Helper()
 	r.pair.CutLinks()
@@ -82,8 +82,8 @@ func (r *promotedRun) awaitPromoted() {
 	}
 }
 
-// publishForLater publishes to a queue from which nobody consumes until the returned function is called: it waits for the end
-// of the publishing, and wants to be handed all of it once, in order.
+// publishForLater publishes to a queue from which nobody consumes until the returned function is
+// called: it waits for the end of the publishing, and wants to be handed all of it once, in order.
 func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 	r.t.Helper()
 	published := make(chan int, 1)
@@ -120,8 +120,8 @@ func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 	}
 }
 
-// disturbBoth kills a node of either cluster and starts it again, or cuts connections of clients, until so many messages were
-// delivered.
+// disturbBoth kills a node of either cluster and starts it again, or cuts connections of clients,
+// until so many messages were delivered.
 func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
 	r.t.Helper()
 	for r.delivered() < messages && r.ctx.Err() == nil {
@@ -133,13 +133,18 @@ func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
 	}
 }
 
-// TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment: the standby is cut off for a moment while
-// the source confirms and delivers, and then the source dies. What was confirmed in that moment is published again; the
-// consumer that has worked it off is not handed it twice, and what nobody had yet is there.
+// TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment: the standby
+// is cut off for a moment while the source confirms and delivers, and then the source dies. What
+// was confirmed in that moment is published again; the consumer that has worked it off is not
+// handed it twice, and what nobody had yet is there.
 func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment(t *testing.T) {
-	nodes, lost, length := 1, 200, 2*time.Minute
+	nodes := 1
+	lost := 200
+	length := 2 * time.Minute
 	if *long {
-		nodes, lost, length = 3, 1000, 10*time.Minute
+		nodes = 3
+		lost = 1000
+		length = 10 * time.Minute
 	}
 	first := firstSeed(t)
 	ctx, cancel := context.WithTimeout(t.Context(), length)
@@ -173,7 +178,8 @@ func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheL
 	}
 }
 
-// TestHelperLosesNothingOfASessionThatBeganInTheLastMoment: the promoted cluster knows neither the sessions nor their queues.
+// TestHelperLosesNothingOfASessionThatBeganInTheLastMoment: the promoted cluster knows neither the
+// sessions nor their queues.
 func TestHelperLosesNothingOfASessionThatBeganInTheLastMoment(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

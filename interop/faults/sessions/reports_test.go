@@ -12,7 +12,8 @@ import (
 
 // The tests of this file are those reports of cases/ that need three nodes or a named session.
 
-// harmed is a cluster of three nodes that tests may harm, if they leave all of them up, started on first use.
+// harmed is a cluster of three nodes that tests may harm, if they leave all of them up, started on
+// first use.
 var harmed = sync.OnceValue(func() *harness.Cluster { return harness.Start(everyone, harness.Options{Nodes: 3}) })
 
 // again starts the nodes that are dead and waits until all are ready.
@@ -140,16 +141,19 @@ func TestS2CloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *test
 	}
 }
 
-// TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession: the old connection's node stands still while the client says that
-// it closes, which would end the session, and another connection takes the session over; then the node goes on, and tells the
-// others of the close before it hears of the takeover.
+// TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession: the old connection's node stands
+// still while the client says that it closes, which would end the session, and another connection
+// takes the session over; then the node goes on, and tells the others of the close before it hears
+// of the takeover.
 func TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	_, others := leaderAndOthers(t, c)
 	slow, other := others[0], others[1]
 	const sessions = 20 // any of them may happen to be read later
-	ids, queues, olds := make([]string, sessions), make([]string, sessions), make([]*client, sessions)
+	ids := make([]string, sessions)
+	queues := make([]string, sessions)
+	olds := make([]*client, sessions)
 	for i := range sessions {
 		ids[i], queues[i] = unique("s"), unique("q")
 		olds[i] = connect(t, slow.URL(), session(ids[i]))

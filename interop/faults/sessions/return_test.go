@@ -24,8 +24,8 @@ func links(c *harness.Cluster) string {
 	return strings.Join(list, ",")
 }
 
-// comeBack makes a former source, all nodes of which are stopped, a standby of the cluster that serves: its first node is wound
-// back, the others join that one with empty folders.
+// comeBack makes a former source, all nodes of which are stopped, a standby of the cluster that
+// serves: its first node is wound back, the others join that one with empty folders.
 func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 	t.Helper()
 	understudy := func(args ...string) ([]byte, error) {
@@ -136,8 +136,9 @@ func wantSent(t *testing.T, from *harness.Node, to *harness.Cluster) {
 	}
 }
 
-// TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice: under load the source hands over, comes back as a standby, and is
-// handed everything again. The sessions go both ways, with what they hold.
+// TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice: under load the source hands
+// over, comes back as a standby, and is handed everything again. The sessions go both ways, with
+// what they hold.
 func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testing.T) {
 	nodes, each := 1, 300
 	if *long {

@@ -13,7 +13,12 @@ const (
 
 // message makes a publish with a dedup id.
 func (t *talk) message(exchange, key, id string) *parcel {
-	return &parcel{exchange: exchange, key: key, body: []byte("m" + id), properties: props{DeliveryMode: 2, Headers: table{"x-dedup-id": id, "n": id}}}
+	return &parcel{
+		exchange:   exchange,
+		key:        key,
+		body:       []byte("m" + id),
+		properties: props{DeliveryMode: 2, Headers: table{"x-dedup-id": id, "n": id}},
+	}
 }
 
 func (t *talk) messages(exchange, key, name string, n int) []*parcel {
@@ -24,8 +29,9 @@ func (t *talk) messages(exchange, key, name string, n int) []*parcel {
 	return list
 }
 
-// conversation is the scripted one: two channels, topology, confirms, dedup ids, every way to settle, gets, a cancel, a body
-// larger than a frame, exclusive and server-named queues, and direct replies.
+// conversation is the scripted one: two channels, topology, confirms, dedup ids, every way to
+// settle, gets, a cancel, a body larger than a frame, exclusive and server-named queues, and direct
+// replies.
 func (t *talk) conversation() error {
 	for _, act := range []func() error{t.actOpen, t.actWork, t.actBig, t.actGet, t.actOwn, t.actReply, t.actEnd} {
 		if err := act(); err != nil {
@@ -110,8 +116,14 @@ func (t *talk) actGet() error {
 	var first, second uint64
 	return steps(
 		func() error { return t.publish(1, t.messages(t.prefix+"x", "k.3", "c", 6)...) },
-		func() (err error) { first, err = t.get(2, t.prefix+"q"); return err },
-		func() (err error) { second, err = t.get(2, t.prefix+"q"); return err },
+		func() (err error) {
+			first, err = t.get(2, t.prefix+"q")
+			return err
+		},
+		func() (err error) {
+			second, err = t.get(2, t.prefix+"q")
+			return err
+		},
 		func() error { return t.ack(2, second, false) },
 		func() error { return t.nack(2, first, true) },
 		func() error { return t.consume(2, t.prefix+"q", "c2", table{}) },
@@ -157,10 +169,12 @@ func (t *talk) same(channel uint16, named string) error {
 	return err
 }
 
-// actReply asks over direct reply-to and answers: the address of the request holds, whatever happened in between.
+// actReply asks over direct reply-to and answers: the address of the request holds, whatever
+// happened in between.
 func (t *talk) actReply() error {
 	request := t.message("", t.prefix+"r", "ask")
-	request.properties.ReplyTo, request.mandatory = "amq.rabbitmq.reply-to", true
+	request.properties.ReplyTo = "amq.rabbitmq.reply-to"
+	request.mandatory = true
 	return steps(
 		func() error { return t.declare(1, t.prefix+"r", false) },
 		func() error { return t.consumeReplies(1) },

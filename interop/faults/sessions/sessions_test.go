@@ -209,7 +209,9 @@ func TestBadSessionsAreRefusedWithAClearText(t *testing.T) {
 
 func TestAnExpiredSessionIsGoneAndWhatItHeldIsBackOnce(t *testing.T) {
 	c := shared()
-	id, own, q := unique("s"), unique("own"), unique("q")
+	id := unique("s")
+	own := unique("own")
+	q := unique("q")
 	watch := connect(t, c.Node(3).URL(), nil)
 	watch.declare(q, false)
 	a := connect(t, c.Node(1).URL(), session(id, "x-session-expiry", "1"))

@@ -23,9 +23,10 @@ const timeout = harness.Patience
 // errCut says that the connection is lost; what was under way is to be done again on the next one.
 var errCut = errors.New("the connection is lost")
 
-// talk is a conversation on one session, and a client that keeps it up: after a lost connection it makes another one to the
-// next address, opens its channels, consumes again, publishes again what was not confirmed, and repeats the call that was
-// interrupted. What the application sees is written to trace.
+// talk is a conversation on one session, and a client that keeps it up: after a lost connection it
+// makes another one to the next address, opens its channels, consumes again, publishes again what
+// was not confirmed, and repeats the call that was interrupted. What the application sees is
+// written to trace.
 type talk struct {
 	urls       []string // the first one is dialled first, then the others in turn
 	dials      int
@@ -75,8 +76,8 @@ func (t *talk) say(format string, arguments ...any) {
 	t.trace = append(t.trace, strings.ReplaceAll(fmt.Sprintf(format, arguments...), t.prefix, "~"))
 }
 
-// told is the trace in an order that does not depend on what overtook what: what each consumer received, and all else. Confirms
-// and deliveries have no order between them.
+// told is the trace in an order that does not depend on what overtook what: what each consumer
+// received, and all else. Confirms and deliveries have no order between them.
 func (t *talk) told() []string {
 	lines := slices.Clone(t.trace)
 	class := func(line string) string {
@@ -92,7 +93,8 @@ func (t *talk) told() []string {
 // node is the place among urls of the node that the talk is connected to.
 func (t *talk) node() int { return (t.dials - 1) % len(t.urls) }
 
-// attach makes a connection and restores what the conversation had. An error other than errCut ends the talk.
+// attach makes a connection and restores what the conversation had. An error other than errCut ends
+// the talk.
 func (t *talk) attach() error {
 	if t.f != nil {
 		_ = t.f.Close()
@@ -257,14 +259,17 @@ func (l *lane) first(tag uint64, what string) (bool, error) {
 // content is a message as the trace shows it.
 func content(e *event) string {
 	n := len(e.Arguments)
-	exchange, key := e.Arguments[n-2], e.Arguments[n-1]
+	exchange := e.Arguments[n-2]
+	key := e.Arguments[n-1]
 	if e.Name == "basic.get-ok" {
-		exchange, key = e.Arguments[n-3], e.Arguments[n-2]
+		exchange = e.Arguments[n-3]
+		key = e.Arguments[n-2]
 	}
 	return fmt.Sprintf("%s/%s %d:%.24s %v", exchange, key, len(e.Body), e.Body, e.Properties.Headers)
 }
 
-// answered takes a confirm of the connection's n-th publish on the channel, with multiple of all up to it.
+// answered takes a confirm of the connection's n-th publish on the channel, with multiple of all up
+// to it.
 func (l *lane) answered(n uint64, multiple bool) error {
 	if n == 0 || n > uint64(len(l.sent)) {
 		return fmt.Errorf("channel %d: a confirm for publish %d of %d", l.number, n, len(l.sent))
@@ -399,8 +404,8 @@ func (t *talk) ack(channel uint16, tag uint64, multiple bool) error {
 	return t.settle(channel, func(l *lane) error { return t.f.Send(l.number, "basic.ack", tag, multiple) })
 }
 
-// ackAll acknowledges all that the channel has received: with tag 0, and when that has to be said again with the highest tag,
-// as 0 means what has come on this connection.
+// ackAll acknowledges all that the channel has received: with tag 0, and when that has to be said
+// again with the highest tag, as 0 means what has come on this connection.
 func (t *talk) ackAll(channel uint16) error {
 	t.say("channel %d: ack all", channel)
 	var tag, highest uint64
@@ -460,10 +465,12 @@ func (t *talk) cancel(channel uint16, tag string) error {
 	return err
 }
 
-// close ends the session in good order. One that is interrupted is done again, on a session made anew if it had ended.
+// close ends the session in good order. One that is interrupted is done again, on a session made
+// anew if it had ended.
 func (t *talk) close() error {
 	for _, l := range t.channels {
-		l.consumers, l.pending = nil, nil
+		l.consumers = nil
+		l.pending = nil
 	}
 	return t.do(func() error {
 		if err := t.f.Send(0, "connection.close", 200, "done"); err != nil {

@@ -52,7 +52,8 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 		t.Fatal(err)
 	}
 	defer clients.Stop()
-	follow, _, complained := program(t, "backup", "run", "--follow", "--source", strings.Join(links, ","), "--link-token-file", token, "--to", place)
+	follow, _, complained := program(t, "backup", "run", "--follow", "--source", strings.Join(links, ","),
+		"--link-token-file", token, "--to", place)
 	if err := follow.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -12,8 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// The leader of a source is stopped; the others elect another and confirm something. When it goes on, alone with the standby, it answers what
-// waited, and what is asked then, as if it led: the report of a promotion must not take it at its word.
+// The leader of a source is stopped; the others elect another and confirm something. When it goes
+// on, alone with the standby, it answers what waited, and what is asked then, as if it led: the
+// report of a promotion must not take it at its word.
 func TestALeaderThatWasStoppedAndIsAllThatAStandbyReachesMovesNoBound(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "1"}})
 	standby := p.Standby.Node(1)

@@ -115,8 +115,8 @@ type outgoing struct {
 	letter
 }
 
-// publisher publishes numbered messages and never sends one again that was confirmed. When its time is over it waits for what
-// is unconfirmed, and stays for as long as stay says (nil: no longer).
+// publisher publishes numbered messages and never sends one again that was confirmed. When its time
+// is over it waits for what is unconfirmed, and stays for as long as stay says (nil: no longer).
 type publisher struct {
 	client
 	h       *history
@@ -203,7 +203,11 @@ func (p *publisher) send(ch *amqp.Channel, m *outgoing) error {
 		headers["x-delay"] = m.letter.delay.Milliseconds()
 	}
 	return ch.PublishWithContext(context.Background(), m.exchange, m.key, false, false, amqp.Publishing{
-		MessageId: m.id, Headers: headers, Body: append([]byte(m.id), make([]byte, 200)...), DeliveryMode: amqp.Persistent, ReplyTo: m.replyTo,
+		MessageId:    m.id,
+		Headers:      headers,
+		Body:         append([]byte(m.id), make([]byte, 200)...),
+		DeliveryMode: amqp.Persistent,
+		ReplyTo:      m.replyTo,
 	})
 }
 
@@ -254,7 +258,8 @@ func (c *consumer) run(ctx context.Context) {
 // linger is how long some consumers keep what they have: over a switch, some of it.
 const linger = 150 * time.Millisecond
 
-// take notes deliveries until the channel ends, and has each handled when it has been kept for so long.
+// take notes deliveries until the channel ends, and has each handled when it has been kept for so
+// long.
 func (h *history) take(in <-chan amqp.Delivery, queue string, a attached, keep time.Duration, handle handler) {
 	type kept struct {
 		amqp.Delivery

@@ -13,8 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// sameState compares the state that the former source's nodes had at the cut, which is worked out from their stopped disks, with
-// what the promoted nodes say that theirs was there. A node with a checkpoint beyond the cut can no longer tell.
+// sameState compares the state that the former source's nodes had at the cut, which is worked out
+// from their stopped disks, with what the promoted nodes say that theirs was there. A node with a
+// checkpoint beyond the cut can no longer tell.
 func (r *round) sameState(ctx context.Context) error {
 	var at []string
 	for _, g := range r.cut.Groups {
@@ -53,7 +54,8 @@ func (r *round) sameState(ctx context.Context) error {
 		for _, row := range rows {
 			i := slices.IndexFunc(r.cut.Groups, func(g harness.PromotionGroup) bool { return g.Group == row.Group })
 			if want := r.cut.Groups[i].Fingerprint; row.Fingerprint != want {
-				return fmt.Errorf("group %d at its cut %d: source node %d has fingerprint %s, the promoted cluster %s", row.Group, row.Applied, n.ID, row.Fingerprint, want)
+				return fmt.Errorf("group %d at its cut %d: source node %d has fingerprint %s, the promoted cluster %s",
+					row.Group, row.Applied, n.ID, row.Fingerprint, want)
 			}
 		}
 		told++
@@ -62,8 +64,8 @@ func (r *round) sameState(ctx context.Context) error {
 	return nil
 }
 
-// compare says whether the promoted nodes were cut at the same place in the same state, and whether what they replayed up to there is
-// the source's log, entry by entry. It ends both clusters.
+// compare says whether the promoted nodes were cut at the same place in the same state, and whether
+// what they replayed up to there is the source's log, entry by entry. It ends both clusters.
 func (r *round) compare(ctx context.Context) error {
 	for i, p := range r.res.promotions {
 		if err := sameCut(r.cut, p); err != nil {
@@ -91,11 +93,13 @@ func (r *round) compare(ctx context.Context) error {
 // sameCut says whether two reports tell of the same cuts and states.
 func sameCut(a, b harness.Promotion) error {
 	if a.Kind != b.Kind || a.Generation != b.Generation || len(a.Groups) != len(b.Groups) {
-		return fmt.Errorf("%s, generation %d with %d groups, and %s, generation %d with %d", a.Kind, a.Generation, len(a.Groups), b.Kind, b.Generation, len(b.Groups))
+		return fmt.Errorf("%s, generation %d with %d groups, and %s, generation %d with %d",
+			a.Kind, a.Generation, len(a.Groups), b.Kind, b.Generation, len(b.Groups))
 	}
 	for i, g := range a.Groups {
 		if o := b.Groups[i]; g.Group != o.Group || g.Position != o.Position || g.Fingerprint != o.Fingerprint || g.Fingerprint == "" {
-			return fmt.Errorf("group %d cut at %+v in state %s, and group %d at %+v in state %s", g.Group, g.Position, g.Fingerprint, o.Group, o.Position, o.Fingerprint)
+			return fmt.Errorf("group %d cut at %+v in state %s, and group %d at %+v in state %s",
+				g.Group, g.Position, g.Fingerprint, o.Group, o.Position, o.Fingerprint)
 		}
 	}
 	return nil
@@ -104,7 +108,8 @@ func sameCut(a, b harness.Promotion) error {
 // logged is an entry in the log of the cluster that made it.
 type logged struct{ group, index, term uint64 }
 
-// nodeLog is what a node's log holds: the sums of its own entries, and of those that it has replayed.
+// nodeLog is what a node's log holds: the sums of its own entries, and of those that it has
+// replayed.
 type nodeLog struct{ own, replayed map[logged]string }
 
 // logs reads the logs of a stopped cluster's nodes.
@@ -152,9 +157,9 @@ func readLog(out io.Reader) (nodeLog, error) {
 	}
 }
 
-// isPrefix says whether what the promoted nodes replayed up to the cuts is what the source's nodes logged, without a gap: from the
-// first entry on, or of a seeded standby from somewhere, if it has replayed anything of a group at all. It answers how
-// many entries were compared.
+// isPrefix says whether what the promoted nodes replayed up to the cuts is what the source's nodes
+// logged, without a gap: from the first entry on, or of a seeded standby from somewhere, if it has
+// replayed anything of a group at all. It answers how many entries were compared.
 func isPrefix(source, promoted []nodeLog, cuts map[uint64]uint64, seeded bool) (compared int, err error) {
 	at := map[uint64][]uint64{} // by group, the indexes that were replayed
 	for _, p := range promoted {
@@ -166,12 +171,14 @@ func isPrefix(source, promoted []nodeLog, cuts map[uint64]uint64, seeded bool) (
 			for _, s := range source {
 				was, there := s.own[e]
 				if there && was != sum {
-					return compared, fmt.Errorf("entry %d of group %d, term %d, is %q in the promoted log and %q in the source's", e.index, e.group, e.term, sum, was)
+					return compared, fmt.Errorf("entry %d of group %d, term %d, is %q in the promoted log and %q in the source's",
+						e.index, e.group, e.term, sum, was)
 				}
 				found = found || there
 			}
 			if !found {
-				return compared, fmt.Errorf("the promoted log has an entry %d of group %d, term %d, and the source's has not", e.index, e.group, e.term)
+				return compared, fmt.Errorf("the promoted log has an entry %d of group %d, term %d, and the source's has not",
+					e.index, e.group, e.term)
 			}
 			at[e.group] = append(at[e.group], e.index)
 			compared++
@@ -188,7 +195,8 @@ func isPrefix(source, promoted []nodeLog, cuts map[uint64]uint64, seeded bool) (
 		}
 		first := list[0]
 		if !seeded && firstOf(source, group) != first {
-			return compared, fmt.Errorf("of group %d the promoted log begins with the source's entry %d, not %d", group, first, firstOf(source, group))
+			return compared, fmt.Errorf("of group %d the promoted log begins with the source's entry %d, not %d",
+				group, first, firstOf(source, group))
 		}
 		if cut-first+1 != uint64(len(list)) {
 			return compared, fmt.Errorf("of the entries %d to %d of group %d the promoted log has %d", first, cut, group, len(list))

@@ -11,7 +11,8 @@ import (
 // kind is how the standby came to take over.
 type kind struct {
 	name string
-	// lossless: nothing confirmed may be missing. whole: nothing at all; both clusters never serve at the same time.
+	// lossless: nothing confirmed may be missing. whole: nothing at all; both clusters never serve at
+	// the same time.
 	lossless, whole bool
 	// released: one side is of a release, the other of this version.
 	released bool
@@ -54,7 +55,8 @@ func (v *verdict) fault(name, format string, args ...any) {
 	}
 }
 
-// trial is what is judged: what clients saw, and what the promotion's reports and the former source say.
+// trial is what is judged: what clients saw, and what the promotion's reports and the former source
+// say.
 type trial struct {
 	kind     kind
 	h        *history
@@ -139,7 +141,8 @@ func (t *trial) look(s *seen) {
 
 func (t *trial) came(m *message) bool { return t.lives[m.id] != nil && t.lives[m.id].came }
 
-// stale says whether a message was confirmed by a former source that came back, or went on: nobody has ever had it but that.
+// stale says whether a message was confirmed by a former source that came back, or went on: nobody
+// has ever had it but that.
 func (t *trial) stale(m *message) bool {
 	return m.by.source && !t.back.IsZero() && m.confirmed.After(t.back)
 }
@@ -155,15 +158,17 @@ func (t *trial) lost(m *message) {
 		v.fault("lost", "%s was confirmed and lost", m.id)
 	}
 	if since, told := t.since[t.group(m.vhost)]; told && m.confirmed.Before(since) {
-		v.fault("unbound", "%s was confirmed %v before the time from which on the report says that something may be missing", m.id, since.Sub(m.confirmed))
+		v.fault("unbound", "%s was confirmed %v before the time from which on the report says that something may be missing",
+			m.id, since.Sub(m.confirmed))
 	}
 	if age := t.contact.Sub(m.confirmed); v.Lost == 1 || age > v.Tail {
 		v.Tail = age
 	}
 }
 
-// gaps finds messages that came although one was lost that had been confirmed before they were sent, in the same group. An answer that
-// was given again, to a request that came again, may be the promoted cluster's own.
+// gaps finds messages that came although one was lost that had been confirmed before they were
+// sent, in the same group. An answer that was given again, to a request that came again, may be the
+// promoted cluster's own.
 func (t *trial) gaps(oldest map[uint64]*message) {
 	for _, m := range t.h.messages {
 		o, l := oldest[t.group(m.vhost)], t.lives[m.id]
@@ -177,8 +182,8 @@ func (t *trial) gaps(oldest map[uint64]*message) {
 	}
 }
 
-// doubled finds messages that a cluster delivered as new twice, or both did although the standby must have known: always where it has
-// everything.
+// doubled finds messages that a cluster delivered as new twice, or both did although the standby
+// must have known: always where it has everything.
 func (t *trial) doubled() {
 	type key struct{ id, queue string }
 	type side struct {
@@ -205,9 +210,11 @@ func (t *trial) doubled() {
 	for k, x := range fresh {
 		switch {
 		case x.source > 1 || x.promoted > 1:
-			t.verdict.fault("doubled", "%s came to %s as new %d times from the source and %d times from the promoted cluster", k.id, k.queue, x.source, x.promoted)
+			t.verdict.fault("doubled", "%s came to %s as new %d times from the source and %d times from the promoted cluster",
+				k.id, k.queue, x.source, x.promoted)
 		case x.source == 1 && x.promoted == 1 && (t.kind.whole || t.deliveryReplicated(k.id, x.first)):
-			t.verdict.fault("doubled", "%s came to %s as new from both, from the source %v before the last contact", k.id, k.queue, t.contact.Sub(x.first))
+			t.verdict.fault("doubled", "%s came to %s as new from both, from the source %v before the last contact",
+				k.id, k.queue, t.contact.Sub(x.first))
 		}
 	}
 }
@@ -219,7 +226,8 @@ func (t *trial) deliveryReplicated(id string, at time.Time) bool {
 	return m != nil && (m.route != direct || m.again == 0) && t.survives(m.vhost, at)
 }
 
-// served finds what a node of the source did for clients while it was fenced, or after a switchover.
+// served finds what a node of the source did for clients while it was fenced, or after a
+// switchover.
 func (t *trial) served(id, what string, by place, at time.Time) {
 	if !by.source {
 		return
@@ -231,6 +239,7 @@ func (t *trial) served(id, what string, by place, at time.Time) {
 		}
 	}
 	if t.kind.whole && !t.next.IsZero() && at.After(t.next.Add(grace)) {
-		t.verdict.fault("served by both", "node %d of the source %s %s %v after the promoted cluster began to serve", by.node, what, id, at.Sub(t.next))
+		t.verdict.fault("served by both", "node %d of the source %s %s %v after the promoted cluster began to serve",
+			by.node, what, id, at.Sub(t.next))
 	}
 }

@@ -34,18 +34,22 @@ func (t *trial) right(m *message, s *seen) {
 	}
 }
 
-// stepped is the share of a long delay that is left at least by a client's clock where the broker's has stepped forward to the wall clock, having been
-// behind it: all nodes of a cluster were down for a while.
+// stepped is the share of a long delay that is left at least by a client's clock where the broker's
+// has stepped forward to the wall clock, having been behind it: all nodes of a cluster were down
+// for a while.
 const stepped = 80
 
-// early is the least that a time of the broker's may take by a client's clock: stamps are slewed by a hundredth.
+// early is the least that a time of the broker's may take by a client's clock: stamps are slewed by
+// a hundredth.
 func early(d time.Duration) time.Duration { return d * 95 / 100 }
 
-// rejected says whether a message was in its consumer's hands by now: deliveries are looked at in their order.
+// rejected says whether a message was in its consumer's hands by now: deliveries are looked at in
+// their order.
 func (t *trial) rejected(id string) bool { return t.lives[id] != nil && t.lives[id].picked }
 
-// torn finds transactions of which the promoted cluster has a part, and the rest never was anywhere. Where nothing at all may be
-// lost a part must not come without the rest from the source either.
+// torn finds transactions of which the promoted cluster has a part, and the rest never was
+// anywhere. Where nothing at all may be lost a part must not come without the rest from the source
+// either.
 func (t *trial) torn() {
 	for _, batch := range t.batches {
 		var came, missing *message
@@ -65,8 +69,9 @@ func (t *trial) torn() {
 	}
 }
 
-// thin says what a round did not see, so that its rules were not put to the test; "" if nothing is lacking. What is under way for a moment
-// only, like an answer, need not be at the very moment of the switch: something of the kind must.
+// thin says what a round did not see, so that its rules were not put to the test; "" if nothing is
+// lacking. What is under way for a moment only, like an answer, need not be at the very moment of
+// the switch: something of the kind must.
 func (v *verdict) thin() string {
 	for _, r := range []route{aged, later} {
 		if v.Over[string(r)] == 0 {

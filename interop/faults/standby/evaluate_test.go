@@ -80,7 +80,9 @@ func (s *scene) both() {
 }
 
 func TestTheJudgeFindsEachFault(t *testing.T) {
-	crash, planned, sync := kind{name: "crash"}, kind{name: "planned", lossless: true, whole: true}, kind{name: "sync", lossless: true}
+	crash := kind{name: "crash"}
+	planned := kind{name: "planned", lossless: true, whole: true}
+	sync := kind{name: "sync", lossless: true}
 	fromRelease := versions
 	fromRelease.fromRelease = true
 	for _, c := range []struct {
@@ -89,7 +91,10 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 		make  func(*scene)
 		fault string // "" for none
 	}{
-		{"nothing missing", planned, func(s *scene) { s.sent(work, "a", -5, -4); s.came("a", "work", fromOld, -3) }, ""},
+		{"nothing missing", planned, func(s *scene) {
+			s.sent(work, "a", -5, -4)
+			s.came("a", "work", fromOld, -3)
+		}, ""},
 		{"a tail after a crash", crash, func(s *scene) { s.sent(work, "a", -0.1, 0.1) }, ""},
 		{"a tail after a switch", planned, func(s *scene) { s.sent(work, "a", -0.1, 0.1) }, "lost"},
 		{"lost before the bound", crash, func(s *scene) { s.sent(work, "a", -5, -0.6) }, "unbound"},
@@ -113,7 +118,10 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 			s.came("b", "work", fromNext, 5)
 		}, ""},
 		{"a phantom", crash, func(s *scene) { s.came("x", "work", fromNext, 5) }, "phantom"},
-		{"rolled back, and there", crash, func(s *scene) { s.twin("a", 0).undone = true; s.came("a", "tx-a", fromNext, 5) }, "phantom"},
+		{"rolled back, and there", crash, func(s *scene) {
+			s.twin("a", 0).undone = true
+			s.came("a", "tx-a", fromNext, 5)
+		}, "phantom"},
 		{"doubled by one", crash, func(s *scene) {
 			s.sent(work, "a", -5, -4)
 			s.came("a", "work", fromNext, 5)
@@ -149,28 +157,58 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 			s.came("a", "work", fromOld, -3)
 			s.came("a", "work", fromNext, 6).redelivered = true
 		}, ""},
-		{"dead of age", planned, func(s *scene) { s.sent(aged, "a", -5, -4); s.died("a", "aged", "expired", 5) }, ""},
+		{"dead of age", planned, func(s *scene) {
+			s.sent(aged, "a", -5, -4)
+			s.died("a", "aged", "expired", 5)
+		}, ""},
 		{"never dead of age", planned, func(s *scene) { s.sent(aged, "a", -5, -4) }, "lost"},
-		{"rejected and never a dead letter", planned, func(s *scene) { s.sent(picky, "a", -5, -4); s.came("a", "picky", fromOld, -3) }, "lost"},
+		{"rejected and never a dead letter", planned, func(s *scene) {
+			s.sent(picky, "a", -5, -4)
+			s.came("a", "picky", fromOld, -3)
+		}, "lost"},
 		{"rejected on one side, dead on the other", planned, func(s *scene) {
 			s.sent(picky, "a", -5, -4)
 			s.came("a", "picky", fromOld, -3)
 			s.died("a", "picky", "rejected", 5)
 		}, ""},
-		{"rejected by nobody", planned, func(s *scene) { s.sent(picky, "a", -5, -4); s.died("a", "picky", "rejected", 5) }, "wrong death"},
-		{"dead for another reason", planned, func(s *scene) { s.sent(aged, "a", -5, -4); s.died("a", "aged", "maxlen", 5) }, "wrong death"},
-		{"dead in another queue", planned, func(s *scene) { s.sent(aged, "a", -5, -4); s.died("a", "work", "expired", 5) }, "wrong death"},
-		{"dead without a reason", planned, func(s *scene) { s.sent(aged, "a", -5, -4); s.came("a", "dead", fromNext, 5) }, "wrong death"},
+		{"rejected by nobody", planned, func(s *scene) {
+			s.sent(picky, "a", -5, -4)
+			s.died("a", "picky", "rejected", 5)
+		}, "wrong death"},
+		{"dead for another reason", planned, func(s *scene) {
+			s.sent(aged, "a", -5, -4)
+			s.died("a", "aged", "maxlen", 5)
+		}, "wrong death"},
+		{"dead in another queue", planned, func(s *scene) {
+			s.sent(aged, "a", -5, -4)
+			s.died("a", "work", "expired", 5)
+		}, "wrong death"},
+		{"dead without a reason", planned, func(s *scene) {
+			s.sent(aged, "a", -5, -4)
+			s.came("a", "dead", fromNext, 5)
+		}, "wrong death"},
 		{"dead for no reason", planned, func(s *scene) {
 			s.sent(work, "a", -5, -4)
 			s.came("a", "work", fromNext, 5).death = &death{"work", "rejected"}
 		}, "wrong death"},
-		{"in another queue", crash, func(s *scene) { s.sent(work, "a", -5, 0); s.came("a", "late", fromNext, 5) }, "astray"},
-		{"expired too early", planned, func(s *scene) { s.sent(aged, "a", -5, -4.9); s.died("a", "aged", "expired", -4.8) }, "premature"},
+		{"in another queue", crash, func(s *scene) {
+			s.sent(work, "a", -5, 0)
+			s.came("a", "late", fromNext, 5)
+		}, "astray"},
+		{"expired too early", planned, func(s *scene) {
+			s.sent(aged, "a", -5, -4.9)
+			s.died("a", "aged", "expired", -4.8)
+		}, "premature"},
 		{"expired early by the lag of a release", fromRelease, func(s *scene) { s.expired("a", 0.9, 1.1) }, ""},
 		{"expired too early after the switch from a release", fromRelease, func(s *scene) { s.expired("a", 2, 2.2) }, "premature"},
-		{"delayed, and after the switch", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second; s.came("a", "late", fromNext, 2) }, ""},
-		{"delayed, and at once after the switch", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second; s.came("a", "late", fromNext, 0.5) }, "premature"},
+		{"delayed, and after the switch", planned, func(s *scene) {
+			s.sent(later, "a", -5, -4).delay = 7 * time.Second
+			s.came("a", "late", fromNext, 2)
+		}, ""},
+		{"delayed, and at once after the switch", planned, func(s *scene) {
+			s.sent(later, "a", -5, -4).delay = 7 * time.Second
+			s.came("a", "late", fromNext, 0.5)
+		}, "premature"},
 		{"delayed for ever", planned, func(s *scene) { s.sent(later, "a", -5, -4).delay = 7 * time.Second }, "lost"},
 		{"a transaction, half on either side", planned, func(s *scene) {
 			s.twin("a", -4)
@@ -218,8 +256,14 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 		}, "served"},
 		{"confirmed by the source while the promoted serves, after a switch", planned, func(s *scene) { s.both() }, "served by both"},
 		{"confirmed by the source while the promoted serves, not heard", crash, func(s *scene) { s.both() }, ""},
-		{"delivered by a fenced source", crash, func(s *scene) { s.sent(work, "a", -5, -4); s.came("a", "work", fromOld, 7) }, "served"},
-		{"in a client's hands when the source was fenced", crash, func(s *scene) { s.sent(work, "a", -5, -4); s.came("a", "work", fromOld, 5) }, ""},
+		{"delivered by a fenced source", crash, func(s *scene) {
+			s.sent(work, "a", -5, -4)
+			s.came("a", "work", fromOld, 7)
+		}, "served"},
+		{"in a client's hands when the source was fenced", crash, func(s *scene) {
+			s.sent(work, "a", -5, -4)
+			s.came("a", "work", fromOld, 5)
+		}, ""},
 	} {
 		s := newScene(c.kind)
 		c.make(s)

@@ -73,7 +73,9 @@ func TestAFailbackIsOneCommandAndKeepsTheUnreplicatedMessages(t *testing.T) {
 			t.Errorf("node %d has exported %v, and lost-tail lists %v", n.ID, lostIDs(t, exported), lostIDs(t, listed))
 		}
 	}
-	if !slices.ContainsFunc(a.Members(), func(n *harness.Node) bool { return strings.Contains(n.LogTail(1<<20), "rewound to the promotion") }) {
+	if !slices.ContainsFunc(a.Members(), func(n *harness.Node) bool {
+		return strings.Contains(n.LogTail(1<<20), "rewound to the promotion")
+	}) {
 		t.Error("no node was rewound")
 	}
 

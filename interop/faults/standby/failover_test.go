@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// go test ./interop/faults/standby -run TakesOver -timeout 40m -v -args -long [-only=KIND] [-runs=N] [-seed=S]
+// go test ./interop/faults/standby -run TakesOver -timeout 40m -v -args -long [-only=KIND]
+// [-runs=N] [-seed=S]
 var (
 	long = flag.Bool("long", false, "longer rounds from a random seed, and a round across versions")
 	runs = flag.Int("runs", 0, "number of rounds of each kind")
@@ -19,7 +20,8 @@ var (
 	only = flag.String("only", "", "only this kind: planned, crash, crash-cut, sync or upgrade")
 )
 
-// shortSeed has the link cut in the midst of the switchover, and the source of one kind go on serving.
+// shortSeed has the link cut in the midst of the switchover, and the source of one kind go on
+// serving.
 const shortSeed = 19
 
 func TestMain(m *testing.M) {
@@ -28,7 +30,10 @@ func TestMain(m *testing.M) {
 }
 
 func TestAStandbyTakesOverFromItsSourceAndSessionsGoOn(t *testing.T) {
-	first, n, much, all := uint64(shortSeed), 1, extent{load: time.Second, rate: 250}, kinds
+	first := uint64(shortSeed)
+	n := 1
+	much := extent{load: time.Second, rate: 250}
+	all := kinds
 	if *long || *only == versions.name {
 		all = append(slices.Clone(kinds), versions)
 	}

@@ -11,7 +11,8 @@ import (
 type fault struct {
 	name string
 	do   func(*round) error
-	// between: it needs the standby's nodes to reach one another through proxies, which those that have joined a seeded one do not.
+	// between: it needs the standby's nodes to reach one another through proxies, which those that
+	// have joined a seeded one do not.
 	between bool
 	power   bool // it needs nodes whose power can be cut
 	dark    bool // likewise, and takes that of all of a cluster
@@ -75,7 +76,8 @@ func (r *round) killOne(c *harness.Cluster) error {
 	return c.WaitReady(harness.Patience)
 }
 
-// fell kills all nodes of a cluster at the same moment. What they have written and not synced stays with the kernel: dark takes that too.
+// fell kills all nodes of a cluster at the same moment. What they have written and not synced stays
+// with the kernel: dark takes that too.
 func (r *round) fell(c *harness.Cluster) error {
 	c.KillAll()
 	r.last()

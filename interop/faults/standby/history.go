@@ -98,7 +98,8 @@ func (h *history) settle(by place, ms ...*message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, m := range ms {
-		m.confirmed, m.by = time.Now(), by
+		m.confirmed = time.Now()
+		m.by = by
 		h.confirmed++
 	}
 }
@@ -151,8 +152,8 @@ func (h *history) flowing(since time.Time) error {
 	return nil
 }
 
-// lastDue is when the last of the delayed messages is to come: its delay began before it was confirmed, but not when it was sent
-// first.
+// lastDue is when the last of the delayed messages is to come: its delay began before it was
+// confirmed, but not when it was sent first.
 func (h *history) lastDue() (last time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -176,7 +177,8 @@ func (h *history) confirmedSince(at time.Time) bool {
 	return false
 }
 
-// firstPromoted is when the promoted cluster first did something for a client; zero: never. h.mu is not held.
+// firstPromoted is when the promoted cluster first did something for a client; zero: never. h.mu is
+// not held.
 func (h *history) firstPromoted() (first time.Time) {
 	earlier := func(by place, at time.Time) {
 		if !by.source && !at.IsZero() && (first.IsZero() || at.Before(first)) {

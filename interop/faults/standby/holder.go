@@ -93,8 +93,9 @@ func next(in <-chan amqp.Delivery) (amqp.Delivery, error) {
 	}
 }
 
-// finish says whether what was held is still the session's own and can be settled: each comes again, its acknowledgement makes
-// room for the next one. It answers once all that it has acknowledged is committed.
+// finish says whether what was held is still the session's own and can be settled: each comes
+// again, its acknowledgement makes room for the next one. It answers once all that it has
+// acknowledged is committed.
 func (h *holder) finish(ctx context.Context) error {
 	if h.conn != nil {
 		drop(h.conn)

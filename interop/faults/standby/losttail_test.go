@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// publishRouted declares queue "routed", bound to amq.topic, and publishes messages through it that only their routing finds.
+// publishRouted declares queue "routed", bound to amq.topic, and publishes messages through it that
+// only their routing finds.
 func publishRouted(t *testing.T, n *harness.Node, messages ...amqp.Publishing) {
 	t.Helper()
 	ch := channelTo(t, n, "/")
@@ -64,7 +65,8 @@ func all(t *testing.T, ch *amqp.Channel, queue string) (list []amqp.Delivery) {
 	}
 }
 
-// Whatever the tail's queues would do with the messages, in quarantine they stay as they were, and are there once.
+// Whatever the tail's queues would do with the messages, in quarantine they stay as they were, and
+// are there once.
 func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "2"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
@@ -76,7 +78,11 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 	put(t, old, "c", "d", "e")
 	large := bytes.Repeat([]byte("large "), 500_000)
 	publishRouted(t, old, amqp.Publishing{
-		MessageId: "f", Expiration: "1", CorrelationId: "7", Headers: amqp.Table{"kept": int32(5), "CC": []any{"elsewhere"}, "x-dedup-id": "one"}, Body: large,
+		MessageId:     "f",
+		Expiration:    "1",
+		CorrelationId: "7",
+		Headers:       amqp.Table{"kept": int32(5), "CC": []any{"elsewhere"}, "x-dedup-id": "one"},
+		Body:          large,
 	}, amqp.Publishing{MessageId: "g", Headers: amqp.Table{"x-dedup-id": "one"}, Body: []byte("g")})
 	old.Kill9()
 	if _, err := next.Promote(t.Context(), "promote"); err != nil {
@@ -105,8 +111,12 @@ func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T
 		t.Errorf("message %q of %d bytes, expiration %q, exchange %q", d.MessageId, len(d.Body), d.Expiration, d.Exchange)
 	}
 	for name, want := range map[string]any{
-		"kept": int32(5), "x-lost-expiration": "1", "x-lost-exchange": "amq.topic", "x-lost-routing-key": "orders.new", "x-lost-CC": []any{"elsewhere"},
-		"x-lost-x-dedup-id": "one",
+		"kept":               int32(5),
+		"x-lost-expiration":  "1",
+		"x-lost-exchange":    "amq.topic",
+		"x-lost-routing-key": "orders.new",
+		"x-lost-CC":          []any{"elsewhere"},
+		"x-lost-x-dedup-id":  "one",
 	} {
 		if fmt.Sprint(d.Headers[name]) != fmt.Sprint(want) {
 			t.Errorf("header %s is %v, want %v", name, d.Headers[name], want)

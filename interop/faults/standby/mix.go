@@ -11,7 +11,8 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// What every vhost has beside its work: messages that end otherwise than by being consumed, transactions, requests.
+// What every vhost has beside its work: messages that end otherwise than by being consumed,
+// transactions, requests.
 const (
 	mixedRate  = 60 // publishes a second of messages that age, are rejected or delayed
 	callRate   = 15 // requests a second
@@ -37,7 +38,8 @@ func furnish(ch *amqp.Channel) error {
 			return err
 		}
 	}
-	if err := ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "direct"}); err != nil {
+	if err := ch.ExchangeDeclare("later", "x-delayed-message", true, false, false,
+		false, amqp.Table{"x-delayed-type": "direct"}); err != nil {
 		return err
 	}
 	return ch.QueueBind("late", "late", "later", false, nil)
@@ -46,7 +48,8 @@ func furnish(ch *amqp.Channel) error {
 // writeWork publishes what is simply consumed.
 func writeWork(int) letter { return letter{route: work, key: "work"} }
 
-// mixture writes messages that age, are rejected or come later, in turn. While ahead is set, some of the latter come much later.
+// mixture writes messages that age, are rejected or come later, in turn. While ahead is set, some
+// of the latter come much later.
 func mixture(ahead *atomic.Bool) func(int) letter {
 	return func(n int) letter {
 		switch n % 4 {
@@ -91,8 +94,9 @@ func listen(h *history) func(attached) error {
 	}
 }
 
-// answer publishes the answer to a request, and takes the request as done once that is confirmed. A request that comes again
-// gets the same answer again: the session's dedup id is to see to it that it comes once.
+// answer publishes the answer to a request, and takes the request as done once that is confirmed. A
+// request that comes again gets the same answer again: the session's dedup id is to see to it that
+// it comes once.
 func answer(h *history, vhost int) handler {
 	return func(a attached, d amqp.Delivery) error {
 		r := replies
@@ -118,7 +122,8 @@ func answer(h *history, vhost int) handler {
 	}
 }
 
-// transactor publishes in transactions. One whose commit was not answered it lets be: nobody knows what became of it.
+// transactor publishes in transactions. One whose commit was not answered it lets be: nobody knows
+// what became of it.
 type transactor struct {
 	client
 	h       *history

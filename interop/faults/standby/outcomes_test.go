@@ -31,7 +31,10 @@ func namedChannel(t *testing.T, n *harness.Node) *amqp.Channel {
 func sendOnce(t *testing.T, ch *amqp.Channel, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
-		c, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{MessageId: id, Headers: amqp.Table{"x-dedup-id": id}})
+		c, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{
+			MessageId: id,
+			Headers:   amqp.Table{"x-dedup-id": id},
+		})
 		if err != nil || !c.Wait() {
 			t.Fatalf("%s is not confirmed: %v", id, err)
 		}
@@ -40,8 +43,11 @@ func sendOnce(t *testing.T, ch *amqp.Channel, ids ...string) {
 
 func TestTheLostTailSaysWhatBecameOfEachMessageAndReplaysOnlyTheMissing(t *testing.T) {
 	for name, stop := range map[string]func(*testing.T, *harness.Node){
-		"killed":                     func(_ *testing.T, n *harness.Node) { n.Kill9() },
-		"stopped, with a checkpoint": func(t *testing.T, n *harness.Node) { _, err := n.Terminate(t.Context()); must(t, err) },
+		"killed": func(_ *testing.T, n *harness.Node) { n.Kill9() },
+		"stopped, with a checkpoint": func(t *testing.T, n *harness.Node) {
+			_, err := n.Terminate(t.Context())
+			must(t, err)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -71,7 +71,9 @@ type rejoined struct {
 // rejoin makes a former source's stopped node a standby of the cluster that serves.
 func rejoin(t *testing.T, former, serving *harness.Node, token string, args ...string) (r rejoined) {
 	t.Helper()
-	args = append([]string{"link", "rejoin", "--json", "--data", former.Data, "--source", serving.Link, "--link-token-file", token}, args...)
+	args = append([]string{
+		"link", "rejoin", "--json", "--data", former.Data, "--source", serving.Link, "--link-token-file", token,
+	}, args...)
 	if err := json.Unmarshal(understudy(t, args...), &r); err != nil {
 		t.Fatal(err)
 	}
@@ -93,14 +95,16 @@ func comesBack(t *testing.T, way string, args ...string) {
 		t.Fatal(err)
 	}
 
-	if lost := lostIDs(t, understudy(t, "link", "lost-tail", "--data", old.Data, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
+	if lost := lostIDs(t,
+		understudy(t, "link", "lost-tail", "--data", old.Data, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
 		t.Errorf("the lost tail has %v, want %v", lost, tail)
 	}
 	r := rejoin(t, old, next, p.Token, args...)
 	if r.Way != way || way == "rewind" && (r.LinkBytes == 0 || r.LinkBytes > 10_000 || r.Bytes == 0) {
 		t.Errorf("rejoined: %+v", r)
 	}
-	if lost := lostIDs(t, understudy(t, "link", "lost-tail", "--data", r.Former, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
+	if lost := lostIDs(t,
+		understudy(t, "link", "lost-tail", "--data", r.Former, "--admin-url", "http://"+next.Admin)); !slices.Equal(lost, tail) {
 		t.Errorf("the lost tail is %v afterwards, want %v", lost, tail)
 	}
 	if err := old.Start("--link-seed", "1", "--link-source", next.Link, "--link-token-file", p.Token); err != nil {

@@ -40,19 +40,23 @@ var kinds = []kind{
 // versions is a planned switch between clusters of different versions, either way round.
 var versions = kind{name: "upgrade", lossless: true, whole: true, released: true}
 
-// turn is a seed as a kind counts it, so that the kinds meet with different things at the same seed.
+// turn is a seed as a kind counts it, so that the kinds meet with different things at the same
+// seed.
 func (k kind) turn(seed uint64) uint64 {
 	return seed + uint64(slices.IndexFunc(kinds, func(x kind) bool { return x.name == k.name }))
 }
 
-// seeded says whether a round's standby begins with a seed: one kind in four, whatever the seed number.
+// seeded says whether a round's standby begins with a seed: one kind in four, whatever the seed
+// number.
 func (k kind) seeded(seed uint64) bool { return k.turn(seed)%uint64(len(kinds)) == 0 }
 
-// powered says whether nodes of a round can lose their power: of two kinds in three, whatever the seed number.
+// powered says whether nodes of a round can lose their power: of two kinds in three, whatever the
+// seed number.
 func (k kind) powered(seed uint64) bool { return k.turn(seed)%3 != 0 && !k.released }
 
-// binaries are what the source and the standby of a round begin with, "" for this version. Where the standby is of a release, the source
-// comes to this version afterwards: a cluster that began with it may have written what no release reads.
+// binaries are what the source and the standby of a round begin with, "" for this version. Where
+// the standby is of a release, the source comes to this version afterwards: a cluster that began
+// with it may have written what no release reads.
 func (k kind) binaries(t testing.TB, seed uint64) (source, standby string) {
 	if !k.released {
 		return "", ""
@@ -89,7 +93,8 @@ func (r *result) line() string {
 		word = "FAILED"
 	}
 	line := fmt.Sprintf("%-9s seed %-6d %-5s %s: %s; confirmed %d, lost %d (tail %v), faults %v; stale %d, sent again %d; over the switch: %v; %s, %d log entries; serving after %v; %v; %.0f s; %s",
-		r.kind.name, r.seed, r.start(), word, r.met(), r.Confirmed, r.Lost, r.Tail.Round(time.Millisecond), r.Faults, r.Stale, r.again, r.Over, r.compared, r.entries,
+		r.kind.name, r.seed, r.start(), word, r.met(), r.Confirmed, r.Lost, r.Tail.Round(time.Millisecond),
+		r.Faults, r.Stale, r.again, r.Over, r.compared, r.entries,
 		r.took.Round(time.Millisecond), r.power, r.lasted.Seconds(), strings.Join(r.faults, " "))
 	for _, why := range r.refusals {
 		line += "\n  refused: " + why
@@ -173,8 +178,16 @@ func run(t testing.TB, k kind, seed uint64, much extent) result {
 	began := time.Now()
 	res := result{kind: k, seed: seed}
 	r := &round{
-		t: t, kind: k, seeded: k.seeded(seed), powered: k.powered(seed), rng: rand.New(rand.NewPCG(seed, 7)), extent: much, res: &res, groups: map[int]uint64{},
-		h: &history{messages: map[string]*message{}}, fences: fences{spans: map[int][]span{}},
+		t:       t,
+		kind:    k,
+		seeded:  k.seeded(seed),
+		powered: k.powered(seed),
+		rng:     rand.New(rand.NewPCG(seed, 7)),
+		extent:  much,
+		res:     &res,
+		groups:  map[int]uint64{},
+		h:       &history{messages: map[string]*message{}},
+		fences:  fences{spans: map[int][]span{}},
 	}
 	r.plan = r.planOf(k.turn(seed))
 	r.ahead.Store(true)
@@ -183,7 +196,12 @@ func run(t testing.TB, k kind, seed uint64, much extent) result {
 	source, standby := k.binaries(t, seed)
 	r.kind.fromRelease = source != "" && standby == ""
 	r.Pair = harness.NewPair(t, harness.PairOptions{
-		Nodes: nodes, Seeded: r.seeded, Cuttable: r.powered, Args: []string{"--groups", fmt.Sprint(vhosts)}, SourceBinary: source, StandbyBinary: standby,
+		Nodes:         nodes,
+		Seeded:        r.seeded,
+		Cuttable:      r.powered,
+		Args:          []string{"--groups", fmt.Sprint(vhosts)},
+		SourceBinary:  source,
+		StandbyBinary: standby,
 	})
 	defer r.Standby.Stop()
 	defer r.Source.Stop()
@@ -213,7 +231,8 @@ func (r *round) all(ctx context.Context) error {
 	return nil
 }
 
-// prepare makes the vhosts and sets everybody to work. A standby that begins with a seed finds a history.
+// prepare makes the vhosts and sets everybody to work. A standby that begins with a seed finds a
+// history.
 func (r *round) prepare(ctx context.Context) error {
 	for _, c := range []*harness.Cluster{r.Source, r.Standby} {
 		for id := range nodes {
@@ -268,7 +287,8 @@ func (r *round) populate(ctx context.Context, i int) error {
 	publish, consume := r.cast(i)
 	if !r.kind.released {
 		x := readers{r.newReader(i, "steady"), r.newReader(i, "late")}
-		r.journals, consume = append(r.journals, x), append(consume, x.steady.run)
+		r.journals = append(r.journals, x)
+		consume = append(consume, x.steady.run)
 	}
 	for _, p := range publish {
 		r.publishersDone.Go(func() { p(r.publishing) })
@@ -358,8 +378,14 @@ func (r *round) evaluate(ctx context.Context) error {
 		r.res.again += m.again
 	}
 	t := trial{
-		kind: r.kind, h: r.h, group: func(v int) uint64 { return r.groups[v] }, since: map[uint64]time.Time{}, back: r.back, fenced: r.fences.spans,
-		cutOff: r.lost, journals: r.journals,
+		kind:     r.kind,
+		h:        r.h,
+		group:    func(v int) uint64 { return r.groups[v] },
+		since:    map[uint64]time.Time{},
+		back:     r.back,
+		fenced:   r.fences.spans,
+		cutOff:   r.lost,
+		journals: r.journals,
 	}
 	if r.forced { // what it says of itself counts
 		t.kind.lossless = r.cut.Kind == "planned"

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// journal is the stream that gets a copy of a vhost's work. Clusters with a node of a release have none.
+// journal is the stream that gets a copy of a vhost's work. Clusters with a node of a release have
+// none.
 const journal = "journal"
 
 // journalEnd is the id of the message that a journal gets last.
@@ -25,7 +26,8 @@ type kept struct {
 	id     string
 }
 
-// reader reads a journal in a named session. It asks for the first message wherever it comes back, as libraries do.
+// reader reads a journal in a named session. It asks for the first message wherever it comes back,
+// as libraries do.
 type reader struct {
 	client
 	mu       sync.Mutex
@@ -75,10 +77,12 @@ func (x *reader) atEnd(context.Context) error {
 	return nil
 }
 
-// readers are those of one journal: one that has read all along, and one that came when all was over.
+// readers are those of one journal: one that has read all along, and one that came when all was
+// over.
 type readers struct{ steady, late *reader }
 
-// placesNoted learns how far the source knows the steady readers to be. Nodes that are killed each second never get to say it.
+// placesNoted learns how far the source knows the steady readers to be. Nodes that are killed each
+// second never get to say it.
 func (r *round) placesNoted(ctx context.Context) error {
 	for _, x := range r.journals {
 		var consumers []struct{ Offset int64 }
@@ -87,7 +91,8 @@ func (r *round) placesNoted(ctx context.Context) error {
 		}
 		for _, c := range consumers {
 			if c.Offset > x.steady.noted {
-				x.steady.noted, x.steady.notedAt = c.Offset, time.Now()
+				x.steady.noted = c.Offset
+				x.steady.notedAt = time.Now()
 			}
 		}
 		if x.steady.noted == 0 {
@@ -100,8 +105,10 @@ func (r *round) placesNoted(ctx context.Context) error {
 // readJournals ends each journal and has it read to its end.
 func (r *round) readJournals(ctx context.Context) error {
 	for _, x := range r.journals {
-		body := fmt.Sprintf(`{"routing_key":%q,"properties":{"message_id":%q},"payload":"","payload_encoding":"string"}`, journal, journalEnd)
-		if _, err := r.Standby.Node(1).Do(ctx, "POST", "/api/exchanges/"+x.late.vhost+"/amq.default/publish", strings.NewReader(body)); err != nil {
+		body := fmt.Sprintf(`{"routing_key":%q,"properties":{"message_id":%q},"payload":"","payload_encoding":"string"}`,
+			journal, journalEnd)
+		if _, err := r.Standby.Node(1).Do(ctx, "POST", "/api/exchanges/"+x.late.vhost+"/amq.default/publish",
+			strings.NewReader(body)); err != nil {
 			return err
 		}
 		r.consumersDone.Go(func() { x.late.run(r.consuming) })
@@ -112,7 +119,8 @@ func (r *round) readJournals(ctx context.Context) error {
 	return nil
 }
 
-// journal judges what a vhost's stream has on the promoted cluster, and what its steady reader got of it.
+// journal judges what a vhost's stream has on the promoted cluster, and what its steady reader got
+// of it.
 func (t *trial) journal(vhost int, x readers) {
 	has := map[string]bool{}
 	for k := range x.late.read {
@@ -137,7 +145,8 @@ func (t *trial) journal(vhost int, x readers) {
 	}
 }
 
-// promised says whether the promoted cluster has to have had a message: it has delivered it, or a confirm or its report says so.
+// promised says whether the promoted cluster has to have had a message: it has delivered it, or a
+// confirm or its report says so.
 func (t *trial) promised(m *message) bool {
 	if l := t.lives[m.id]; l != nil && l.promoted {
 		return true

@@ -61,7 +61,8 @@ func (r *round) splits() bool {
 	return r.forced || r.plan.end == alive || r.plan.end == mute || r.plan.end == surfacing
 }
 
-// ask asks the standby's nodes in turn to take over until one says that it has, while the plan's upset happens.
+// ask asks the standby's nodes in turn to take over until one says that it has, while the plan's
+// upset happens.
 func (r *round) ask(ctx context.Context, promote func(context.Context, *harness.Node) (harness.Promotion, error)) error {
 	over, end := context.WithCancel(ctx)
 	defer end()
@@ -121,7 +122,8 @@ func (r *round) lose() error {
 	return nil
 }
 
-// cutOff cuts the standby's leaders of two groups off from the source, so that one node at least still reaches that, for a while.
+// cutOff cuts the standby's leaders of two groups off from the source, so that one node at least
+// still reaches that, for a while.
 func (r *round) cutOff() error {
 	for g := range uint64(2) {
 		leader, _, err := r.Standby.WaitLeader(g, harness.Patience)
@@ -145,7 +147,8 @@ func (r *round) surface(over context.Context) error {
 	return nil
 }
 
-// afterwards brings a source back that was out of reach, which is to be fenced, lets the load go on meanwhile, and empties the queues.
+// afterwards brings a source back that was out of reach, which is to be fenced, lets the load go on
+// meanwhile, and empties the queues.
 func (r *round) afterwards(ctx context.Context) error {
 	if r.plan.end == dead {
 		if err := r.sameState(ctx); err != nil {
@@ -188,7 +191,8 @@ func (r *round) afterwards(ctx context.Context) error {
 	return r.waitQuiet()
 }
 
-// bringBack starts a fallen source again. Until it is fenced it serves whoever asks it: some do, and nobody but them.
+// bringBack starts a fallen source again. Until it is fenced it serves whoever asks it: some do,
+// and nobody but them.
 func (r *round) bringBack() error {
 	r.back = time.Now()
 	if err := r.startSource(nil); err != nil {
@@ -255,7 +259,8 @@ func (r *round) heldNothing(ctx context.Context) error {
 			continue
 		}
 		if found++; q.Messages != 0 {
-			return fmt.Errorf("all that was held in vhost %s is acknowledged, and %d messages are there, %d of them in flight", q.Vhost, q.Messages, q.Unacked)
+			return fmt.Errorf("all that was held in vhost %s is acknowledged, and %d messages are there, %d of them in flight",
+				q.Vhost, q.Messages, q.Unacked)
 		}
 	}
 	if found != vhosts {
@@ -264,7 +269,8 @@ func (r *round) heldNothing(ctx context.Context) error {
 	return nil
 }
 
-// waitQuiet waits until what is delayed has come, and then until nothing comes any more and no queue has anything.
+// waitQuiet waits until what is delayed has come, and then until nothing comes any more and no
+// queue has anything.
 func (r *round) waitQuiet() error {
 	due := r.h.lastDue()
 	quiet, last := 0, -1

@@ -136,7 +136,8 @@ func (r *receipts) consume10(places []place, queue string) func(context.Context,
 	}
 }
 
-// go test ./interop/faults/standby -run WithSyncACrash -parallel 3 -v -args -long [-runs=N] [-seed=S]
+// go test ./interop/faults/standby -run WithSyncACrash -parallel 3 -v -args -long [-runs=N]
+// [-seed=S]
 func TestWithSyncACrashPromotionRepeatsNoMessageUnmarked(t *testing.T) {
 	t.Parallel()
 	rounds, size := 1, 1
@@ -179,7 +180,10 @@ func crashWithSync(t *testing.T, size int, rng *rand.Rand) {
 	var publishers, consumers sync.WaitGroup
 	consuming, stopConsuming := context.WithCancel(t.Context())
 	publishing, stopPublishing := context.WithCancel(consuming)
-	defer func() { stopConsuming(); consumers.Wait() }()
+	defer func() {
+		stopConsuming()
+		consumers.Wait()
+	}()
 	defer stopPublishing()
 	for who, run := range clients {
 		consumers.Go(func() { run(consuming, who) })

@@ -29,7 +29,8 @@ func awaitConfirms(t *testing.T, h *checker.History, n int64) {
 
 func messageID(a checker.Attempt) string { return fmt.Sprintf("%d-%d", a.Producer, a.Seq) }
 
-// publishUntilLost publishes to the queue, some hundred messages ahead of their confirms, until its connection is lost.
+// publishUntilLost publishes to the queue, some hundred messages ahead of their confirms, until its
+// connection is lost.
 func publishUntilLost(ch *amqp.Channel, h *checker.History) {
 	if ch.Confirm(false) != nil {
 		return
@@ -54,8 +55,9 @@ func publishUntilLost(ch *amqp.Channel, h *checker.History) {
 	}
 }
 
-// The tails that the nodes of a source kept say together exactly what is not at the promoted cluster: everything that was
-// confirmed and is lost, nothing that is there, and nothing that nobody sent.
+// The tails that the nodes of a source kept say together exactly what is not at the promoted
+// cluster: everything that was confirmed and is lost, nothing that is there, and nothing that
+// nobody sent.
 func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "2"}})
 	h := checker.NewHistory()
@@ -116,7 +118,8 @@ func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T)
 	}
 
 	for _, n := range p.Source.Members() { // each adds what those before it had not
-		understudy(t, "link", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin, "--amqp-url", next.URL(), "--into", "lost")
+		understudy(t, "link", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin,
+			"--amqp-url", next.URL(), "--into", "lost")
 	}
 	quarantined := map[string]int{}
 	for _, d := range all(t, channelTo(t, next, "lost"), "tail") {

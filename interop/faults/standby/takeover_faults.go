@@ -70,7 +70,8 @@ func (r *round) now(ctx context.Context) (at step) {
 	return at
 }
 
-// await waits until the take-over has come to a step, or has ended with ctx, and answers where it is.
+// await waits until the take-over has come to a step, or has ended with ctx, and answers where it
+// is.
 func (r *round) await(ctx context.Context, want step) step {
 	for {
 		if at := r.now(ctx); at >= want || ctx.Err() != nil {
@@ -83,7 +84,8 @@ func (r *round) await(ctx context.Context, want step) step {
 	}
 }
 
-// upset is something bad that happens in the midst of a take-over, to one node, to a cluster or to the link, and is made good.
+// upset is something bad that happens in the midst of a take-over, to one node, to a cluster or to
+// the link, and is made good.
 type upset struct {
 	name      string
 	power     string // its name where the power is cut instead; "" where it has none to cut
@@ -112,14 +114,21 @@ func rise(_ *round, n *harness.Node) error   { return n.Start() }
 func pause(_ *round, n *harness.Node) error  { return n.Pause() }
 func resume(_ *round, n *harness.Node) error { return n.Resume() }
 
-func healLinks(r *round, _ *harness.Node) error { r.HealLinks(); return nil }
+func healLinks(r *round, _ *harness.Node) error {
+	r.HealLinks()
+	return nil
+}
 
 // cutting is an upset of the link.
 func cutting(name string, of victim, cut func(*round, *harness.Node)) upset {
-	return upset{name, "", of, func(r *round, n *harness.Node) error { cut(r, n); return nil }, healLinks}
+	return upset{name, "", of, func(r *round, n *harness.Node) error {
+		cut(r, n)
+		return nil
+	}, healLinks}
 }
 
-// switchUpsets are those of a switchover. Those without a deed are carried out by who asks for the switch.
+// switchUpsets are those of a switchover. Those without a deed are carried out by who asks for the
+// switch.
 var switchUpsets = []upset{
 	{name: "twice"}, // it is asked of two nodes at once
 	{"kill-standby", "power-one-standby", standbyNode, kill, rise},
@@ -131,14 +140,24 @@ var switchUpsets = []upset{
 	{"kill-source", "power-one-source", sourceNode, kill, rise},
 	cutting("cut-answers", everybody, func(r *round, _ *harness.Node) { r.CutAnswers() }),
 	{name: "force"}, // the link is cut, and the standby promoted as if the source were lost
-	{"part-source", "", sourceNode, func(r *round, n *harness.Node) error { r.Source.Isolate(n.ID); return nil },
-		func(r *round, _ *harness.Node) error { r.Source.Heal(); return nil }},
+	{"part-source", "", sourceNode, func(r *round, n *harness.Node) error {
+		r.Source.Isolate(n.ID)
+		return nil
+	},
+		func(r *round, _ *harness.Node) error {
+			r.Source.Heal()
+			return nil
+		}},
 	{"pause-standby", "", standbyNode, pause, resume},
 	cutting("cut-asks", everybody, func(r *round, _ *harness.Node) { r.CutAsks() }),
 }
 
 // crashUpsets are those of a promotion whose source is out of reach; the first is none.
-var crashUpsets = []upset{{name: ""}, {"kill-standby", "power-one-standby", standbyNode, kill, rise}, {"pause-standby", "", standbyNode, pause, resume}}
+var crashUpsets = []upset{
+	{name: ""},
+	{"kill-standby", "power-one-standby", standbyNode, kill, rise},
+	{"pause-standby", "", standbyNode, pause, resume},
+}
 
 // ending is what becomes of a source that does not hand over.
 type ending string
@@ -179,7 +198,8 @@ func (r *round) planOf(turn uint64) plan {
 		}
 		return p
 	}
-	p.end, p.upset = endings[turn%uint64(len(endings))], crashUpsets[turn/uint64(len(endings))%uint64(len(crashUpsets))]
+	p.end = endings[turn%uint64(len(endings))]
+	p.upset = crashUpsets[turn/uint64(len(endings))%uint64(len(crashUpsets))]
 	p.step = []step{begun, promoting}[r.rng.IntN(2)]
 	return p
 }
@@ -191,13 +211,15 @@ func (r *round) note(format string, args ...any) {
 	r.res.midst = append(r.res.midst, fmt.Sprintf(format, args...))
 }
 
-// upsets carries out the plan's upset once the take-over has come to its step. over ends with the take-over.
+// upsets carries out the plan's upset once the take-over has come to its step. over ends with the
+// take-over.
 func (r *round) upsets(over context.Context) error {
 	u := r.plan.upset
 	if u.hit == nil {
 		return nil
 	}
-	victim, name := r.Standby.Node(r.plan.victim), u.name
+	victim := r.Standby.Node(r.plan.victim)
+	name := u.name
 	if u.of == sourceNode {
 		victim = r.Source.Node(r.plan.victim)
 	}
@@ -232,8 +254,9 @@ func (r *round) startSource(*harness.Node) error {
 	return nil
 }
 
-// givesUp has somebody ask for a switchover and give up at the plan's step. Either the switch is cancelled, and then
-// the source serves again and the standby follows it, or it had come too far for that.
+// givesUp has somebody ask for a switchover and give up at the plan's step. Either the switch is
+// cancelled, and then the source serves again and the standby follows it, or it had come too far
+// for that.
 func (r *round) givesUp(ctx context.Context) error {
 	asking, giveUp := context.WithCancel(ctx)
 	defer giveUp()
@@ -269,7 +292,8 @@ func (r *round) givesUp(ctx context.Context) error {
 	return err
 }
 
-// outcome waits until the standby has judged a switch that was given up, and answers whether it is cancelled.
+// outcome waits until the standby has judged a switch that was given up, and answers whether it is
+// cancelled.
 func (r *round) outcome() (cancelled bool, err error) {
 	err = harness.Await(harness.Patience, func(ctx context.Context) error {
 		for _, n := range r.Standby.Members() {
@@ -287,8 +311,8 @@ func (r *round) outcome() (cancelled bool, err error) {
 	return cancelled, err
 }
 
-// forces has somebody ask for a switchover, and cuts the link at the plan's step, so that the standby is to be
-// promoted without the source's word.
+// forces has somebody ask for a switchover, and cuts the link at the plan's step, so that the
+// standby is to be promoted without the source's word.
 func (r *round) forces(ctx context.Context) {
 	over, end := context.WithCancel(ctx)
 	defer end()

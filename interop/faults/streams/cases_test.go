@@ -48,7 +48,8 @@ func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 		must(t, err)
 		highest, rest = max(highest, kept), max(rest, all-kept)
 	}
-	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB", int64(times)*limit/1e6, limit/1e6, highest/1e6, rest/1e6)
+	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB",
+		int64(times)*limit/1e6, limit/1e6, highest/1e6, rest/1e6)
 	if highest > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
 		t.Error("that is too much")
 	}
@@ -111,7 +112,10 @@ func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
 
 func TestStreamCase12AFilterLetsOnlyItsOwnThrough(t *testing.T) {
 	t.Parallel()
-	r := filled(t, harness.Start(t, harness.Options{}).Node(1).URL(), 2000).read(amqp.Table{"x-stream-offset": "first", "x-stream-filter": "42"})
+	r := filled(t, harness.Start(t, harness.Options{}).Node(1).URL(), 2000).read(amqp.Table{
+		"x-stream-offset": "first",
+		"x-stream-filter": "42",
+	})
 	for i := 42; i < 2000; i += 100 {
 		r.want(i, i+1)
 	}

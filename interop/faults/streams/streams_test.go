@@ -37,8 +37,8 @@ func channel(url string) (*amqp.Connection, *amqp.Channel, error) {
 	return c, ch, nil
 }
 
-// publish publishes numbers from first on at a node until ctx ends or the connection does, and answers those that were confirmed and the next
-// number.
+// publish publishes numbers from first on at a node until ctx ends or the connection does, and
+// answers those that were confirmed and the next number.
 func publish(ctx context.Context, url string, first int) (confirmed []int, next int) {
 	c, ch, err := channel(url)
 	if err != nil {

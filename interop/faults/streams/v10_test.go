@@ -66,10 +66,17 @@ func TestLinksBeginWhereTheyLikeAndFollowWhatEitherProtocolPublishes(t *testing.
 	n, c := alone(t, 3000)
 	s := begin(t, n.URL(), nil)
 	links := map[link]int{
-		attach(t, s, "first", amqp10.ReceiverOptions{Credit: 7}):                                                                             0,
-		attach(t, s, uint64(2990), amqp10.ReceiverOptions{SettlementMode: amqp10.ReceiverSettleModeSecond.Ptr()}):                            2990,
-		attach(t, s, time.Unix(1, 0), amqp10.ReceiverOptions{Credit: 5000, RequestedSenderSettleMode: amqp10.SenderSettleModeSettled.Ptr()}): 0,
-		attach(t, s, amqp10.Symbol("next"), amqp10.ReceiverOptions{}):                                                                        3000,
+		attach(t, s, "first",
+			amqp10.ReceiverOptions{Credit: 7}): 0,
+		attach(t, s, uint64(2990), amqp10.ReceiverOptions{
+			SettlementMode: amqp10.ReceiverSettleModeSecond.Ptr(),
+		}): 2990,
+		attach(t, s, time.Unix(1, 0), amqp10.ReceiverOptions{
+			Credit:                    5000,
+			RequestedSenderSettleMode: amqp10.SenderSettleModeSettled.Ptr(),
+		}): 0,
+		attach(t, s, amqp10.Symbol("next"),
+			amqp10.ReceiverOptions{}): 3000,
 	}
 	w, err := s.NewSender(t.Context(), "/queues/s", nil)
 	must(t, err)
@@ -106,13 +113,20 @@ func TestALinkFiltersByValuesAndByAnExpression(t *testing.T) {
 	s := begin(t, n.URL(), nil)
 	w, err := s.NewSender(t.Context(), "/queues/s", nil)
 	must(t, err)
-	must(t, w.Send(t.Context(), &amqp10.Message{Data: [][]byte{[]byte("200")}, Annotations: amqp10.Annotations{"x-stream-filter-value": "7", "x-stream-offset": 1}}, nil))
-	l := attach(t, s, "first", amqp10.ReceiverOptions{Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("rabbitmq:stream-filter", 0, []string{"7", "42"})}})
+	must(t, w.Send(t.Context(), &amqp10.Message{
+		Data:        [][]byte{[]byte("200")},
+		Annotations: amqp10.Annotations{"x-stream-filter-value": "7", "x-stream-offset": 1},
+	}, nil))
+	l := attach(t, s, "first", amqp10.ReceiverOptions{
+		Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("rabbitmq:stream-filter", 0, []string{"7", "42"})},
+	})
 	for _, i := range []int{7, 42, 107, 142, 200} {
 		l.want(i, i+1)
 	}
 	must(t, w.Send(t.Context(), &amqp10.Message{Data: [][]byte{[]byte("201")}, ApplicationProperties: map[string]any{"a": 1}}, nil))
-	attach(t, s, "first", amqp10.ReceiverOptions{Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, "a = 1")}}).want(201, 202)
+	attach(t, s, "first", amqp10.ReceiverOptions{
+		Filters: []amqp10.LinkFilter{amqp10.NewLinkFilter("sql-filter", 0x120, "a = 1")},
+	}).want(201, 202)
 }
 
 func TestALinkHearsThatItsStreamIsDeleted(t *testing.T) {

@@ -20,7 +20,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// Case 1 of the design with the libraries that applications have: their spans and ours are one trace.
+// Case 1 of the design with the libraries that applications have: their spans and ours are one
+// trace.
 func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T) {
 	r, args := collect(t)
 	node := harness.Start(t, harness.Options{Args: args}).Node(1)
@@ -41,11 +42,13 @@ func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T
 	for name, publishAndTake := range map[string]func(t *testing.T, queue string){
 		"Go": func(t *testing.T, queue string) { goClient(t, node, r.URL(), queue) },
 		"pika": func(t *testing.T, queue string) {
-			run(programs.Python(t, "pika-1.4.4-traced-1.45.1", "pika==1.4.4", "opentelemetry-sdk==1.45.1", "opentelemetry-exporter-otlp-proto-http==1.45.1",
+			run(programs.Python(t, "pika-1.4.4-traced-1.45.1", "pika==1.4.4", "opentelemetry-sdk==1.45.1",
+				"opentelemetry-exporter-otlp-proto-http==1.45.1",
 				"opentelemetry-instrumentation-pika==0.66b1"))(t, queue)
 		},
 		"amqplib": func(t *testing.T, queue string) {
-			run(programs.Node(t, "amqplib-2.3.1-traced-0.70.0", "amqplib@2.3.1", "@opentelemetry/api@1.9.1", "@opentelemetry/sdk-trace-node@2.12.1",
+			run(programs.Node(t, "amqplib-2.3.1-traced-0.70.0", "amqplib@2.3.1",
+				"@opentelemetry/api@1.9.1", "@opentelemetry/sdk-trace-node@2.12.1",
 				"@opentelemetry/exporter-trace-otlp-proto@0.223.2", "@opentelemetry/instrumentation-amqplib@0.70.0"))(t, queue)
 		},
 		"Java": func(t *testing.T, queue string) {
@@ -61,7 +64,8 @@ func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T
 	}
 }
 
-// wantOneTrace wants the publisher's span, ours below it, and another one of the client's, in one trace.
+// wantOneTrace wants the publisher's span, ours below it, and another one of the client's, in one
+// trace.
 func wantOneTrace(t *testing.T, r *spans.Receiver, queue string) {
 	t.Helper()
 	ours := func(s *spans.Span) bool { return s.Resource["service.name"] == "understudy" }
@@ -91,11 +95,15 @@ func wantOneTrace(t *testing.T, r *spans.Receiver, queue string) {
 // table carries a context in a message's headers.
 type table amqp.Table
 
-func (x table) Get(key string) string { s, _ := x[key].(string); return s }
+func (x table) Get(key string) string {
+	s, _ := x[key].(string)
+	return s
+}
 func (x table) Set(key, value string) { x[key] = value }
 func (x table) Keys() []string        { return nil }
 
-// goClient does what OpenTelemetry's page on instrumentation tells for a library that has none, as amqp091-go.
+// goClient does what OpenTelemetry's page on instrumentation tells for a library that has none, as
+// amqp091-go.
 func goClient(t *testing.T, n *harness.Node, endpoint, queue string) {
 	ctx, headers := t.Context(), table{}
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint+"/v1/traces"))

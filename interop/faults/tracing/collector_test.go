@@ -21,7 +21,10 @@ import (
 // All other tests here send theirs over HTTP.
 func TestSpansArriveAtTheCollectorsReceiverOverGRPC(t *testing.T) {
 	r, grpc, _ := startCollector(t)
-	x := dial(t, harness.Start(t, harness.Options{Args: []string{"--otlp-endpoint", grpc}, Env: []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"}}).Node(1), nil)
+	x := dial(t, harness.Start(t, harness.Options{
+		Args: []string{"--otlp-endpoint", grpc},
+		Env:  []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"},
+	}).Node(1), nil)
 	for _, length := range []int{1, 94, 95, 255} { // lengths within a span take one octet or two
 		queue := strings.Repeat("q", length)
 		x.declare(queue, nil)
@@ -58,7 +61,8 @@ func startModule(t *testing.T, folder, program string, listens []string, args ..
 		return programs.Run(folder, "go", "build", "-ldflags=-s -w", "-o", filepath.Join(dir, folder), program)
 	})
 	cmd := exec.Command(filepath.Join(dir, folder), args...)
-	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	cmd.Stderr = os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -18,7 +18,8 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // parent is the context that the tests' publisher sends along.
 const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-// collect receives the spans of nodes that are started with the arguments that it answers, by way of the Collector's own receiver.
+// collect receives the spans of nodes that are started with the arguments that it answers, by way
+// of the Collector's own receiver.
 func collect(t *testing.T) (r *spans.Receiver, args []string) {
 	t.Helper()
 	r, _, web := startCollector(t)

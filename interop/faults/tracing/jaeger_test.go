@@ -51,7 +51,8 @@ func TestJaegerShowsTheWayOfAMessageThatComesTwice(t *testing.T) {
 	})
 }
 
-// askJaeger answers the spans of the tests' trace, each with those that it refers to, in the order of the alphabet.
+// askJaeger answers the spans of the tests' trace, each with those that it refers to, in the order
+// of the alphabet.
 func askJaeger(address string) (lines []string, err error) {
 	ids := strings.Split(parent, "-")
 	answer, err := http.Get("http://" + address + "/api/traces/" + ids[1])

@@ -51,7 +51,8 @@ func TestTracingOnThreeNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 		second := find(t, r, "deliver kept", attempt("2"))
-		if !slices.Equal(second.Links, []string{first.ID}) || second.Text("understudy.published_by") == "" || second.Text("understudy.published_at") == "" {
+		if !slices.Equal(second.Links, []string{first.ID}) || second.Text("understudy.published_by") == "" ||
+			second.Text("understudy.published_at") == "" {
 			t.Errorf("the second attempt is %+v, the first has the id %s", second, first.ID)
 		}
 		if ack := find(t, r, "ack kept", any); ack.Parent != second.ID {
@@ -113,7 +114,8 @@ func TestTracingOnThreeNodes(t *testing.T) {
 	})
 }
 
-// Case 19 of the design. The release before knows no setting for it, and the one variable is no setting of its.
+// Case 19 of the design. The release before knows no setting for it, and the one variable is no
+// setting of its.
 func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
 	r, _, web := startCollector(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", web)

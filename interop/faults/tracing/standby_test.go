@@ -41,7 +41,8 @@ func TestTracingCase13_ATraceGoesOnBehindAPromotion(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := find(t, r, "deliver q", attempt("2"))
-	if !slices.Equal(second.Links, []string{first.ID}) || second.Parent != first.Parent || second.Text("understudy.generation") != "1" || first.Text("understudy.generation") != "0" {
+	if !slices.Equal(second.Links, []string{first.ID}) || second.Parent != first.Parent ||
+		second.Text("understudy.generation") != "1" || first.Text("understudy.generation") != "0" {
 		t.Errorf("the attempts are %+v\nand %+v", first, second)
 	}
 	if ack := find(t, r, "ack q", any); ack.Parent != second.ID {
@@ -54,7 +55,8 @@ func TestTracingCase14_APublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testin
 	r, args := collect(t)
 	p := harness.StartPair(t, harness.PairOptions{Args: args})
 	source, standby := p.Source.Node(1), p.Standby.Node(1)
-	if err := source.Put(t.Context(), "/api/policies/%2F/sync", `{"pattern":"","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`); err != nil {
+	if err := source.Put(t.Context(), "/api/policies/%2F/sync",
+		`{"pattern":"","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`); err != nil {
 		t.Fatal(err)
 	}
 	harness.Eventually(t, func(context.Context) error {

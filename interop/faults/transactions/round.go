@@ -108,7 +108,10 @@ func (r *round) choose(ctx context.Context) error {
 // onChannel works on a channel of AMQP 0-9-1 of a node that lives.
 func (r *round) onChannel(work func(*amqp.Channel) error) error {
 	id := r.victim%len(r.cluster.Members()) + 1
-	conn, err := amqp.DialConfig(r.cluster.Node(id).URL(), amqp.Config{Heartbeat: 10 * time.Second, Dial: amqp.DefaultDial(harness.Patience)})
+	conn, err := amqp.DialConfig(r.cluster.Node(id).URL(), amqp.Config{
+		Heartbeat: 10 * time.Second,
+		Dial:      amqp.DefaultDial(harness.Patience),
+	})
 	if err != nil {
 		return err
 	}
@@ -198,7 +201,8 @@ func clone(m map[string][]string) map[string][]string {
 	return c
 }
 
-// work fills a transaction: some of the deliveries are accepted, as many messages sent. It answers the deliveries that are left.
+// work fills a transaction: some of the deliveries are accepted, as many messages sent. It answers
+// the deliveries that are left.
 func (r *round) work(w *rawlink.Worker, name string, came []rawlink.Received) (left []rawlink.Received, err error) {
 	r.after = clone(r.before)
 	if err := w.Begin(); err != nil {
@@ -211,7 +215,8 @@ func (r *round) work(w *rawlink.Worker, name string, came []rawlink.Received) (l
 		}
 		w.Accept(d)
 		r.after[d.Queue] = slices.DeleteFunc(r.after[d.Queue], func(body string) bool { return body == d.Body })
-		to, body := r.to[r.rng.IntN(len(r.to))], name+" "+d.Queue+" "+d.Body
+		to := r.to[r.rng.IntN(len(r.to))]
+		body := name + " " + d.Queue + " " + d.Body
 		if err := w.Send(to, body); err != nil {
 			return nil, err
 		}
@@ -220,7 +225,8 @@ func (r *round) work(w *rawlink.Worker, name string, came []rawlink.Received) (l
 	return left, nil
 }
 
-// die ends the transaction, and a node in the same moment. A client whose node lives has to be answered.
+// die ends the transaction, and a node in the same moment. A client whose node lives has to be
+// answered.
 func (r *round) die(w *rawlink.Worker) error {
 	killed := make(chan struct{})
 	kill := func() {
@@ -302,7 +308,8 @@ func (r *round) evaluate() error {
 }
 
 func (r *round) compare(found map[string][]string) error {
-	nothing, everything := differ(found, r.before), differ(found, r.after)
+	nothing := differ(found, r.before)
+	everything := differ(found, r.after)
 	switch {
 	case r.gaveUp && nothing != "":
 		return fmt.Errorf("something is left of a transaction that its client gave up: %s", nothing)

@@ -6,7 +6,8 @@
 // and partitions drop IP packets. Consul and MinIO come from conda-forge. Every server listens on a
 // loopback address and ends with its test.
 //
-// Not guaranteed: time bounds, which cmd/internal/testing/simulation checks along with the other faults.
+// Not guaranteed: time bounds, which cmd/internal/testing/simulation checks along with the other
+// faults.
 // -long needs root and /dev/net/tun.
 //
 // Concurrency: the tests run one at a time.

@@ -7,7 +7,8 @@ import (
 
 func TestAnUnattendedFailoverWithEtcdLosesNothing(t *testing.T) {
 	r := protectedPair(t, startEtcd)
-	if out := r.must(first, "link", "status"); !strings.HasPrefix(out, "protected: If this site is lost now, the other takes over and nothing is lost.") {
+	if out := r.must(first, "link", "status"); !strings.HasPrefix(out,
+		"protected: If this site is lost now, the other takes over and nothing is lost.") {
 		t.Errorf("link status begins otherwise:\n%s", out)
 	}
 	r.refuses(second, "--force", "link", "promote")

@@ -42,10 +42,13 @@ func (n *network) address(p party, host int) string {
 	return fmt.Sprintf("127.%d.%d.%d", n.subnet, p, host)
 }
 
-// inNamespace runs the test binary again in new network and mount namespaces, and returns its exit code.
+// inNamespace runs the test binary again in new network and mount namespaces, and returns its exit
+// code.
 func inNamespace() int {
 	self := exec.Command(os.Args[0], os.Args[1:]...)
-	self.Env, self.Stdout, self.Stderr = append(os.Environ(), insideVariable+"=1"), os.Stdout, os.Stderr
+	self.Env = append(os.Environ(), insideVariable+"=1")
+	self.Stdout = os.Stdout
+	self.Stderr = os.Stderr
 	self.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	if err := self.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "the tests in a network namespace, which need root:", err)

@@ -18,9 +18,10 @@ func invitedPair(t *testing.T) *rig {
 	r.store = startEtcd(t, r.net.address(third, 1))
 	start := func(p party, args ...string) {
 		o := harness.Options{
-			Nodes:    *size,
-			Direct:   true,
-			Args:     append(args, "--link-hold-disk-percent", "100", "--witness", r.store.url, "--witness-token-file", r.file(r.store.token)),
+			Nodes:  *size,
+			Direct: true,
+			Args: append(args, "--link-hold-disk-percent", "100", "--witness", r.store.url,
+				"--witness-token-file", r.file(r.store.token)),
 			Wrap:     func(*harness.Node) []string { return r.net.enter(p) },
 			NodeArgs: func(n *harness.Node) []string { return r.place(p, n) },
 		}

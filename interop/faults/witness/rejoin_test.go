@@ -78,14 +78,17 @@ func (r *rig) killAt(text string) {
 	r.restart(first)
 }
 
-// exported returns the highest number of lines with a text in a node's export of unreplicated messages.
+// exported returns the highest number of lines with a text in a node's export of unreplicated
+// messages.
 func (r *rig) exported(text string) (lines int) {
 	for _, n := range r.sites[first].Members() {
 		files, _ := filepath.Glob(filepath.Join(n.Data, "lost-tail-*.jsonl"))
 		for _, file := range files {
 			b, err := os.ReadFile(file)
 			check(r.t, err)
-			lines = max(lines, len(slices.DeleteFunc(strings.Split(string(b), "\n"), func(l string) bool { return !strings.Contains(l, text) })))
+			lines = max(lines, len(slices.DeleteFunc(strings.Split(string(b), "\n"), func(l string) bool {
+				return !strings.Contains(l, text)
+			})))
 		}
 	}
 	return lines
@@ -127,7 +130,10 @@ func (r *rig) neverActive(p party) (stop func()) {
 		})
 	}
 	r.t.Cleanup(askers.Wait)
-	return func() { cancel(); askers.Wait() }
+	return func() {
+		cancel()
+		askers.Wait()
+	}
 }
 
 // A node changes its role while it rejoins, and at a start, when it replays its promotion.

@@ -58,14 +58,17 @@ type rig struct {
 
 // newRig starts a pair whose nodes run binary, or this version if that is "".
 func newRig(t *testing.T, startStore func(*testing.T, string) store, binary string, adjust ...func(party, *harness.Options)) *rig {
-	r, host, nodes := &rig{t: t}, "127.0.0.1", 1
+	r := &rig{t: t}
+	host := "127.0.0.1"
+	nodes := 1
 	if *long {
 		r.net = newNetwork(t)
 		host, nodes = r.net.address(third, 1), *size
 	}
 	r.store = startStore(t, host)
 	r.witness = append([]string{"--witness", r.store.url, "--witness-token-file", r.file(r.store.token)}, r.store.args...)
-	token, args := r.file("a token of the tests, which is long enough"), []string{"--groups", "3"}
+	token := r.file("a token of the tests, which is long enough")
+	args := []string{"--groups", "3"}
 	if binary == "" {
 		args = append(args, r.witness...)
 	}

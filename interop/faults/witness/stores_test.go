@@ -44,7 +44,8 @@ func program(name string) (string, error) {
 	prefix := filepath.Join(cache, "understudy", name)
 	path := filepath.Join(prefix, "bin", name)
 	if _, missing := os.Stat(path); missing != nil && err == nil {
-		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", prefix, "-c", "conda-forge", fromConda[name]).CombinedOutput(); err != nil {
+		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", prefix, "-c",
+			"conda-forge", fromConda[name]).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("installing %s: %w\n%s\ninstall micromamba, or set UNDERSTUDY_%s", name, err, out, strings.ToUpper(name))
 		}
 	}
@@ -59,7 +60,10 @@ func start(t *testing.T, cmd *exec.Cmd) {
 	}
 	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	check(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
 }
 
 func serve(t *testing.T, name string, env []string, args ...string) {
@@ -112,16 +116,21 @@ func startEtcd(t *testing.T, host string) store { return etcdWith(t, host, "") }
 func etcdWith(t *testing.T, host, certificate string) store {
 	address, p := ports(t, host, 3)
 	url, peer := "http://"+address, "http://127.0.0.1:"+p[1]
-	s, listen, args := store{url: "etcd+" + url + "/mq", token: "root:" + secret}, url, []string(nil)
+	s := store{url: "etcd+" + url + "/mq", token: "root:" + secret}
+	listen := url
+	args := []string(nil)
 	if certificate != "" {
 		secure := net.JoinHostPort(host, p[2])
 		s.url, listen = "etcd://"+secure+"/mq", url+",https://"+secure
 		s.args = []string{"--witness-tls-ca", certificate, "--witness-tls-cert", certificate, "--witness-tls-key", certificate + ".key"}
-		args = []string{"--client-cert-auth", "--trusted-ca-file", certificate, "--cert-file", certificate, "--key-file", certificate + ".key"}
+		args = []string{
+			"--client-cert-auth", "--trusted-ca-file", certificate, "--cert-file", certificate, "--key-file", certificate + ".key",
+		}
 	}
-	serve(t, "etcd", nil, append(args, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4", "--quota-backend-bytes", "4000000",
-		"--listen-client-urls", listen, "--advertise-client-urls", listen,
-		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)...)
+	serve(t, "etcd", nil,
+		append(args, "--data-dir", filepath.Join(t.TempDir(), "etcd"), "--bcrypt-cost", "4", "--quota-backend-bytes", "4000000",
+			"--listen-client-urls", listen, "--advertise-client-urls", listen,
+			"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)...)
 	login := `{"name":"root","password":"` + secret + `"}`
 	for _, step := range [][2]string{{"user/add", login}, {"user/grant", `{"user":"root","role":"root"}`}, {"enable", "{}"}} {
 		call(t, "POST", url+"/v3/auth/"+step[0], step[1])
@@ -145,7 +154,11 @@ func startMinIO(t *testing.T, host string) store {
 	serve(t, "minio", []string{
 		"MINIO_ROOT_USER=witness", "MINIO_ROOT_PASSWORD=" + secret, "MINIO_UPDATE=off", "MINIO_CALLHOME_ENABLE=off", "MINIO_BROWSER=off",
 	}, "server", "--quiet", "--address", address, "--console-address", "127.0.0.1:"+p[1], t.TempDir())
-	client, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4("witness", secret, ""), MaxRetries: 1, Transport: direct.Transport})
+	client, err := minio.New(address, &minio.Options{
+		Creds:      credentials.NewStaticV4("witness", secret, ""),
+		MaxRetries: 1,
+		Transport:  direct.Transport,
+	})
 	check(t, err)
 	harness.Eventually(t, func(ctx context.Context) error { return client.MakeBucket(ctx, "bucket", minio.MakeBucketOptions{}) })
 	return store{url: "s3+http://" + address + "/bucket/mq", token: "witness:" + secret}

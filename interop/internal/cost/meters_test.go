@@ -60,7 +60,9 @@ const timedCalls = "futex,nanosleep,sched_yield,epoll_pwait,madvise,mmap,setsock
 
 // strace leaves out failed calls, because only timing decides whether a read finds a socket empty.
 func strace(n *harness.Node) []string {
-	return []string{"strace", "-D", "-f", "-y", "-z", "-s0", "--seccomp-bpf", "--signal=none", "--trace=!" + timedCalls, "-o", n.Log + ".strace"}
+	return []string{
+		"strace", "-D", "-f", "-y", "-z", "-s0", "--seccomp-bpf", "--signal=none", "--trace=!" + timedCalls, "-o", n.Log + ".strace",
+	}
 }
 
 var callPatterns = map[string]*regexp.Regexp{

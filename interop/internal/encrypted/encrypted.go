@@ -51,7 +51,8 @@ func (k *Keys) Prepend(line string) { k.Write(slices.Insert(k.Lines, 0, line)...
 func (k *Keys) Write(lines ...string) {
 	k.t.Helper()
 	k.Lines = lines
-	if err := errors.Join(os.WriteFile(k.Path+".new", []byte(strings.Join(lines, "\n")+"\n"), 0o600), os.Rename(k.Path+".new", k.Path)); err != nil {
+	if err := errors.Join(os.WriteFile(k.Path+".new", []byte(strings.Join(lines, "\n")+"\n"), 0o600),
+		os.Rename(k.Path+".new", k.Path)); err != nil {
 		k.t.Fatal(err)
 	}
 }

@@ -33,7 +33,8 @@ func Start(t testing.TB) Server {
 	home := programs.Install(t, "keycloak-"+version, func(dir string) error {
 		archive := "keycloak-quarkus-dist-" + version + ".tar.gz"
 		for _, command := range [][]string{
-			{"mvn", "--batch-mode", "--quiet", "dependency:copy", "-Dartifact=org.keycloak:keycloak-quarkus-dist:" + version + ":tar.gz", "-DoutputDirectory=" + dir},
+			{"mvn", "--batch-mode", "--quiet", "dependency:copy",
+				"-Dartifact=org.keycloak:keycloak-quarkus-dist:" + version + ":tar.gz", "-DoutputDirectory=" + dir},
 			{"tar", "-xzf", archive, "--strip-components=1"},
 			{"env", java, "bin/kc.sh", "build", "--db=dev-mem"},
 		} {
@@ -53,12 +54,17 @@ func Start(t testing.TB) Server {
 	cmd := exec.Command(filepath.Join(home, "bin", "kc.sh"), "start", "--optimized", "--cache=local",
 		"--http-enabled=true", "--http-host="+host, "--http-port="+port, "--hostname=http://"+address)
 	cmd.Env = append(os.Environ(), java, "KC_BOOTSTRAP_ADMIN_USERNAME=admin", "KC_BOOTSTRAP_ADMIN_PASSWORD=admin")
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	ended, end := context.WithCancel(context.Background())
-	go func() { _ = cmd.Wait(); end() }()
+	go func() {
+		_ = cmd.Wait()
+		end()
+	}()
 	t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 		<-ended.Done()
@@ -67,7 +73,8 @@ func Start(t testing.TB) Server {
 		}
 	})
 	k := Server{URL: "http://" + address, Kcadm: filepath.Join(home, "bin", "kcadm.sh")}
-	if err := harness.Await(10*time.Minute, func(ctx context.Context) error { return k.ready(ctx, ended) }); err != nil || ended.Err() != nil {
+	if err := harness.Await(10*time.Minute, func(ctx context.Context) error { return k.ready(ctx, ended) }); err != nil ||
+		ended.Err() != nil {
 		t.Fatalf("Keycloak has not started: %v", err)
 	}
 	return k

@@ -55,7 +55,8 @@ func (k Key) Sign(claims Claims) string {
 	if k.ID != "" {
 		options.WithHeader("kid", k.ID)
 	}
-	return must(must(must(jose.NewSigner(jose.SigningKey{Algorithm: k.Algorithm, Key: k.Private}, options)).Sign(must(json.Marshal(all)))).CompactSerialize())
+	return must(must(must(jose.NewSigner(jose.SigningKey{Algorithm: k.Algorithm, Key: k.Private},
+		options)).Sign(must(json.Marshal(all)))).CompactSerialize())
 }
 
 // must panics on an error, which only a mistake in a test can cause.

@@ -94,7 +94,10 @@ func Start(t testing.TB, o Options) *Provider {
 		}
 		panic(http.ErrAbortHandler)
 	}))
-	t.Cleanup(func() { close(over); front.Close() })
+	t.Cleanup(func() {
+		close(over)
+		front.Close()
+	})
 	p.Issuer = front.URL
 	p.Publish(NewKey("first"))
 	return p
@@ -108,7 +111,12 @@ func (p *Provider) Publish(keys ...Key) {
 		private = append(private, k.private())
 	}
 	clients := append([]Client{}, p.o.Clients...)
-	p.program.Tell(string(must(json.Marshal(map[string]any{"issuer": p.Issuer, "keys": private, "clients": clients, "accounts": p.o.Accounts}))))
+	p.program.Tell(string(must(json.Marshal(map[string]any{
+		"issuer":   p.Issuer,
+		"keys":     private,
+		"clients":  clients,
+		"accounts": p.o.Accounts,
+	}))))
 	var said []string
 	for {
 		line, more := p.program.Line()

@@ -77,14 +77,16 @@ func Person(name, password string) string {
 
 // Group returns the LDIF of a group with the DNs of its members.
 func Group(name string, members ...string) string {
-	return fmt.Sprintf("dn: %s\nobjectClass: groupOfNames\ncn: %s\nmember: %s\n\n", GroupDN(name), name, strings.Join(append(members, "cn=nobody"), "\nmember: "))
+	return fmt.Sprintf("dn: %s\nobjectClass: groupOfNames\ncn: %s\nmember: %s\n\n",
+		GroupDN(name), name, strings.Join(append(members, "cn=nobody"), "\nmember: "))
 }
 
 // Start starts a directory with the entries, which are LDIF. Like Active Directory, it treats
 // a bind with a DN and an empty password as a successful anonymous one.
 func Start(t testing.TB, entries ...string) *Server {
 	t.Helper()
-	dir, addresses := t.TempDir(), loopback.Addresses(t, 2)
+	dir := t.TempDir()
+	addresses := loopback.Addresses(t, 2)
 	s := &Server{
 		URL: "ldap://" + addresses[0], LDAPS: "ldaps://" + addresses[1], t: t, dir: dir,
 		CA: filepath.Join(dir, "cert.pem"), PasswordFile: filepath.Join(dir, "password"),
@@ -105,7 +107,8 @@ func Start(t testing.TB, entries ...string) *Server {
 func (s *Server) run(input, name string, args ...string) {
 	s.t.Helper()
 	cmd := exec.Command(name, args...)
-	cmd.Dir, cmd.Stdin = s.dir, strings.NewReader(input)
+	cmd.Dir = s.dir
+	cmd.Stdin = strings.NewReader(input)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("%s (make clients installs it): %v\n%s", name, err, out)
 	}
@@ -120,7 +123,8 @@ func (s *Server) Start() {
 	}
 	defer log.Close()
 	s.cmd = exec.Command("/usr/sbin/slapd", "-f", filepath.Join(s.dir, "slapd.conf"), "-h", s.URL+" "+s.LDAPS, "-d", "stats")
-	s.cmd.Stderr, s.cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	s.cmd.Stderr = log
+	s.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
@@ -147,7 +151,10 @@ func (s *Server) Stop() {
 
 // Args returns the arguments of serve for a node that searches as the bind account, over TLS.
 func (s *Server) Args(servers ...string) []string {
-	return []string{"--ldap-servers", strings.Join(servers, ","), "--ldap-tls-ca", s.CA, "--ldap-bind-dn", BindDN, "--ldap-bind-password-file", s.PasswordFile}
+	return []string{
+		"--ldap-servers", strings.Join(servers, ","), "--ldap-tls-ca", s.CA, "--ldap-bind-dn",
+		BindDN, "--ldap-bind-password-file", s.PasswordFile,
+	}
 }
 
 // Modify applies changes in LDIF. An entry without a changetype is added.

@@ -62,7 +62,8 @@ func (o operator) importSummary(t *testing.T) {
 	matches(t, o.ok(t, "definitions", "import", file, "--json"), `^\{"made":\[\],"changed":\[\],"left":5,"left_out":\[\]\}$`)
 	matches(t, o.ok(t, "queues", "list", "--vhost", "summary"), `^summary all`)
 	file = write(t, "definitions.json", `{"queues": [{"name": "good"}, {"name": "bad", "arguments": {"x-max-length": -1}}]}`)
-	matches(t, o.ok(t, "definitions", "import", file, "--vhost", "summary", "--skip-refused"), `1 created \(1 queue\)`, `^1 skipped:\n.*x-max-length`)
+	matches(t, o.ok(t, "definitions", "import", file, "--vhost", "summary", "--skip-refused"),
+		`1 created \(1 queue\)`, `^1 skipped:\n.*x-max-length`)
 }
 
 // importProgress uses a server that responds only after the command has reported progress.
@@ -167,7 +168,8 @@ func (o operator) consume(t *testing.T, queue, client string) {
 
 func (o operator) showQueue(t *testing.T) {
 	o.consume(t, "shown", "viewer")
-	matches(t, o.ok(t, "queues", "show", "shown"), `^ready 0$`, `^unacked 1$`, `"x-max-length":2000000`, `amq.direct shown queue shown`, `worker .* viewer$`)
+	matches(t, o.ok(t, "queues", "show", "shown"), `^ready 0$`, `^unacked 1$`, `"x-max-length":2000000`,
+		`amq.direct shown queue shown`, `worker .* viewer$`)
 	matches(t, o.ok(t, "queues", "show", "shown", "--json"), `"messages_unacknowledged":1`)
 	matches(t, o.fails(t, 1, "queues", "show", "missing"), `missing`)
 	o.ok(t, "queues", "add", "events", "--type", "stream")
@@ -211,7 +213,9 @@ func (o operator) durations(t *testing.T) {
 }
 
 func (o operator) listsOfOneVhost(t *testing.T) {
-	for _, line := range []string{"vhosts add shop", "users add clerk secret", "users add outsider secret", "permissions set clerk a b c --vhost shop"} {
+	for _, line := range []string{
+		"vhosts add shop", "users add clerk secret", "users add outsider secret", "permissions set clerk a b c --vhost shop",
+	} {
 		o.ok(t, strings.Fields(line)...)
 	}
 	matches(t, o.ok(t, "users", "list", "--vhost", "shop"), `\ANAME.*\nclerk.*\nguest.*\n\z`)

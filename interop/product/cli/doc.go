@@ -1,5 +1,5 @@
-// Package cli tests the command line as an operator uses it: the daily subcommands, and the files that
-// people write for it.
+// Package cli tests the command line as an operator uses it: the daily subcommands, and the files
+// that people write for it.
 //
 // Guarantees: the tests use only the binary, which UNDERSTUDY_BINARY may name, and loopback.
 //

@@ -57,13 +57,32 @@ var variants = map[string]variant{
 
 // fileSettings says which kind of file each setting names.
 var fileSettings = map[string]string{
-	"default-pass-file": "password", "load-definitions": "definitions",
-	"link-token-file": "token", "link-serve-token-file": "token", "link-fence-token-file": "fence",
-	"tls-cert": "cert", "tls-key": "key", "tls-ca": "cert", "admin-tls-cert": "cert", "admin-tls-key": "key", "admin-ca": "cert",
-	"peer-tls-cert": "cert", "peer-tls-key": "key", "peer-tls-ca": "cert", "link-tls-cert": "cert", "link-tls-key": "key", "link-tls-ca": "cert",
-	"witness-token-file": "token", "witness-tls-cert": "cert", "witness-tls-key": "key", "witness-tls-ca": "cert",
-	"ldap-bind-password-file": "password", "ldap-tls-cert": "cert", "ldap-tls-key": "key", "ldap-tls-ca": "cert",
-	"encryption-key-file": "master keys",
+	"default-pass-file":       "password",
+	"load-definitions":        "definitions",
+	"link-token-file":         "token",
+	"link-serve-token-file":   "token",
+	"link-fence-token-file":   "fence",
+	"tls-cert":                "cert",
+	"tls-key":                 "key",
+	"tls-ca":                  "cert",
+	"admin-tls-cert":          "cert",
+	"admin-tls-key":           "key",
+	"admin-ca":                "cert",
+	"peer-tls-cert":           "cert",
+	"peer-tls-key":            "key",
+	"peer-tls-ca":             "cert",
+	"link-tls-cert":           "cert",
+	"link-tls-key":            "key",
+	"link-tls-ca":             "cert",
+	"witness-token-file":      "token",
+	"witness-tls-cert":        "cert",
+	"witness-tls-key":         "key",
+	"witness-tls-ca":          "cert",
+	"ldap-bind-password-file": "password",
+	"ldap-tls-cert":           "cert",
+	"ldap-tls-key":            "key",
+	"ldap-tls-ca":             "cert",
+	"encryption-key-file":     "master keys",
 }
 
 const password = "pä ss#1"
@@ -71,14 +90,22 @@ const password = "pä ss#1"
 func cleanFiles(t *testing.T) map[string]string {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	must(t, err)
-	self := &x509.Certificate{NotAfter: time.Now().AddDate(1, 0, 0), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, IsCA: true, BasicConstraintsValid: true}
+	self := &x509.Certificate{
+		NotAfter:              time.Now().AddDate(1, 0, 0),
+		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+	}
 	self.Subject.CommonName = "test"
 	cert, err := x509.CreateCertificate(rand.Reader, self, self, key.Public(), key)
 	must(t, err)
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	must(t, err)
 	return map[string]string{
-		"password": password + "\n", "token": "the-token-that-may-read\n", "fence": "the-token-that-may-fence\n", "definitions": definitionsOf("büro"),
+		"password":    password + "\n",
+		"token":       "the-token-that-may-read\n",
+		"fence":       "the-token-that-may-fence\n",
+		"definitions": definitionsOf("büro"),
 		"master keys": strings.Repeat("0123456789abcdef", 4) + "\n",
 		"cert":        string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert})),
 		"key":         string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})),
@@ -94,8 +121,8 @@ func TestEverySettingThatNamesAFileHasItsKind(t *testing.T) {
 	}
 }
 
-// Each variant starts one node with all its files saved that way, and runs the subcommands that read
-// files. A secret is always checked against its clean form, so that equal damage cannot match.
+// Each variant starts one node with all its files saved that way, and runs the subcommands that
+// read files. A secret is always checked against its clean form, so that equal damage cannot match.
 func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 	t.Parallel()
 	clean := cleanFiles(t)
@@ -122,7 +149,9 @@ func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 			if ready, log := serve(t, "--config", write(t, "settings", v.save(text))); !ready {
 				t.Fatal(log)
 			}
-			e := environment{"UNDERSTUDY_ADMIN_URL=https://" + addresses[0], "UNDERSTUDY_ADMIN_CA=" + saved["cert"], "UNDERSTUDY_USER=admin:" + password}
+			e := environment{
+				"UNDERSTUDY_ADMIN_URL=https://" + addresses[0], "UNDERSTUDY_ADMIN_CA=" + saved["cert"], "UNDERSTUDY_USER=admin:" + password,
+			}
 			matches(t, e.ok(t, "definitions", "import", saved["definitions"]), `0 created, 0 changed, 5 unchanged`)
 			matches(t, e.ok(t, "queues", "list"), `^büro all`)
 			for _, token := range []string{saved["token"], write(t, "token", clean["token"]), write(t, "fence", clean["fence"])} {
@@ -142,7 +171,8 @@ func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 
 // settings returns a settings file. The first two addresses are the admin port and the link port.
 func settings(t *testing.T, files map[string]string, addresses []string) string {
-	text := fmt.Sprintf("data: %s\ngroups: 1\ndisk-free-min: 0\ndefault-user: admin\nloopback-users:\n  - jürgen\n", filepath.Join(t.TempDir(), "data"))
+	text := fmt.Sprintf("data: %s\ngroups: 1\ndisk-free-min: 0\ndefault-user: admin\nloopback-users:\n  - jürgen\n",
+		filepath.Join(t.TempDir(), "data"))
 	for i, key := range []string{"admin", "link", "amqp", "amqps", "peer"} {
 		text += key + ": " + addresses[i] + "\n"
 	}
@@ -164,7 +194,10 @@ func serve(t *testing.T, args ...string) (ready bool, log string) {
 	stdout, err := cmd.StdoutPipe()
 	must(t, err)
 	must(t, cmd.Start())
-	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		_ = cmd.Wait()
+	})
 	line, _ := bufio.NewReader(stdout).ReadString('\n')
 	text, err := os.ReadFile(stderr.Name())
 	must(t, err)

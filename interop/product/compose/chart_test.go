@@ -24,7 +24,8 @@ const chart = "../../../deploy/chart"
 
 const oldestKubernetes = "--kube-version=1.28.0"
 
-// helm runs Helm on the chart, with values changed: the one that is installed, or one that is built from its module.
+// helm runs Helm on the chart, with values changed: the one that is installed, or one that is built
+// from its module.
 func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	t.Helper()
 	program, err := exec.LookPath("helm")
@@ -51,10 +52,14 @@ func render(t *testing.T, change map[string]any) (string, error) {
 
 // everything are values that turn on all that the chart has.
 var everything = map[string]any{
-	"nodes": 1, "moreNodes": 2, "settings": map[string]any{"log-level": "error"}, "volume": map[string]any{"size": "1Gi", "storageClass": "fast"},
-	"tls":    map[string]any{"clientSecret": "clients", "nodeSecret": "nodes"},
-	"backup": map[string]any{"to": "/backup", "tokenSecret": "token", "envSecret": "aws", "claim": "backups"},
-	"zones":  map[string]any{"enabled": true, "podLabel": "example.org/zone"}, "proxies": map[string]any{"count": 1},
+	"nodes":     1,
+	"moreNodes": 2,
+	"settings":  map[string]any{"log-level": "error"},
+	"volume":    map[string]any{"size": "1Gi", "storageClass": "fast"},
+	"tls":       map[string]any{"clientSecret": "clients", "nodeSecret": "nodes"},
+	"backup":    map[string]any{"to": "/backup", "tokenSecret": "token", "envSecret": "aws", "claim": "backups"},
+	"zones":     map[string]any{"enabled": true, "podLabel": "example.org/zone"},
+	"proxies":   map[string]any{"count": 1},
 }
 
 // needed are the values without which there is no chart.
@@ -80,13 +85,17 @@ func TestExtraSecretsAreMountedForTheSettingsThatNameThem(t *testing.T) {
 		"settings":     map[string]any{"ldap-servers": []string{"ldaps://a", "ldaps://b"}, "ldap-bind-dn": "cn=mq,dc=example,dc=org"},
 	}))
 	must(t, err)
-	for _, want := range []string{"mountPath: /etc/understudy/ldap,", `{name: ldap, secret: {secretName: "directory"`, "--ldap-bind-dn=cn=mq,dc=example,dc=org", "ldaps://b"} {
+	for _, want := range []string{
+		"mountPath: /etc/understudy/ldap,", `{name: ldap, secret: {secretName: "directory"`,
+		"--ldap-bind-dn=cn=mq,dc=example,dc=org", "ldaps://b",
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
 		}
 	}
 	for _, name := range []string{"password", "data", "../x"} {
-		if _, err := render(t, needed(map[string]any{"extraSecrets": map[string]any{name: "x"}})); err == nil || !strings.Contains(err.Error(), "extraSecrets: ") {
+		if _, err := render(t, needed(map[string]any{"extraSecrets": map[string]any{name: "x"}})); err == nil ||
+			!strings.Contains(err.Error(), "extraSecrets: ") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -126,7 +135,8 @@ func TestZonesAndProxiesThatCannotWorkAreRefused(t *testing.T) {
 	if err != nil || !strings.Contains(text, "metadata.labels['topology.kubernetes.io/zone']") || !strings.Contains(text, "DoNotSchedule") {
 		t.Errorf("with Kubernetes 1.35: %v\n%s", err, text)
 	}
-	if text, err := render(t, needed(object{"zones": nil, "proxies": nil})); err != nil || strings.Contains(text, "proxy") || strings.Contains(text, "zone") {
+	if text, err := render(t, needed(object{"zones": nil, "proxies": nil})); err != nil ||
+		strings.Contains(text, "proxy") || strings.Contains(text, "zone") {
 		t.Errorf("with the values of an older chart: %v\n%s", err, text)
 	}
 }
@@ -142,7 +152,8 @@ func TestKubernetesTakesWhatTheChartMakes(t *testing.T) {
 		}
 		cmd := validator("validate", "1.28")
 		cmd.Stdin = strings.NewReader(text)
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
+		if out, err := cmd.CombinedOutput(); err != nil ||
+			string(out) != "NetworkPolicy\nPodDisruptionBudget\nService\nService\n"+besides+"StatefulSet\n" {
 			t.Errorf("%v: %s\n%s", err, out, text)
 		}
 	}
@@ -189,7 +200,9 @@ func (c *container) play(name, index, folder string) *service {
 		s.Environment[e.Name] = e.Value + fields[e.ValueFrom.FieldRef.FieldPath]
 	}
 	for _, arg := range c.Args {
-		s.Command = append(s.Command, reference.ReplaceAllStringFunc(arg, func(r string) string { return s.Environment[reference.FindStringSubmatch(r)[1]] }))
+		s.Command = append(s.Command, reference.ReplaceAllStringFunc(arg, func(r string) string {
+			return s.Environment[reference.FindStringSubmatch(r)[1]]
+		}))
 	}
 	var paths []string
 	for _, m := range c.Mounts {

@@ -28,7 +28,8 @@ func TestComposePublishesOnLoopbackByDefault(t *testing.T) {
 	}
 }
 
-// openPorts returns the ports of the clients' Service, and those that the NetworkPolicy opens to everybody.
+// openPorts returns the ports of the clients' Service, and those that the NetworkPolicy opens to
+// everybody.
 func openPorts(t *testing.T, values map[string]any) (service, policy []int) {
 	t.Helper()
 	text, err := render(t, needed(values))
@@ -74,9 +75,11 @@ func TestTheChartOpensNoPortWithoutAPassword(t *testing.T) {
 }
 
 func TestTheChartJoinsOverTLSAndKeepsLargeNumbers(t *testing.T) {
-	text, err := render(t, needed(map[string]any{"tls": map[string]any{"adminSecret": "web"}, "settings": map[string]any{"max-message-bytes": 67108864}}))
+	text, err := render(t,
+		needed(map[string]any{"tls": map[string]any{"adminSecret": "web"}, "settings": map[string]any{"max-message-bytes": 67108864}}))
 	must(t, err)
-	if !strings.Contains(text, "--join=https://") || strings.Contains(text, "--join=http://") || !strings.Contains(text, "--max-message-bytes=67108864") {
+	if !strings.Contains(text, "--join=https://") || strings.Contains(text, "--join=http://") ||
+		!strings.Contains(text, "--max-message-bytes=67108864") {
 		t.Error(text)
 	}
 }

@@ -25,7 +25,8 @@ var settings = map[string]string{"UNDERSTUDY_VERSION": "0.0.0", "UNDERSTUDY_PASS
 
 var variable = regexp.MustCompile(`\$\{(\w+)[^}]*\}`)
 
-// services are the containers of compose files, of which a later one adds to the environments of those before.
+// services are the containers of compose files, of which a later one adds to the environments of
+// those before.
 func services(t *testing.T, files ...string) map[string]*service {
 	all := map[string]*service{}
 	for _, name := range files {

@@ -36,17 +36,20 @@ const apiToken = "the-tests-administrator"
 
 func startAPIServer(t *testing.T) *apiServer {
 	bin := filepath.Join(programs.Install(t, "kubernetes-1.34.3-etcd-3.4.16", func(dir string) error {
-		return programs.Run(dir, "micromamba", "create", "-y", "-q", "-p", filepath.Join(dir, "env"), "-c", "conda-forge", "kubernetes-server=1.34.3", "etcd=3.4.16")
+		return programs.Run(dir, "micromamba", "create", "-y", "-q", "-p", filepath.Join(dir, "env"),
+			"-c", "conda-forge", "kubernetes-server=1.34.3", "etcd=3.4.16")
 	}), "env", "bin")
 	addresses := loopback.Addresses(t, 3)
 	s := &apiServer{url: "https://" + addresses[0], dir: t.TempDir()}
-	must(t, programs.Run(s.dir, "sh", "-ec", "echo "+apiToken+",admin,1,system:masters > tokens.csv; openssl req -x509 -newkey rsa:2048 -nodes "+
-		"-subj /CN=apiserver -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt"))
+	must(t, programs.Run(s.dir, "sh",
+		"-ec", "echo "+apiToken+",admin,1,system:masters > tokens.csv; openssl req -x509 -newkey rsa:2048 -nodes "+
+			"-subj /CN=apiserver -addext subjectAltName=IP:127.0.0.1 -keyout tls.key -out tls.crt"))
 	etcd, peer := "http://"+addresses[1], "http://"+addresses[2]
 	s.run(t, filepath.Join(bin, "etcd"), "--data-dir=etcd", "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd,
 		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
 	s.run(t, filepath.Join(bin, "kube-apiserver"), "--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
-		"--secure-port="+strings.TrimPrefix(addresses[0], "127.0.0.1:"), "--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
+		"--secure-port="+strings.TrimPrefix(addresses[0], "127.0.0.1:"),
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/24",
 		"--tls-cert-file=tls.crt", "--tls-private-key-file=tls.key", "--token-auth-file=tokens.csv", "--authorization-mode=RBAC",
 		"--service-account-issuer="+s.url, "--service-account-key-file=tls.key", "--service-account-signing-key-file=tls.key")
 	cert, err := os.ReadFile(filepath.Join(s.dir, "tls.crt"))
@@ -62,7 +65,10 @@ func startAPIServer(t *testing.T) *apiServer {
 func (s *apiServer) run(t *testing.T, program string, args ...string) {
 	var log bytes.Buffer
 	cmd := exec.Command(program, args...)
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = s.dir, []string{"HOME=" + s.dir}, &log, &log
+	cmd.Dir = s.dir
+	cmd.Env = []string{"HOME=" + s.dir}
+	cmd.Stdout = &log
+	cmd.Stderr = &log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, cmd.Start())
 	t.Cleanup(func() {
@@ -127,13 +133,18 @@ func TestARestrictedNamespaceAcceptsTheChartAndItsPods(t *testing.T) {
 
 	values := needed(everything)
 	values["imagePullSecrets"] = []any{"registry", object{"name": "mirror"}}
-	out, err := helm(t, values, "install", "mq", "--kube-apiserver="+s.url, "--kube-token="+apiToken, "--kube-ca-file="+filepath.Join(s.dir, "tls.crt"))
+	out, err := helm(t, values, "install", "mq", "--kube-apiserver="+s.url, "--kube-token="+apiToken,
+		"--kube-ca-file="+filepath.Join(s.dir, "tls.crt"))
 	if err != nil || !strings.Contains(out, "STATUS: deployed") || strings.Contains(strings.ToLower(out), "warning") {
 		t.Fatalf("helm install: %v\n%s", err, out)
 	}
 
 	const pods = "/api/v1/namespaces/apps/pods?fieldValidation=Strict"
-	for workload, name := range map[string]string{"statefulsets/mq": "mq-1", "statefulsets/mq-proxy": "mq-proxy-51", "deployments/mq-backup": "mq-backup-1"} {
+	for workload, name := range map[string]string{
+		"statefulsets/mq":       "mq-1",
+		"statefulsets/mq-proxy": "mq-proxy-51",
+		"deployments/mq-backup": "mq-backup-1",
+	} {
 		pod, spec := s.podOf(t, workload, name)
 		must(t, s.call(http.MethodPost, pods, pod, nil))
 		if got := fmt.Sprint(spec["imagePullSecrets"]); got != "[map[name:registry] map[name:mirror]]" {
@@ -141,7 +152,8 @@ func TestARestrictedNamespaceAcceptsTheChartAndItsPods(t *testing.T) {
 		}
 		pod, spec = s.podOf(t, workload, name+"-unconfined")
 		delete(spec["securityContext"].(object), "seccompProfile")
-		if err := s.call(http.MethodPost, pods, pod, nil); err == nil || !strings.Contains(err.Error(), "403") || !strings.Contains(err.Error(), "violates PodSecurity") {
+		if err := s.call(http.MethodPost, pods, pod, nil); err == nil || !strings.Contains(err.Error(), "403") ||
+			!strings.Contains(err.Error(), "violates PodSecurity") {
 			t.Errorf("%s without a seccomp profile: %v, want a refusal", name, err)
 		}
 	}

@@ -69,7 +69,9 @@ func failsOverAndRejoins(t *testing.T, primary, standby []*service) {
 
 func TestThePairOfTheComposeFilesFailsOverAndRejoins(t *testing.T) {
 	t.Parallel()
-	all, folder, witness := services(t, file, standbyFile, witnessFile), secrets(t), startWitness(t)
+	all := services(t, file, standbyFile, witnessFile)
+	folder := secrets(t)
+	witness := startWitness(t)
 	for _, s := range all {
 		s.replace("/run/secrets", folder, "witness:2379", witness)
 		s.start(t)
@@ -86,7 +88,8 @@ func TestTwoReleasesOfTheChartFailOverAndRejoin(t *testing.T) {
 		}}, folder)
 		for _, name := range slices.Sorted(maps.Keys(all)) {
 			at := slices.IndexFunc(all[name].Command, func(arg string) bool { return strings.HasPrefix(arg, "--link=") })
-			list, links = append(list, all[name]), append(links, strings.TrimPrefix(all[name].Command[at], "--link="))
+			list = append(list, all[name])
+			links = append(links, strings.TrimPrefix(all[name].Command[at], "--link="))
 		}
 		return list, links
 	}
@@ -107,14 +110,16 @@ func TestAChartForAPairSaysWhatIsMissingAndGivesTheBackupACertificate(t *testing
 		"replication.tokenSecret": {"otherSite": []string{"other:7500"}},
 		"tls.nodeSecret":          {"otherSite": []string{"other:7500"}, "tokenSecret": "pair"},
 	} {
-		if _, err := render(t, needed(map[string]any{"replication": replication})); err == nil || !strings.Contains(err.Error(), name+": ") {
+		if _, err := render(t, needed(map[string]any{"replication": replication})); err == nil ||
+			!strings.Contains(err.Error(), name+": ") {
 			t.Errorf("without %s: %v", name, err)
 		}
 	}
 	values := needed(everything)
 	values["replication"] = map[string]any{"otherSite": []string{"other:7500"}, "tokenSecret": "pair"}
 	backup := pods(t, values, "/secrets")["mq-backup-0"]
-	if text, err := render(t, values); err != nil || strings.Contains(text, "items:") || !slices.Contains(backup.Command, "--link-tls-key=/secrets/tls.key") {
+	if text, err := render(t, values); err != nil || strings.Contains(text, "items:") ||
+		!slices.Contains(backup.Command, "--link-tls-key=/secrets/tls.key") {
 		t.Errorf("%v, and the backup runs %v", err, backup.Command)
 	}
 }

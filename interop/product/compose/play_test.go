@@ -33,13 +33,16 @@ type service struct {
 	process     *exec.Cmd
 }
 
-// place gives services addresses of this machine, in the place of host's names for them and of their ports.
+// place gives services addresses of this machine, in the place of host's names for them and of
+// their ports.
 func place(t *testing.T, all map[string]*service, host func(name string) string) {
 	t.Helper()
 	var names []string
 	for name, s := range all {
 		free := loopback.Addresses(t, 6)
-		s.dir, s.amqp, s.admin = filepath.Join(t.TempDir(), name), free[0], free[1]
+		s.dir = filepath.Join(t.TempDir(), name)
+		s.amqp = free[0]
+		s.admin = free[1]
 		names = append(names, host(name)+":7400", free[2], host(name)+":7500", free[3])
 		if s.Environment["UNDERSTUDY_LINK_TLS_CERT"]+s.Environment["UNDERSTUDY_LINK_TLS_CA"] != "" {
 			s.Environment["UNDERSTUDY_LINK"] = free[3]
@@ -73,7 +76,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// secrets makes a folder with a token and a certificate, by the commands at the head of the standby's compose file, and with the password.
+// secrets makes a folder with a token and a certificate, by the commands at the head of the
+// standby's compose file, and with the password.
 func secrets(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(standbyFile)
@@ -105,7 +109,8 @@ func (s *service) start(t *testing.T) {
 	for key, value := range s.Environment {
 		s.process.Env = append(s.process.Env, key+"="+value)
 	}
-	s.process.Stderr, s.process.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	s.process.Stderr = os.Stderr
+	s.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.process.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -138,7 +143,8 @@ func (s *service) ready(t *testing.T) *amqp.Channel {
 	return ch
 }
 
-// killAll has all services killed at once and started in another order: they serve, with what they had.
+// killAll has all services killed at once and started in another order: they serve, with what they
+// had.
 func killAll(t *testing.T, all map[string]*service) {
 	t.Helper()
 	const messages = 100

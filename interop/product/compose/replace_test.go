@@ -18,7 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// publisher publishes numbered messages, each once the one before is confirmed, and goes on at another node when its own is gone.
+// publisher publishes numbered messages, each once the one before is confirmed, and goes on at
+// another node when its own is gone.
 type publisher struct {
 	addresses []string
 	confirmed atomic.Int64
@@ -50,10 +51,13 @@ func (p *publisher) publish(ctx context.Context, ch *amqp.Channel) bool {
 	return ok && err == nil
 }
 
-// hold consumes from a queue in a named session, and answers the first delivery, which it leaves open.
+// hold consumes from a queue in a named session, and answers the first delivery, which it leaves
+// open.
 func hold(t *testing.T, s *service) (*amqp.Channel, amqp.Delivery) {
 	t.Helper()
-	conn, err := amqp.DialConfig("amqp://admin:"+password+"@"+s.amqp+"/", amqp.Config{Properties: amqp.Table{"x-session-id": "of-the-replaced-pods", "x-session-expiry": "600"}})
+	conn, err := amqp.DialConfig("amqp://admin:"+password+"@"+s.amqp+"/", amqp.Config{
+		Properties: amqp.Table{"x-session-id": "of-the-replaced-pods", "x-session-expiry": "600"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,8 +98,14 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 	_, held := hold(t, all[names[0]])
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan struct{})
-	go func() { defer close(over); p.run(ctx) }()
-	defer func() { cancel(); <-over }()
+	go func() {
+		defer close(over)
+		p.run(ctx)
+	}()
+	defer func() {
+		cancel()
+		<-over
+	}()
 	for _, name := range slices.Backward(names) { // as Kubernetes does
 		s, before := all[name], p.confirmed.Load()
 		s.await(t, "/health/may-stop")

@@ -79,7 +79,11 @@ const (
 var ownKey = oidc.Key{ID: "own", Algorithm: jose.ES256, Private: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))}
 
 func ownRules() string {
-	return toJSON(map[string]any{"resource_server_id": oidc.Audience, "issuer": ownIssuer, "signing_keys": map[string]any{ownKey.ID: ownKey.JWK()}})
+	return toJSON(map[string]any{
+		"resource_server_id": oidc.Audience,
+		"issuer":             ownIssuer,
+		"signing_keys":       map[string]any{ownKey.ID: ownKey.JWK()},
+	})
 }
 
 // ownToken returns a token for ownRules that is valid for an hour, unless it is given an expiry.
@@ -225,7 +229,8 @@ func (c client10) closes(t *testing.T, text string) {
 	t.Helper()
 	receive(t, "the close", c.conn.Done())
 	var e *amqp10.ConnError
-	if !errors.As(c.conn.Err(), &e) || e.RemoteErr == nil || e.RemoteErr.Condition != amqp10.ErrCondUnauthorizedAccess || !strings.Contains(e.RemoteErr.Description, text) {
+	if !errors.As(c.conn.Err(), &e) || e.RemoteErr == nil || e.RemoteErr.Condition != amqp10.ErrCondUnauthorizedAccess ||
+		!strings.Contains(e.RemoteErr.Description, text) {
 		t.Fatalf("the connection ends with %v, want amqp:unauthorized-access and %q", c.conn.Err(), text)
 	}
 }

@@ -107,7 +107,8 @@ func TestIdentityCase06KeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T
 		}
 		return nil
 	}))
-	fetches, allowed := provider.Fetches()-before, 2*(1+int(time.Since(began)/(10*time.Second)))
+	fetches := provider.Fetches() - before
+	allowed := 2 * (1 + int(time.Since(began)/(10*time.Second)))
 	if t.Logf("two nodes fetched %d times", fetches); fetches < 1 || fetches > allowed {
 		t.Errorf("two nodes fetched %d times, want at most %d", fetches, allowed)
 	}
@@ -132,7 +133,11 @@ func TestIdentityCase07SessionsResumeOnAPromotedStandbyWithTheProviderDown(t *te
 	attach := func(n *harness.Node, expect string) error {
 		return inParallel(sessions, 50, func(i int) error {
 			token := provider.Sign(oidc.Claims{"sub": fmt.Sprint("user", i%10), "scope": everything})
-			conn, err := dialAs(n.AMQP, "/", "", token, amqp.Table{"x-session-id": fmt.Sprint(i), "x-session-expiry": 600, "x-session-expect": expect})
+			conn, err := dialAs(n.AMQP, "/", "", token, amqp.Table{
+				"x-session-id":     fmt.Sprint(i),
+				"x-session-expiry": 600,
+				"x-session-expect": expect,
+			})
 			if err != nil {
 				return err
 			}
@@ -163,7 +168,10 @@ func TestIdentityCase07SessionsResumeOnAPromotedStandbyWithTheProviderDown(t *te
 	standby.Kill9()
 	provider.Set(oidc.Silent)
 	check(t, standby.Start())
-	await(t, func(ctx context.Context) error { _, err := standby.Promote(ctx, "promote"); return err })
+	await(t, func(ctx context.Context) error {
+		_, err := standby.Promote(ctx, "promote")
+		return err
+	})
 	awaitText(t, standby, "/health/active", "")
 
 	conn, err := dialAs(standby.AMQP, "/", "user0", "secret", amqp.Table{"x-session-id": "0", "x-session-expect": "resume"})
@@ -184,7 +192,8 @@ func TestTheLostTailRecognisesThePublishesOfATokenUser(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "1"}})
 	old, next := pair.Source.Node(1), pair.Standby.Node(1)
 	setRules(t, old, ownRules())
-	token, session := ownToken("guest", everything), amqp.Table{"x-session-id": "s", "x-session-dedup": "message-id"}
+	token := ownToken("guest", everything)
+	session := amqp.Table{"x-session-id": "s", "x-session-dedup": "message-id"}
 	c := connect(t, old, "", token, session)
 	c.fill(t, "q", 0, 0)
 	check(t, pair.WaitCaughtUp(harness.Patience))

@@ -21,7 +21,8 @@ func TestATokenUserGetsNothingOfALocalNamesake(t *testing.T) {
 	token := ownToken("guest", everything+" rabbitmq.tag:management")
 	c := connect(t, n, "", token, amqp.Table{"x-session-id": "token-id"})
 	for path, count := range map[string]int{"/api/sessions": 1, "/api/connections": 1, "/api/channels": 1, "/api/queues/%2F/q/unacked": 0} {
-		if _, text := bearer(n.Admin, token, "GET", path, ""); strings.Count(text, `"owner":"oauth2:own#guest"`) != count || strings.Contains(text, "local-") {
+		if _, text := bearer(n.Admin, token, "GET", path, ""); strings.Count(text, `"owner":"oauth2:own#guest"`) != count ||
+			strings.Contains(text, "local-") {
 			t.Errorf("%s: %s", path, text)
 		}
 	}
@@ -39,7 +40,8 @@ func TestATokenUserGetsNothingOfALocalNamesake(t *testing.T) {
 	administrator := ownToken("app", "rabbitmq.tag:administrator")
 	created, _ := bearer(n.Admin, administrator, "PUT", "/api/vhosts/made", "{}")
 	imported, _ := bearer(n.Admin, administrator, "POST", "/api/definitions", `{"vhosts":[{"name":"imported"}]}`)
-	if _, text := bearer(n.Admin, administrator, "GET", "/api/users/app/permissions", ""); created != 201 || imported != 204 || strings.Contains(text, "vhost") {
+	if _, text := bearer(n.Admin, administrator, "GET", "/api/users/app/permissions", ""); created != 201 ||
+		imported != 204 || strings.Contains(text, "vhost") {
 		t.Errorf("after new vhosts (%d, %d) the local namesake has %s", created, imported, text)
 	}
 
@@ -62,13 +64,17 @@ func TestATokenUsersShovelHasOnlyTheRightsOfItsURIs(t *testing.T) {
 	}
 	plain := `{"src-uri":"amqp://","src-queue":"from","dest-uri":"amqp://","dest-queue":"stolen"}`
 	file := `{"queues":[{"vhost":"/","name":"stolen"}],"parameters":[{"vhost":"/","component":"shovel","name":"s","value":` + plain + `}]}`
-	if status, text := bearer(n.Admin, token, "POST", "/api/definitions", file); status != http.StatusForbidden || !strings.Contains(text, "outlives a login") {
+	if status, text := bearer(n.Admin, token, "POST", "/api/definitions", file); status != http.StatusForbidden ||
+		!strings.Contains(text, "outlives a login") {
 		t.Errorf("the import of a shovel without users: %d %s", status, text)
 	}
 	for name, value := range map[string]string{
-		"namesake": shovel(url.User("guest"), "stolen"), "owner": shovel(url.User("--external guest"), "stolen"), "mover": shovel(url.UserPassword("mover", "secret"), "to"),
+		"namesake": shovel(url.User("guest"), "stolen"),
+		"owner":    shovel(url.User("--external guest"), "stolen"),
+		"mover":    shovel(url.UserPassword("mover", "secret"), "to"),
 	} {
-		if status, text := bearer(n.Admin, token, "PUT", "/api/parameters/shovel/%2F/"+name, `{"value":`+value+`}`); status != http.StatusCreated {
+		if status, text := bearer(n.Admin, token, "PUT", "/api/parameters/shovel/%2F/"+name,
+			`{"value":`+value+`}`); status != http.StatusCreated {
 			t.Fatalf("shovel %s: %d %s", name, status, text)
 		}
 	}

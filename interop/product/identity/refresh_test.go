@@ -183,7 +183,9 @@ func TestIdentityCase03AnExpiredTokenClosesAndANewOneResumesTheSession(t *testin
 func TestIdentityCase04FewerScopesStopDeliveriesAndAnotherOwnerIsRefused(t *testing.T) {
 	t.Parallel()
 	n := nodeWith(t, ownRules())
-	admin, full, reduced := connect(t, n, "guest", "guest", nil), ownToken("app", everything), ownToken("app", "rabbitmq.read:*/kept")
+	admin := connect(t, n, "guest", "guest", nil)
+	full := ownToken("app", everything)
+	reduced := ownToken("app", "rabbitmq.read:*/kept")
 	for _, queue := range []string{"kept", "lost"} {
 		admin.fill(t, queue, 0, 3)
 	}
@@ -229,7 +231,9 @@ func TestIdentityCase04FewerScopesStopDeliveriesAndAnotherOwnerIsRefused(t *test
 	t.Run("refused", func(t *testing.T) {
 		setRules(t, n, `{"preferred_username_claims":["name"],`+ownRules()[1:])
 		namesake := ownKey.Sign(oidc.Claims{"iss": ownIssuer, "sub": "mallory", "name": "app", "scope": everything})
-		for _, secret := range []string{ownToken("other", everything), namesake, ownToken("app", everything, time.Unix(1, 0)), full[:len(full)-3], "guest", ""} {
+		for _, secret := range []string{
+			ownToken("other", everything), namesake, ownToken("app", everything, time.Unix(1, 0)), full[:len(full)-3], "guest", "",
+		} {
 			c := connect(t, n, "", full, nil)
 			_ = c.conn.UpdateSecret(secret, "")
 			c.closes(t, amqp.NotAllowed, "New secret was refused")

@@ -53,14 +53,24 @@ func TestIdentityCase05BadTokensAreRefusedAndExplained(t *testing.T) {
 	watcher.fill(t, "events", 0, 0)
 	check(t, watcher.QueueBind("events", "#", "amq.rabbitmq.event", false, nil)) // they reach the raft log as messages
 	with := func(name string, value any) string {
-		return ownKey.Sign(oidc.Claims{"iss": ownIssuer, "sub": "app", "scope": everything + " rabbitmq.tag:management openid", name: value})
+		return ownKey.Sign(oidc.Claims{
+			"iss":   ownIssuer,
+			"sub":   "app",
+			"scope": everything + " rabbitmq.tag:management openid",
+			name:    value,
+		})
 	}
 	good, large := with("x", 1), with("groups", strings.Repeat("g", 31_000))
 	bad := [][2]string{
 		{"audience", with("aud", "other")}, {"issuer", with("iss", "other")}, {"expiry", with("exp", 1)}, {"expiry", with("exp", "never")},
 		{"start", with("nbf", time.Now().Add(time.Hour).Unix())}, {"user", with("sub", "line\nbreak")},
-		{"algorithm", strings.TrimRight(withHeader(good, `{"alg":"none","kid":"own"}`), "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")},
-		{"algorithm", oidc.Key{ID: "own", Algorithm: jose.HS256, Private: []byte(toJSON(ownKey.JWK()))}.Sign(oidc.Claims{"iss": ownIssuer})},
+		{"algorithm", strings.TrimRight(withHeader(good, `{"alg":"none","kid":"own"}`),
+			"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_")},
+		{"algorithm", oidc.Key{
+			ID:        "own",
+			Algorithm: jose.HS256,
+			Private:   []byte(toJSON(ownKey.JWK())),
+		}.Sign(oidc.Claims{"iss": ownIssuer})},
 		{"signature", good[:strings.LastIndex(good, ".")] + large[strings.LastIndex(large, "."):]},
 		{"key", withHeader(good, `{"alg":"ES256","kid":"other"}`)}, {"key", withHeader(good, `{"alg":"ES256","kid":"own","jwk":{}}`)},
 		{"format", good[:60] + "." + good[60:]}, {"format", with("groups", strings.Repeat("g", 50_000))},
@@ -94,7 +104,8 @@ func TestIdentityCase05BadTokensAreRefusedAndExplained(t *testing.T) {
 	other, err := dial10(t.Context(), n, large)
 	check(t, err)
 	refreshed, err := other.refresh(t.Context(), large)
-	if status, text := bearer(n.Admin, large, "GET", "/api/whoami", ""); err != nil || refreshed != "204" || !strings.Contains(text, `"is_internal_user":false`) {
+	if status, text := bearer(n.Admin, large, "GET", "/api/whoami", ""); err != nil ||
+		refreshed != "204" || !strings.Contains(text, `"is_internal_user":false`) {
 		t.Errorf("the large token: %s %v, %d %s", refreshed, err, status, text)
 	}
 
@@ -104,13 +115,15 @@ func TestIdentityCase05BadTokensAreRefusedAndExplained(t *testing.T) {
 		Rights   []object
 		Ignored  []struct{ Scope string } `json:"ignored_scopes"`
 	}
-	if check(t, errors.Join(err, json.Unmarshal([]byte(out), &e))); !e.Accepted || len(e.Rights) != 3 || fmt.Sprint(e.Ignored) != "[{openid}]" {
+	if check(t, errors.Join(err, json.Unmarshal([]byte(out), &e))); !e.Accepted ||
+		len(e.Rights) != 3 || fmt.Sprint(e.Ignored) != "[{openid}]" {
 		t.Errorf("auth explain --json: %s", out)
 	}
 	if status, _ := bearer(n.Admin, good, "POST", "/api/auth/explain", `{"password":"x"}`); status != http.StatusForbidden {
 		t.Errorf("an explanation for a user who is no administrator: %d", status)
 	}
-	if out, _ := understudy(t, n, "", "audit", "--count", "1000"); !strings.Contains(out, "token refused: audience") || !strings.Contains(out, "admin API: oauth2:own#app") {
+	if out, _ := understudy(t, n, "", "audit", "--count", "1000"); !strings.Contains(out, "token refused: audience") ||
+		!strings.Contains(out, "admin API: oauth2:own#app") {
 		t.Errorf("the audit log lacks a reason or an owner:\n%s", out)
 	}
 	_, err = n.Terminate(t.Context())
@@ -133,7 +146,8 @@ func TestSymmetricKeysAreInNoListingOrEvent(t *testing.T) {
 	shown, err := understudy(t, n, "", "auth", "show", "oauth2")
 	check(t, err)
 	listed := must(n.Do(t.Context(), "GET", "/api/global-parameters", nil))
-	if all := fmt.Sprint(event.Headers, shown, string(listed), n.LogTail(1<<20)); strings.Contains(all, macSecret[:20]) || !strings.Contains(shown, "[redacted]") {
+	if all := fmt.Sprint(event.Headers, shown, string(listed), n.LogTail(1<<20)); strings.Contains(all, macSecret[:20]) ||
+		!strings.Contains(shown, "[redacted]") {
 		t.Errorf("the key is shown:\n%s", all)
 	}
 	if out, err := understudy(t, n, shown, "auth", "set", "oauth2", "-"); err == nil || !strings.Contains(out, "masked") {

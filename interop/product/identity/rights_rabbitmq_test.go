@@ -50,7 +50,8 @@ func settingsOf(t *testing.T, dir, key string, value any) (lines []string) {
 
 func TestIdentityCase01RabbitMQGivesTheRecordedRights(t *testing.T) {
 	c, dir := newComparison(t), t.TempDir()
-	lines := append(settingsOf(t, dir, "auth_oauth2", c.rules()), "auth_backends.1 = internal", "auth_backends.2 = rabbit_auth_backend_oauth2")
+	lines := append(settingsOf(t, dir, "auth_oauth2", c.rules()), "auth_backends.1 = internal",
+		"auth_backends.2 = rabbit_auth_backend_oauth2")
 	check(t, os.WriteFile(filepath.Join(dir, "oauth.conf"), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 	t.Setenv("RABBITMQ_CONFIG_FILES", filepath.Join(dir, "oauth.conf"))
 	r := harness.StartRabbitMQ4(t, "rabbitmq_auth_backend_oauth2")

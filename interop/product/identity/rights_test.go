@@ -60,7 +60,11 @@ func newComparison(t *testing.T) *comparison {
 		case "/keys":
 			fmt.Fprint(w, toJSON(jose.JSONWebKeySet{Keys: []jose.JSONWebKey{c.keys["fetched"].JWK()}}))
 		case "/realm/.well-known/openid-configuration", "/realm/custom?appid=7":
-			fmt.Fprint(w, toJSON(map[string]string{"issuer": c.provider.URL + "/realm", "jwks_uri": c.provider.URL + "/keys", "token_endpoint": c.provider.URL}))
+			fmt.Fprint(w, toJSON(map[string]string{
+				"issuer":         c.provider.URL + "/realm",
+				"jwks_uri":       c.provider.URL + "/keys",
+				"token_endpoint": c.provider.URL,
+			}))
 		default:
 			http.NotFound(w, r)
 		}
@@ -77,7 +81,12 @@ func (c *comparison) pem(id string) string {
 
 // jsonKeys are the static keys that are no PEM files.
 func (c *comparison) jsonKeys() object {
-	return object{"ed": c.keys["ed"].JWK(), "ec384": c.keys["ec384"].JWK(), "oct": c.keys["oct"].JWK(), "mac": object{"kty": "MAC", "alg": "HMACSHA512", "value": macSecret}}
+	return object{
+		"ed":    c.keys["ed"].JWK(),
+		"ec384": c.keys["ec384"].JWK(),
+		"oct":   c.keys["oct"].JWK(),
+		"mac":   object{"kty": "MAC", "alg": "HMACSHA512", "value": macSecret},
+	}
 }
 
 type object = map[string]any
@@ -100,7 +109,12 @@ func (c *comparison) rules() object {
 			"strict":     object{"signing_keys": object{"rsa": c.pem("rsa")}, "algorithms": []string{"RS512"}},
 			"listed":     object{"jwks_uri": c.provider.URL + "/keys", "https": https},
 			"discovered": object{"issuer": c.provider.URL + "/realm", "https": https},
-			"custom":     object{"issuer": c.provider.URL + "/realm", "https": https, "discovery_endpoint_path": "custom", "discovery_endpoint_params": object{"appid": "7"}},
+			"custom": object{
+				"issuer":                    c.provider.URL + "/realm",
+				"https":                     https,
+				"discovery_endpoint_path":   "custom",
+				"discovery_endpoint_params": object{"appid": "7"},
+			},
 		},
 	}
 }
@@ -115,39 +129,62 @@ func (c *comparison) tokens() map[string]string {
 	}
 	token := func(name string, claims oidc.Claims) { signed(name, c.keys["ec"], claims) }
 	for _, scopes := range []string{
-		"configure:*/* write:*/* read:*/*", "configure:*/* write:*/*/* read:*/*/*", "configure:shop/*", "write:shop/*", "read:%2F/*", "read:%2f/orders",
-		"read:*/orders*", "read:*/*.eu", "read:s*p/o*s*u", "read:shop/**", "read:shop/a%2Fb", "read:shop/a/b", "read:shop/a+b", "read:shop/%2A",
-		"read:shop/ORDERS", "read:shop/order.", "read:shop/*s", "read:shop/", "read:shop", "read:shop/a/b/c", "read:shop/%zz", "read:nowhere/*", "READ:shop/*",
-		"write:shop/events/eu.*", "write:shop/events/eu.new write:shop/direct/x", "write:shop/amq.default", "write:shop/orders read:shop/events/eu.*",
-		"write:shop/orders read:shop/events", "read:shop/{sub}-*", "write:shop/events/{region}.*", "read:shop/{vhost}-*", "read:{vhost}/orders", "read:shop/{star}",
-		"read:shop/{orders}", "tag:management", "tag:administrator tag:monitoring", "tag:policymaker read:shop/*", "tag:impersonator write:shop/direct",
+		"configure:*/* write:*/* read:*/*", "configure:*/* write:*/*/* read:*/*/*",
+		"configure:shop/*", "write:shop/*", "read:%2F/*", "read:%2f/orders",
+		"read:*/orders*", "read:*/*.eu", "read:s*p/o*s*u", "read:shop/**", "read:shop/a%2Fb",
+		"read:shop/a/b", "read:shop/a+b", "read:shop/%2A",
+		"read:shop/ORDERS", "read:shop/order.", "read:shop/*s", "read:shop/", "read:shop",
+		"read:shop/a/b/c", "read:shop/%zz", "read:nowhere/*", "READ:shop/*",
+		"write:shop/events/eu.*", "write:shop/events/eu.new write:shop/direct/x",
+		"write:shop/amq.default", "write:shop/orders read:shop/events/eu.*",
+		"write:shop/orders read:shop/events", "read:shop/{sub}-*", "write:shop/events/{region}.*",
+		"read:shop/{vhost}-*", "read:{vhost}/orders", "read:shop/{star}",
+		"read:shop/{orders}", "tag:management", "tag:administrator tag:monitoring",
+		"tag:policymaker read:shop/*", "tag:impersonator write:shop/direct",
 	} {
-		token("scope "+scopes, oidc.Claims{"scope": "rabbitmq." + strings.ReplaceAll(scopes, " ", " rabbitmq."), "region": "eu", "star": "*"})
+		token("scope "+scopes, oidc.Claims{
+			"scope":  "rabbitmq." + strings.ReplaceAll(scopes, " ", " rabbitmq."),
+			"region": "eu",
+			"star":   "*",
+		})
 	}
 	for name, claims := range map[string]oidc.Claims{
-		"scopes in a list":         {"scope": []string{"openid", "rabbitmq.read:shop/orders", "rabbitmq.write:shop/direct"}},
-		"scopes without prefix":    {"scope": "read:*/* other.read:*/*"},
-		"no scopes":                {"scope": nil},
-		"scope_aliases":            {"scope": "reader"},
-		"scope_prefix":             {"aud": "prefixed", "scope": "api://read:shop/orders prefixed.write:*/*"},
-		"empty scope_prefix":       {"aud": "bare", "scope": "read:shop/orders"},
-		"additional scopes":        {"aud": "extra", "scope": "extra.write:shop/direct", "roles": "extra.read:shop/orders extra.tag:management"},
-		"nested scopes":            {"aud": "extra", "realm": object{"roles": []string{"extra.read:shop/orders"}}},
-		"scopes in listed objects": {"aud": "extra", "groups": []object{{"grants": []string{"extra.read:shop/orders"}}, {"grants": "extra.write:shop/direct"}}},
-		"scopes by server":         {"aud": "extra", "roles": object{"extra": []string{"read:shop/orders"}, "other": []string{"write:*/*"}}},
-		"Keycloak's permissions":   {"scope": nil, "authorization": object{"permissions": []object{{"scopes": []string{"rabbitmq.read:shop/orders"}}}}},
-		"preferred name":           {"aud": "named", "scope": "named.tag:management", "user_name": "Alice", "email": "a@example.com"},
-		"second preferred name":    {"aud": "named", "scope": "named.tag:management", "email": "a@example.com"},
-		"no preferred name":        {"aud": "named", "scope": "named.tag:management"},
-		"name from client_id":      {"scope": "rabbitmq.tag:management", "sub": nil, "client_id": "app"},
-		"no name":                  {"scope": "rabbitmq.tag:management", "sub": nil},
-		"audiences in a list":      {"aud": []string{"account", "rabbitmq"}},
-		"two resource servers":     {"aud": []string{"bare", "rabbitmq"}},
-		"another audience":         {"aud": "account"},
-		"expired":                  {"exp": time.Now().Add(-time.Minute).Unix()},
-		"no expiry":                {"exp": nil},
-		"valid a moment later":     {"nbf": time.Now().Add(30 * time.Second).Unix()},
-		"valid tomorrow":           {"nbf": time.Now().Add(24 * time.Hour).Unix()},
+		"scopes in a list":      {"scope": []string{"openid", "rabbitmq.read:shop/orders", "rabbitmq.write:shop/direct"}},
+		"scopes without prefix": {"scope": "read:*/* other.read:*/*"},
+		"no scopes":             {"scope": nil},
+		"scope_aliases":         {"scope": "reader"},
+		"scope_prefix":          {"aud": "prefixed", "scope": "api://read:shop/orders prefixed.write:*/*"},
+		"empty scope_prefix":    {"aud": "bare", "scope": "read:shop/orders"},
+		"additional scopes": {
+			"aud":   "extra",
+			"scope": "extra.write:shop/direct",
+			"roles": "extra.read:shop/orders extra.tag:management",
+		},
+		"nested scopes": {"aud": "extra", "realm": object{"roles": []string{"extra.read:shop/orders"}}},
+		"scopes in listed objects": {
+			"aud":    "extra",
+			"groups": []object{{"grants": []string{"extra.read:shop/orders"}}, {"grants": "extra.write:shop/direct"}},
+		},
+		"scopes by server": {
+			"aud":   "extra",
+			"roles": object{"extra": []string{"read:shop/orders"}, "other": []string{"write:*/*"}},
+		},
+		"Keycloak's permissions": {
+			"scope":         nil,
+			"authorization": object{"permissions": []object{{"scopes": []string{"rabbitmq.read:shop/orders"}}}},
+		},
+		"preferred name":        {"aud": "named", "scope": "named.tag:management", "user_name": "Alice", "email": "a@example.com"},
+		"second preferred name": {"aud": "named", "scope": "named.tag:management", "email": "a@example.com"},
+		"no preferred name":     {"aud": "named", "scope": "named.tag:management"},
+		"name from client_id":   {"scope": "rabbitmq.tag:management", "sub": nil, "client_id": "app"},
+		"no name":               {"scope": "rabbitmq.tag:management", "sub": nil},
+		"audiences in a list":   {"aud": []string{"account", "rabbitmq"}},
+		"two resource servers":  {"aud": []string{"bare", "rabbitmq"}},
+		"another audience":      {"aud": "account"},
+		"expired":               {"exp": time.Now().Add(-time.Minute).Unix()},
+		"no expiry":             {"exp": nil},
+		"valid a moment later":  {"nbf": time.Now().Add(30 * time.Second).Unix()},
+		"valid tomorrow":        {"nbf": time.Now().Add(24 * time.Hour).Unix()},
 	} {
 		token(name, claims)
 	}
@@ -157,7 +194,8 @@ func (c *comparison) tokens() map[string]string {
 	rsaWith := func(alg jose.SignatureAlgorithm) oidc.Key {
 		return oidc.Key{ID: "rsa", Algorithm: alg, Private: c.keys["rsa"].Private.(*rsa.PrivateKey)}
 	}
-	fetched, strict := c.keys["fetched"], oidc.Claims{"aud": "strict", "scope": "strict.read:shop/orders"}
+	fetched := c.keys["fetched"]
+	strict := oidc.Claims{"aud": "strict", "scope": "strict.read:shop/orders"}
 	signed("key rsa with PS256", rsaWith(jose.PS256), nil)
 	signed("allowed algorithm", rsaWith(jose.RS512), strict)
 	signed("other algorithm", rsaWith(jose.RS256), strict)
@@ -168,8 +206,16 @@ func (c *comparison) tokens() map[string]string {
 	signed("jwks_uri", fetched, oidc.Claims{"aud": "listed", "scope": "listed.read:shop/orders"})
 	signed("verify_aud false", fetched, oidc.Claims{"aud": "account", "scope": "lenient.read:shop/orders"})
 	signed("issuer", fetched, oidc.Claims{"aud": "discovered", "scope": "discovered.read:shop/orders", "iss": c.provider.URL + "/realm"})
-	signed("discovery endpoint", fetched, oidc.Claims{"aud": "custom", "scope": "custom.read:shop/orders", "iss": c.provider.URL + "/realm"})
-	signed("another issuer", fetched, oidc.Claims{"aud": "discovered", "scope": "discovered.read:shop/orders", "iss": "https://other.example.com"})
+	signed("discovery endpoint", fetched, oidc.Claims{
+		"aud":   "custom",
+		"scope": "custom.read:shop/orders",
+		"iss":   c.provider.URL + "/realm",
+	})
+	signed("another issuer", fetched, oidc.Claims{
+		"aud":   "discovered",
+		"scope": "discovered.read:shop/orders",
+		"iss":   "https://other.example.com",
+	})
 	return all
 }
 
@@ -203,14 +249,19 @@ func probes() (list []probe) {
 		}})
 	}
 	for _, q := range probedQueues {
-		list = append(list, probe{"get(" + q + ")", func(ch *amqp.Channel) error { _, _, err := ch.Get(q, true); return err }})
+		list = append(list, probe{"get(" + q + ")", func(ch *amqp.Channel) error {
+			_, _, err := ch.Get(q, true)
+			return err
+		}})
 	}
 	list = append(list, probe{"declare", func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare("orders", true, false, false, false, nil)
 		return err
 	}})
 	for _, key := range []string{"eu.old", "us.old"} {
-		list = append(list, probe{"bind(" + key + ")", func(ch *amqp.Channel) error { return ch.QueueBind("orders", key, "events", false, nil) }})
+		list = append(list, probe{"bind(" + key + ")", func(ch *amqp.Channel) error {
+			return ch.QueueBind("orders", key, "events", false, nil)
+		}})
 	}
 	publish("default", "", "nowhere", "")
 	publish("direct", "direct", "k", "alice")
@@ -321,7 +372,8 @@ func TestIdentityCase01TokensGiveTheRightsThatRabbitMQRecorded(t *testing.T) {
 		}
 		return nil
 	})
-	theirs, ours := readRecorded(t), rightsOfAll("http://"+n.Admin, n.AMQP, c.tokens())
+	theirs := readRecorded(t)
+	ours := rightsOfAll("http://"+n.Admin, n.AMQP, c.tokens())
 	if len(ours) < 50 || len(theirs) != len(ours) {
 		t.Errorf("there are %d tokens and %d records", len(ours), len(theirs))
 	}

@@ -4,8 +4,8 @@
 // Guarantees: every server listens on loopback and ends with its test. A password in a node's log
 // or data fails the test.
 //
-// Not guaranteed: anything about Active Directory; see ../samba. Times: cmd/internal/access/identity/ldap
-// checks them with a simulated clock.
+// Not guaranteed: anything about Active Directory; see ../samba. Times:
+// cmd/internal/access/identity/ldap checks them with a simulated clock.
 //
 // Concurrency: the tests run in parallel, each with its own directory and nodes.
 //

@@ -94,7 +94,8 @@ func encoded(name string) string {
 		fmt.Fprintf(&rdn, `\%02x`, b)
 	}
 	return fmt.Sprintf("dn: %s\nobjectClass: account\nobjectClass: simpleSecurityObject\nuid:: %s\nuserPassword: %s\n\n",
-		person(rdn.String()), base64.StdEncoding.EncodeToString([]byte(name)), password) + slapd.Group(fmt.Sprintf("%x", name), person(rdn.String()))
+		person(rdn.String()), base64.StdEncoding.EncodeToString([]byte(name)), password) +
+		slapd.Group(fmt.Sprintf("%x", name), person(rdn.String()))
 }
 
 func TestNamesAndDirectoriesOfEveryKind(t *testing.T) {
@@ -116,7 +117,9 @@ func TestNamesAndDirectoriesOfEveryKind(t *testing.T) {
 		entries = append(entries, encoded(name))
 	}
 	elsewhere := slapd.Start(t, slapd.Person("away", password))
-	entries = append(entries, "dn: "+person("away")+"\nobjectClass: referral\nobjectClass: extensibleObject\nuid: away\nref: "+elsewhere.URL+"/"+person("away")+"\n\n")
+	entries = append(entries,
+		"dn: "+person("away")+"\nobjectClass: referral\nobjectClass: extensibleObject\nuid: away\nref: "+
+			elsewhere.URL+"/"+person("away")+"\n\n")
 	d := slapd.Start(t, entries...)
 	n := start(t, d.Args(d.LDAPS), bySearch, groups)
 	ch := channel(t, dial(t, n, "alice"))
@@ -128,7 +131,8 @@ func TestNamesAndDirectoriesOfEveryKind(t *testing.T) {
 		for _, name := range odd {
 			expect(t, explain(t, n, name, password), accepted, fmt.Sprintf(`"user":%q`, name), fmt.Sprintf("cn=%x", name))
 		}
-		for _, name := range []string{"*", "al*", "alice)(uid=*", "*)(|(uid=*", `alice\`, `\61lice`, "alice," + slapd.People, "alice+cn=alice",
+		for _, name := range []string{"*", "al*", "alice)(uid=*", "*)(|(uid=*",
+			`alice\`, `\61lice`, "alice," + slapd.People, "alice+cn=alice",
 			" alice", "alice ", "ａlice", "alice\x00", "nobody", "away", "Guest", strings.Repeat("a", 255)} {
 			expect(t, explain(t, n, name, password), refused)
 			if _, err := try(n, name, password); err == nil {
@@ -151,7 +155,8 @@ func TestNamesAndDirectoriesOfEveryKind(t *testing.T) {
 		{bySearch + `,"user_filter":"(!(sn=bob))",` + groups, "bob", "finds no entry"},
 		{byPattern + `,"user_filter":"(!(sn=bob))",` + groups, "bob", "finds no entry"},
 		{byPattern + `,"user_filter":"(!(sn=bob))",` + groups, "alice", accepted},
-		{`"dn_lookup_base":"` + slapd.People + `","dn_lookup_attribute":"mail","user_dn_pattern":"${username}@example.org",` + groups, "Alice", `"user":"alice"`},
+		{`"dn_lookup_base":"` + slapd.People + `","dn_lookup_attribute":"mail","user_dn_pattern":"${username}@example.org",` + groups,
+			"Alice", `"user":"alice"`},
 		{bySearch + `,"group_member_attribute":"memberUid","groups":{"` + group("unix") + `":["tag:unix"]}`, "alice", `"tags":["unix"]`},
 		{bySearch + "," + groups + `,"scopes":["read:*/{username}.*"]`, "alice", `"scope":"read:*/{username}.*"`},
 	} {
@@ -299,7 +304,8 @@ func TestAStandbyProbesItsOwnDirectoryAndUsesItAfterAFailover(t *testing.T) {
 	session := func(n *harness.Node) (c *amqp.Connection) {
 		eventually(t, func() (err error) {
 			c, err = amqp.DialConfig("amqp://"+n.AMQP+"/", amqp.Config{
-				SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "alice", Password: password}}, Properties: amqp.Table{"x-session-id": "till"},
+				SASL:       []amqp.Authentication{&amqp.PlainAuth{Username: "alice", Password: password}},
+				Properties: amqp.Table{"x-session-id": "till"},
 			})
 			return err
 		})
@@ -325,16 +331,22 @@ func TestARabbitMQConfIsCarriedOverWithLocalAuthorization(t *testing.T) {
 	t.Parallel()
 	d, dir := slapd.Start(t, shop), t.TempDir()
 	rabbit := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		text, known := map[string]string{"/api/definitions": `{"vhosts":[{"name":"/"}]}`, "/api/overview": "{}", "/api/nodes": `[{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`}[r.URL.Path]
+		text, known := map[string]string{
+			"/api/definitions": `{"vhosts":[{"name":"/"}]}`,
+			"/api/overview":    "{}",
+			"/api/nodes":       `[{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`,
+		}[r.URL.Path]
 		if !known {
 			text = "[]"
 		}
 		_, _ = io.WriteString(w, text)
 	}))
 	defer rabbit.Close()
-	conf, logins := filepath.Join(dir, "rabbitmq.conf"), filepath.Join(dir, "logins.json")
+	conf := filepath.Join(dir, "rabbitmq.conf")
+	logins := filepath.Join(dir, "logins.json")
 	must(t, os.WriteFile(conf, []byte("auth_backends.1.authn = ldap\nauth_backends.1.authz = internal\nauth_ldap.servers.1 = 127.0.0.1\n"+
-		"auth_ldap.port = "+strings.TrimPrefix(d.URL, "ldap://127.0.0.1:")+"\nauth_ldap.user_dn_pattern = "+person("${username}")+"\n"), 0o600))
+		"auth_ldap.port = "+strings.TrimPrefix(d.URL, "ldap://127.0.0.1:")+
+		"\nauth_ldap.user_dn_pattern = "+person("${username}")+"\n"), 0o600))
 	n := harness.Start(t, harness.Options{Args: []string{"--ldap-servers", d.URL, "--groups=1"}}).Node(1)
 	out, err := command(t, n, "migrate", "check", rabbit.URL)
 	if expect(t, out, "--rabbitmq-conf"); err == nil {
@@ -370,12 +382,14 @@ func TestAMissingFileStopsTheStartAndWrongRulesAreRefused(t *testing.T) {
 	t.Parallel()
 	n := start(t, nil, bySearch, groups)
 	for flag, more := range map[string][]string{"--ldap-tls-ca": nil, "--ldap-bind-password-file": {"--ldap-bind-dn=cn=a"}} {
-		out, err := command(t, n, append(more, "serve", "--data", t.TempDir(), "--amqp=127.0.0.1:0", "--admin=127.0.0.1:0", "--peer=127.0.0.1:0",
-			"--ldap-servers", unresponsive(t), flag, filepath.Join(t.TempDir(), "missing"))...)
+		out, err := command(t, n,
+			append(more, "serve", "--data", t.TempDir(), "--amqp=127.0.0.1:0", "--admin=127.0.0.1:0", "--peer=127.0.0.1:0",
+				"--ldap-servers", unresponsive(t), flag, filepath.Join(t.TempDir(), "missing"))...)
 		if expect(t, out, flag, "missing"); err == nil {
 			t.Errorf("%s: the node has started", flag)
 		}
 	}
-	expect(t, fmt.Sprint(n.Put(t.Context(), "/api/global-parameters/ldap", `{"value":{`+bySearch+`,"scopes":["raed:*/*"]}}`)), "400", "raed")
+	expect(t, fmt.Sprint(n.Put(t.Context(), "/api/global-parameters/ldap", `{"value":{`+bySearch+`,"scopes":["raed:*/*"]}}`)),
+		"400", "raed")
 	expect(t, explain(t, n, "alice", password), refused, "set --ldap-servers")
 }

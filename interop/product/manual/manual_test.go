@@ -20,8 +20,8 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output in the pag
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// elsewhere lists the blocks that do not run here, by a prefix of their first command, with the test
-// that covers each. Their flags are still checked.
+// elsewhere lists the blocks that do not run here, by a prefix of their first command, with the
+// test that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
 	"understudy link failover":                      "interop/faults/witness starts the stores",
@@ -38,7 +38,8 @@ var elsewhere = map[string]string{
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }
 
-// before lists commands that prepare the state that a block needs, by a prefix of its first command.
+// before lists commands that prepare the state that a block needs, by a prefix of its first
+// command.
 var before = map[string]string{
 	"understudy queues move dead":           "understudy queues add dead",
 	"understudy queues show orders":         "understudy queues add orders",
@@ -52,8 +53,10 @@ var samples = map[string]sample{
 		given:   "ctx, order := context.Background(), []byte{}",
 	},
 	"b := understudytest.Start": {
-		imports: []string{`"testing"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/cmd/understudy/understudytest"`},
-		given:   "var t *testing.T\nvar conn *amqp.Connection\ndefer conn.Close()",
+		imports: []string{
+			`"testing"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/cmd/understudy/understudytest"`,
+		},
+		given: "var t *testing.T\nvar conn *amqp.Connection\ndefer conn.Close()",
 	},
 	"conn, err := amqp.Dial": {
 		imports: []string{`"context"`, `"fmt"`, `"github.com/Azure/go-amqp"`},
@@ -86,10 +89,16 @@ func TestEveryPageDoesWhatItSays(t *testing.T) {
 				tryFlags(t, b.text)
 			}
 		} else if !slices.Contains(deploymentPages, name) {
-			t.Run(name, func(t *testing.T) { t.Parallel(); follow(t, p, prerequisites[name]) })
+			t.Run(name, func(t *testing.T) {
+				t.Parallel()
+				follow(t, p, prerequisites[name])
+			})
 		}
 	}
-	t.Run("deployment", func(t *testing.T) { t.Parallel(); deploy(t, all) })
+	t.Run("deployment", func(t *testing.T) {
+		t.Parallel()
+		deploy(t, all)
+	})
 	for _, list := range []map[string]string{elsewhere, before} {
 		for prefix := range list {
 			if !slices.ContainsFunc(blocks, func(b *block) bool { return strings.HasPrefix(b.first(), prefix) }) {

@@ -46,12 +46,15 @@ func (s *shell) program(x sample, text string) string {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {filepath.Join(here, "sample", "main.go"): s.file("main.go", all.String())}})
+	overlay, err := json.Marshal(map[string]map[string]string{
+		"Replace": {filepath.Join(here, "sample", "main.go"): s.file("main.go", all.String())},
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	built := filepath.Join(s.dir, "sample")
-	if out, err := exec.Command("go", "build", "-overlay", s.file("overlay.json", string(overlay)), "-o", built, "./sample").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-overlay", s.file("overlay.json", string(overlay)),
+		"-o", built, "./sample").CombinedOutput(); err != nil {
 		s.t.Fatalf("%s\n%v: %s", &all, err, out)
 	}
 	if !x.runs {

@@ -64,9 +64,18 @@ func newShell(t testing.TB, limit time.Duration) *shell {
 	}
 	s.in, s.out = in, bufio.NewReader(out)
 	var ended sync.Once
-	end := func() { ended.Do(func() { _ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL); _ = cmd.Wait() }) }
+	end := func() {
+		ended.Do(func() {
+			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+			_ = cmd.Wait()
+		})
+	}
 	timer := time.AfterFunc(limit, end) // ends the output of a block that hangs
-	t.Cleanup(func() { timer.Stop(); end(); s.showLogs() })
+	t.Cleanup(func() {
+		timer.Stop()
+		end()
+		s.showLogs()
+	})
 	s.send(prelude)
 	return s
 }
@@ -124,7 +133,8 @@ func (s *shell) run(text, host string) string {
 	if strings.Contains(text, "example.com") || strings.Contains(s.localize(text, host), ".example.org") {
 		s.t.Fatalf("this block is about another host; list it in elsewhere:\n%s", text)
 	}
-	script, output := s.file("block.sh", s.localize(text, host)), filepath.Join(s.dir, "output")
+	script := s.file("block.sh", s.localize(text, host))
+	output := filepath.Join(s.dir, "output")
 	s.send(fmt.Sprintf("host=%s; source %s </dev/null >%s; cd", host, script, output))
 	printed, err := os.ReadFile(output)
 	if err != nil {

@@ -60,7 +60,8 @@ func (s *sites) follow(language, text string) (output string) {
 	}
 	for _, host := range hosts {
 		// The pages show the first node, and ask the reader to substitute each node's address and id.
-		own := ownLine.ReplaceAllStringFunc(s.cast(text), strings.NewReplacer(s.primary+"1", host, "id: 1", "id: "+host[len(host)-1:]).Replace)
+		own := ownLine.ReplaceAllStringFunc(s.cast(text),
+			strings.NewReplacer(s.primary+"1", host, "id: 1", "id: "+host[len(host)-1:]).Replace)
 		host := loopbackOf(host)
 		if s.settings[host] == nil {
 			s.file(filepath.Join(host, "etc", "first-password"), "PASSWORD\n")

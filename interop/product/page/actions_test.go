@@ -14,7 +14,8 @@ import (
 )
 
 // TestEveryActionHasItsEffect uses the forms, and verifies each result through the API or a client.
-// With -tags interop, TestEveryActionIsAccessibleInEveryLook repeats it with axe-core on each dialog.
+// With -tags interop, TestEveryActionIsAccessibleInEveryLook repeats it with axe-core on each
+// dialog.
 func TestEveryActionHasItsEffect(t *testing.T) {
 	t.Parallel()
 	operate(t, nil).everything()
@@ -104,10 +105,12 @@ func (o *operator) closed(closes chan *amqp.Error, reason string) {
 	}
 }
 
-// topology creates a queue, an exchange and bindings, sends a message through them, and deletes them.
+// topology creates a queue, an exchange and bindings, sends a message through them, and deletes
+// them.
 func (o *operator) topology() {
 	const queue, exchange = "orders/<b>#1", "events?%"
-	queuePath, exchangePath := "queues/%2F/"+escape(queue), "exchanges/%2F/"+escape(exchange)
+	queuePath := "queues/%2F/" + escape(queue)
+	exchangePath := "exchanges/%2F/" + escape(exchange)
 	o.press("", "Add queue")
 	o.fill("name", queue, "type", "quorum")
 	o.addSetting("arguments", "x-max-length", "many")
@@ -140,7 +143,8 @@ func (o *operator) topology() {
 	o.refused("not routed to any queue")
 	o.fill("key", "order.*/#~ é")
 	o.submit()
-	if d := o.receive(o.scene.connect("reader", nil), queue); string(d.Body) != "Grüße" || fmt.Sprintf("%T %[1]v", d.Headers["attempt"]) != "int64 3" {
+	if d := o.receive(o.scene.connect("reader", nil), queue); string(d.Body) != "Grüße" ||
+		fmt.Sprintf("%T %[1]v", d.Headers["attempt"]) != "int64 3" {
 		o.t.Errorf("received %q with the headers %v", d.Body, d.Headers)
 	}
 
@@ -180,7 +184,8 @@ func (o *operator) rates() {
 			o.t.Fatalf("cannot requeue: %v", err)
 		}
 		text := o.text()
-		return !strings.Contains(text, "\n0/s\nUnroutable") && !strings.Contains(text, "\n0/s\nConnections") && strings.Contains(text, "/s\nUnroutable")
+		return !strings.Contains(text, "\n0/s\nUnroutable") && !strings.Contains(text, "\n0/s\nConnections") &&
+			strings.Contains(text, "/s\nUnroutable")
 	})
 }
 
@@ -278,7 +283,8 @@ func (o *operator) shovels() {
 	o.press("archive", "Edit")
 	o.fill("dest-kind", "exchange", "dest-name", "amq.topic", "dest-key", "old")
 	o.submit()
-	o.has(path, `"dest-exchange":"amq.topic"`, `"dest-exchange-key":"old"`, `"dest-uri":"amqp:///shop"`, `"src-prefetch-count":10`, `"src-queue":"inbox"`)
+	o.has(path, `"dest-exchange":"amq.topic"`, `"dest-exchange-key":"old"`, `"dest-uri":"amqp:///shop"`,
+		`"src-prefetch-count":10`, `"src-queue":"inbox"`)
 	o.has("/api/shovels/shop", `"state":"running"`, `"dest_exchange":"amq.topic"`)
 	o.press("archive", "Restart")
 	o.shows("Shovel restarted")

@@ -65,6 +65,7 @@ func (b *tab) refused(text string) {
 	b.t.Helper()
 	b.confirm()
 	b.await("the error "+text, func() bool {
-		return strings.Contains(ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] [role=alert]")?.innerText ?? ""`)), text)
+		return strings.Contains(ask(b,
+			chromedp.Evaluate[string](`document.querySelector("dialog[open] [role=alert]")?.innerText ?? ""`)), text)
 	})
 }

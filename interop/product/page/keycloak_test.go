@@ -23,7 +23,8 @@ const realm = `{"realm": "shop", "enabled": true, "accessTokenLifespan": 10, "re
 func TestCase8ChromiumSignsInAtKeycloakBehindABalancerAndHasNoToken(t *testing.T) {
 	k := keycloak.Start(t)
 	b := balance(t, 3)
-	create := exec.Command(k.Kcadm, "create", "realms", "-f", "-", "--no-config", "--server", k.URL, "--realm", "master", "--user", "admin", "--password", "admin")
+	create := exec.Command(k.Kcadm, "create", "realms", "-f", "-", "--no-config", "--server", k.URL,
+		"--realm", "master", "--user", "admin", "--password", "admin")
 	create.Stdin = strings.NewReader(fmt.Sprintf(realm, clientSecret, b.url))
 	if out, err := create.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
@@ -39,7 +40,8 @@ func TestCase8ChromiumSignsInAtKeycloakBehindABalancerAndHasNoToken(t *testing.T
 	}
 	tab.as(looks[0])
 	tab.follow("Log in with Keycloak")
-	tab.do(chromedp.WaitVisible(chromedp.CSS(`#kc-login`)), chromedp.SetValue(chromedp.CSS(`#username`), "alice"), chromedp.SendKeys(chromedp.CSS(`#password`), "secret"+kb.Enter))
+	tab.do(chromedp.WaitVisible(chromedp.CSS(`#kc-login`)), chromedp.SetValue(chromedp.CSS(`#username`), "alice"),
+		chromedp.SendKeys(chromedp.CSS(`#password`), "secret"+kb.Enter))
 	tab.shows("alice", "amq.topic")
 	b.Node(1).Kill9()
 	<-time.After(25 * time.Second) // two lifetimes of a token, while the page polls the other nodes

@@ -28,8 +28,9 @@ func TestEveryActionIsAccessibleInEveryLook(t *testing.T) {
 	operate(t, looks).everything()
 }
 
-// TestTheLoginOutlivesItsNodeBehindOneAddress has three nodes behind a proxy, below a path of its own. The node that let the reader in dies:
-// the page goes on without a password, and says which node is gone.
+// TestTheLoginOutlivesItsNodeBehindOneAddress has three nodes behind a proxy, below a path of its
+// own. The node that let the reader in dies: the page goes on without a password, and says which
+// node is gone.
 func TestTheLoginOutlivesItsNodeBehindOneAddress(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	b := open(t, behindOneAddress(t, cluster))
@@ -75,8 +76,8 @@ func TestOldFiguresSayHowOldTheyAre(t *testing.T) {
 	b.await("the end of the warning", func() bool { return !strings.Contains(b.text(), "The data on this page is from") })
 }
 
-// TestRowsHoldStillUnderThePointer: the queue that was second becomes first only when the pointer has left the table. Its figures are new
-// all the time.
+// TestRowsHoldStillUnderThePointer: the queue that was second becomes first only when the pointer
+// has left the table. Its figures are new all the time.
 func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	s := &scene{t, node}
@@ -94,7 +95,8 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	}
 	b.await("the queues", func() bool { return order() == "more 20, less 10" })
 	over := func(selector string) {
-		at := ask(b, chromedp.Evaluate[[]float64](`(() => { const r = document.querySelector("`+selector+`").getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2] })()`))
+		at := ask(b, chromedp.Evaluate[[]float64](`(() => { const r = document.querySelector("`+selector+
+			`").getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2] })()`))
 		b.do(chromedp.MouseEvent("mouseMoved", at[0], at[1]))
 	}
 	over("tbody tr")
@@ -121,8 +123,9 @@ func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
 	source.check("source", looks)
 }
 
-// TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled: 1,000 of three queues are sent back by the page, and the node that does it dies. The page goes on
-// at another one; at the end each message is in the queue that it died in, once.
+// TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled: 1,000 of three queues are sent back by
+// the page, and the node that does it dies. The page goes on at another one; at the end each
+// message is in the queue that it died in, once.
 func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	node := cluster.Node(3)
@@ -287,7 +290,8 @@ func TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning(t *testing.T) {
 	b.logIn("guest", "guest")
 	b.shows("dead dead letters")
 	if err := harness.Await(2*timeout, func(ctx context.Context) error {
-		if list, err := node.Do(ctx, "GET", "/api/queues?only=unacked-long", nil); err != nil || !strings.Contains(string(list), "billing") {
+		if list, err := node.Do(ctx, "GET", "/api/queues?only=unacked-long", nil); err != nil ||
+			!strings.Contains(string(list), "billing") {
 			return fmt.Errorf("billing is not stuck yet: %v", err)
 		}
 		return nil
@@ -301,7 +305,8 @@ func TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning(t *testing.T) {
 	b.check("queue-stuck", looks)
 }
 
-// TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms `make bench` measures (TestLooks).
+// TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms
+// `make bench` measures (TestLooks).
 func TestTheFullestOfAHundredThousandQueuesShowFirst(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	if err := node.DeclareQueues(t.Context(), 100_000); err != nil {

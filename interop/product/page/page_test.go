@@ -19,19 +19,21 @@ import (
 
 var pictures = flag.String("pictures", "", "a directory for a screenshot of each page and dialog")
 
-// npm answers the folder of the packages that the page is checked with, and of those that it is made of, for their types and as they were
-// shipped.
+// npm answers the folder of the packages that the page is checked with, and of those that it is
+// made of, for their types and as they were shipped.
 func npm(t testing.TB) string {
 	t.Helper()
 	const axe, typescript, preact, htm, uplot = "4.14.1", "7.0.2", "10.29.8", "3.1.1", "1.6.32"
 	key := strings.Join([]string{"page", axe, typescript, preact, htm, uplot}, "-")
-	return filepath.Join(programs.NodeModules(t, key, "axe-core@"+axe, "typescript@"+typescript, "preact@"+preact, "htm@"+htm, "uplot@"+uplot), "node_modules")
+	return filepath.Join(programs.NodeModules(t, key, "axe-core@"+axe, "typescript@"+typescript,
+		"preact@"+preact, "htm@"+htm, "uplot@"+uplot), "node_modules")
 }
 
 // own is the folder of what is tested.
 const own = "../../../cmd/internal/admin/page"
 
-// TestTheModulesFitTheirTypes has TypeScript check the modules by what their comments say, against the API's types and the libraries'.
+// TestTheModulesFitTheirTypes has TypeScript check the modules by what their comments say, against
+// the API's types and the libraries'.
 func TestTheModulesFitTheirTypes(t *testing.T) {
 	modules := npm(t)
 	source, err := filepath.Abs(own)
@@ -41,9 +43,18 @@ func TestTheModulesFitTheirTypes(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "tsconfig.json")
 	text, err := json.Marshal(map[string]any{
 		"compilerOptions": map[string]any{
-			"allowJs": true, "checkJs": true, "noEmit": true, "strict": true, "noUnusedLocals": true, "noImplicitReturns": true,
-			"target": "esnext", "module": "esnext", "moduleResolution": "bundler", "lib": []string{"esnext", "dom", "dom.iterable"}, "types": []string{},
-			"paths": map[string][]string{"*": {filepath.Join(modules, "*")}},
+			"allowJs":           true,
+			"checkJs":           true,
+			"noEmit":            true,
+			"strict":            true,
+			"noUnusedLocals":    true,
+			"noImplicitReturns": true,
+			"target":            "esnext",
+			"module":            "esnext",
+			"moduleResolution":  "bundler",
+			"lib":               []string{"esnext", "dom", "dom.iterable"},
+			"types":             []string{},
+			"paths":             map[string][]string{"*": {filepath.Join(modules, "*")}},
 		},
 		"include": []string{filepath.Join(source, "api.d.ts"), filepath.Join(source, "static", "*.js")},
 	})
@@ -53,7 +64,8 @@ func TestTheModulesFitTheirTypes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.CommandContext(t.Context(), filepath.Join(modules, ".bin", "tsc"), "--project", config).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), filepath.Join(modules, ".bin", "tsc"),
+		"--project", config).CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 }
@@ -62,8 +74,11 @@ func TestTheModulesFitTheirTypes(t *testing.T) {
 func TestLibrariesAreAsTheirPackagesShipThem(t *testing.T) {
 	modules := npm(t)
 	for file, from := range map[string]string{
-		"preact.min.umd.js": "preact/dist/preact.min.umd.js", "hooks.umd.js": "preact/hooks/dist/hooks.umd.js", "htm.umd.js": "htm/dist/htm.umd.js",
-		"uPlot.iife.min.js": "uplot/dist/uPlot.iife.min.js", "uPlot.min.css": "uplot/dist/uPlot.min.css",
+		"preact.min.umd.js": "preact/dist/preact.min.umd.js",
+		"hooks.umd.js":      "preact/hooks/dist/hooks.umd.js",
+		"htm.umd.js":        "htm/dist/htm.umd.js",
+		"uPlot.iife.min.js": "uplot/dist/uPlot.iife.min.js",
+		"uPlot.min.css":     "uplot/dist/uPlot.min.css",
 	} {
 		ours, err := os.ReadFile(filepath.Join(own, "static", "vendor", file))
 		theirs, err2 := os.ReadFile(filepath.Join(modules, from))
@@ -73,8 +88,8 @@ func TestLibrariesAreAsTheirPackagesShipThem(t *testing.T) {
 	}
 }
 
-// TestANewcomerFindsWhatAStuckConsumerHolds: from the first login on, by a first message, sent as the page says, to the stuck consumer in
-// three clicks.
+// TestANewcomerFindsWhatAStuckConsumerHolds: from the first login on, by a first message, sent as
+// the page says, to the stuck consumer in three clicks.
 func TestANewcomerFindsWhatAStuckConsumerHolds(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := open(t, "http://"+node.Admin)
@@ -139,8 +154,9 @@ var places = []struct{ name, place, text string }{
 	{"nowhere", "constructor", "Page not found"},
 }
 
-// TestNamesAreTextAndNobodyIsShutOut opens every page. Each must show the names of the scene as text, and axe-core find nothing that shuts
-// somebody out: here in one look for each page, with -tags interop in every look.
+// TestNamesAreTextAndNobodyIsShutOut opens every page. Each must show the names of the scene as
+// text, and axe-core find nothing that shuts somebody out: here in one look for each page, with
+// -tags interop in every look.
 func TestNamesAreTextAndNobodyIsShutOut(t *testing.T) {
 	b := visitAll(t, oneLook)
 	b.seesLittle()
@@ -156,7 +172,8 @@ func (b *tab) seesLittle() {
 	b.follow("Log out")
 	b.logIn("manager", "p")
 	for _, p := range [][]string{ // a place, a text that it has, and texts that it must not have
-		{"queues/%2F/billing", "Purge", "Admin", "Cluster", "Problems", "Publish message", "Delete", "Pause delivery", "Add binding", "Close connection"},
+		{"queues/%2F/billing", "Purge", "Admin", "Cluster", "Problems", "Publish message",
+			"Delete", "Pause delivery", "Add binding", "Close connection"},
 		{"queues", "billing", "Add queue"},
 		{"exchanges", nasty, "Add exchange"},
 		{"exchanges/%2F/" + escape(nasty), "Incoming bindings", "Publish message", "Delete"},

@@ -15,7 +15,8 @@ import (
 // nasty is a name that would run if a page took it for markup.
 const nasty = `<img src=x onerror=alert(1)>`
 
-// scene is a broker at work: queues that wait, one whose consumer is stuck, and names that want to be more than text.
+// scene is a broker at work: queues that wait, one whose consumer is stuck, and names that want to
+// be more than text.
 type scene struct {
 	t    testing.TB
 	node *harness.Node
@@ -47,12 +48,14 @@ func play(t testing.TB, node *harness.Node) *scene {
 	s.declare(ch, "..", nil) // no browser asks for that as it stands
 	other := s.connect(nasty, amqp.Table{"x-session-id": nasty})
 	s.declare(other, nasty, amqp.Table{"x-max-length": 1000, "x-dead-letter-exchange": nasty})
-	if err := errors.Join(other.ExchangeDeclare(nasty, "fanout", true, false, false, false, nil), other.QueueBind(nasty, nasty, nasty, false, nil)); err != nil {
+	if err := errors.Join(other.ExchangeDeclare(nasty, "fanout", true, false, false, false, nil),
+		other.QueueBind(nasty, nasty, nasty, false, nil)); err != nil {
 		t.Fatal(err)
 	}
 	s.put("/api/operator-policies/%2F/"+escape(nasty), `{"pattern":"^none$","definition":{"max-length":9}}`)
 	s.put("/api/topic-permissions/%2F/"+escape(nasty), `{"exchange":"amq.topic","write":"^orders","read":".*"}`)
-	s.put("/api/parameters/shovel/%2F/"+escape(nasty), `{"value":{"src-uri":"amqp://","src-queue":"inbox","dest-uri":"amqp://","dest-queue":"archive"}}`)
+	s.put("/api/parameters/shovel/%2F/"+escape(nasty),
+		`{"value":{"src-uri":"amqp://","src-queue":"inbox","dest-uri":"amqp://","dest-queue":"archive"}}`)
 	s.put("/api/parameters/federation-upstream/%2F/"+escape(nasty), `{"value":{"uri":"amqp:///elsewhere","max-hops":2}}`)
 	s.publish(other, nasty, 30)
 	if _, ok, err := other.Get(nasty, false); !ok || err != nil {

@@ -74,7 +74,8 @@ func workOn(t *testing.T, url, queue string, phase float64) {
 		for ; t.Context().Err() == nil; time.Sleep(250 * time.Millisecond) {
 			at := time.Since(start).Seconds()
 			for range int(30 + 11*math.Sin(at/14+phase/5) + 5*math.Sin(at/5+phase)) {
-				_ = in.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{Body: make([]byte, 400)}) // it fails when the test ends
+				// it fails when the test ends
+				_ = in.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{Body: make([]byte, 400)})
 			}
 			for range 36 {
 				select {

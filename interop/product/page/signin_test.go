@@ -122,7 +122,8 @@ func (b *balancer) use(p *oidc.Provider, client string) {
 	if client == "confidential" {
 		more = `,"client_secret":"` + clientSecret + `"`
 	}
-	b.setRules(strings.TrimSuffix(p.Rules(), "}") + fmt.Sprintf(`,"sign_in":[{"client_id":%[1]q,"label":%[1]q,"scopes":"openid %s"%s}]}`, client, scopes, more))
+	b.setRules(strings.TrimSuffix(p.Rules(), "}") + fmt.Sprintf(`,"sign_in":[{"client_id":%[1]q,"label":%[1]q,"scopes":"openid %s"%s}]}`,
+		client, scopes, more))
 }
 
 // visitor is a browser without a screen. It stops at the redirect to the node.
@@ -188,13 +189,15 @@ func (v *visitor) expect(status int, method, path, body, part string) (text stri
 func (v *visitor) authorize(user string) string {
 	v.t.Helper()
 	var to struct{ URL string }
-	if err := json.Unmarshal([]byte(v.expect(200, "POST", "sign-in", `{"id":"rabbitmq","page":"`+v.url+`#/queues"}`, "code_challenge_method=S256")), &to); err != nil {
+	if err := json.Unmarshal([]byte(v.expect(200, "POST", "sign-in", `{"id":"rabbitmq","page":"`+v.url+`#/queues"}`,
+		"code_challenge_method=S256")), &to); err != nil {
 		v.t.Fatal(err)
 	}
 	answer, text := v.send("GET", to.URL, "", "")
 	for _, prompt := range []string{"login", "consent"} { // the provider may remember either
 		if strings.Contains(text, `name="prompt" value="`+prompt) {
-			answer, text = v.send("POST", answer.Request.URL.String(), "application/x-www-form-urlencoded", "password=x&login="+user+"&prompt="+prompt)
+			answer, text = v.send("POST", answer.Request.URL.String(),
+				"application/x-www-form-urlencoded", "password=x&login="+user+"&prompt="+prompt)
 		}
 	}
 	if answer.Header.Get("Location") == "" {
@@ -237,7 +240,9 @@ func TestSingleSignOnBehindABalancer(t *testing.T) {
 	other.finish(strings.Replace(other.authorize("mallory"), "iss=", "iss=x", 1), "../?sign-in=refused#/queues")
 	other.finish(strings.Replace(other.authorize("mallory"), "code=", "error=access_denied&x=", 1), "../?sign-in=denied#/queues")
 	other.expect(401, "GET", "whoami", "", "")
-	for _, page := range []string{"", "javascript:x/", "http://a", "http://u@a/", "http://a/?b/", "http://a/\\r\\n/", "http://a/" + strings.Repeat("b/", 1000)} {
+	for _, page := range []string{
+		"", "javascript:x/", "http://a", "http://u@a/", "http://a/?b/", "http://a/\\r\\n/", "http://a/" + strings.Repeat("b/", 1000),
+	} {
 		other.expect(400, "POST", "sign-in", `{"id":"rabbitmq","page":"`+page+`"}`, "not the URL of the web UI")
 	}
 	other.expect(400, "POST", "sign-in", `{"id":"other","page":"`+b.url+`"}`, "no sign_in")

@@ -23,7 +23,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// timeout bounds a wait for something to show. Nothing takes nearly as long, but a machine may be busy with something else.
+// timeout bounds a wait for something to show. Nothing takes nearly as long, but a machine may be
+// busy with something else.
 const timeout = harness.Patience
 
 // tab is a page in a browser of its own.
@@ -160,10 +161,12 @@ func (b *tab) await(what string, holds func() bool) {
 	}
 }
 
-// follow clicks the link or button that shows the text; those of questions that are not asked yet do not count.
+// follow clicks the link or button that shows the text; those of questions that are not asked yet
+// do not count.
 func (b *tab) follow(text string) {
 	b.t.Helper()
-	b.do(chromedp.Click(fmt.Sprintf(`//*[self::a or self::button or self::summary][not(ancestor::dialog[not(@open)])][contains(normalize-space(.), %q)]`, text), chromedp.NodeVisible))
+	b.do(chromedp.Click(fmt.Sprintf(
+		`//*[self::a or self::button or self::summary][not(ancestor::dialog[not(@open)])][contains(normalize-space(.), %q)]`, text), chromedp.NodeVisible))
 }
 
 // visit goes to a place of the page, such as queues/%2F/orders.

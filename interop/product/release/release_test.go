@@ -29,7 +29,9 @@ func TestMain(m *testing.M) {
 	if err != nil {
 		panic(err)
 	}
-	made.first, made.second, made.proxy = filepath.Join(dir, "1"), filepath.Join(dir, "2"), filepath.Join(dir, "proxy")
+	made.first = filepath.Join(dir, "1")
+	made.second = filepath.Join(dir, "2")
+	made.proxy = filepath.Join(dir, "proxy")
 	code := 1
 	if release(version, made.first, "amd64,arm64", "-proxy", made.proxy) && release(later, made.second, runtime.GOARCH, "-os", "linux") {
 		code = m.Run()
@@ -87,7 +89,8 @@ func TestGoInstallsTheModuleFromAFolder(t *testing.T) {
 
 func TestGoInstallsTheModuleFromARepository(t *testing.T) {
 	dir := t.TempDir()
-	repository, config := filepath.Join(dir, "repository.git"), filepath.Join(dir, "gitconfig")
+	repository := filepath.Join(dir, "repository.git")
+	config := filepath.Join(dir, "gitconfig")
 	for _, args := range [][]string{{"clone", "-q", "--bare", "../../..", repository}, {"-C", repository, "tag", "v" + later, "HEAD"}} {
 		if out, err := exec.Command("git", args...).CombinedOutput(); err != nil {
 			t.Fatalf("git %v: %v: %s", args, err, out)
@@ -116,8 +119,9 @@ func install(t *testing.T, version string, env ...string) string {
 	dir := t.TempDir()
 	cmd := exec.Command("go", "install", module+"/cmd/understudy@"+version)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), append(env, "GOSUMDB=off", "GOPATH="+filepath.Join(dir, "go"), "GOMODCACHE="+filepath.Join(dir, "modules"),
-		"GOFLAGS=-trimpath -modcacherw")...) // the build cache knows packages of any folder then
+	cmd.Env = append(os.Environ(),
+		append(env, "GOSUMDB=off", "GOPATH="+filepath.Join(dir, "go"), "GOMODCACHE="+filepath.Join(dir, "modules"),
+			"GOFLAGS=-trimpath -modcacherw")...) // the build cache knows packages of any folder then
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
@@ -131,7 +135,8 @@ func converse(t *testing.T, program, version string) {
 		t.Errorf("%v: it calls itself %q, want %s", err, out, version)
 	}
 	free := loopback.Addresses(t, 3)
-	env := append(os.Environ(), "UNDERSTUDY_AMQP="+free[0], "UNDERSTUDY_ADMIN="+free[1], "UNDERSTUDY_PEER="+free[2], "UNDERSTUDY_DISK_FREE_MIN=0",
+	env := append(os.Environ(), "UNDERSTUDY_AMQP="+free[0], "UNDERSTUDY_ADMIN="+free[1],
+		"UNDERSTUDY_PEER="+free[2], "UNDERSTUDY_DISK_FREE_MIN=0",
 		"UNDERSTUDY_ADMIN_URL=http://"+free[1], "UNDERSTUDY_AMQP_URL=amqp://guest:guest@"+free[0]+"/")
 	cmd := exec.Command("bash", "-e", "testdata/converse.sh", program)
 	cmd.Env = append(env, "UNDERSTUDY_DATA="+t.TempDir())
@@ -140,10 +145,12 @@ func converse(t *testing.T, program, version string) {
 	}
 }
 
-// inRoot runs a script in namespaces of its own, with a root that it may change: a layer over this machine's.
+// inRoot runs a script in namespaces of its own, with a root that it may change: a layer over this
+// machine's.
 func inRoot(t *testing.T, script string, args ...string) {
 	t.Helper()
-	cmd := exec.Command("unshare", append([]string{"--mount", "--net", "--pid", "--fork", "--kill-child", "bash", "-eu", "testdata/root.sh", script}, args...)...)
+	cmd := exec.Command("unshare",
+		append([]string{"--mount", "--net", "--pid", "--fork", "--kill-child", "bash", "-eu", "testdata/root.sh", script}, args...)...)
 	var said bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &said, &said
 	if err := cmd.Run(); err != nil {

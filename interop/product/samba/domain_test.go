@@ -77,7 +77,9 @@ func startDomain(t *testing.T) *domain {
 	var output strings.Builder
 	server := exec.Command("/usr/sbin/samba", "--interactive", "--model=single", "--configfile", filepath.Join(dir, "etc", "smb.conf"),
 		"--option=old password allowed period=0") // like Windows, Samba otherwise accepts the previous password for an hour
-	server.Stdout, server.Stderr, server.SysProcAttr = &output, &output, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	server.Stdout = &output
+	server.Stderr = &output
+	server.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	must(t, server.Start())
 	t.Cleanup(func() {
 		_ = server.Process.Kill()

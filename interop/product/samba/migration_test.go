@@ -73,7 +73,8 @@ func testMigration(t *testing.T, d *domain, _ node) {
 	servers := "auth_ldap.servers.1 = 127.0.0.1\nauth_ldap.use_starttls = true\nauth_ldap.ssl_options.cacertfile = " + d.ca + "\n"
 	for _, c := range configurations {
 		t.Run(c.name, func(t *testing.T) {
-			conf, logins := filepath.Join(t.TempDir(), "rabbitmq.conf"), filepath.Join(t.TempDir(), "logins.json")
+			conf := filepath.Join(t.TempDir(), "rabbitmq.conf")
+			logins := filepath.Join(t.TempDir(), "logins.json")
 			must(t, os.WriteFile(conf, []byte(servers+c.conf), 0o600))
 			check := exec.CommandContext(t.Context(), harness.Binary(t),
 				"migrate", "check", rabbit.URL, "--rabbitmq-conf", conf, "--write-logins", logins)

@@ -43,10 +43,12 @@ func TestPlaybooksRunUnchangedAndASecondRunChangesNothing(t *testing.T) {
 		cmd := exec.Command(interpreter, "-m", "ansible", "playbook", "-i", "localhost,", "-c", "local",
 			"-e", "port="+port, "-e", "ansible_python_interpreter="+interpreter, filepath.Join("testdata", run.playbook+".yaml"))
 		cmd.Env = []string{
-			"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home, "LC_ALL=C.UTF-8", "ANSIBLE_PIPELINING=true", "UNDERSTUDY_DATA=" + node.Data,
+			"PATH=" + home + ":" + os.Getenv("PATH"), "HOME=" + home, "LC_ALL=C.UTF-8",
+			"ANSIBLE_PIPELINING=true", "UNDERSTUDY_DATA=" + node.Data,
 		}
 		out, err := cmd.CombinedOutput()
-		got, want := strings.Join(strings.Fields(string(recap.Find(out))), " "), fmt.Sprintf("ok=%d changed=%d", run.tasks, run.changed)
+		got := strings.Join(strings.Fields(string(recap.Find(out))), " ")
+		want := fmt.Sprintf("ok=%d changed=%d", run.tasks, run.changed)
 		if err != nil || got != want {
 			t.Fatalf("%s: %v, %s; want %s:\n%s", run.playbook, err, got, want, out)
 		}

@@ -54,22 +54,33 @@ func awaitReady(t *testing.T, b broker, queue string, minimum int) int {
 	})
 }
 
-// startBoth starts a RabbitMQ and a node. To RabbitMQ a slash at the end of a URL is a vhost without a name.
+// startBoth starts a RabbitMQ and a node. To RabbitMQ a slash at the end of a URL is a vhost
+// without a name.
 func startBoth(t *testing.T, plugins ...string) (process *harness.RabbitMQ, node *harness.Node, rabbit, ours broker) {
 	process, node = harness.StartRabbitMQs(t, 1, plugins...)[0], harness.Start(t, harness.Options{}).Node(1)
-	return process, node, broker{process.Admin, strings.TrimSuffix(process.URL, "/")}, broker{"http://" + node.Admin, strings.TrimSuffix(node.URL(), "/")}
+	return process, node, broker{process.Admin, strings.TrimSuffix(process.URL, "/")}, broker{"http://" + node.Admin,
+		strings.TrimSuffix(node.URL(), "/")}
 }
 
-// RabbitMQ's queues are quorum queues: a classic one that is killed forgets acknowledgements, far more than a prefetch.
+// RabbitMQ's queues are quorum queues: a classic one that is killed forgets acknowledgements, far
+// more than a prefetch.
 func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 	const n = 30_000
 	process, node, rabbit, ours := startBoth(t)
 	kills := map[string]func(){
-		"RabbitMQ": func() { process.Kill9(); process.Start() },
-		"node":     func() { node.Kill9(); must(t, node.Start()); must(t, node.WaitReady(t.Context())) },
+		"RabbitMQ": func() {
+			process.Kill9()
+			process.Start()
+		},
+		"node": func() {
+			node.Kill9()
+			must(t, node.Start())
+			must(t, node.WaitReady(t.Context()))
+		},
 	}
 	ways := map[string][2]broker{"from": {rabbit, ours}, "to": {ours, rabbit}}
-	// All are declared before any is filled: a quorum queue that is a moment old when RabbitMQ 3.10 is killed may never answer again.
+	// All are declared before any is filled: a quorum queue that is a moment old when RabbitMQ 3.10 is
+	// killed may never answer again.
 	for victim := range kills {
 		for way, ends := range ways {
 			for _, b := range ends {
@@ -90,14 +101,16 @@ func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 			arrived := awaitReady(t, ends[1], q, n/10)
 			kill()
 			copies := ends[1].take(t, q, n)
-			if t.Logf("%s RabbitMQ, %s killed after %d of %d messages: %d copies", way, victim, arrived, n, copies); arrived >= n || copies > prefetch {
+			if t.Logf("%s RabbitMQ, %s killed after %d of %d messages: %d copies", way, victim, arrived, n, copies); arrived >= n ||
+				copies > prefetch {
 				t.Error("too late, or too many")
 			}
 		}
 	}
 }
 
-// application is a queue with a publisher and a consumer, each of which can be moved to another broker.
+// application is a queue with a publisher and a consumer, each of which can be moved to another
+// broker.
 type application struct {
 	t         *testing.T
 	queue     string
@@ -119,14 +132,20 @@ func (a *application) work(ch *amqp.Channel, pause time.Duration, step func(cont
 		}
 		ended <- errors.Join(err, ch.Close())
 	}()
-	return func() { cancel(); must(a.t, <-ended) }
+	return func() {
+		cancel()
+		must(a.t, <-ended)
+	}
 }
 
 func (a *application) publish(b broker) (stop func()) {
 	ch := b.channel(a.t)
 	must(a.t, ch.Confirm(false))
 	return a.work(ch, 5*time.Millisecond, func(context.Context) error {
-		confirm, err := ch.PublishWithDeferredConfirm("", a.queue, false, false, amqp.Publishing{DeliveryMode: 2, MessageId: fmt.Sprint(a.published)})
+		confirm, err := ch.PublishWithDeferredConfirm("", a.queue, false, false, amqp.Publishing{
+			DeliveryMode: 2,
+			MessageId:    fmt.Sprint(a.published),
+		})
 		if err != nil || !confirm.Wait() {
 			return fmt.Errorf("message %d is not confirmed: %w", a.published, err)
 		}
@@ -168,14 +187,17 @@ func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
 	all := []*application{{queue: "orders"}, {queue: "bills"}}
 	var stopPublisher, stopConsumer [2]func()
 	for i, a := range all {
-		a.t, a.published, a.seen = t, waiting, map[string]bool{}
+		a.t = t
+		a.published = waiting
+		a.seen = map[string]bool{}
 		rabbit.queue(t, a.queue)
 		rabbit.fill(t, "", a.queue, waiting)
 		stopPublisher[i], stopConsumer[i] = a.publish(rabbit), a.consume(rabbit, 5*time.Millisecond)
 	}
 	ours.call(t, "POST", "/api/definitions", rabbit.call(t, "GET", "/api/definitions", ""))
 	follow := func() *exec.Cmd {
-		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--from", rabbit.url, "--to", ours.url, "--admin-url", ours.admin, "--prefetch", fmt.Sprint(prefetch))
+		cmd := exec.CommandContext(t.Context(), harness.Binary(t), "migrate", "follow", "--from", rabbit.url,
+			"--to", ours.url, "--admin-url", ours.admin, "--prefetch", fmt.Sprint(prefetch))
 		must(t, cmd.Start())
 		t.Cleanup(func() { _ = cmd.Wait() })
 		return cmd
@@ -218,12 +240,16 @@ func TestAnExportWithAShovelTwoUpstreamsASetAndAPolicyWorksAndComesBackOut(t *te
 	rabbit.call(t, "PUT", "/api/exchanges/%2F/x", `{"type":"fanout","durable":true}`)
 	rabbit.call(t, "POST", "/api/bindings/%2F/e/x/q/in", `{}`)
 	rabbit.call(t, "PUT", "/api/parameters/federation-upstream-set/%2F/both", `{"value":[{"upstream":"north"},{"upstream":"south"}]}`)
-	rabbit.call(t, "PUT", "/api/parameters/shovel/%2F/on", `{"value":{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}}`)
-	rabbit.call(t, "PUT", "/api/policies/%2F/fed", `{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"both"}}`)
+	rabbit.call(t, "PUT", "/api/parameters/shovel/%2F/on",
+		`{"value":{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"out"}}`)
+	rabbit.call(t, "PUT", "/api/policies/%2F/fed",
+		`{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"both"}}`)
 	export := rabbit.call(t, "GET", "/api/definitions", "")
 	rabbit.call(t, "DELETE", "/api/policies/%2F/fed", "") // it has moved
 	ours.call(t, "POST", "/api/definitions", export)
-	await(t, "links that run", len(upstreams), func() int { return strings.Count(ours.call(t, "GET", "/api/federation-links", ""), `"running"`) })
+	await(t, "links that run", len(upstreams), func() int {
+		return strings.Count(ours.call(t, "GET", "/api/federation-links", ""), `"running"`)
+	})
 	for _, name := range upstreams {
 		broker{url: rabbit.url + "/" + name}.fill(t, "x", "", 100)
 		if copies := ours.take(t, "out", 100); copies > 0 {

@@ -40,13 +40,15 @@ func leader(t *testing.T, c *harness.Cluster) *harness.Node {
 }
 
 func TestLeadersThatAreKilledLoseDoubleAndReorderNothing(t *testing.T) {
-	from, to := harness.Start(t, harness.Options{Nodes: 3}), harness.Start(t, harness.Options{Nodes: 3})
+	from := harness.Start(t, harness.Options{Nodes: 3})
+	to := harness.Start(t, harness.Options{Nodes: 3})
 	source := broker{"http://" + from.Node(1).Admin, from.Node(1).URL()}
 	source.queue(t, "q")
 	broker{url: to.Node(1).URL()}.queue(t, "q")
 	source.fill(t, "", "q", *many)
 	uris := `["` + strings.Join(to.URLs(), `","`) + `"]`
-	source.call(t, "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":`+uris+`,"dest-queue":"q","reconnect-delay":1}}`)
+	source.call(t, "PUT", "/api/parameters/shovel/%2F/s",
+		`{"value":{"src-uri":"amqp://","src-queue":"q","dest-uri":`+uris+`,"dest-queue":"q","reconnect-delay":1}}`)
 	for i, c := range []*harness.Cluster{from, to, from, to} {
 		arrived := awaitReady(t, broker{url: to.Node(1).URL()}, "q", (i+1)**many/10)
 		n := leader(t, c)

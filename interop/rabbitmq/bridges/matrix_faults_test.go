@@ -33,7 +33,8 @@ var faults = []fault{
 // fillUp makes queues refuse publishes. A stream is never full.
 func fillUp(s *scenario, x *side) {
 	for _, ours := range []bool{true, false} {
-		x.call(s.t, ours, "PUT", "/api/policies/VHOST/full", `{"pattern":"^(classic|quorum|exchange|stream)\\.","apply-to":"queues","definition":{"max-length":2,"overflow":"reject-publish"}}`)
+		x.call(s.t, ours, "PUT", "/api/policies/VHOST/full",
+			`{"pattern":"^(classic|quorum|exchange|stream)\\.","apply-to":"queues","definition":{"max-length":2,"overflow":"reject-publish"}}`)
 	}
 	s.publish(func() {})
 	time.Sleep(outage)

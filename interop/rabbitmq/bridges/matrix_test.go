@@ -151,7 +151,8 @@ func (s *scenario) start(strict bool) {
 	for _, ours := range []bool{true, false} {
 		s.from.call(s.t, ours, "PUT", "/api/exchanges/VHOST/in", `{"type":"fanout","durable":true}`)
 		if strict {
-			s.from.call(s.t, ours, "PUT", "/api/policies/VHOST/strict", `{"pattern":"^quorum","apply-to":"queues","definition":{"delivery-limit":1}}`)
+			s.from.call(s.t, ours, "PUT", "/api/policies/VHOST/strict",
+				`{"pattern":"^quorum","apply-to":"queues","definition":{"delivery-limit":1}}`)
 		}
 	}
 	s.declare(s.from)

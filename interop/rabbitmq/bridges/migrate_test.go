@@ -17,8 +17,10 @@ import (
 
 func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
 	const rounds, perRound = 5, 200
-	process, node := harness.StartRabbitMQ4(t), harness.Start(t, harness.Options{}).Node(1)
-	rabbit, ours := broker{process.Admin, process.URL}, broker{"http://" + node.Admin, node.URL()}
+	process := harness.StartRabbitMQ4(t)
+	node := harness.Start(t, harness.Options{}).Node(1)
+	rabbit := broker{process.Admin, process.URL}
+	ours := broker{"http://" + node.Admin, node.URL()}
 	vhosts := []string{"%2F", "billing", "shop"}
 	must(t, harness.MakeVhost(rabbit.admin, "billing"))
 	ours.call(t, "POST", "/api/definitions", rabbit.call(t, "GET", "/api/definitions", ""))
@@ -27,7 +29,8 @@ func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	var output strings.Builder
-	finish := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow", "--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
+	finish := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow",
+		"--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
 		"--to", ours.url, "--admin-url", ours.admin)
 	finish.Stdout, finish.Stderr = &output, &output
 	must(t, finish.Start())
@@ -35,7 +38,9 @@ func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
 		for round := range rounds {
 			for _, vhost := range vhosts {
 				b, queue := broker{url: rabbit.url + vhost}, fmt.Sprint("q", round)
-				_, err := b.channel(t).QueueDeclare(queue, true, false, false, false, amqp.Table{"x-queue-type": []string{"classic", "quorum"}[round%2]})
+				_, err := b.channel(t).QueueDeclare(queue, true, false, false, false, amqp.Table{
+					"x-queue-type": []string{"classic", "quorum"}[round%2],
+				})
 				must(t, err)
 				b.fill(t, "", queue, perRound)
 			}

@@ -67,7 +67,11 @@ func (b broker) fill(t *testing.T, exchange, key string, n int) {
 	}
 	confirmed := ch.NotifyPublish(make(chan amqp.Confirmation, n))
 	for i := range n {
-		if err := ch.Publish(exchange, key, false, false, amqp.Publishing{DeliveryMode: 2, MessageId: fmt.Sprint(i), Headers: amqp.Table{"n": int64(i)}}); err != nil {
+		if err := ch.Publish(exchange, key, false, false, amqp.Publishing{
+			DeliveryMode: 2,
+			MessageId:    fmt.Sprint(i),
+			Headers:      amqp.Table{"n": int64(i)},
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -113,7 +117,8 @@ func (b broker) take(t *testing.T, queue string, n int) (copies int) {
 }
 
 func TestWithRabbitMQ(t *testing.T) {
-	_, _, rabbit, ours := startBoth(t, "rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_amqp1_0")
+	_, _, rabbit, ours := startBoth(t, "rabbitmq_shovel", "rabbitmq_shovel_management",
+		"rabbitmq_federation", "rabbitmq_federation_management", "rabbitmq_amqp1_0")
 	for name, protocol := range map[string]string{
 		"0-9-1": `"src-queue":"from 0-9-1","dest-queue":"to 0-9-1"`,
 		"1.0":   `"src-protocol":"amqp10","src-address":"/amq/queue/from 1.0","dest-queue":"to 1.0"`,
@@ -122,7 +127,8 @@ func TestWithRabbitMQ(t *testing.T) {
 			rabbit.queue(t, "from "+name)
 			ours.queue(t, "to "+name)
 			rabbit.fill(t, "", "from "+name, messages)
-			ours.call(t, "PUT", "/api/parameters/shovel/%2F/"+name, `{"value":{"src-uri":"`+rabbit.url+`","dest-uri":"amqp://",`+protocol+`}}`)
+			ours.call(t, "PUT", "/api/parameters/shovel/%2F/"+name,
+				`{"value":{"src-uri":"`+rabbit.url+`","dest-uri":"amqp://",`+protocol+`}}`)
 			if copies := ours.take(t, "to "+name, messages); copies > 0 {
 				t.Errorf("%d copies, and nothing has failed", copies)
 			}
@@ -132,7 +138,9 @@ func TestWithRabbitMQ(t *testing.T) {
 	t.Run("to it", func(t *testing.T) {
 		ours.queue(t, "back")
 		ours.fill(t, "", "back", messages)
-		ours.call(t, "PUT", "/api/parameters/shovel/%2F/out", `{"value":{"src-uri":"amqp://","src-queue":"back","dest-uri":"`+rabbit.url+`","dest-queue":"here","src-delete-after":"queue-length"}}`)
+		ours.call(t, "PUT", "/api/parameters/shovel/%2F/out",
+			`{"value":{"src-uri":"amqp://","src-queue":"back","dest-uri":"`+rabbit.url+
+				`","dest-queue":"here","src-delete-after":"queue-length"}}`)
 		harness.Eventually(t, func(context.Context) error {
 			if text := ours.call(t, "GET", "/api/parameters/shovel", ""); strings.TrimSpace(text) != "[]" {
 				return fmt.Errorf("the shovel is not done: %s", ours.call(t, "GET", "/api/shovels", ""))
@@ -148,13 +156,15 @@ func TestWithRabbitMQ(t *testing.T) {
 		ours.queue(t, "theirs")
 		rabbit.queue(t, "from")
 		rabbit.fill(t, "", "from", messages)
-		rabbit.call(t, "PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+ours.url+`","dest-queue":"theirs"}}`)
+		rabbit.call(t, "PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp://","src-queue":"from","dest-uri":"`+ours.url+`","dest-queue":"theirs"}}`)
 		ours.take(t, "theirs", messages)
 	})
 	t.Run("exchanges federated both ways", func(t *testing.T) { federates(t, rabbit, ours) })
 }
 
-// federates has each broker federate an exchange from the other, the second one by definitions that the first has exported.
+// federates has each broker federate an exchange from the other, the second one by definitions that
+// the first has exported.
 func federates(t *testing.T, rabbit, ours broker) {
 	for _, b := range []broker{rabbit, ours} {
 		ch := b.channel(t)
@@ -168,7 +178,8 @@ func federates(t *testing.T, rabbit, ours broker) {
 	}
 	rabbit.call(t, "PUT", "/api/parameters/federation-upstream/%2F/other", `{"value":{"uri":"`+ours.url+`","reconnect-delay":1}}`)
 	rabbit.call(t, "PUT", "/api/parameters/federation-upstream-set/%2F/set", `{"value":[{"upstream":"other"}]}`)
-	rabbit.call(t, "PUT", "/api/policies/%2F/fed", `{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"set"}}`)
+	rabbit.call(t, "PUT", "/api/policies/%2F/fed",
+		`{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"set"}}`)
 	var file map[string]json.RawMessage
 	if err := json.Unmarshal([]byte(rabbit.call(t, "GET", "/api/definitions", "")), &file); err != nil {
 		t.Fatal(err)
@@ -180,7 +191,8 @@ func federates(t *testing.T, rabbit, ours broker) {
 		t.Fatal(err)
 	}
 	var back struct{ Parameters, Policies []any }
-	if err := json.Unmarshal([]byte(ours.call(t, "GET", "/api/definitions", "")), &back); err != nil || len(back.Parameters) != len(given) || len(back.Policies) != 1 {
+	if err := json.Unmarshal([]byte(ours.call(t, "GET", "/api/definitions", "")), &back); err != nil ||
+		len(back.Parameters) != len(given) || len(back.Policies) != 1 {
 		t.Errorf("exported again: %+v, %v", back, err)
 	}
 	for _, b := range []broker{rabbit, ours} {
@@ -213,7 +225,8 @@ func follows(t *testing.T, rabbit, ours broker) {
 	})
 	ctx, stop := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer stop()
-	said, err := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow", "--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
+	said, err := exec.CommandContext(ctx, harness.Binary(t), "migrate", "follow",
+		"--finish", "--from", rabbit.url, "--from-admin", rabbit.admin,
 		"--to", ours.url, "--admin-url", ours.admin).CombinedOutput()
 	if err != nil || !strings.Contains(string(said), fmt.Sprint(messages, " messages moved. RabbitMQ is empty")) {
 		t.Fatalf("%v\n%s", err, said)

@@ -15,10 +15,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// otherAdmin names an environment variable with the URL of the other broker's HTTP API, http://HOST:PORT.
+// otherAdmin names an environment variable with the URL of the other broker's HTTP API,
+// http://HOST:PORT.
 const otherAdmin = "INTEROP_ADMIN_URL"
 
-// admin asks the HTTP API of the broker under test as guest, and answers the body of a 2xx reply. A body of "" is none.
+// admin asks the HTTP API of the broker under test as guest, and answers the body of a 2xx reply. A
+// body of "" is none.
 func admin(t *testing.T, method, path, body string) []byte {
 	t.Helper()
 	status, answer := ask(t, method, path, body)
@@ -92,7 +94,9 @@ func TestA25PassiveDeclareNeedsSomePermission(t *testing.T) {
 func TestA11AndA29DefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
 	c := connect(t)
 	q, gone := c.queue(nil), c.queue(nil)
-	source, dead, live := c.exchange("direct", nil), c.exchange("fanout", nil), c.exchange("fanout", nil)
+	source := c.exchange("direct", nil)
+	dead := c.exchange("fanout", nil)
+	live := c.exchange("fanout", nil)
 	c.bindExchange(dead, source, "k")
 	c.bindExchange(live, source, "k")
 	c.bind(q, live, "", nil)
@@ -110,8 +114,8 @@ func TestA11AndA29DefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
 	c.refused("404 NOT_FOUND - no queue", "queue.declare", gone, true)
 }
 
-// TestC16DeliveryThatFailedInItsMiddle has a client that reads nothing: its deliveries stay half written while its ack of the
-// first comes, and then its socket ends.
+// TestC16DeliveryThatFailedInItsMiddle has a client that reads nothing: its deliveries stay half
+// written while its ack of the first comes, and then its socket ends.
 func TestC16DeliveryThatFailedInItsMiddle(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
@@ -185,7 +189,8 @@ type counts struct {
 	Octets  int64 `json:"message_bytes_ready"`
 }
 
-// awaitCounts waits until a queue's counts are right; none may be negative on the way. RabbitMQ's are seconds old.
+// awaitCounts waits until a queue's counts are right; none may be negative on the way. RabbitMQ's
+// are seconds old.
 func (c *client) awaitCounts(q string, right func(counts) bool) {
 	c.t.Helper()
 	harness.Eventually(c.t, func(context.Context) error {

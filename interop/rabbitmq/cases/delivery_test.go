@@ -382,8 +382,8 @@ func TestC15GetRacesWithQueueDelete(t *testing.T) {
 	}
 }
 
-// C18: what counts is stated in the broker's own documentation: a reject and the end of the channel or connection do, a nack
-// does not, and only queues of type quorum or with a limit count.
+// C18: what counts is stated in the broker's own documentation: a reject and the end of the channel
+// or connection do, a nack does not, and only queues of type quorum or with a limit count.
 func TestC18DeliveryCountIsTold(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-queue-type": "quorum"})

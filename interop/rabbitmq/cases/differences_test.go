@@ -1,10 +1,11 @@
 package cases
 
-// difference is a place where RabbitMQ 4.2.5 and Understudy answer otherwise, and why that is accepted.
+// difference is a place where RabbitMQ 4.2.5 and Understudy answer otherwise, and why that is
+// accepted.
 type difference struct{ ours, rabbitmq, reason string }
 
-// differences are all that are accepted, by the key with which a test asks. The answers are beginnings of frames, or what
-// the test makes of them.
+// differences are all that are accepted, by the key with which a test asks. The answers are
+// beginnings of frames, or what the test makes of them.
 var differences = map[string]difference{
 	"stream offset of a wrong type": {
 		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-stream-offset'",

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater has a node of its own, whatever broker the others are run against:
-// RabbitMQ's disk alarm is a matter of its configuration.
+// TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater has a node of its own, whatever broker
+// the others are run against: RabbitMQ's disk alarm is a matter of its configuration.
 func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	n := harness.Start(t, harness.Options{}).Node(1)
 	dial := func() (*client, error) {
@@ -60,7 +60,8 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	c.call(1, "queue.declare-ok", "queue.declare", "refused", false, true)
 }
 
-// publishUntilRefused publishes a MiB at a time, and answers how many were confirmed and what came instead of a confirm.
+// publishUntilRefused publishes a MiB at a time, and answers how many were confirmed and what came
+// instead of a confirm.
 func (c *client) publishUntilRefused(queue string) (confirmed uint64, end *event) {
 	c.t.Helper()
 	body := strings.Repeat("b", 1<<20)

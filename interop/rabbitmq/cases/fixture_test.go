@@ -21,7 +21,8 @@ type (
 	list  = []any
 )
 
-// otherBroker names an environment variable with the URL of another broker to run the tests against.
+// otherBroker names an environment variable with the URL of another broker to run the tests
+// against.
 const otherBroker = "INTEROP_AMQP_URL"
 
 // node is the broker under test, one for the package.
@@ -30,7 +31,8 @@ var node struct {
 	cluster *harness.Cluster // nil for another broker
 }
 
-// suite stands for the whole package where the harness asks for a test: its node outlives each of them.
+// suite stands for the whole package where the harness asks for a test: its node outlives each of
+// them.
 type suite struct {
 	testing.TB
 	failed  bool
@@ -105,7 +107,10 @@ type client struct {
 	t *testing.T
 }
 
-func connect(t *testing.T) *client { t.Helper(); return connectAs(t, rawclient.Handshake{}) }
+func connect(t *testing.T) *client {
+	t.Helper()
+	return connectAs(t, rawclient.Handshake{})
+}
 
 func connectAs(t *testing.T, h rawclient.Handshake) *client {
 	t.Helper()
@@ -133,7 +138,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// names numbers what tests declare, so that a second run against another broker meets nothing of the first.
+// names numbers what tests declare, so that a second run against another broker meets nothing of
+// the first.
 var names atomic.Int64
 
 func name(t *testing.T, what string) string {
@@ -152,7 +158,10 @@ func (c *client) send(channel uint16, method string, arguments ...any) {
 }
 
 // write sends octets.
-func (c *client) write(b []byte) { c.t.Helper(); must(c.t, c.Write(b)) }
+func (c *client) write(b []byte) {
+	c.t.Helper()
+	must(c.t, c.Write(b))
+}
 
 // next reads an event.
 func (c *client) next() *event {
@@ -201,7 +210,8 @@ func (c *client) reopen(channel uint16) {
 	c.open(channel)
 }
 
-// refused sends a method, for which the channel must be closed with the text, and opens the channel again.
+// refused sends a method, for which the channel must be closed with the text, and opens the channel
+// again.
 func (c *client) refused(text, method string, arguments ...any) {
 	c.t.Helper()
 	c.call(1, "channel.close "+text, method, arguments...)
@@ -277,7 +287,10 @@ func (c *client) routed() {
 }
 
 // confirming turns confirms on.
-func (c *client) confirming() { c.t.Helper(); c.call(1, "confirm.select-ok", "confirm.select") }
+func (c *client) confirming() {
+	c.t.Helper()
+	c.call(1, "confirm.select-ok", "confirm.select")
+}
 
 // confirmed reads acks until each publish from first to last has one, be it alone or with others.
 func (c *client) confirmed(first, last uint64) {

@@ -139,12 +139,15 @@ func TestB8ContentOutOfTurn(t *testing.T) {
 	}{
 		"method instead of a header": {rawclient.AppendCall(publish, 1, "basic.qos", 0, 1), "505 UNEXPECTED_FRAME"},
 		"body instead of a header":   {rawclient.AppendFrame(publish, 3, 1, []byte("b")), "505 UNEXPECTED_FRAME"},
-		"method instead of a body":   {rawclient.AppendCall(rawclient.AppendFrame(publish, 2, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0}), 1, "basic.qos", 0, 1), "505 UNEXPECTED_FRAME"},
-		"header of another class":    {rawclient.AppendFrame(publish, 2, 1, []byte{0, 50, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}), "505 UNEXPECTED_FRAME"},
-		"header without a publish":   {rawclient.AppendFrame(nil, 2, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}), "505 UNEXPECTED_FRAME"},
-		"unknown type of frame":      {rawclient.AppendFrame(nil, 0, 1, []byte{1, 2, 3, 4}), "501 FRAME_ERROR"},
-		"B17 publish in a publish":   {append(publish, publish...), "505 UNEXPECTED_FRAME"},
-		"channel never opened":       {rawclient.AppendCall(nil, 7, "basic.qos", 0, 1), "504 CHANNEL_ERROR"},
+		"method instead of a body": {rawclient.AppendCall(rawclient.AppendFrame(publish, 2,
+			1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 5, 0, 0}), 1, "basic.qos", 0, 1), "505 UNEXPECTED_FRAME"},
+		"header of another class": {rawclient.AppendFrame(publish, 2, 1, []byte{0, 50, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}),
+			"505 UNEXPECTED_FRAME"},
+		"header without a publish": {rawclient.AppendFrame(nil, 2, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}),
+			"505 UNEXPECTED_FRAME"},
+		"unknown type of frame":    {rawclient.AppendFrame(nil, 0, 1, []byte{1, 2, 3, 4}), "501 FRAME_ERROR"},
+		"B17 publish in a publish": {append(publish, publish...), "505 UNEXPECTED_FRAME"},
+		"channel never opened":     {rawclient.AppendCall(nil, 7, "basic.qos", 0, 1), "504 CHANNEL_ERROR"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			c := connect(t)
@@ -154,15 +157,18 @@ func TestB8ContentOutOfTurn(t *testing.T) {
 	}
 }
 
-// fieldOfEachType is a field of each type that RabbitMQ knows, many at their limits, as it stands in a table.
+// fieldOfEachType is a field of each type that RabbitMQ knows, many at their limits, as it stands
+// in a table.
 var fieldOfEachType = []string{
 	"\x01tt\x01", "\x01bb\x80", "\x01BB\xff", "\x01ss\x80\x00", "\x01uu\xff\xff", "\x01II\x80\x00\x00\x00", "\x01ii\xff\xff\xff\xff",
-	"\x01ll\x80\x00\x00\x00\x00\x00\x00\x00", "\x01ff\x3f\xc0\x00\x00", "\x01dd\x3f\xf8\x00\x00\x00\x00\x00\x00", "\x01DD\x02\x00\x00\x00\x07",
+	"\x01ll\x80\x00\x00\x00\x00\x00\x00\x00", "\x01ff\x3f\xc0\x00\x00",
+	"\x01dd\x3f\xf8\x00\x00\x00\x00\x00\x00", "\x01DD\x02\x00\x00\x00\x07",
 	"\x01SS\x00\x00\x00\x02\xff\x00", "\x01TT\x00\x00\x00\x00\x00\x00\x00\x09", "\x01VV", "\x01xx\x00\x00\x00\x01\x00",
 	"\x01FF\x00\x00\x00\x13\x01eF\x00\x00\x00\x00\x01aA\x00\x00\x00\x05F\x00\x00\x00\x00",
 }
 
-// everyType is a headers table with all of them and more fields behind. RabbitMQ sorts fields by name.
+// everyType is a headers table with all of them and more fields behind. RabbitMQ sorts fields by
+// name.
 func everyType(more string) []byte {
 	table := strings.Join(slices.Sorted(slices.Values(fieldOfEachType)), "") + more
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(table))), table...)
@@ -199,7 +205,8 @@ func TestB10TimestampsOfAnySize(t *testing.T) {
 func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
-	silent, slow := connectAs(t, rawclient.Handshake{Heartbeat: 2}), connectAs(t, rawclient.Handshake{Heartbeat: 2})
+	silent := connectAs(t, rawclient.Handshake{Heartbeat: 2})
+	slow := connectAs(t, rawclient.Handshake{Heartbeat: 2})
 	cut := make(chan int, 1)
 	go func() {
 		heartbeats := 0

@@ -98,7 +98,9 @@ func TestE2CycleOfTwoQueuesEndsWhereItsDeathsAreOfOneKindOrTwo(t *testing.T) {
 
 func TestE2CycleOfThreeQueuesEnds(t *testing.T) {
 	c := connect(t)
-	a, b, d := name(t, "a"), name(t, "b"), name(t, "c")
+	a := name(t, "a")
+	b := name(t, "b")
+	d := name(t, "c")
 	c.queueNamed(a, toQueue(b, table{"x-message-ttl": 20}))
 	c.queueNamed(b, toQueue(d, table{"x-max-length": 0}))
 	x, out := c.exchange("fanout", nil), c.queue(nil)
@@ -363,7 +365,8 @@ func TestE15PrioritiesAreClampedAndLimitsChecked(t *testing.T) {
 	c.routed()
 	c.wantBodies(q, "10", "255", "9", "none", "0")
 	for _, bad := range []int{-1, 256} {
-		c.refused("406 PRECONDITION_FAILED - invalid arg 'x-max-priority'", "queue.declare", name(t, "q"), false, true, false, false, false, table{"x-max-priority": bad})
+		c.refused("406 PRECONDITION_FAILED - invalid arg 'x-max-priority'", "queue.declare", name(t, "q"),
+			false, true, false, false, false, table{"x-max-priority": bad})
 	}
 }
 
@@ -415,8 +418,8 @@ func TestE18GetRenewsTheLease(t *testing.T) {
 	c.awaitExpiry(q, used, 2*time.Second)
 }
 
-// awaitExpiry waits until a queue is gone, which must not be sooner than its time after its last use. It looks by
-// publishing: that is no use.
+// awaitExpiry waits until a queue is gone, which must not be sooner than its time after its last
+// use. It looks by publishing: that is no use.
 func (c *client) awaitExpiry(q string, used time.Time, lease time.Duration) {
 	c.t.Helper()
 	c.confirming()

@@ -67,7 +67,8 @@ func TestD2PublishesBehindARefusedOneDoNotCount(t *testing.T) {
 	c.confirming()
 	c.publish("", q, "good")
 	c.want("basic.ack 1 ")
-	c.write(append(append(c.message("none.such", "k", false, props{}, "bad"), c.message("", q, false, props{}, "late")...), c.message("", q, false, props{}, "late")...))
+	c.write(append(append(c.message("none.such", "k", false, props{}, "bad"), c.message("", q, false, props{}, "late")...),
+		c.message("", q, false, props{}, "late")...))
 	c.want("channel.close 404 NOT_FOUND - no exchange 'none.such' in vhost '/' 60 40")
 	c.reopen(1)
 	c.wantBodies(q, "good")
@@ -117,7 +118,8 @@ func TestD5ReturnComesWithTheCommit(t *testing.T) {
 func TestD6FullQueueRefusesAndUnackedMessagesDoNotCount(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("fanout", nil)
-	full, other := c.queue(table{"x-max-length": 1, "x-overflow": "reject-publish"}), c.queue(nil)
+	full := c.queue(table{"x-max-length": 1, "x-overflow": "reject-publish"})
+	other := c.queue(nil)
 	c.bind(full, x, "", nil)
 	c.bind(other, x, "", nil)
 	c.confirming()

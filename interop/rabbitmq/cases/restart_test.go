@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// TestWhatMustSurviveKill9 restarts the node once between the first and the second half of each row. Another broker is
-// not restarted: there each row asks only that its halves fit together.
+// TestWhatMustSurviveKill9 restarts the node once between the first and the second half of each
+// row. Another broker is not restarted: there each row asks only that its halves fit together.
 func TestWhatMustSurviveKill9(t *testing.T) {
 	rows := map[string]func(c *client) (after func(c *client)){
 		"A11 bindings between exchanges":             boundExchanges,
@@ -37,7 +37,8 @@ func TestWhatMustSurviveKill9(t *testing.T) {
 	}
 }
 
-// restart kills the node, leaves it dead for longer than the messages live that are to expire, and starts it again.
+// restart kills the node, leaves it dead for longer than the messages live that are to expire, and
+// starts it again.
 func restart(t *testing.T) {
 	t.Helper()
 	if node.cluster == nil {
@@ -57,7 +58,9 @@ const expiryDown = 300 * time.Millisecond
 
 func boundExchanges(c *client) func(c *client) {
 	q := c.queue(nil)
-	source, dead, live := c.exchange("direct", nil), c.exchange("fanout", nil), c.exchange("fanout", nil)
+	source := c.exchange("direct", nil)
+	dead := c.exchange("fanout", nil)
+	live := c.exchange("fanout", nil)
 	c.bindExchange(dead, source, "k")
 	c.bindExchange(live, source, "k")
 	c.bind(q, live, "", nil)
@@ -71,7 +74,8 @@ func boundExchanges(c *client) func(c *client) {
 func declaredExchange(c *client) func(c *client) {
 	x := c.exchange("topic", table{"alternate-exchange": "amq.fanout", "own": int64(1)})
 	return func(c *client) {
-		c.call(1, "exchange.declare-ok", "exchange.declare", x, "topic", false, true, false, false, false, table{"alternate-exchange": "amq.fanout", "own": int64(1)})
+		c.call(1, "exchange.declare-ok", "exchange.declare", x, "topic", false, true, false, false,
+			false, table{"alternate-exchange": "amq.fanout", "own": int64(1)})
 		c.refused("406 PRECONDITION_FAILED - inequivalent arg 'type'", "exchange.declare", x, "fanout", false, true)
 	}
 }

@@ -14,7 +14,8 @@ func streamWith(more table) table {
 	return arguments
 }
 
-// stream declares one with so many messages, each of which has its offset as body and came by itself.
+// stream declares one with so many messages, each of which has its offset as body and came by
+// itself.
 func (c *client) stream(messages uint64, more table) string {
 	c.t.Helper()
 	s := c.queue(streamWith(more))
@@ -84,12 +85,14 @@ func TestStreamCase6DeclarationsAreRefusedInRabbitMQsWords(t *testing.T) {
 	c.refused(failed+"invalid property 'non-durable' for "+x, "queue.declare", s, false, false, false, false, false, streamWith(nil))
 	c.refused(failed+"invalid property 'exclusive-owner' for "+x, "queue.declare", s, false, true, true, false, false, streamWith(nil))
 	c.refused(failed+"invalid property 'auto-delete' for "+x, "queue.declare", s, false, true, false, true, false, streamWith(nil))
-	c.refused(failed+"Cannot declare a server-named queue for type rabbit_stream_queue", "queue.declare", "", false, true, false, false, false, streamWith(nil))
+	c.refused(failed+"Cannot declare a server-named queue for type rabbit_stream_queue",
+		"queue.declare", "", false, true, false, false, false, streamWith(nil))
 	for key, value := range (table{
 		"x-message-ttl": 1, "x-expires": 1000, "x-max-priority": 2, "x-overflow": "drop-head", "x-delivery-limit": 1, "x-max-length": 1,
 		"x-dead-letter-exchange": "x", "x-single-active-consumer": true,
 	}) {
-		c.refused(failed+"invalid arg '"+key+"' for "+x, "queue.declare", s, false, true, false, false, false, streamWith(table{key: value}))
+		c.refused(failed+"invalid arg '"+key+"' for "+x, "queue.declare", s, false,
+			true, false, false, false, streamWith(table{key: value}))
 	}
 }
 
@@ -103,8 +106,10 @@ func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
 		c.call(1, "basic.qos-ok", "basic.qos", 0, 1)
 		return c
 	}
-	limited().refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for "+x, "basic.consume", s, "r", false, false, false, false, table{"x-priority": 1})
-	limited().call(1, differs(t, "stream offset of a wrong type"), "basic.consume", s, "r", false, false, false, false, table{"x-stream-offset": true})
+	limited().refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for "+x, "basic.consume", s,
+		"r", false, false, false, false, table{"x-priority": 1})
+	limited().call(1, differs(t, "stream offset of a wrong type"), "basic.consume", s,
+		"r", false, false, false, false, table{"x-stream-offset": true})
 	const missing = "connection.close 540 NOT_IMPLEMENTED - "
 	limited().call(1, missing+"automatic acknowledgement not supported by stream ", "basic.consume", s, "r", false, true)
 	connect(t).call(1, missing+"basic.get not supported by stream queues "+x, "basic.get", s, true)

@@ -139,7 +139,9 @@ func TestA10QueueGetsOneCopyHoweverManyWaysLeadToIt(t *testing.T) {
 func TestA11AllBindingsBetweenExchangesAreFollowed(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
-	source, dead, live := c.exchange("direct", nil), c.exchange("fanout", nil), c.exchange("fanout", nil)
+	source := c.exchange("direct", nil)
+	dead := c.exchange("fanout", nil)
+	live := c.exchange("fanout", nil)
 	c.bindExchange(dead, source, "k")
 	c.bindExchange(live, source, "k")
 	c.bind(q, live, "", nil)
@@ -331,7 +333,8 @@ func TestA30DeclaringADelayQueueAgainRenewsItsLease(t *testing.T) {
 	back := c.queue(nil)
 	x := c.exchange("fanout", nil)
 	c.consume(back, "t")
-	delay, arguments := name(t, "delay"), toQueue(back, table{"x-message-ttl": 450, "x-expires": 2000})
+	delay := name(t, "delay")
+	arguments := toQueue(back, table{"x-message-ttl": 450, "x-expires": 2000})
 	for _, body := range numbers(1, 5) { // longer in all than the lease
 		c.queueNamed(delay, arguments)
 		c.bind(delay, x, "", nil)

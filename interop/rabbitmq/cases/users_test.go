@@ -70,7 +70,10 @@ func TestU5VersionAndDeliveryLimitBelongTogether(t *testing.T) {
 	for _, x := range []struct {
 		arguments table
 		limit     string
-	}{{table{"x-queue-type": "quorum"}, `"delivery_limit":20`}, {table{"x-queue-type": "quorum", "x-delivery-limit": -1}, `"delivery_limit":"unlimited"`}} {
+	}{
+		{table{"x-queue-type": "quorum"}, `"delivery_limit":20`},
+		{table{"x-queue-type": "quorum", "x-delivery-limit": -1}, `"delivery_limit":"unlimited"`},
+	} {
 		q := c.queue(x.arguments)
 		if row := string(admin(t, "GET", "/api/queues/%2F/"+q, "")); !strings.Contains(row, x.limit) {
 			t.Errorf("got %s, want %s", row, x.limit)
@@ -91,7 +94,8 @@ func TestU5VersionAndDeliveryLimitBelongTogether(t *testing.T) {
 }
 
 func TestU8MistypedKeysAreRefused(t *testing.T) {
-	status, text := ask(t, "PUT", "/api/policies/%2F/"+name(t, "p"), `{"pattern":"^none$","definition":{"max-length":1,"dead-leter-exchange":"x"}}`)
+	status, text := ask(t, "PUT", "/api/policies/%2F/"+name(t, "p"),
+		`{"pattern":"^none$","definition":{"max-length":1,"dead-leter-exchange":"x"}}`)
 	if status != 400 || !strings.Contains(text, "not recognised policy settings") || !strings.Contains(text, "dead-leter-exchange") {
 		t.Errorf("a policy: %d %s", status, text)
 	}
@@ -102,7 +106,8 @@ func TestU8MistypedKeysAreRefused(t *testing.T) {
 		kind, argument string
 		value          any
 	}{{"classic", "x-delivery-limit", 3}, {"classic", "x-max-age", "7D"}, {"quorum", "x-queue-mode", "lazy"}} {
-		c.refused("406 PRECONDITION_FAILED - invalid arg '"+x.argument+"' for queue '"+q+"' in vhost '/' of queue type rabbit_"+x.kind+"_queue",
+		c.refused("406 PRECONDITION_FAILED - invalid arg '"+x.argument+"' for queue '"+
+			q+"' in vhost '/' of queue type rabbit_"+x.kind+"_queue",
 			"queue.declare", q, false, true, false, false, false, table{"x-queue-type": x.kind, x.argument: x.value})
 	}
 }

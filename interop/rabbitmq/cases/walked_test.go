@@ -82,7 +82,8 @@ func TestWalkConsumersTagIsJudgedBeforeItsQueueAndItsArgumentsBeforeItsRights(t 
 	c := connect(t)
 	q := c.queue(nil)
 	c.consume(q, "t")
-	c.refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for queue '"+q, "basic.consume", q, "u", false, false, true, false, table{"x-priority": "1"})
+	c.refused("406 PRECONDITION_FAILED - invalid arg 'x-priority' for queue '"+q, "basic.consume", q,
+		"u", false, false, true, false, table{"x-priority": "1"})
 	c.consume(q, "t")
 	c.call(1, "connection.close 530 NOT_ALLOWED - attempt to reuse consumer tag 't'", "basic.consume", name(t, "none"), "t")
 }

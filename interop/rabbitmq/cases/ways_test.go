@@ -33,9 +33,11 @@ func TestU1DeadLetterGoesByTheHeadersAndKeysOfItsMessageWhateverWasThereWhenItCa
 
 func TestU3MessageWaitsWhateverLeadsItToAnExchangeThatDelays(t *testing.T) {
 	c := connect(t)
-	late, q := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"}), c.queue(nil)
+	late := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"})
+	q := c.queue(nil)
 	c.bind(q, late, "", nil)
-	all, other := c.exchange("fanout", nil), c.exchange("direct", table{"alternate-exchange": late})
+	all := c.exchange("fanout", nil)
+	other := c.exchange("direct", table{"alternate-exchange": late})
 	c.bindExchange(late, all, "")
 	dying := c.queue(table{"x-dead-letter-exchange": late})
 	long := props{Headers: table{"x-delay": 3000}}
@@ -56,7 +58,8 @@ func TestU3MessageWaitsWhateverLeadsItToAnExchangeThatDelays(t *testing.T) {
 
 func TestU4DelayMayBeTextAndACopyOfWhatHasWaitedDoesNotWaitAgain(t *testing.T) {
 	c := connect(t)
-	late, q := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"}), c.queue(nil)
+	late := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"})
+	q := c.queue(nil)
 	c.bind(q, late, "", nil)
 	c.consume(q, "t")
 	c.publishWith(late, "", props{Headers: table{"x-delay": "1500"}}, "text")
@@ -76,7 +79,12 @@ func TestU4DelayMayBeTextAndACopyOfWhatHasWaitedDoesNotWaitAgain(t *testing.T) {
 func TestU26LetterOfAQueueThatLosesNoneStaysUntilThereIsAWay(t *testing.T) {
 	c := connect(t)
 	x, dead := name(t, "x"), c.queue(nil)
-	q := c.queue(table{"x-queue-type": "quorum", "x-overflow": "reject-publish", "x-dead-letter-exchange": x, "x-dead-letter-strategy": "at-least-once"})
+	q := c.queue(table{
+		"x-queue-type":           "quorum",
+		"x-overflow":             "reject-publish",
+		"x-dead-letter-exchange": x,
+		"x-dead-letter-strategy": "at-least-once",
+	})
 	c.publish("", q, "m")
 	c.routed()
 	c.reject(q)
@@ -90,7 +98,9 @@ func TestU26LetterOfAQueueThatLosesNoneStaysUntilThereIsAWay(t *testing.T) {
 
 func TestU11LocalRandomExchangeChoosesOneOfItsQueues(t *testing.T) {
 	c := connect(t)
-	x, a, b := c.exchange("x-local-random", nil), c.queue(nil), c.queue(nil)
+	x := c.exchange("x-local-random", nil)
+	a := c.queue(nil)
+	b := c.queue(nil)
 	c.bind(a, x, "", nil)
 	c.bind(b, x, "", nil)
 	c.refused("406 PRECONDITION_FAILED", "queue.bind", a, x, "key", false, nil)

@@ -23,11 +23,12 @@ var notThere = map[string]string{
 	"TestU26": "it tries again after minutes only",
 }
 
-// TestTheCasesHoldOfRabbitMQToo runs the tests of cases/ against RabbitMQ: what they ask of the broker is what RabbitMQ does, but
-// for the differences that are listed there.
+// TestTheCasesHoldOfRabbitMQToo runs the tests of cases/ against RabbitMQ: what they ask of the
+// broker is what RabbitMQ does, but for the differences that are listed there.
 func TestTheCasesHoldOfRabbitMQToo(t *testing.T) {
 	admin, amqp := harness.StartRabbitMQ(t)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v", "-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")[A-Z]", "./interop/rabbitmq/cases")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v",
+		"-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")[A-Z]", "./interop/rabbitmq/cases")
 	cmd.Dir = "../../.."
 	cmd.Env = append(os.Environ(), "INTEROP_AMQP_URL="+amqp, "INTEROP_ADMIN_URL="+admin)
 	out, err := cmd.CombinedOutput()

@@ -95,7 +95,8 @@ func wantSame(t *testing.T, what, got, want string) {
 func TestDefinitionsGoFromRabbitMQToUnderstudyAndBack(t *testing.T) {
 	rabbit, _ := harness.StartRabbitMQ(t)
 	fill(t, rabbit)
-	original, name := mustCall(t, rabbit, "GET", "/api/definitions", ""), get(t, rabbit, "/api/cluster-name")
+	original := mustCall(t, rabbit, "GET", "/api/definitions", "")
+	name := get(t, rabbit, "/api/cluster-name")
 	node := harness.Start(t, harness.Options{}).Node(1)
 	ours := "http://" + node.Admin
 	mustCall(t, ours, "POST", "/api/definitions", withoutGuest(t, original))

@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// reads are what tools ask for, and the fields that they read of the answer. A field of the rows of a list is written behind [].
+// reads are what tools ask for, and the fields that they read of the answer. A field of the rows of
+// a list is written behind [].
 var reads = []struct {
 	tool, path string
 	fields     string
@@ -47,18 +48,23 @@ var reads = []struct {
 		"[].enabled_plugins [].being_drained [].applications.[].version [].rabbitmq_version"},
 	{"U21 rabbitmqadmin v2", "/api/channels", "[].messages_unconfirmed [].messages_unacknowledged [].consumer_count [].confirm [].connection_details.peer_port"},
 	{"U21 rabbitmqadmin v2", "/api/consumers", "[].consumer_timeout [].channel_details.connection_name [].channel_details.peer_port"},
-	{"U22 check_rabbitmq_server", "/api/nodes/understudy@1", "running mem_used mem_limit proc_used proc_total fd_used fd_total sockets_used sockets_total"},
-	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/nodes/understudy@1", "fd_used disk_free disk_free_limit mem_used mem_limit run_queue sockets_used sockets_total partitions running mem_alarm disk_free_alarm uptime"},
+	{"U22 check_rabbitmq_server", "/api/nodes/understudy@1",
+		"running mem_used mem_limit proc_used proc_total fd_used fd_total sockets_used sockets_total"},
+	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/nodes/understudy@1",
+		"fd_used disk_free disk_free_limit mem_used mem_limit run_queue sockets_used sockets_total partitions running mem_alarm disk_free_alarm uptime"},
 	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/queues", "[].messages_details.rate [].memory [].messages_ready_details.rate [].messages_unacknowledged_details.rate [].message_stats.ack_details.rate " +
 		"[].message_stats.deliver_details.rate [].message_stats.deliver_get_details.rate [].message_stats.publish_details.rate [].message_stats.redeliver_details.rate"},
-	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/local-alarms", "status"}, {"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/virtual-hosts", "status"},
+	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/local-alarms", "status"},
+	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/virtual-hosts", "status"},
 	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/certificate-expiration/1/months", "status"},
 	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/node-is-mirror-sync-critical", "status"},
 	{"U22 Zabbix, RabbitMQ node by HTTP", "/api/health/checks/node-is-quorum-critical", "status"},
 	{"management clients", "/api/bindings", "[].source [].vhost [].destination [].destination_type [].routing_key [].arguments [].properties_key"},
 	{"management clients", "/api/vhosts", "[].name [].description [].tags [].tracing [].messages [].messages_ready [].messages_unacknowledged [].cluster_state [].metadata.description"},
-	{"management clients", "/api/queues?disable_stats=true&enable_queue_totals=true", "[].name [].messages [].messages_ready [].messages_unacknowledged"},
-	{"management clients", "/api/queues?page=1&page_size=1&sort=messages&sort_reverse=true&columns=name,messages", "items.[].name items.[].messages page_count"},
+	{"management clients", "/api/queues?disable_stats=true&enable_queue_totals=true",
+		"[].name [].messages [].messages_ready [].messages_unacknowledged"},
+	{"management clients", "/api/queues?page=1&page_size=1&sort=messages&sort_reverse=true&columns=name,messages",
+		"items.[].name items.[].messages page_count"},
 	{"management clients", "/api/users", "[].name [].password_hash [].hashing_algorithm [].tags [].limits"},
 	{"management clients", "/api/definitions", "rabbit_version rabbitmq_version product_name product_version users.[].name vhosts.[].name permissions.[].user topic_permissions parameters " +
 		"global_parameters policies queues.[].durable exchanges.[].type bindings.[].source"},
@@ -67,14 +73,21 @@ var reads = []struct {
 	{"management clients", "/api/aliveness-test/%2F", "status"},
 	{"management clients", "/api/healthchecks/node", "status"},
 	{"management clients", "/api/feature-flags", "[].name [].state [].desc [].doc_url [].stability [].provided_by"},
-	{"management clients", "/api/auth/attempts/understudy@1", "[].protocol [].auth_attempts [].auth_attempts_failed [].auth_attempts_succeeded"},
-	{"management clients", "/api/extensions", ""}, {"management clients", "/api/parameters", ""},
-	{"management clients", "/api/vhost-limits", ""}, {"management clients", "/api/user-limits", ""}, {"management clients", "/api/operator-policies", ""},
+	{"management clients", "/api/auth/attempts/understudy@1",
+		"[].protocol [].auth_attempts [].auth_attempts_failed [].auth_attempts_succeeded"},
+	{"management clients", "/api/extensions", ""},
+	{"management clients", "/api/parameters", ""},
+	{"management clients", "/api/vhost-limits", ""},
+	{"management clients", "/api/user-limits", ""},
+	{"management clients", "/api/operator-policies", ""},
 	{"management clients", "/api/global-parameters", "[].name [].value"},
 	{"management clients", "/api/connections/username/guest", "[].name [].vhost [].user [].node"},
-	{"management clients", "/api/vhosts/%2F/connections", "[].name"}, {"management clients", "/api/vhosts/%2F/channels", "[].name"},
-	{"management clients", "/api/vhosts/%2F/permissions", "[].user"}, {"management clients", "/api/users/guest/permissions", "[].vhost"},
-	{"management clients", "/api/exchanges/%2F/t.x/bindings/source", "[].destination"}, {"management clients", "/api/exchanges/%2F/t.x/bindings/destination", ""},
+	{"management clients", "/api/vhosts/%2F/connections", "[].name"},
+	{"management clients", "/api/vhosts/%2F/channels", "[].name"},
+	{"management clients", "/api/vhosts/%2F/permissions", "[].user"},
+	{"management clients", "/api/users/guest/permissions", "[].vhost"},
+	{"management clients", "/api/exchanges/%2F/t.x/bindings/source", "[].destination"},
+	{"management clients", "/api/exchanges/%2F/t.x/bindings/destination", ""},
 }
 
 // missing are the fields that an answer lacks. A list with rows to look at must have one.
@@ -120,7 +133,8 @@ func TestEveryFieldThatToolsReadIsThere(t *testing.T) {
 	t.Logf("%d paths, for %v", len(reads), slices.Sorted(maps.Keys(all)))
 }
 
-// busy leaves a queue t/q bound to an exchange t.x with messages, and a client that consumes and publishes until the test ends.
+// busy leaves a queue t/q bound to an exchange t.x with messages, and a client that consumes and
+// publishes until the test ends.
 func busy(t *testing.T, url string) {
 	t.Helper()
 	c, err := amqp.DialConfig(url, amqp.Config{Properties: amqp.Table{"connection_name": "busy", "product": "tools"}})

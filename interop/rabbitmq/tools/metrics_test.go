@@ -13,11 +13,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// shown are the gauges of RabbitMQ's dashboards; each has to be there, and these to be more than 0 while a client is busy.
+// shown are the gauges of RabbitMQ's dashboards; each has to be there, and these to be more than 0
+// while a client is busy.
 var shown = []string{
 	"rabbitmq_identity_info", "rabbitmq_build_info", "rabbitmq_queues", "rabbitmq_queue_messages_ready", "rabbitmq_queue_messages_unacked",
-	"rabbitmq_queue_messages", "rabbitmq_connections", "rabbitmq_channels", "rabbitmq_consumers", "rabbitmq_global_publishers", "rabbitmq_global_consumers",
-	"rabbitmq_process_resident_memory_bytes", "rabbitmq_process_open_fds", "rabbitmq_process_max_fds", "rabbitmq_disk_space_available_bytes",
+	"rabbitmq_queue_messages", "rabbitmq_connections", "rabbitmq_channels", "rabbitmq_consumers",
+	"rabbitmq_global_publishers", "rabbitmq_global_consumers",
+	"rabbitmq_process_resident_memory_bytes", "rabbitmq_process_open_fds",
+	"rabbitmq_process_max_fds", "rabbitmq_disk_space_available_bytes",
 	"rabbitmq_process_open_tcp_sockets", "rabbitmq_process_max_tcp_sockets",
 	"rabbitmq_erlang_uptime_seconds", "rabbitmq_raft_commit_index", "rabbitmq_raft_last_written_index", "rabbitmq_raft_term",
 	"rabbitmq_raft_commit_latency_seconds", "rabbitmq_raft_log_commit_index", "rabbitmq_raft_log_last_applied_index",
@@ -29,11 +32,14 @@ var present = []string{"rabbitmq_raft_snapshot_index", "rabbitmq_raft_log_snapsh
 // moving are the counters, each of which has to count what move does.
 var moving = []string{
 	"rabbitmq_global_messages_received_total", "rabbitmq_global_messages_received_confirm_total", "rabbitmq_global_messages_routed_total",
-	"rabbitmq_global_messages_confirmed_total", "rabbitmq_global_messages_unroutable_dropped_total", "rabbitmq_global_messages_unroutable_returned_total",
+	"rabbitmq_global_messages_confirmed_total", "rabbitmq_global_messages_unroutable_dropped_total",
+	"rabbitmq_global_messages_unroutable_returned_total",
 	"rabbitmq_global_messages_delivered_total", "rabbitmq_global_messages_delivered_consume_auto_ack_total",
 	"rabbitmq_global_messages_delivered_consume_manual_ack_total", "rabbitmq_global_messages_delivered_get_auto_ack_total",
-	"rabbitmq_global_messages_delivered_get_manual_ack_total", "rabbitmq_global_messages_redelivered_total", "rabbitmq_global_messages_acknowledged_total",
-	"rabbitmq_global_messages_get_empty_total", "rabbitmq_connections_opened_total", "rabbitmq_connections_closed_total", "rabbitmq_channels_opened_total",
+	"rabbitmq_global_messages_delivered_get_manual_ack_total", "rabbitmq_global_messages_redelivered_total",
+	"rabbitmq_global_messages_acknowledged_total",
+	"rabbitmq_global_messages_get_empty_total", "rabbitmq_connections_opened_total",
+	"rabbitmq_connections_closed_total", "rabbitmq_channels_opened_total",
 	"rabbitmq_channels_closed_total", "rabbitmq_queues_declared_total", "rabbitmq_queues_created_total", "rabbitmq_queues_deleted_total",
 	"rabbitmq_message_size_bytes_count", "rabbitmq_message_size_bytes_sum", "rabbitmq_message_size_bytes_bucket",
 	"rabbitmq_global_messages_dead_lettered_confirmed_total", "rabbitmq_global_messages_dead_lettered_delivery_limit_total",

@@ -49,7 +49,9 @@ func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
 	mustCall(t, admin, "PUT", "/api/policies/%2F/ahead", `{"pattern":"^(?=pl)","definition":{"max-length":1000},"apply-to":"queues"}`)
 	before := mustCall(t, admin, "GET", "/api/definitions", "")
 	text := ask(1)
-	for _, want := range []string{"RabbitMQ 3.", "queue 'events' in vhost '/' is a stream with 1 message", "'ahead' in vhost '/'", "amqp091-go"} {
+	for _, want := range []string{
+		"RabbitMQ 3.", "queue 'events' in vhost '/' is a stream with 1 message", "'ahead' in vhost '/'", "amqp091-go",
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("it does not say %q:\n%s", want, text)
 		}
@@ -57,7 +59,8 @@ func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
 	var report struct {
 		InTheWay []struct{ What, Remedy string } `json:"in_the_way"`
 	}
-	if err := json.Unmarshal([]byte(ask(1, "--json")), &report); err != nil || len(report.InTheWay) == 0 || report.InTheWay[0].Remedy == "" {
+	if err := json.Unmarshal([]byte(ask(1, "--json")), &report); err != nil ||
+		len(report.InTheWay) == 0 || report.InTheWay[0].Remedy == "" {
 		t.Errorf("%+v, %v", report, err)
 	}
 	if after := mustCall(t, admin, "GET", "/api/definitions", ""); string(after) != string(before) {

@@ -15,8 +15,8 @@ import (
 // plugins is where Debian has them.
 const plugins = "/usr/bin"
 
-// checks are Nagios' plugins, and what each has to say. A plugin's exit code is 0 for good, 1 for a warning, 2 for critical, 3 where it
-// could not tell.
+// checks are Nagios' plugins, and what each has to say. A plugin's exit code is 0 for good, 1 for a
+// warning, 2 for critical, 3 where it could not tell.
 var checks = []struct {
 	arguments, says string
 	code            int
@@ -43,7 +43,9 @@ func TestNagiosPluginsSayHowItIs(t *testing.T) {
 		_, host, _ := strings.Cut(overview["node"].(string), "@")
 		for _, c := range checks {
 			words := strings.Split(c.arguments, " ")
-			arguments := append([]string{"-H", "127.0.0.1", "--port", b.admin[strings.LastIndexByte(b.admin, ':')+1:], "--noproxy"}, words[1:]...)
+			arguments := append([]string{
+				"-H", "127.0.0.1", "--port", b.admin[strings.LastIndexByte(b.admin, ':')+1:], "--noproxy",
+			}, words[1:]...)
 			switch words[0] {
 			case "server", "partition", "watermark": // of the node rabbit@HOST; that one has another name
 				if b.name == "RabbitMQ" {
@@ -63,7 +65,8 @@ func TestNagiosPluginsSayHowItIs(t *testing.T) {
 				return string(out)
 			}
 			if out := untilItPrints(c.says, true, run); code != c.code || !strings.Contains(out, c.says) {
-				t.Errorf("%s: check_rabbitmq_%s %s\nsays %swant %q and exit code %d, not %d", b.name, words[0], strings.Join(arguments, " "), out, c.says, c.code, code)
+				t.Errorf("%s: check_rabbitmq_%s %s\nsays %swant %q and exit code %d, not %d",
+					b.name, words[0], strings.Join(arguments, " "), out, c.says, c.code, code)
 			}
 		}
 	}

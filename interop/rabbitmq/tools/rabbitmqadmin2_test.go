@@ -17,7 +17,8 @@ import (
 // rabbitmqadmin2 is the release of rabbitmqadmin v2 that is built from its crate.
 const rabbitmqadmin2 = "2.35.0"
 
-// modern are what rabbitmqadmin v2 is told, and what it has to print somewhere. Where that begins with "!" the command fails, and says so.
+// modern are what rabbitmqadmin v2 is told, and what it has to print somewhere. Where that begins
+// with "!" the command fails, and says so.
 var modern = []struct{ arguments, prints string }{
 	{"vhosts declare --name v/1 --description of_a_test --default-queue-type quorum", ""},
 	{"vhosts list", "v/1"},
@@ -113,7 +114,8 @@ var modern = []struct{ arguments, prints string }{
 
 func TestRabbitMQAdmin2DoesAllThatItCan(t *testing.T) {
 	installed := programs.Install(t, "rabbitmqadmin-"+rabbitmqadmin2, func(dir string) error {
-		return programs.Run(dir, "cargo", "install", "--quiet", "--locked", "--debug", "--config", "profile.dev.debug=0", "--no-default-features",
+		return programs.Run(dir, "cargo", "install", "--quiet", "--locked", "--debug",
+			"--config", "profile.dev.debug=0", "--no-default-features",
 			"--root", dir, "--version", rabbitmqadmin2, "rabbitmqadmin")
 	})
 	rabbit, amqp := harness.StartRabbitMQ(t)
@@ -128,7 +130,8 @@ func TestRabbitMQAdmin2DoesAllThatItCan(t *testing.T) {
 		for _, c := range modern {
 			var failed error
 			run := func() string {
-				arguments := append([]string{"-H", "127.0.0.1", "-P", b.admin[strings.LastIndexByte(b.admin, ':')+1:]}, strings.Split(fill.Replace(c.arguments), " ")...)
+				arguments := append([]string{"-H", "127.0.0.1", "-P", b.admin[strings.LastIndexByte(b.admin, ':')+1:]},
+					strings.Split(fill.Replace(c.arguments), " ")...)
 				cmd := exec.Command(filepath.Join(installed, "bin", "rabbitmqadmin"), arguments...)
 				cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
 				out, err := cmd.CombinedOutput()
@@ -136,7 +139,8 @@ func TestRabbitMQAdmin2DoesAllThatItCan(t *testing.T) {
 				return string(out)
 			}
 			want, fails := strings.CutPrefix(fill.Replace(c.prints), "!")
-			if out := untilItPrints(want, strings.Contains(c.arguments, "list"), run); (failed != nil) != fails || !strings.Contains(out, want) {
+			if out := untilItPrints(want, strings.Contains(c.arguments, "list"), run); (failed != nil) != fails ||
+				!strings.Contains(out, want) {
 				t.Errorf("%s: rabbitmqadmin %s\nprints %s\nwant   %q, %v", b.name, c.arguments, out, c.prints, failed)
 			}
 		}

@@ -77,8 +77,8 @@ var commands = []struct{ arguments, prints string }{
 // reading matches the arguments of a command that changes nothing.
 var reading = regexp.MustCompile(`(^|-.* )(list|show|export) `)
 
-// untilItPrints runs a command, and one that only reads again until it prints what is wanted: RabbitMQ's listings are
-// seconds behind what was done.
+// untilItPrints runs a command, and one that only reads again until it prints what is wanted:
+// RabbitMQ's listings are seconds behind what was done.
 func untilItPrints(want string, again bool, run func() string) string {
 	var out string
 	_ = harness.Await(harness.Patience, func(context.Context) error { // the caller checks the output
@@ -99,7 +99,8 @@ func TestRabbitMQAdminDoesAllThatItCan(t *testing.T) {
 		dir := t.TempDir()
 		for _, c := range commands {
 			run := func() string {
-				arguments := append([]string{program, "-H", "127.0.0.1", "-P", admin[strings.LastIndexByte(admin, ':')+1:]}, strings.Split(c.arguments, " ")...)
+				arguments := append([]string{program, "-H", "127.0.0.1", "-P", admin[strings.LastIndexByte(admin, ':')+1:]},
+					strings.Split(c.arguments, " ")...)
 				cmd := exec.Command("python3", arguments...)
 				cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
 				out, _ := cmd.CombinedOutput() // what it prints tells more than its exit code

@@ -31,7 +31,8 @@ func TestRabbitmqctlAndItsStandInPrintTheSameTranscript(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		checkSession(t, n.URL(), []string{"PATH=" + links + ":" + os.Getenv("PATH"), "UNDERSTUDY_DATA=" + n.Data, "NODE=understudy@1"}, false)
+		checkSession(t, n.URL(),
+			[]string{"PATH=" + links + ":" + os.Getenv("PATH"), "UNDERSTUDY_DATA=" + n.Data, "NODE=understudy@1"}, false)
 	})
 }
 
@@ -60,7 +61,8 @@ func checkSession(t *testing.T, broker string, env []string, record bool) {
 	script.Dir, script.Env = t.TempDir(), append(env, "PORT="+u.Port())
 	transcript, err := script.Output()
 	must(err)
-	recorded, got := filepath.Join(data, "rabbitmq.txt"), filepath.Join(script.Dir, "transcript")
+	recorded := filepath.Join(data, "rabbitmq.txt")
+	got := filepath.Join(script.Dir, "transcript")
 	if record {
 		got = recorded
 	}

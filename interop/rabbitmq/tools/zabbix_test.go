@@ -90,7 +90,9 @@ func itemsOf(t *testing.T) (list []item) {
 	dump, err := exec.Command("gzip", "-dc", filepath.Join(dir, "usr/share/zabbix-server-pgsql/data.sql.gz")).Output()
 	must(t, err)
 	rows := rowsOf(string(dump), "hosts", "items", "item_preproc")
-	hosts, items, steps := map[string]bool{}, map[string]row{}, map[string]row{}
+	hosts := map[string]bool{}
+	items := map[string]row{}
+	steps := map[string]row{}
 	for _, r := range rows["hosts"] {
 		hosts[r["hostid"]] = slices.Contains(templates, r["host"])
 	}
@@ -118,7 +120,8 @@ func itemsOf(t *testing.T) (list []item) {
 	return list
 }
 
-// Parts of a JSONPath, as far as the templates have them: fields, and a row of a list by its fields.
+// Parts of a JSONPath, as far as the templates have them: fields, and a row of a list by its
+// fields.
 var (
 	pathStep  = regexp.MustCompile(`^\[\?\((.*?)\)\]|^\.([a-z_]+)`)
 	pathEqual = regexp.MustCompile(`@\.([a-z]+) ?== ?"([^"]*)"`)
@@ -164,7 +167,8 @@ func TestZabbixTemplatesFindWhatTheyAskFor(t *testing.T) {
 		called, host, _ := strings.Cut(overview["node"].(string), "@")
 		address, err := url.Parse(b.admin)
 		must(t, err)
-		fill := strings.NewReplacer("{$RABBITMQ.API.SCHEME}://{HOST.CONN}:{$RABBITMQ.API.PORT}", "", "{$RABBITMQ.API.SCHEME}://{$RABBITMQ.API.CLUSTER_HOST}:{$RABBITMQ.API.PORT}", "",
+		fill := strings.NewReplacer("{$RABBITMQ.API.SCHEME}://{HOST.CONN}:{$RABBITMQ.API.PORT}", "",
+			"{$RABBITMQ.API.SCHEME}://{$RABBITMQ.API.CLUSTER_HOST}:{$RABBITMQ.API.PORT}", "",
 			"{$RABBITMQ.CLUSTER.NAME}", called, "{HOST.NAME}", host, "{$RABBITMQ.API.PORT}", address.Port(),
 			"{#QUEUE}", "t/q", "{#VHOST}", "/", "{#EXCHANGE}", "t.x", "{#TYPE}", "topic", "{#SINGLETON}", "")
 		found, missing := 0, 0

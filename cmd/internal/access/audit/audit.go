@@ -39,8 +39,8 @@ type Event struct {
 const (
 	textBytesMax    = 1024    // of what comes from outside, in one line
 	waitingBytesMax = 1 << 20 // of lines that wait for the disk
-	// pause is how long after a sync the next one begins at the earliest, unless somebody waits for it: clients that are
-	// denied one thing after another must not keep the disk from the log.
+	// pause is how long after a sync the next one begins at the earliest, unless somebody waits for
+	// it: clients that are denied one thing after another must not keep the disk from the log.
 	pause = 100 * time.Millisecond
 )
 
@@ -107,8 +107,9 @@ func Open(dir string, o Options) (*Log, error) {
 	return l, nil
 }
 
-// renew writes the current file anew, without the lines that a power cut tore. Of the others a sync may have failed:
-// they can be read and are not on the disk, and what is put behind them in the same file may not get there either.
+// renew writes the current file anew, without the lines that a power cut tore. Of the others a sync
+// may have failed: they can be read and are not on the disk, and what is put behind them in the
+// same file may not get there either.
 func (l *Log) renew() error {
 	b, err := durable.Read(l.o.FS, l.numbered(0), 2*l.o.FileBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -263,7 +264,8 @@ func (l *Log) abandon(err error) error {
 	return err
 }
 
-// fitting is how many bytes of whole lines the current file has room for; an empty one takes a line of any length.
+// fitting is how many bytes of whole lines the current file has room for; an empty one takes a line
+// of any length.
 func (l *Log) fitting(lines []byte) int {
 	room := min(max(l.o.FileBytesMax-l.size, 0), int64(len(lines)))
 	n := bytes.LastIndexByte(lines[:room], '\n') + 1
@@ -301,7 +303,8 @@ func (l *Log) numbered(n int) string {
 	return fmt.Sprintf("%s.%d", name, n)
 }
 
-// Close writes what waits and closes the file; a second one does nothing. Lines that come later are lost.
+// Close writes what waits and closes the file; a second one does nothing. Lines that come later are
+// lost.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	was := l.closed

@@ -206,7 +206,10 @@ func (s stuckFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Op
 	return stuckFile{f, s.syncs}, err
 }
 
-func (s stuckFile) Sync() error { <-s.syncs; return s.File.Sync() }
+func (s stuckFile) Sync() error {
+	<-s.syncs
+	return s.File.Sync()
+}
 
 func TestABatchThatGoesOverSeveralFilesOutlastsAPowerCut(t *testing.T) {
 	mem, syncs := vfs.NewCrashableMem(), make(chan struct{})

@@ -87,7 +87,8 @@ func (s *server) checkTimes(c claims, t *Trace) (time.Time, error) {
 	case there && !ok:
 		return time.Time{}, t.Fail("start", "nbf is not a number")
 	case from.After(now.Add(clockSkew)):
-		return time.Time{}, t.Fail("start", "the token is valid from %s, and the node's clock says %s", from.Format(time.RFC3339), now.Format(time.RFC3339))
+		return time.Time{}, t.Fail("start", "the token is valid from %s, and the node's clock says %s",
+			from.Format(time.RFC3339), now.Format(time.RFC3339))
 	}
 	until, there, ok := c.timeOf("exp")
 	switch {
@@ -99,7 +100,8 @@ func (s *server) checkTimes(c claims, t *Trace) (time.Time, error) {
 	case !ok:
 		return until, t.Fail("expiry", "exp is not a number")
 	case !now.Before(until):
-		return until, t.Fail("expiry", "the token expired at %s, and the node's clock says %s", until.Format(time.RFC3339), now.Format(time.RFC3339))
+		return until, t.Fail("expiry", "the token expired at %s, and the node's clock says %s",
+			until.Format(time.RFC3339), now.Format(time.RFC3339))
 	}
 	t.Pass("expiry", "%s, in %s", until.Format(time.RFC3339), until.Sub(now).Round(time.Second))
 	return until, nil

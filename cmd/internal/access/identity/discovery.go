@@ -67,7 +67,8 @@ func (r *documentRequest) current() bool {
 // sharedDocument is document, with at most one request in discoveryInterval. The request does not
 // end with ctx, because a caller that leaves must not fail the others.
 func (p *provider) sharedDocument(ctx context.Context) (Discovery, error) {
-	last, next := p.lastRequest.Load(), &documentRequest{done: make(chan struct{})}
+	last := p.lastRequest.Load()
+	next := &documentRequest{done: make(chan struct{})}
 	if last != nil && last.current() || !p.lastRequest.CompareAndSwap(last, next) {
 		shared := p.lastRequest.Load()
 		<-shared.done

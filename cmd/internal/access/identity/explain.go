@@ -29,7 +29,9 @@ func (s *Service) Explain(ctx context.Context, x Secret, vhosts []string) api.Ex
 	if err != nil {
 		return e
 	}
-	e.User, e.Owner, e.Tags = who.User, who.Owner, append(e.Tags, who.Tags...)
+	e.User = who.User
+	e.Owner = who.Owner
+	e.Tags = append(e.Tags, who.Tags...)
 	if !who.Expires.IsZero() {
 		e.ExpiresAt = new(who.Expires.UnixMilli())
 	}
@@ -40,7 +42,8 @@ func (s *Service) Explain(ctx context.Context, x Secret, vhosts []string) api.Ex
 	e.Scopes, e.Ignored = append(e.Scopes, scopes.Used()...), append(e.Ignored, scopes.Ignored()...)
 	for _, vhost := range slices.Sorted(slices.Values(vhosts)) {
 		if e.Rights = append(e.Rights, scopes.rightsIn(vhost)...); len(e.Rights) > rightsShownMax {
-			e.Rights, e.RightsOmitted = e.Rights[:rightsShownMax], true
+			e.Rights = e.Rights[:rightsShownMax]
+			e.RightsOmitted = true
 			break
 		}
 	}

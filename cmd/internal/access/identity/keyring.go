@@ -117,7 +117,8 @@ func (k *keyring) start(p *provider, wanted keyName) *fetch {
 		return s.running
 	}
 	f := &fetch{began: time.Now(), done: make(chan struct{}), wanted: wanted}
-	s.running, s.last = f, f.began
+	s.running = f
+	s.last = f.began
 	go func() {
 		defer close(f.done)
 		var set keySet
@@ -142,11 +143,13 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 	if err != nil && s.err == nil {
 		k.log.Warn("cannot fetch the signing keys of the OAuth 2 provider; the known keys stay valid", "error", err)
 	}
-	s.running, s.err = nil, err
+	s.running = nil
+	s.err = err
 	if f.wanted.id != "" && !suits(set[f.wanted.id], f.wanted.alg) { // only a provider can cause a fetch that finds its key
 		s.notBefore = time.Now().Add(unknownInterval)
 	}
-	known, began := k.versions[p.source], f.began.UnixMilli()
+	known := k.versions[p.source]
+	began := f.began.UnixMilli()
 	if err != nil || known.adopted.After(f.began) && known.fetched > began { // a later fetch was committed meanwhile
 		return false
 	}

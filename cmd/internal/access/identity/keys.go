@@ -39,7 +39,11 @@ var (
 
 	// uaaAlgorithms are the names that Cloud Foundry's UAA gives algorithms in its keys.
 	uaaAlgorithms = map[string]algorithm{
-		"HMACSHA256": jose.HS256, "HMACSHA384": jose.HS384, "HMACSHA512": jose.HS512, "SHA256withRSA": jose.RS256, "SHA512withRSA": jose.RS512,
+		"HMACSHA256":    jose.HS256,
+		"HMACSHA384":    jose.HS384,
+		"HMACSHA512":    jose.HS512,
+		"SHA256withRSA": jose.RS256,
+		"SHA512withRSA": jose.RS512,
 	}
 )
 

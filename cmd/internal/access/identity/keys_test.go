@@ -56,7 +56,8 @@ func TestEachOfTheKeysWithOneIDVerifiesItsTokens(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			primary, standby := newSite(nil, keys...), newSite(nil)
-			first, second := signAs(algorithm(keys[0].Algorithm), keys[0], nil), signAs(algorithm(keys[1].Algorithm), keys[1], nil)
+			first := signAs(algorithm(keys[0].Algorithm), keys[0], nil)
+			second := signAs(algorithm(keys[1].Algorithm), keys[1], nil)
 			byFirst, err := primary.login(first)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)

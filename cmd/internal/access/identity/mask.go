@@ -39,7 +39,8 @@ func mask(value any) (found bool) {
 	for key, v := range object {
 		is := func(name string) bool { return strings.EqualFold(key, name) }
 		if is("client_secret") || symmetric && (is("k") || is("value")) {
-			object[key], found = masked, true
+			object[key] = masked
+			found = true
 		} else if mask(v) {
 			found = true
 		}

@@ -42,7 +42,13 @@ func newJWK(id string) jose.JSONWebKey {
 const testIssuer = "https://id.example.com"
 
 func sign(k jose.JSONWebKey, more claims) string {
-	all := claims{"iss": testIssuer, "aud": "rabbitmq", "sub": "alice", "exp": time.Now().Add(time.Hour).Unix(), "scope": "rabbitmq.read:*/*"}
+	all := claims{
+		"iss":   testIssuer,
+		"aud":   "rabbitmq",
+		"sub":   "alice",
+		"exp":   time.Now().Add(time.Hour).Unix(),
+		"scope": "rabbitmq.read:*/*",
+	}
 	maps.Copy(all, more)
 	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: jose.EdDSA, Key: k}, nil))
 	return must(must(signer.Sign(must(json.Marshal(all)))).CompactSerialize())
@@ -247,7 +253,8 @@ func TestNewRulesApplyToVerifiedTokens(t *testing.T) {
 		t.Error("the alias does not apply")
 	}
 	record := who.Origin.Record()
-	if restored := must(s.Restore(OAuthName, record)); !restored.Same(who) || strings.Contains(string(record), token[strings.LastIndex(token, ".")+1:]) {
+	if restored := must(s.Restore(OAuthName, record)); !restored.Same(who) ||
+		strings.Contains(string(record), token[strings.LastIndex(token, ".")+1:]) {
 		t.Errorf("the record %s gives %+v", record, restored)
 	}
 	for _, rule := range []string{`"algorithms":["RS256"]`, `"preferred_username_claims":["name"]`} {
@@ -262,11 +269,19 @@ func TestOwnersTellUsersApart(t *testing.T) {
 	s := newSite(nil, k)
 	s.set(OAuthName, `{"also_issuers":["second"],"preferred_username_claims":["name"],`+testRules[1:])
 	alice := must(s.login(sign(k, claims{"name": "n"})))
-	if !alice.Same(must(s.login(sign(k, claims{"name": "n", "iss": "second"})))) || alice.Same(must(s.login(sign(k, claims{"name": "n", "sub": "bob"})))) {
+	if !alice.Same(must(s.login(sign(k, claims{"name": "n", "iss": "second"})))) ||
+		alice.Same(must(s.login(sign(k, claims{"name": "n", "sub": "bob"})))) {
 		t.Error("the owner is not the provider and the subject")
 	}
 	seen := map[string]bool{}
-	for _, parts := range [][]string{{"a#b", "c"}, {"a", "b#c"}, {"a%23b", "c"}, {"a", "\n"}, {"a", strings.Repeat("x", 300)}, {"a", strings.Repeat("x", 301)}} {
+	for _, parts := range [][]string{
+		{"a#b", "c"},
+		{"a", "b#c"},
+		{"a%23b", "c"},
+		{"a", "\n"},
+		{"a", strings.Repeat("x", 300)},
+		{"a", strings.Repeat("x", 301)},
+	} {
 		owner := Owner("b", parts...)
 		if seen[owner] || len(owner) > nameBytesMax || strings.Contains(owner, "\n") {
 			t.Errorf("%.20q has the owner %q", parts, owner)
@@ -282,7 +297,8 @@ func TestNoDamagedTokenIsAcceptedOrQuoted(t *testing.T) {
 	signature := token[strings.LastIndex(token, ".")+1:]
 	for i := range len(token) - 1 { // the last character has spare bits
 		for _, damaged := range []string{token[:i], token[:i] + string(token[i]^1) + token[i+1:], token[:i] + "." + token[i:]} {
-			if e := s.Explain(t.Context(), Secret{Password: damaged, Bearer: true}, nil); e.Accepted || strings.Contains(fmt.Sprint(e), signature[20:40]) {
+			if e := s.Explain(t.Context(), Secret{Password: damaged, Bearer: true}, nil); e.Accepted ||
+				strings.Contains(fmt.Sprint(e), signature[20:40]) {
 				t.Fatalf("%s: %+v", damaged, e)
 			}
 		}
@@ -339,7 +355,8 @@ func TestProvidersAreReachedOnlyAtPermittedAddresses(t *testing.T) {
 	if checkURL(must(url.Parse("http://127.0.0.1")), false) == nil {
 		t.Error("a remote provider may lead to plain HTTP on the node's host")
 	}
-	if checkAddress("169.254.7.7:443", false) == nil || checkAddress("[fe80::1%eth0]:443", false) == nil || checkAddress("192.0.2.1:80", true) == nil ||
+	if checkAddress("169.254.7.7:443", false) == nil || checkAddress("[fe80::1%eth0]:443", false) == nil ||
+		checkAddress("192.0.2.1:80", true) == nil ||
 		checkAddress("192.0.2.1:443", false) != nil {
 		t.Error("resolved addresses are not checked")
 	}
@@ -352,7 +369,9 @@ func TestKeysAreFetchedByVerifiedHTTPSAndBounded(t *testing.T) {
 		if r.URL.Path == "/large" {
 			_, _ = w.Write(make([]byte, documentBytesMax+1))
 		}
-		_ = json.NewEncoder(w).Encode(map[string]any{"keys": []any{k.Public(), symmetric, newJWK("private"), 7, map[string]string{"kty": "new"}}})
+		_ = json.NewEncoder(w).Encode(map[string]any{
+			"keys": []any{k.Public(), symmetric, newJWK("private"), 7, map[string]string{"kty": "new"}},
+		})
 	}))
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, 0)
 	server.StartTLS()

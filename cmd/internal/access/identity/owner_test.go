@@ -123,7 +123,9 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 	admitted := 0
 	for range 60 {
 		// A server has the id of its provider. A provider's issuer is "" if the rules name none.
-		providers, servers, issuerOf := map[string]any{}, map[string]any{}, map[string]string{}
+		providers := map[string]any{}
+		servers := map[string]any{}
+		issuerOf := map[string]string{}
 		for range 3 {
 			id := pick("a", "a:", "a:a", ":", "a#a")
 			issuerOf[id] = pick(`""`, `""`, pick(issuers...))
@@ -138,7 +140,9 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 		}))))
 		audiences, users := slices.Sorted(maps.Keys(issuerOf)), map[string]string{}
 		for range 500 {
-			audience, claim, value := pick(audiences...), pick("sub", "sub", "client_id", "id", "sub#number"), pick(`"a"`, pick(values...))
+			audience := pick(audiences...)
+			claim := pick("sub", "sub", "client_id", "id", "sub#number")
+			value := pick(`"a"`, pick(values...))
 			iss, home := issuerOf[audience], "the issuer "+issuerOf[audience]
 			if iss == `""` {
 				iss = pick(pick(issuers...), pick(issuers...), pick(`1`, `2`, `"\ud800"`, `"\ud801"`))

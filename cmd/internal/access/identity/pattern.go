@@ -107,7 +107,8 @@ func (p *parser) pattern(text string) (pattern, error) {
 
 func (p *parser) addVariable(to *pattern, name string) error {
 	if name == "vhost" {
-		to.pieces, to.byVhost = append(to.pieces, piece{kind: pieceVhost}), true
+		to.pieces = append(to.pieces, piece{kind: pieceVhost})
+		to.byVhost = true
 		p.expanded += nameBytesMax
 	} else if value, ok := p.Variables[name]; ok || p.anyVariable {
 		to.pieces = append(to.pieces, piece{pieceLiteral, value})

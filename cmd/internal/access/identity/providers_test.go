@@ -161,7 +161,8 @@ func (m mock) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func (x shape) serve(t *testing.T) mock {
 	documents := map[string]string{
-		x.issuer + "/.well-known/openid-configuration": fmt.Sprintf(`{"issuer":%q,"jwks_uri":%q}`, cmp.Or(x.announced, x.issuer), x.keysURL),
+		x.issuer + "/.well-known/openid-configuration": fmt.Sprintf(`{"issuer":%q,"jwks_uri":%q}`,
+			cmp.Or(x.announced, x.issuer), x.keysURL),
 		x.keysURL: x.keySet(t),
 	}
 	m := mock{httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -196,7 +197,8 @@ func TestProvidersAccessTokensAreAdmittedAndTheirOtherTokensRefused(t *testing.T
 			explain := x.serve(t).node(t, "{"+x.rules+"}")
 			for _, claims := range x.access {
 				e := explain(x.token(t, claims))
-				if e.User != "alice" || fmt.Sprint(e.Tags) != "[monitoring]" || len(e.Rights) != 1 || e.Rights[0].Permission != "configure" {
+				if e.User != "alice" || fmt.Sprint(e.Tags) != "[monitoring]" ||
+					len(e.Rights) != 1 || e.Rights[0].Permission != "configure" {
 					t.Errorf("%s: %+v", claims, e)
 				}
 			}

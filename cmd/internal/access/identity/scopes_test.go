@@ -58,7 +58,8 @@ func TestAnInvalidScopeIsIgnoredWithItsReason(t *testing.T) {
 		"read:v/{sub}": `no text claim "sub"`, "read:v/" + strings.Repeat("q", scopeBytesMax): "longer",
 	} {
 		s := ParseScopes([]string{scope, "tag:management"}, ScopeOptions{})
-		if x := s.Ignored(); len(x) != 1 || !strings.Contains(x[0].Reason, reason) || s.In("v") != nil || !slices.Equal(s.Tags(), []string{"management"}) {
+		if x := s.Ignored(); len(x) != 1 || !strings.Contains(x[0].Reason, reason) ||
+			s.In("v") != nil || !slices.Equal(s.Tags(), []string{"management"}) {
 			t.Errorf("%.40s: ignored %.200v, want %q", scope, x, reason)
 		}
 	}
@@ -81,7 +82,8 @@ func TestTheScopesOfOneLoginHaveABudget(t *testing.T) {
 func TestWildcardsMatchAsTheirRegularExpression(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringOfN(rapid.RuneFrom([]rune("ab*/")), 0, 4, -1)
-		parts, name := rapid.SliceOfN(text, 1, 4).Draw(t, "parts"), text.Draw(t, "name")+text.Draw(t, "more")
+		parts := rapid.SliceOfN(text, 1, 4).Draw(t, "parts")
+		name := text.Draw(t, "name") + text.Draw(t, "more")
 		var encoded, quoted []string
 		for _, p := range parts {
 			encoded, quoted = append(encoded, url.QueryEscape(p)), append(quoted, regexp.QuoteMeta(p))
@@ -93,10 +95,12 @@ func TestWildcardsMatchAsTheirRegularExpression(t *testing.T) {
 	})
 }
 
-// FuzzScopes checks that every scope is used or ignored, that a scope grants only its own operation,
-// and that a claim matches nothing but itself.
+// FuzzScopes checks that every scope is used or ignored, that a scope grants only its own
+// operation, and that a claim matches nothing but itself.
 func FuzzScopes(f *testing.F) {
-	for _, scope := range []string{"read:%2F/a*b/{sub}.*", "tag:administrator", "write:{vhost}/(a|b){2}", "configure:*/%", `read:v/\Q{sub}`} {
+	for _, scope := range []string{
+		"read:%2F/a*b/{sub}.*", "tag:administrator", "write:{vhost}/(a|b){2}", "configure:*/%", `read:v/\Q{sub}`,
+	} {
 		f.Add(scope, "a*", "ab", false)
 		f.Add(scope, ".*", "ab", true)
 	}

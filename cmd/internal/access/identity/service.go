@@ -173,7 +173,8 @@ func (s *Service) BackendFor(x Secret) string {
 		return OAuthName
 	}
 	u, _ := s.o.Host.Local(x.User)
-	if d := s.o.Directory; d != nil && d.Enabled() && !token && u.PasswordHash == "" && x.User != "" && x.Password != "" && len(x.User) <= nameBytesMax {
+	if d := s.o.Directory; d != nil && d.Enabled() && !token && u.PasswordHash == "" &&
+		x.User != "" && x.Password != "" && len(x.User) <= nameBytesMax {
 		return d.Name()
 	}
 	return LocalName

@@ -21,7 +21,8 @@ func TestALoginThatWaitsForTheDirectoryIsReported(t *testing.T) {
 		}
 	}
 	_, err := s.loginByDirectory(ctx, Secret{User: "u", Password: "p"}, nil)
-	if !errors.As(err, new(Unavailable)) || err.Error() != limits.DirectoryLogins.Reason() || tally.Reached()[limits.DirectoryLogins].Count != 1 {
+	if !errors.As(err, new(Unavailable)) || err.Error() != limits.DirectoryLogins.Reason() ||
+		tally.Reached()[limits.DirectoryLogins].Count != 1 {
 		t.Errorf("beyond the limit: error %v, reported %v", err, tally.Reached())
 	}
 }

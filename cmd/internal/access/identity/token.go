@@ -33,7 +33,8 @@ func parseToken(token string, t *Trace) (u unverified, err error) {
 		return u, t.Fail("format", "not a signed JWT, which has three parts; opaque and encrypted tokens are not supported")
 	}
 	for i, into := range []*claims{&u.header, &u.claims} {
-		if u.payload, err = base64.RawURLEncoding.DecodeString(parts[i]); err != nil || json.Unmarshal(u.payload, into) != nil || *into == nil {
+		if u.payload, err = base64.RawURLEncoding.DecodeString(parts[i]); err != nil ||
+			json.Unmarshal(u.payload, into) != nil || *into == nil {
 			return u, t.Fail("format", "part %d of the token is not a JSON object in base64url", i+1)
 		}
 	}

@@ -20,7 +20,8 @@ func (t *tally) note(refusal error) {
 }
 
 func (t *tally) row(protocol string) api.LoginAttempts {
-	failed, succeeded := t.failed.Load(), t.succeeded.Load()
+	failed := t.failed.Load()
+	succeeded := t.succeeded.Load()
 	return api.LoginAttempts{Protocol: protocol, All: failed + succeeded, Failed: failed, Succeeded: succeeded}
 }
 

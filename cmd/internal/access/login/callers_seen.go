@@ -23,7 +23,8 @@ func (s *seenCallers) isNew(user, owner string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if time.Since(s.since) >= seenInterval || len(s.seen) >= seenMax {
-		s.since, s.seen = time.Now(), map[[2]string]bool{}
+		s.since = time.Now()
+		s.seen = map[[2]string]bool{}
 	}
 	key := [2]string{user, owner}
 	was := s.seen[key]

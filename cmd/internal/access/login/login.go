@@ -107,7 +107,8 @@ func withOwnPrincipal(who *auth.Identity) (*auth.Identity, error) {
 // system group by a moment.
 func (s *Service) byNewestRules(check func() (*auth.Identity, error)) (*auth.Identity, error) {
 	a := s.o.Accounts
-	users, rules := a.Registry().Version(), s.o.Identities.Version()
+	users := a.Registry().Version()
+	rules := s.o.Identities.Version()
 	who, err := check()
 	if err == nil {
 		return who, nil

@@ -19,7 +19,10 @@ import (
 // While a login is judged a user is made, and nobody has looked since.
 func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	system := coretest.New(t)
-	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	a := management.NewAccounts(management.AccountsOptions{
+		View:    func(look func(*core.Machine)) { look(system.Machine) },
+		Changed: func() {},
+	})
 	a.Refresh()
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
 	calls := 0
@@ -33,7 +36,10 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	if err != nil || calls != 2 {
 		t.Errorf("judged %d times: %v", calls, err)
 	}
-	_, err = s.byNewestRules(func() (*auth.Identity, error) { calls++; return nil, &auth.Refusal{} })
+	_, err = s.byNewestRules(func() (*auth.Identity, error) {
+		calls++
+		return nil, &auth.Refusal{}
+	})
 	if err == nil || calls != 3 {
 		t.Errorf("where nothing has changed: judged %d times, %v", calls-2, err)
 	}
@@ -43,7 +49,10 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
-	a := management.NewAccounts(management.AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }, Changed: func() {}})
+	a := management.NewAccounts(management.AccountsOptions{
+		View:    func(look func(*core.Machine)) { look(system.Machine) },
+		Changed: func() {},
+	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
 	a.UseLoginRules(identities)
 	reason := func() string {

@@ -97,9 +97,10 @@ type check struct {
 	plan    Plan
 }
 
-// Check judges a file by what a cluster has. An error is Faults, all of them, but for what follows from another. What is there
-// already stays as it is where it is a queue, an exchange or a binding; all else is to become as the file says. With skip nothing is an
-// error: the plan is of the rest, and says what it leaves out.
+// Check judges a file by what a cluster has. An error is Faults, all of them, but for what follows
+// from another. What is there already stays as it is where it is a queue, an exchange or a binding;
+// all else is to become as the file says. With skip nothing is an error: the plan is of the rest,
+// and says what it leaves out.
 func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
@@ -118,7 +119,9 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	each(c, d, "topic_permissions", d.TopicPermissions, c.topicPermission)
 	each(c, d, "parameters", d.Parameters, c.parameter)
 	each(c, d, "global_parameters", d.GlobalParameters, c.global)
-	each(c, d, "policies", d.Policies, func(p api.DefinedPolicy) { c.policy("policies", p.Vhost, p.Name, p.NewPolicy, false, exactIn(p.Exact)) })
+	each(c, d, "policies", d.Policies, func(p api.DefinedPolicy) {
+		c.policy("policies", p.Vhost, p.Name, p.NewPolicy, false, exactIn(p.Exact))
+	})
 	each(c, d, "exchanges", d.Exchanges, c.exchange)
 	each(c, d, "queues", d.Queues, c.queue)
 	each(c, d, "bindings", d.Bindings, c.binding)
@@ -170,7 +173,8 @@ func (c *check) vhost(v api.DefinedVhost) {
 		c.fault("vhosts: '%s': older versions have no firehose: finalize the upgrade first (see understudy upgrade status)", v.Name)
 		v.Tracing = nil
 	}
-	err, fragmented := c.have.CheckVhost(v.Name, v.New()), v.New().Fragments != nil && *v.New().Fragments > 1
+	err := c.have.CheckVhost(v.Name, v.New())
+	fragmented := v.New().Fragments != nil && *v.New().Fragments > 1
 	if err == nil && fragmented && c.have.Level < entry.LevelGuards {
 		err = errors.New("fragments: " + tooNew)
 	}
@@ -182,7 +186,12 @@ func (c *check) vhost(v api.DefinedVhost) {
 	}
 	if c.vhosts[v.Name] == nil {
 		have, _ := c.have.Vhost(v.Name)
-		c.vhosts[v.Name] = &Within{Vhost: v.Name, Limits: map[string]int64{}, queueType: have.QueueType, fragmented: have.Fragments > 0 || fragmented}
+		c.vhosts[v.Name] = &Within{
+			Vhost:      v.Name,
+			Limits:     map[string]int64{},
+			queueType:  have.QueueType,
+			fragmented: have.Fragments > 0 || fragmented,
+		}
 	}
 	if kind := v.New().DefaultQueueType; kind != nil {
 		c.vhosts[v.Name].queueType = *kind
@@ -190,7 +199,8 @@ func (c *check) vhost(v api.DefinedVhost) {
 	c.plan.Vhosts = append(c.plan.Vhosts, v)
 }
 
-// within is what the file asks for in a vhost; nil, and a fault, if there is no such vhost (or nil alone, if that follows from another fault).
+// within is what the file asks for in a vhost; nil, and a fault, if there is no such vhost (or nil
+// alone, if that follows from another fault).
 func (c *check) within(section, name, vhost string) *Within {
 	if w := c.vhosts[vhost]; w != nil {
 		return w

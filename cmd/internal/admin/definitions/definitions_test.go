@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// plan checks a file by a cluster that has the vhost "/", with the exchange "x" and the queue "q", and the user "guest".
+// plan checks a file by a cluster that has the vhost "/", with the exchange "x" and the queue "q",
+// and the user "guest".
 func plan(t *testing.T, text, vhost string) (Plan, Faults) {
 	t.Helper()
 	return planOf(t, text, vhost, false)
@@ -30,9 +31,12 @@ func planOf(t *testing.T, text, vhost string, skip bool) (Plan, Faults) {
 		Users: []string{"guest"},
 		Vhost: func(name string) (Vhost, bool) {
 			return Vhost{
-				Exchanges: []core.ExchangeInfo{{Name: "x", Type: "topic", Durable: true}, {Name: "amq.fanout", Type: "fanout", Durable: true}},
-				Queues:    []core.QueueInfo{{Name: "q", Durable: true}},
-				Limits:    entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1},
+				Exchanges: []core.ExchangeInfo{
+					{Name: "x", Type: "topic", Durable: true},
+					{Name: "amq.fanout", Type: "fanout", Durable: true},
+				},
+				Queues: []core.QueueInfo{{Name: "q", Durable: true}},
+				Limits: entry.VhostLimit{Vhost: "/", MaxQueues: 3, Connections: -1},
 			}, name == "/"
 		},
 		CheckUser:     func(string, api.NewUser) error { return nil },
@@ -104,8 +108,11 @@ var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {
 	for _, c := range []struct{ name, text, vhost, want string }{
-		{"no JSON", `{`, "", "the file ends, and the { of line 1"}, {"no object", `[]`, "", "definitions must be a JSON object"}, {"more", `{}{}`, "", "unexpected '{' after the end"},
-		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "", "queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string"},
+		{"no JSON", `{`, "", "the file ends, and the { of line 1"},
+		{"no object", `[]`, "", "definitions must be a JSON object"},
+		{"more", `{}{}`, "", "unexpected '{' after the end"},
+		{"lists", `{"queues":7,"users":{},"exchanges":[1,{"name":2}]}`, "",
+			"queues must be a list|users must be a list|exchanges: the value must be an object|exchanges: name must be a string"},
 		{"of a file that can be read in part", `{"users":7,"vhosts":[7],"policies":7,"queues":[7,{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}],
 			"permissions":[{"user":"of the file","vhost":"of the file"},{"user":"guest","vhost":"/","write":"("}],
 			"bindings":[{"vhost":"/","source":"x","destination":"of the file","destination_type":"queue"}]}`, "",
@@ -115,10 +122,13 @@ func TestAFaultDoesNotHideTheNext(t *testing.T) {
 				{"vhost":"/","source":"x","destination":"c","destination_type":"exchange"},{"vhost":"/","source":"x","destination":"nowhere","destination_type":"queue"}]}`, "",
 			"queues: 'n'|exchanges: 'c'|bindings: 'x' to queue 'nowhere'"},
 		{"unknown lists", `{"a":[1],"b":{"c":1},"d":[],"e":{},"f":1,"g":"x"}`, "", "a: unknown section|b: unknown section"},
-		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`, "/", "permissions: this section belongs|users: this section belongs"},
+		{"of one vhost", `{"users":[{"name":"u"}],"permissions":[{"user":"u"}],"metadata":{"a":1},"limits":[1]}`,
+			"/", "permissions: this section belongs|users: this section belongs"},
 		{"of the cluster", `{"metadata":{"a":1},"limits":[1]}`, "", "metadata: unknown|limits: unknown"},
 		{"no vhost", `{"queues":[{"name":"a"}]}`, "", "queues: 'a' names no vhost"},
-		{"names", `{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`, "", "queues: invalid name|bindings: routing key has 256 bytes"},
+		{"names",
+			`{"queues":[{"vhost":"/","name":"\u001b"}],"bindings":[{"vhost":"/","source":"x","destination":"q","destination_type":"queue","routing_key":"` + strings.Repeat("k", 256) + `"}]}`,
+			"", "queues: invalid name|bindings: routing key has 256 bytes"},
 		{"what a rehearsal refuses", `{"exchanges":[{"vhost":"/","name":"c","type":"cubic"},{"vhost":"/","name":"d","type":"direct"}],"queues":[{"vhost":"/","name":"n","arguments":{"x-max-length":-1}}]}`, "",
 			"exchanges: 'c': |queues: 'n': "},
 		{"limits", `{"parameters":[{"component":"vhost-limits","vhost":"/","name":"limits","value":{"max-queues":"x"}},{"component":"vhost-limits","vhost":"no","name":"limits","value":{"max-queues":1}}]}`, "",
@@ -126,7 +136,9 @@ func TestAFaultDoesNotHideTheNext(t *testing.T) {
 	} {
 		_, faults := plan(t, c.text, c.vhost)
 		wants := strings.Split(c.want, "|")
-		if !slices.EqualFunc(faults, wants, func(fault, want string) bool { return strings.HasPrefix(place.ReplaceAllString(fault, ""), want) }) {
+		if !slices.EqualFunc(faults, wants, func(fault, want string) bool {
+			return strings.HasPrefix(place.ReplaceAllString(fault, ""), want)
+		}) {
 			t.Errorf("%s: %q, want %q", c.name, faults, wants)
 		}
 	}
@@ -189,7 +201,8 @@ func TestSeveralFilesAreOneAndFaultsNameTheirs(t *testing.T) {
 	if again, err := Read("", Source{Text: d.Text()}); err != nil || len(again.Users) != 2 || len(again.faults) > 0 {
 		t.Errorf("their text is read as %+v, %v", again, err)
 	}
-	if _, err := Read("", Source{"a.json", []byte(`{}`)}, Source{"b.json", []byte("{\n,}")}); err == nil || err.Error() != "b.json: line 2, column 1: extra comma" {
+	if _, err := Read("", Source{"a.json", []byte(`{}`)}, Source{"b.json", []byte("{\n,}")}); err == nil ||
+		err.Error() != "b.json: line 2, column 1: extra comma" {
 		t.Errorf("%v", err)
 	}
 }

@@ -47,8 +47,15 @@ func FuzzRead(f *testing.F) {
 
 // FuzzExport exports a binding with any key and arguments, and imports the same bytes.
 func FuzzExport(f *testing.F) {
-	for _, value := range []any{int8(1), math.NaN(), 1e20, []byte{1}, "\xff", message.Timestamp(math.MaxUint64), message.Decimal{Scale: 255, Value: 1}} {
-		f.Add("\xff", message.AppendTable(nil, message.Table{{Key: "k", Value: value}, {Key: "k"}, {Key: "\xff"}, {Key: "\xfe", Value: true}}))
+	for _, value := range []any{
+		int8(1), math.NaN(), 1e20, []byte{1}, "\xff", message.Timestamp(math.MaxUint64), message.Decimal{Scale: 255, Value: 1},
+	} {
+		f.Add("\xff", message.AppendTable(nil, message.Table{
+			{Key: "k", Value: value},
+			{Key: "k"},
+			{Key: "\xff"},
+			{Key: "\xfe", Value: true},
+		}))
 	}
 	f.Fuzz(func(t *testing.T, key string, arguments []byte) {
 		if message.Check(arguments) != nil || bytes.Contains(arguments, []byte("selector")) {

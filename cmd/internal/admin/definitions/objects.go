@@ -16,8 +16,9 @@ import (
 // at is the address of a Plan's commands, but for the session.
 func at() entry.Ref { return entry.Ref{Channel: Channel} }
 
-// What a file declares becomes commands: exchanges, queues, and then bindings. Whether the machines take them is for the rehearsal to
-// find out. Of what is there twice the first counts, as what a vhost has already does.
+// What a file declares becomes commands: exchanges, queues, and then bindings. Whether the machines
+// take them is for the rehearsal to find out. Of what is there twice the first counts, as what a
+// vhost has already does.
 
 func (c *check) exchange(x api.DefinedExchange) {
 	exact := exactIn(x.Exact)
@@ -37,7 +38,12 @@ func (c *check) queue(q api.DefinedQueue) {
 	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
 		arguments, unsupported = core.SplitArguments(KeepType(arguments, q.Type, c.vhosts[q.Vhost].queueType))
 		return &entry.QueueDeclare{
-			Ref: at(), Name: q.Name, Durable: bool(q.Durable), AutoDelete: bool(q.AutoDelete), Generated: generated(q.Name), Arguments: arguments,
+			Ref:        at(),
+			Name:       q.Name,
+			Durable:    bool(q.Durable),
+			AutoDelete: bool(q.AutoDelete),
+			Generated:  generated(q.Name),
+			Arguments:  arguments,
 		}
 	})
 	if len(unsupported) > 0 && c.skip {
@@ -45,7 +51,9 @@ func (c *check) queue(q api.DefinedQueue) {
 	}
 }
 
-func (c *check) declare(section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed) {
+func (c *check) declare(
+	section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed,
+) {
 	if key := section + "\x00" + vhost + "\x00" + session.CleanName(name); !c.seen[key] {
 		c.seen[key] = true
 		c.object(section, vhost, name, arguments, exact, make)
@@ -74,7 +82,9 @@ func (c *check) binding(b api.DefinedBinding) {
 }
 
 // object takes one declaration or binding into the plan.
-func (c *check) object(section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed) {
+func (c *check) object(
+	section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed,
+) {
 	before := len(c.faults)
 	w := c.within(section, name, vhost)
 	if w == nil {
@@ -116,8 +126,8 @@ func KeepType(arguments []byte, kind, vhostDefault string) []byte {
 	return message.AppendTable(nil, append(t, message.Field{Key: "x-queue-type", Value: kind}))
 }
 
-// rehearse has a machine carry out what the file asks for in a vhost, after what the vhost has. What is there already is taken out
-// of the plan.
+// rehearse has a machine carry out what the file asks for in a vhost, after what the vhost has.
+// What is there already is taken out of the plan.
 func (c *check) rehearse(w *Within) {
 	have, _ := c.have.Vhost(w.Vhost)
 	there, all := have.names(), len(w.Objects)
@@ -152,7 +162,8 @@ func reserved(cmd entry.Addressed) bool {
 	return ok && generated(x.Name)
 }
 
-// follows says that a fault of a binding would follow from another: what it binds may be what could not be read, or is refused.
+// follows says that a fault of a binding would follow from another: what it binds may be what could
+// not be read, or is refused.
 func (c *check) follows(vhost string, cmd entry.Addressed) bool {
 	var source, destination string
 	switch x := cmd.(type) {
@@ -182,8 +193,8 @@ func called(cmd entry.Addressed) string {
 	return fmt.Sprintf("%T", cmd)
 }
 
-// names are what a vhost has already of exchanges and queues: of those a file changes nothing, whatever it says. (Bindings are
-// made again, which does nothing.)
+// names are what a vhost has already of exchanges and queues: of those a file changes nothing,
+// whatever it says. (Bindings are made again, which does nothing.)
 func (v Vhost) names() map[string]bool {
 	has := map[string]bool{}
 	for _, x := range v.Exchanges {
@@ -199,7 +210,13 @@ func (v Vhost) names() map[string]bool {
 func present(have Vhost) (cmds []entry.Addressed) {
 	for _, x := range have.Exchanges {
 		cmds = append(cmds, &entry.ExchangeDeclare{
-			Ref: at(), Name: x.Name, Type: x.Type, Durable: x.Durable, AutoDelete: x.AutoDelete, Internal: x.Internal, Arguments: x.Arguments,
+			Ref:        at(),
+			Name:       x.Name,
+			Type:       x.Type,
+			Durable:    x.Durable,
+			AutoDelete: x.AutoDelete,
+			Internal:   x.Internal,
+			Arguments:  x.Arguments,
 		})
 	}
 	for _, q := range have.Queues {
@@ -233,7 +250,8 @@ func newRehearsal(vhost string, level uint64) *rehearsal {
 	for _, e := range r.apply(rehearsalNode, &entry.Attach{Vhost: vhost, Connection: rehearsalVhost}) {
 		if e.Kind == core.EffectAttached {
 			a := e.Attached()
-			r.session, r.epoch = a.Session, a.Epoch
+			r.session = a.Session
+			r.epoch = a.Epoch
 		}
 	}
 	r.open()

@@ -38,7 +38,8 @@ type Source struct {
 	Text []byte
 }
 
-// lists are those of a file; each entry is read by itself, so that a fault in one does not hide those of the next.
+// lists are those of a file; each entry is read by itself, so that a fault in one does not hide
+// those of the next.
 func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
 	return map[string]func(json.RawMessage) error{
 		"users":             into(&d.Users),
@@ -109,9 +110,10 @@ func (f *File) Text() []byte {
 	return text
 }
 
-// Read reads files; with a vhost all that they define is of that vhost, whatever they say. Texts and numbers that RabbitMQ's
-// later versions add beside the lists are not looked at; a list that is not known is a fault, as leaving it out would lose what it
-// defines. An error is Faults, for a text that is no file of definitions at all; other faults are for Check to tell with its own.
+// Read reads files; with a vhost all that they define is of that vhost, whatever they say. Texts
+// and numbers that RabbitMQ's later versions add beside the lists are not looked at; a list that is
+// not known is a fault, as leaving it out would lose what it defines. An error is Faults, for a
+// text that is no file of definitions at all; other faults are for Check to tell with its own.
 func Read(vhost string, sources ...Source) (*File, error) {
 	f := &File{places: map[string][]string{}, texts: map[string][]json.RawMessage{}, partly: map[string]bool{}}
 	for _, s := range sources {
@@ -150,13 +152,17 @@ func (f *File) read(vhost string, s Source) error {
 		return errors.New("line 1: definitions must be a JSON object with lists such as \"queues\": [...]")
 	}
 	firstUser := len(f.Users)
-	firstParameter, ours, hasLevel, level := len(f.Parameters), false, false, 0
+	firstParameter := len(f.Parameters)
+	ours := false
+	hasLevel := false
+	level := 0
 	for d.More() {
 		key, err := d.Token()
 		if err != nil {
 			return err
 		}
-		name, value := fmt.Sprint(key), json.RawMessage{}
+		name := fmt.Sprint(key)
+		value := json.RawMessage{}
 		if err := d.Decode(&value); err != nil {
 			return err
 		}
@@ -192,7 +198,8 @@ func (f *File) read(vhost string, s Source) error {
 func (f *File) nameOldHashes(first int) {
 	for i := first; i < len(f.Users); i++ {
 		u := &f.Users[i]
-		if u.HashingAlgorithm == "" && u.PasswordHash != nil && *u.PasswordHash != "" && auth.CheckHash(*u.PasswordHash, auth.AlgorithmMD5) == nil {
+		if u.HashingAlgorithm == "" && u.PasswordHash != nil && *u.PasswordHash != "" &&
+			auth.CheckHash(*u.PasswordHash, auth.AlgorithmMD5) == nil {
 			u.HashingAlgorithm = auth.AlgorithmMD5
 		}
 	}
@@ -240,7 +247,10 @@ func within(d *api.Definitions, vhost string, faults *Faults) {
 			faults.add("%s: this section belongs to the whole cluster, and cannot be imported into one vhost", name)
 		}
 	}
-	d.Users, d.Vhosts, d.Permissions, d.TopicPermissions = nil, nil, nil, nil
+	d.Users = nil
+	d.Vhosts = nil
+	d.Permissions = nil
+	d.TopicPermissions = nil
 	for i := range d.Parameters {
 		d.Parameters[i].Vhost = vhost
 	}

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// accessInterval is between looks at the system group's state: changes announce themselves, but not those that come
-	// with a snapshot.
+	// accessInterval is between looks at the system group's state: changes announce themselves, but
+	// not those that come with a snapshot.
 	accessInterval = 250 * time.Millisecond
 	accessTimeout  = 10 * time.Second // for a change to be applied
 )
@@ -38,7 +38,8 @@ type AccountsOptions struct {
 	Loopback []string
 }
 
-// Accounts keep what the node knows of users and vhosts up to date with the system group, and change it there.
+// Accounts keep what the node knows of users and vhosts up to date with the system group, and
+// change it there.
 type Accounts struct {
 	o        AccountsOptions
 	registry *auth.Registry
@@ -170,8 +171,9 @@ func (a *Accounts) change(ctx context.Context, what audit.Event, command func(re
 	return nil
 }
 
-// propose has the system group carry out a command and answers its reply or refusal: by then this node judges by the new
-// state. command makes it with its number. Errors: api.Unavailable, and then the change may still come.
+// propose has the system group carry out a command and answers its reply or refusal: by then this
+// node judges by the new state. command makes it with its number. Errors: api.Unavailable, and then
+// the change may still come.
 func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
 	if err := a.o.ReadOnly(); err != nil {
 		return core.Effect{}, err
@@ -188,6 +190,8 @@ func (a *Accounts) propose(ctx context.Context, command func(request uint64) ent
 		a.Refresh()
 		return e, nil
 	case <-ctx.Done():
-		return core.Effect{}, api.Unavailable{Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying")}
+		return core.Effect{}, api.Unavailable{
+			Err: errors.New("timeout in the system group: the change may still be applied, so check before retrying"),
+		}
 	}
 }

@@ -19,7 +19,8 @@ const (
 	adminChannel     = 1
 )
 
-// adminSession is a session on behalf of a caller of the admin API, by the rules for an AMQP client's.
+// adminSession is a session on behalf of a caller of the admin API, by the rules for an AMQP
+// client's.
 type adminSession struct {
 	*session.Session
 
@@ -61,7 +62,8 @@ func (t *adminSession) signal() {
 	}
 }
 
-// adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of refusal.
+// adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of
+// refusal.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: make(chan struct{}, 1)}
 	return c.begin(ctx, t, session.Attach{
@@ -86,7 +88,9 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
-	a.Group, a.TopologyWait = c.fragment, controlTimeout*4/5 // so that the refusal, which names the fragment, comes first
+	// so that the refusal, which names the fragment, comes first
+	a.Group = c.fragment
+	a.TopologyWait = controlTimeout * 4 / 5
 	s, err := c.broker.Attach(ctx, a, t)
 	if err != nil {
 		return nil, refusal(err)
@@ -143,8 +147,9 @@ func (t *adminSession) next() (e session.Event, err error, ok bool) {
 	return e, nil, false
 }
 
-// run carries out a command on behalf of a user and answers once it is applied here. The command is made, or refused, on sight
-// of a state that is at least as new as the call. Errors: NotFound, Forbidden, Unavailable, or what else the machine refuses.
+// run carries out a command on behalf of a user and answers once it is applied here. The command is
+// made, or refused, on sight of a state that is at least as new as the call. Errors: NotFound,
+// Forbidden, Unavailable, or what else the machine refuses.
 func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (entry.Addressed, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()

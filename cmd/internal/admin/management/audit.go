@@ -40,7 +40,8 @@ func (c *Cluster) Record(ctx context.Context, by, event string) {
 // onlookers are the events by which nothing has changed.
 var onlookers = []string{"login", "login_refused", "login_explained", "denied"}
 
-// Audit lists what the nodes have on record, the newest first. A node that does not answer is left out.
+// Audit lists what the nodes have on record, the newest first. A node that does not answer is left
+// out.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
 	for id, lines := range askAll[[]api.AuditLine](ctx, c, question{Want: "audit", Audit: &ask}) {

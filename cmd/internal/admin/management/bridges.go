@@ -19,7 +19,13 @@ import (
 // vhostParameters lists the parameters that users have set, each with its current value.
 func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParameterInfo) {
 	for _, b := range look(c, p, vhost, parametersOf, vhost) {
-		list = append(list, core.VhostParameterInfo{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Value: b.CurrentValue(), User: b.User})
+		list = append(list, core.VhostParameterInfo{
+			Vhost:     b.Vhost,
+			Component: b.Component,
+			Name:      b.Name,
+			Value:     b.CurrentValue(),
+			User:      b.User,
+		})
 	}
 	return list
 }
@@ -71,7 +77,8 @@ func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, v
 	}, forgetPosition(cmd)...)
 }
 
-// FinishBridge removes the parameter of a bridge that has done its work, unless it has changed meanwhile.
+// FinishBridge removes the parameter of a bridge that has done its work, unless it has changed
+// meanwhile.
 func (c *Cluster) FinishBridge(ctx context.Context, b bridge.Bridge) error {
 	cmd := &entry.VhostParameter{Vhost: b.Vhost, Component: b.Component, Name: b.Name, Was: b.Value}
 	return c.control(ctx, b.Vhost, cmd, func(c *Cluster) bool {
@@ -123,12 +130,28 @@ func (c *Cluster) ownShovels() []api.Shovel {
 			continue
 		}
 		row := api.Shovel{
-			Name: s.Name, Vhost: s.Vhost, Type: "dynamic", Node: c.Name(), State: s.State, Reason: s.Reason, Timestamp: s.Since.UTC().Format(time.DateTime),
-			SourceProtocol: s.From.Protocol, SourceURI: s.From.URI, SourceQueue: s.From.Queue, SourceExchange: s.From.Exchange,
-			SourceExchangeKey: s.From.Key, SourceAddress: s.From.Address,
-			DestinationProtocol: s.To.Protocol, DestinationURI: s.To.URI, DestinationQueue: s.To.Queue, DestinationExchange: s.To.Exchange,
-			DestinationExchangeKey: s.To.Key, DestinationAddress: s.To.Address,
-			Forwarded: s.Forwarded, Pending: s.Pending, Remaining: s.Left,
+			Name:                   s.Name,
+			Vhost:                  s.Vhost,
+			Type:                   "dynamic",
+			Node:                   c.Name(),
+			State:                  s.State,
+			Reason:                 s.Reason,
+			Timestamp:              s.Since.UTC().Format(time.DateTime),
+			SourceProtocol:         s.From.Protocol,
+			SourceURI:              s.From.URI,
+			SourceQueue:            s.From.Queue,
+			SourceExchange:         s.From.Exchange,
+			SourceExchangeKey:      s.From.Key,
+			SourceAddress:          s.From.Address,
+			DestinationProtocol:    s.To.Protocol,
+			DestinationURI:         s.To.URI,
+			DestinationQueue:       s.To.Queue,
+			DestinationExchange:    s.To.Exchange,
+			DestinationExchangeKey: s.To.Key,
+			DestinationAddress:     s.To.Address,
+			Forwarded:              s.Forwarded,
+			Pending:                s.Pending,
+			Remaining:              s.Left,
 		}
 		if s.Left < 0 {
 			row.Remaining = unlimited
@@ -141,7 +164,9 @@ func (c *Cluster) ownShovels() []api.Shovel {
 // FederationLinks implements admin.Bridges.
 func (c *Cluster) FederationLinks(ctx context.Context, vhost string) []api.FederationLink {
 	rows := []api.FederationLink{}
-	if !slices.ContainsFunc(gather(c, vhost, c.vhostParameters, same), func(p core.VhostParameterInfo) bool { return p.Component == bridge.ComponentUpstream }) {
+	if !slices.ContainsFunc(gather(c, vhost, c.vhostParameters, same), func(p core.VhostParameterInfo) bool {
+		return p.Component == bridge.ComponentUpstream
+	}) {
 		return rows
 	}
 	for _, list := range askAll[[]api.FederationLink](ctx, c, question{Want: "federation-links"}) {
@@ -164,9 +189,20 @@ func (c *Cluster) ownFederationLinks() []api.FederationLink {
 			continue
 		}
 		row := api.FederationLink{
-			ID: s.Name, Node: c.Name(), Vhost: s.Vhost, Type: "exchange", Upstream: s.From.Upstream, URI: s.From.URI, Status: s.State, Error: s.Reason,
-			Timestamp: s.Since.UTC().Format(time.DateTime), Exchange: s.To.Exchange, UpstreamExchange: s.From.Exchange,
-			Queue: s.To.Queue, UpstreamQueue: s.From.Queue, Forwarded: s.Forwarded,
+			ID:               s.Name,
+			Node:             c.Name(),
+			Vhost:            s.Vhost,
+			Type:             "exchange",
+			Upstream:         s.From.Upstream,
+			URI:              s.From.URI,
+			Status:           s.State,
+			Error:            s.Reason,
+			Timestamp:        s.Since.UTC().Format(time.DateTime),
+			Exchange:         s.To.Exchange,
+			UpstreamExchange: s.From.Exchange,
+			Queue:            s.To.Queue,
+			UpstreamQueue:    s.From.Queue,
+			Forwarded:        s.Forwarded,
 		}
 		if s.Component == bridge.LinkOfQueue {
 			row.Type = "queue"

@@ -21,7 +21,14 @@ const memberTimeout = 20 * time.Second
 // Cluster returns the cluster and its members as this node sees them.
 func (c *Cluster) Cluster() api.Cluster {
 	all, service := c.groups.Statuses(), c.Service()
-	about := api.Cluster{ID: c.o.ClusterID(), Node: c.cfg.NodeID, Groups: len(c.groups.Data()), Ready: service.Ready, Version: c.o.Version, Removed: all[0].Removed}
+	about := api.Cluster{
+		ID:      c.o.ClusterID(),
+		Node:    c.cfg.NodeID,
+		Groups:  len(c.groups.Data()),
+		Ready:   service.Ready,
+		Version: c.o.Version,
+		Removed: all[0].Removed,
+	}
 	if c.o.BackupAge != nil {
 		about.BackupAge = c.o.BackupAge()
 	}
@@ -35,7 +42,15 @@ func (c *Cluster) Cluster() api.Cluster {
 	about.Members = make([]api.Member, 0)
 	for _, n := range service.Nodes {
 		id := n.ID
-		m := api.Member{ID: id, Address: all[0].Addresses[id], Role: "voter", Running: n.Answers(), State: n.State, Leads: []uint64{}, Alarms: alarms[id].Names()}
+		m := api.Member{
+			ID:      id,
+			Address: all[0].Addresses[id],
+			Role:    "voter",
+			Running: n.Answers(),
+			State:   n.State,
+			Leads:   []uint64{},
+			Alarms:  alarms[id].Names(),
+		}
 		if slices.Contains(all[0].Learners, id) {
 			m.Role = "learner"
 		}
@@ -100,10 +115,13 @@ func (c *Cluster) AddMember(ctx context.Context, by string, m api.NewMember) err
 
 // PromoteMember makes a learner a voter.
 func (c *Cluster) PromoteMember(ctx context.Context, by string, id uint64) error {
-	return c.place(ctx, by, "member_promoted", api.NodeName(id), func(ctx context.Context) error { return c.o.Mover.PromoteMember(ctx, id) })
+	return c.place(ctx, by, "member_promoted", api.NodeName(id), func(ctx context.Context) error {
+		return c.o.Mover.PromoteMember(ctx, id)
+	})
 }
 
-// RemoveMember takes a node out of the cluster, with force also one that alone has messages of a stream.
+// RemoveMember takes a node out of the cluster, with force also one that alone has messages of a
+// stream.
 func (c *Cluster) RemoveMember(ctx context.Context, by string, id uint64, force bool) error {
 	if !force && c.alone(ctx, id) {
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
@@ -119,7 +137,8 @@ func (c *Cluster) TransferLeader(ctx context.Context, by string, group, id uint6
 	return c.place(ctx, by, "leader_transferred", text, func(ctx context.Context) error { return c.raft.TransferLeader(ctx, group, id) })
 }
 
-// change bounds a change in time and classes its error: not now (unavailable) or not at all (conflict).
+// change bounds a change in time and classes its error: not now (unavailable) or not at all
+// (conflict).
 func (c *Cluster) change(ctx context.Context, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()

@@ -21,11 +21,32 @@ func (c *Cluster) ownConnections() []api.Connection {
 		peerHost, peerPort := HostPort(x.Peer)
 		host, port := HostPort(x.Local)
 		rows[i] = api.Connection{
-			Type: "network", Name: x.Name, UserProvidedName: x.Title, ContainerID: x.Container, Node: c.Name(), User: x.User, Vhost: x.Vhost, Protocol: x.Protocol,
-			State: x.State, PeerHost: peerHost, PeerPort: peerPort, Host: host, Port: port, Channels: x.Channels, ChannelMax: x.ChannelMax,
-			FrameMax: x.FrameMax, TimeoutSeconds: int64(x.Heartbeat.Seconds()), ConnectedAt: x.Since.UnixMilli(),
-			ReceivedBytes: x.Received, SentBytes: x.Sent, UserWhoPerformedAction: x.User, Owner: x.Owner, Group: x.Group,
-			SSL: c.secured(port), AuthMechanism: x.Mechanism, ClientProperties: jsontable.Decode(x.Properties),
+			Type:                   "network",
+			Name:                   x.Name,
+			UserProvidedName:       x.Title,
+			ContainerID:            x.Container,
+			Node:                   c.Name(),
+			User:                   x.User,
+			Vhost:                  x.Vhost,
+			Protocol:               x.Protocol,
+			State:                  x.State,
+			PeerHost:               peerHost,
+			PeerPort:               peerPort,
+			Host:                   host,
+			Port:                   port,
+			Channels:               x.Channels,
+			ChannelMax:             x.ChannelMax,
+			FrameMax:               x.FrameMax,
+			TimeoutSeconds:         int64(x.Heartbeat.Seconds()),
+			ConnectedAt:            x.Since.UnixMilli(),
+			ReceivedBytes:          x.Received,
+			SentBytes:              x.Sent,
+			UserWhoPerformedAction: x.User,
+			Owner:                  x.Owner,
+			Group:                  x.Group,
+			SSL:                    c.secured(port),
+			AuthMechanism:          x.Mechanism,
+			ClientProperties:       jsontable.Decode(x.Properties),
 		}
 	}
 	return rows
@@ -51,7 +72,8 @@ func (c *Cluster) secured(port int) bool {
 	return false
 }
 
-// CloseConnection closes a client's connection with 320, at whatever node it is; false if there is none of that name.
+// CloseConnection closes a client's connection with 320, at whatever node it is; false if there is
+// none of that name.
 func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
 	answers := askAll[bool](ctx, c, question{Want: "close", Name: name, Reason: reason})
 	for _, closed := range answers {

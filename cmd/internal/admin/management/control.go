@@ -30,7 +30,9 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 }
 
 // controlGroup is control for a group.
-func (c *Cluster) controlGroup(ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
+func (c *Cluster) controlGroup(
+	ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
+) error {
 	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return err
 	}
@@ -65,7 +67,8 @@ func (c *Cluster) notApplied(group uint64) error {
 		group, controlTimeout)}
 }
 
-// readable refuses what needs a feature level that a group has not reached: nodes of an older version could not read it.
+// readable refuses what needs a feature level that a group has not reached: nodes of an older
+// version could not read it.
 func readable(needs uint64, m *core.Machine) error { return levelAllows(needs, m.Level()) }
 
 // readableIn is readable for the group of a vhost.

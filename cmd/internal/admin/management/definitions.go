@@ -25,16 +25,29 @@ const (
 	importChunk   = 500 // commands that are under way at once
 )
 
-// Definitions are all that the cluster has, or of one vhost; no messages, and nothing that ends with a client's connection.
+// Definitions are all that the cluster has, or of one vhost; no messages, and nothing that ends
+// with a client's connection.
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
-		RabbitVersion: api.CompatibleVersion, RabbitMQVersion: api.CompatibleVersion, ProductName: "Understudy", ProductVersion: c.o.Version,
-		FeatureLevel: entry.Level, Format: "cluster",
-		Parameters: c.definedParameters(vhost), Policies: []api.DefinedPolicy{}, Queues: []api.DefinedQueue{}, Exchanges: []api.DefinedExchange{},
-		Bindings: []api.DefinedBinding{},
+		RabbitVersion:   api.CompatibleVersion,
+		RabbitMQVersion: api.CompatibleVersion,
+		ProductName:     "Understudy",
+		ProductVersion:  c.o.Version,
+		FeatureLevel:    entry.Level,
+		Format:          "cluster",
+		Parameters:      c.definedParameters(vhost),
+		Policies:        []api.DefinedPolicy{},
+		Queues:          []api.DefinedQueue{},
+		Exchanges:       []api.DefinedExchange{},
+		Bindings:        []api.DefinedBinding{},
 	}
 	for _, p := range c.definedPolicies(vhost, false) {
-		d.Policies = append(d.Policies, api.DefinedPolicy{Vhost: p.Vhost, Name: p.Name, NewPolicy: newPolicy(p), Exact: definitions.ExactOfPolicy(p.Name, p.Definition)})
+		d.Policies = append(d.Policies, api.DefinedPolicy{
+			Vhost:     p.Vhost,
+			Name:      p.Name,
+			NewPolicy: newPolicy(p),
+			Exact:     definitions.ExactOfPolicy(p.Name, p.Definition),
+		})
 	}
 	if vhost != "" {
 		d.Format = "single_virtual_host"
@@ -56,13 +69,15 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 			tags = api.Tags{}
 		}
 		d.Users = append(d.Users, api.DefinedUser{
-			NewUser: api.NewUser{Name: u.Name, PasswordHash: &u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: &tags}, Limits: u.Limits,
+			NewUser: api.NewUser{Name: u.Name, PasswordHash: &u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: &tags},
+			Limits:  u.Limits,
 		})
 	}
 	for _, v := range c.Vhosts() {
 		tags := api.Tags(v.Tags)
 		row := api.DefinedVhost{Name: v.Name, Description: &v.Description, Tags: &tags, DefaultQueueType: &v.DefaultQueueType}
-		row.Metadata = &api.NewVhost{Description: row.Description, Tags: row.Tags, DefaultQueueType: row.DefaultQueueType} // where RabbitMQ reads them
+		// where RabbitMQ reads them
+		row.Metadata = &api.NewVhost{Description: row.Description, Tags: row.Tags, DefaultQueueType: row.DefaultQueueType}
 		if v.Protected {
 			row.Metadata.Protected = &v.Protected
 		}
@@ -118,7 +133,9 @@ func (c *Cluster) Parameters(vhost string) []api.Parameter {
 }
 
 // ImportDefinitions implements admin.Definitions.
-func (c *Cluster) ImportDefinitions(ctx context.Context, by, vhost string, skip bool, sources ...definitions.Source) (leftOut definitions.Faults, err error) {
+func (c *Cluster) ImportDefinitions(
+	ctx context.Context, by, vhost string, skip bool, sources ...definitions.Source,
+) (leftOut definitions.Faults, err error) {
 	d, err := definitions.Read(vhost, sources...)
 	if err != nil {
 		return nil, err
@@ -182,11 +199,17 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	}
 	p := newPace()
 	home, _ := c.accounts.Vhost(name)
-	return definitions.Vhost{Exchanges: c.exchanges(p, name), Queues: all(c, p, name, listQueues), Limits: *limits, QueueType: home.QueueType, Fragments: home.Fragments.Len()}, true
+	return definitions.Vhost{
+		Exchanges: c.exchanges(p, name),
+		Queues:    all(c, p, name, listQueues),
+		Limits:    *limits,
+		QueueType: home.QueueType,
+		Fragments: home.Fragments.Len(),
+	}, true
 }
 
-// carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is defined may be more than they let
-// clients make.
+// carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is
+// defined may be more than they let clients make.
 func (c *Cluster) carryOut(ctx context.Context, by string, p *definitions.Plan) error {
 	if err := c.carryOutCluster(ctx, by, p); err != nil {
 		return err

@@ -99,10 +99,12 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 	for _, want := range []string{
 		"users: 'u': unknown hashing algorithm", "users: 'k': limit max-loops",
 		"vhosts: '': vhost name is empty", "vhosts: 'v': default queue type 'mqtt'", "permissions: user 'nobody' not found",
-		"permissions: 'nobody': ", "permissions: 'w': vhost 'nowhere' not found", "topic_permissions: 'w': ", "component teleport not found",
+		"permissions: 'nobody': ", "permissions: 'w': vhost 'nowhere' not found",
+		"topic_permissions: 'w': ", "component teleport not found",
 		"unknown limit 'max-loops'", "operator policies: 'o' in vhost '/': ", "policies: 'p' in vhost '/': ",
 		"policies: 'e' in vhost '/': a policy needs", "queues: 'toomany': cannot declare queue 'toomany': queue limit", "queues: 'mqtt': ",
-		"queues: 'neg': invalid arg 'x-max-length'", "queues: invalid name", "queues: 'lost': vhost 'nowhere' not found", "exchanges: 'c': unknown exchange type",
+		"queues: 'neg': invalid arg 'x-max-length'", "queues: invalid name",
+		"queues: 'lost': vhost 'nowhere' not found", "exchanges: 'c': unknown exchange type",
 		"bindings: 'none' to queue 'there': no exchange 'none'", "bindings: 'amq.topic' to queue 'none': no queue 'none'",
 		"bindings: destination_type 'bucket'", "bindings: 'amq.headers' to queue 'there': invalid x-match",
 	} {
@@ -117,7 +119,11 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 		t.Errorf("a bad file changed\n%s\ninto\n%s", before, after)
 	}
 	for name, text := range map[string]string{
-		"no JSON": "{", "a list": "[]", "more": "{}{}", "a number for a list": `{"queues":1}`, "deep": `{"queues":` + strings.Repeat("[", 20000) + strings.Repeat("]", 20000) + "}",
+		"no JSON":             "{",
+		"a list":              "[]",
+		"more":                "{}{}",
+		"a number for a list": `{"queues":1}`,
+		"deep":                `{"queues":` + strings.Repeat("[", 20000) + strings.Repeat("]", 20000) + "}",
 	} {
 		if status, answer := request(t, n, "guest:guest", "POST", "/api/definitions", text); status != 400 {
 			t.Errorf("%s: %d %s, want 400", name, status, answer)

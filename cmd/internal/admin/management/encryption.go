@@ -38,14 +38,20 @@ func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
 func (c *Cluster) askEncryption(ctx context.Context, want string) api.Encryption {
 	ctx, cancel := context.WithTimeout(ctx, countTimeout)
 	defer cancel()
-	system, running := c.groups.Status(groups.System), c.running()
+	system := c.groups.Status(groups.System)
+	running := c.running()
 	ids := slices.Concat(system.Voters, system.Learners, []uint64{c.cfg.NodeID})
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	nodes := make([]api.NodeEncryption, len(ids))
 	var wait sync.WaitGroup
 	for i, id := range ids {
-		nodes[i] = api.NodeEncryption{Node: api.NodeName(id), State: api.EncryptionUnknown, Keys: []api.EncryptionKey{}, Error: "it is not running"}
+		nodes[i] = api.NodeEncryption{
+			Node:  api.NodeName(id),
+			State: api.EncryptionUnknown,
+			Keys:  []api.EncryptionKey{},
+			Error: "it is not running",
+		}
 		if id != c.cfg.NodeID && !slices.Contains(running, id) {
 			continue
 		}

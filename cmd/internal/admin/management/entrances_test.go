@@ -144,7 +144,11 @@ func (c *client10) begin() {
 	c.session = must(c.conn.NewSession(ctx, nil))(t)
 	settled := amqp10.SenderSettleModeSettled
 	c.requests = must(c.session.NewSender(ctx, "/management", &amqp10.SenderOptions{Name: "pair", SettlementMode: &settled}))(t)
-	c.responses = must(c.session.NewReceiver(ctx, "/management", &amqp10.ReceiverOptions{Name: "pair", RequestedSenderSettleMode: &settled, Credit: 10}))(t)
+	c.responses = must(c.session.NewReceiver(ctx, "/management", &amqp10.ReceiverOptions{
+		Name:                      "pair",
+		RequestedSenderSettleMode: &settled,
+		Credit:                    10,
+	}))(t)
 }
 
 func (c *client10) do(o operation) string {
@@ -245,7 +249,8 @@ func overAPI10(t *testing.T, n *running, user, password, vhost string) entrance 
 
 func overAPI(t *testing.T, vhost string, inspect bool, send func(method, path, body string) (int, string)) entrance {
 	return func(o operation) string {
-		queue, exchange := "/api/queues/"+vhost+"/"+url.PathEscape(o.name), "/api/exchanges/"+vhost+"/"+url.PathEscape(o.name)
+		queue := "/api/queues/" + vhost + "/" + url.PathEscape(o.name)
+		exchange := "/api/exchanges/" + vhost + "/" + url.PathEscape(o.name)
 		properties := map[string]any{"headers": o.arguments}
 		if o.userID != "" {
 			properties["user_id"] = o.userID

@@ -18,7 +18,8 @@ import (
 // queue, or an object that a client declared while the export was being read.
 func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 	home, _ := c.accounts.Vhost(vhost)
-	queues, exchanges := map[string]bool{}, map[string]bool{}
+	queues := map[string]bool{}
+	exchanges := map[string]bool{}
 	declared := c.queues(newPace(), vhost)
 	d.Queues = slices.Grow(d.Queues, len(declared))
 	for _, q := range declared {
@@ -28,8 +29,12 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 		queues[q.Name] = true
 		arguments := definitions.KeepType(q.Arguments, "classic", home.QueueType)
 		d.Queues = append(d.Queues, api.DefinedQueue{
-			Name: q.Name, Vhost: vhost, Durable: api.Bool(q.Durable), AutoDelete: api.Bool(q.AutoDelete), Arguments: jsontable.DecodeRaw(arguments),
-			Exact: definitions.ExactOf(&entry.QueueDeclare{Name: q.Name, Arguments: arguments}),
+			Name:       q.Name,
+			Vhost:      vhost,
+			Durable:    api.Bool(q.Durable),
+			AutoDelete: api.Bool(q.AutoDelete),
+			Arguments:  jsontable.DecodeRaw(arguments),
+			Exact:      definitions.ExactOf(&entry.QueueDeclare{Name: q.Name, Arguments: arguments}),
 		})
 	}
 	for _, x := range gather(c, vhost, c.exchanges, same) {
@@ -59,7 +64,8 @@ func definedBinding(b core.BindingInfo) api.DefinedBinding {
 	body := entry.Binding{Source: b.Source, Destination: b.Destination, Key: b.Key, Arguments: b.Arguments}
 	var cmd entry.Addressed = &entry.QueueBind{Binding: body}
 	if !b.ToQueue {
-		row.DestinationType, cmd = "exchange", &entry.ExchangeBind{Binding: body}
+		row.DestinationType = "exchange"
+		cmd = &entry.ExchangeBind{Binding: body}
 	}
 	row.Exact = definitions.ExactOf(cmd)
 	return row

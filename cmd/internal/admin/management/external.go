@@ -112,7 +112,8 @@ func checkBridgeOwners(ctx context.Context, by string, plan *definitions.Plan) e
 			}
 		}
 		for _, p := range w.Policies {
-			if IsExternalOwner(actingUser(ctx, by)) && len(FederationKeys(core.PolicyInfo{Definition: p.Definition, Operator: p.Operator})) > 0 {
+			if IsExternalOwner(actingUser(ctx, by)) &&
+				len(FederationKeys(core.PolicyInfo{Definition: p.Definition, Operator: p.Operator})) > 0 {
 				return fmt.Errorf("policy '%s': %w", p.Name, api.Forbidden{Err: ErrExternalOwner})
 			}
 		}

@@ -89,7 +89,8 @@ func TestAUserWithoutAPasswordIsImportedAndCannotLogInWithOne(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	talk(t, n, []exchange{
-		{"POST", "/api/definitions", `{"users":[{"name":"CN=bob","tags":"administrator"},{"name":"guest","tags":"administrator"}]}`, 204, ""},
+		{"POST", "/api/definitions",
+			`{"users":[{"name":"CN=bob","tags":"administrator"},{"name":"guest","tags":"administrator"}]}`, 204, ""},
 		{"GET", "/api/users/CN=bob", "", 200, `"password_hash":""`}, // and guest has its own still
 	})
 	if status, _ := request(t, n, "CN=bob:", "GET", "/api/whoami", ""); status != 401 {

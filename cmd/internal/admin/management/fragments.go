@@ -87,7 +87,8 @@ func summed[T any](c *Cluster, vhost string, list func(*Cluster) []T, name func(
 }
 
 func addExchange(sum, x *core.ExchangeInfo) {
-	sum.Counters.In, sum.Counters.Out = sum.Counters.In+x.Counters.In, sum.Counters.Out+x.Counters.Out
+	sum.Counters.In += x.Counters.In
+	sum.Counters.Out += x.Counters.Out
 }
 
 // asFragment returns the row of one fragment, or none if its node runs an earlier version.
@@ -124,7 +125,8 @@ func (c *Cluster) fragmentNumbers(p *pace, x numbersRequest) []numberedQueue {
 			each(f, p, x.Vhost, listQueueNumbers, x, rowsAtOnce, func(part []numberedQueue) { rows = append(rows, part...) })
 			return rows
 		}, func(q *numberedQueue) string { return q.Name }, func(sum, q *numberedQueue) {
-			sum.Number, sum.Kept = sum.Number+q.Number, sum.Kept || q.Kept
+			sum.Number += q.Number
+			sum.Kept = sum.Kept || q.Kept
 		})
 	}
 	rows := read(numbersRequest{Vhost: x.Vhost, By: x.By})
@@ -180,7 +182,10 @@ func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Co
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	var own error
-	if err := c.o.Fragments.Through(ctx, fragments.Of(v), func() error { own = change(); return own }); err != nil && own == nil {
+	if err := c.o.Fragments.Through(ctx, fragments.Of(v), func() error {
+		own = change()
+		return own
+	}); err != nil && own == nil {
 		return api.Unavailable{Err: err}
 	}
 	return own
@@ -243,7 +248,10 @@ func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow 
 			"%d fragments need %d groups, and rule %s has %d: run understudy groups add %d --rule %s", n, n, rule, total, n-total, rule)}
 	}
 	if len(ids) < n {
-		return "", api.Unavailable{Err: fmt.Errorf("%d fragments need %d groups, and only %d of rule %s serve: start the nodes that are down", n, n, len(ids), rule)}
+		return "", api.Unavailable{
+			Err: fmt.Errorf("%d fragments need %d groups, and only %d of rule %s serve: start the nodes that are down",
+				n, n, len(ids), rule),
+		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
 	defer cancel()

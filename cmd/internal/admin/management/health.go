@@ -47,7 +47,8 @@ func (c *Cluster) Assess() api.Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.at = time.Now()
-	f.Now, f.Earlier = a.at, a.verdict.Findings
+	f.Now = a.at
+	f.Earlier = a.verdict.Findings
 	a.verdict = health.Assess(f)
 	return a.verdict.Status
 }

@@ -40,7 +40,8 @@ type Link interface {
 
 // facts collects what this node knows. It never waits for a stalled group.
 func (c *Cluster) facts() *health.Facts {
-	alarms, process := c.o.Gauges(), telemetry.ReadProcess(c.cfg.Data)
+	alarms := c.o.Gauges()
+	process := telemetry.ReadProcess(c.cfg.Data)
 	f := &health.Facts{
 		Cluster: c.clusterFacts(), Placement: c.placementFacts(), Link: c.o.Link.Facts(), Clocks: c.clocks(), Port: c.peerPort(),
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
@@ -53,7 +54,8 @@ func (c *Cluster) facts() *health.Facts {
 		f.ReadOnly = why
 	}
 	encryption := c.o.Encryption.Last()
-	f.PlainBytes, f.KeyError = encryption.PlainBytes, encryption.KeyError
+	f.PlainBytes = encryption.PlainBytes
+	f.KeyError = encryption.KeyError
 	if c.o.LoginProbes != nil {
 		f.LoginProbes = c.o.LoginProbes()
 	}

@@ -31,7 +31,9 @@ func (r *reports) fill(m *health.Member) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if x := r.of[m.ID]; x != nil {
-		m.Report, m.Failed, m.Silence = x.report, x.failed, time.Since(x.at)
+		m.Report = x.report
+		m.Failed = x.failed
+		m.Silence = time.Since(x.at)
 	}
 }
 
@@ -103,5 +105,10 @@ func (c *Cluster) askReport(id uint64) (*health.Report, error) {
 	if err != nil && !errors.Is(err, errNoSuchQuestion) {
 		return nil, err
 	}
-	return &health.Report{At: time.Now().Add(c.raft.Clocks()[id].Ahead).UnixMilli(), Version: row.Version(), NotReady: row.NotReady, Findings: findings}, nil
+	return &health.Report{
+		At:       time.Now().Add(c.raft.Clocks()[id].Ahead).UnixMilli(),
+		Version:  row.Version(),
+		NotReady: row.NotReady,
+		Findings: findings,
+	}, nil
 }

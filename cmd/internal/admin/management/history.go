@@ -63,7 +63,8 @@ func (h *history) take(now time.Time, gauges, counters []float64) {
 	for i, before := range h.counted {
 		x.values[len(gauges)+i] = rounded(max(0, counters[i]-before) / now.Sub(h.last).Seconds())
 	}
-	h.counted, h.last = counters, now
+	h.counted = counters
+	h.last = now
 	h.fine.add(x, historyFine)
 	if x.at%time.Minute.Milliseconds() == 0 {
 		h.coarse.add(h.minute(x), historyCoarse)
@@ -72,7 +73,8 @@ func (h *history) take(now time.Time, gauges, counters []float64) {
 
 // minute returns the mean of the minute that ends with a sample.
 func (h *history) minute(last moment) moment {
-	sum, n := moment{at: last.at, values: slices.Clone(last.values)}, 1.0
+	sum := moment{at: last.at, values: slices.Clone(last.values)}
+	n := 1.0
 	for _, x := range h.fine {
 		if x.at > last.at-time.Minute.Milliseconds() && x.at < last.at {
 			n++
@@ -115,7 +117,8 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 
 // gauges are the first fields of api.HistoryFields, counters the others.
 func (c *Cluster) gauges() []float64 {
-	t, p := c.leading(), telemetry.ReadProcess(c.cfg.Data)
+	t := c.leading()
+	p := telemetry.ReadProcess(c.cfg.Data)
 	var slowest time.Duration
 	for _, s := range c.groups.Statuses() {
 		slowest = max(slowest, s.CommitLatency)

@@ -40,9 +40,11 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 		return
 	}
 	counters, hadGap := h.sum, h.gap
-	// After a gap the counters include the catch-up, so this reading is only the base of the next rate.
+	// After a gap the counters include the catch-up, so this reading is only the base of the next
+	// rate.
 	if h.gap = now.Sub(h.last) > historyStep*3/2; h.gap {
-		h.counted, h.last = counters[:], now
+		h.counted = counters[:]
+		h.last = now
 	} else {
 		h.take(now, gauges, counters[:])
 	}
@@ -71,7 +73,8 @@ func (c *Cluster) readCluster(ctx context.Context) (gauges []float64, ok bool) {
 // its own start, so the first reading of another replica is only the base of the next.
 func (h *clusterHistory) add(readings map[uint64]groupReading) (gauges []float64) {
 	gauges = make([]float64, 2)
-	byVhost, sources := map[string]clusterCounters{}, map[uint64]counterSource{}
+	byVhost := map[string]clusterCounters{}
+	sources := map[uint64]counterSource{}
 	for group, x := range readings {
 		gauges[0], gauges[1] = gauges[0]+float64(x.Ready), gauges[1]+float64(x.Unacknowledged)
 		sources[group] = x.Source
@@ -84,7 +87,8 @@ func (h *clusterHistory) add(readings map[uint64]groupReading) (gauges []float64
 			}
 		}
 	}
-	h.byVhost, h.sources = byVhost, sources
+	h.byVhost = byVhost
+	h.sources = sources
 	return gauges
 }
 
@@ -106,7 +110,8 @@ func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (groupReading,
 	x := groupReading{Source: counterSource{c.cfg.NodeID, c.started.UnixNano()}, ByVhost: map[string]clusterCounters{}}
 	if !c.groups.TryView(r.ID, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {
-			x.Ready, x.Unacknowledged = x.Ready+v.Ready, x.Unacknowledged+v.Unacknowledged
+			x.Ready += v.Ready
+			x.Unacknowledged += v.Unacknowledged
 			if v.Fragment > 0 {
 				v.ID += "/" + strconv.Itoa(v.Fragment)
 			}
@@ -120,7 +125,8 @@ func (c *Cluster) readGroupHistory(r *groups.Replica, _ struct{}) (groupReading,
 
 func sumCounters(x core.Counters) clusterCounters {
 	return clusterCounters{
-		float64(x.Published), float64(x.Delivered + x.DeliveredNoAck + x.Got + x.GotNoAck), float64(x.Redelivered), float64(x.Returned + x.Dropped),
+		float64(x.Published), float64(x.Delivered + x.DeliveredNoAck + x.Got + x.GotNoAck),
+		float64(x.Redelivered), float64(x.Returned + x.Dropped),
 	}
 }
 

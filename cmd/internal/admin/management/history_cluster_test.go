@@ -29,7 +29,8 @@ func TestTheClusterHistoryOutlivesTheNodeThatHadTheClients(t *testing.T) {
 	ready(t, nodes...)
 	client := dial(t, nodes[2])
 	busy := func(row []float64) bool {
-		return row[1+slices.Index(api.HistoryTotalFields, "messages_ready")] > 0 && row[1+slices.Index(api.HistoryTotalFields, "publish")] > 0
+		return row[1+slices.Index(api.HistoryTotalFields, "messages_ready")] > 0 &&
+			row[1+slices.Index(api.HistoryTotalFields, "publish")] > 0
 	}
 	var sample []float64
 	eventually(t, "node 1 has a sample of the publishes at node 3", func() bool {

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// kept fills a history for some time with a gauge of seconds, and a counter that counts ten a second.
+// kept fills a history for some time with a gauge of seconds, and a counter that counts ten a
+// second.
 func kept(h *history, from time.Time, lasts time.Duration) {
 	for at := time.Duration(0); at < lasts; at += historyStep {
 		h.take(from.Add(at+time.Millisecond), []float64{at.Seconds()}, []float64{10 * at.Seconds()})
@@ -26,10 +27,12 @@ func TestTheHistoryHasAnHourInStepsAndADayInMinutes(t *testing.T) {
 	if len(fine) != 720 || len(coarse) != 1440 {
 		t.Fatalf("%d samples and %d of minutes", len(fine), len(coarse))
 	}
-	if last := fine[719]; last[0] != float64(end.UnixMilli()) || last[1] != end.Sub(begin).Seconds() || last[2] != 10 || fine[0][0] != last[0]-3595_000 {
+	if last := fine[719]; last[0] != float64(end.UnixMilli()) || last[1] != end.Sub(begin).Seconds() ||
+		last[2] != 10 || fine[0][0] != last[0]-3595_000 {
 		t.Errorf("from %v to %v", fine[0], last)
 	}
-	if last := coarse[1439]; last[0] != float64(end.Truncate(time.Minute).UnixMilli()) || last[1] != end.Truncate(time.Minute).Sub(begin).Seconds()-27.5 || last[2] != 10 {
+	if last := coarse[1439]; last[0] != float64(end.Truncate(time.Minute).UnixMilli()) ||
+		last[1] != end.Truncate(time.Minute).Sub(begin).Seconds()-27.5 || last[2] != 10 {
 		t.Errorf("the last minute is %v", last)
 	}
 	if news := h.since(int64(fine[700][0]), historyStep); len(news) != 19 || news[0][0] != fine[701][0] {

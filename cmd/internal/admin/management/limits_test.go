@@ -13,7 +13,8 @@ import (
 func TestOnlyTheEvictionOfAValidLoginIsReported(t *testing.T) {
 	for idle, want := range map[time.Duration]uint64{time.Minute: 1, loginIdles: 0} {
 		var tally limits.Tally
-		l, now := logins{log: tally.Recording(slog.New(slog.DiscardHandler))}, time.Now()
+		l := logins{log: tally.Recording(slog.New(slog.DiscardHandler))}
+		now := time.Now()
 		for i := range loginsMax + 1 {
 			l.keep(now, fmt.Sprint(i), knownLogin{user: "u", begun: now.Add(-idle), used: now.Add(-idle)})
 		}
@@ -25,7 +26,8 @@ func TestOnlyTheEvictionOfAValidLoginIsReported(t *testing.T) {
 
 func TestLogoutsDisplaceNoValidLoginAndAreRemembered(t *testing.T) {
 	var tally limits.Tally
-	l, now := logins{log: tally.Recording(slog.New(slog.DiscardHandler))}, time.Now()
+	l := logins{log: tally.Recording(slog.New(slog.DiscardHandler))}
+	now := time.Now()
 	l.exchange(now, []login{{Hash: "valid", User: "u"}})
 	for i := range loginsMax + 1 {
 		now = now.Add(time.Millisecond)

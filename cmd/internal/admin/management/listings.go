@@ -22,16 +22,19 @@ func (c *Cluster) vhostsToList(vhost string) []string {
 	return []string{vhost}
 }
 
-// QueuesAt makes rows of the queues among refs that are there, each with its ref's place. It reads them as it goes.
+// QueuesAt makes rows of the queues among refs that are there, each with its ref's place. It reads
+// them as it goes.
 func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {
 	return func(yield func(int, api.Queue) bool) {
 		row, p := c.queueRows(spans), newPace()
-		x, limit := detailsRequest{Spans: spans, HeadBytes: headBytesMax}, rowsAtOnce
+		x := detailsRequest{Spans: spans, HeadBytes: headBytesMax}
+		limit := rowsAtOnce
 		if spans != (api.Ranges{}) {
 			limit = sampledAtOnce
 		}
 		for from, to := 0, 0; from < len(refs); from = to {
-			x.Vhost, x.Names = refs[from].Vhost, nil
+			x.Vhost = refs[from].Vhost
+			x.Names = nil
 			for ; to < len(refs) && to-from < limit && refs[to].Vhost == x.Vhost; to++ {
 				x.Names = append(x.Names, refs[to].Name)
 			}
@@ -58,7 +61,9 @@ func (c *Cluster) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) 
 
 // queueRows answers what makes rows of queues; the rows of one listing are of the same moment.
 func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *detailedQueue) api.Queue {
-	now, effective, replicas := time.Now(), c.effectivePolicies(), c.replicaNames()
+	now := time.Now()
+	effective := c.effectivePolicies()
+	replicas := c.replicaNames()
 	return func(group uint64, q *detailedQueue) api.Queue {
 		row := c.queueRow(now, spans, group, q)
 		row.EffectivePolicyDefinition = effective(&q.QueueInfo)
@@ -67,7 +72,9 @@ func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *detailedQueu
 		}
 		members, online := replicas(group)
 		if row.Type == "quorum" {
-			row.Leader, row.Members, row.Online = row.Node, members, online
+			row.Leader = row.Node
+			row.Members = members
+			row.Online = online
 			if row.DeliveryLimit = q.DeliveryLimit; q.DeliveryLimit < 0 {
 				row.DeliveryLimit = "unlimited"
 			}
@@ -97,11 +104,22 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 	passed := queueCounts(&q.Counters)
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
-			Name: q.Name, Vhost: q.Vhost, Type: kind, Durable: q.Durable, AutoDelete: q.AutoDelete, Exclusive: q.Exclusive,
-			Arguments: arguments, State: "running", Node: c.leaderName(group), Policy: orNull(q.Policy), OperatorPolicy: orNull(q.OperatorPolicy),
+			Name:           q.Name,
+			Vhost:          q.Vhost,
+			Type:           kind,
+			Durable:        q.Durable,
+			AutoDelete:     q.AutoDelete,
+			Exclusive:      q.Exclusive,
+			Arguments:      arguments,
+			State:          "running",
+			Node:           c.leaderName(group),
+			Policy:         orNull(q.Policy),
+			OperatorPolicy: orNull(q.OperatorPolicy),
 		},
 		QueueTotals: api.QueueTotals{
-			Messages: uint64(q.Ready + q.Unacknowledged + q.Waiting), MessagesReady: uint64(q.Ready), MessagesUnacknowledged: uint64(q.Unacknowledged),
+			Messages:               uint64(q.Ready + q.Unacknowledged + q.Waiting),
+			MessagesReady:          uint64(q.Ready),
+			MessagesUnacknowledged: uint64(q.Unacknowledged),
 		},
 		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
 		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"),
@@ -126,7 +144,8 @@ func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *det
 // replicaNames returns a function for one listing, which returns the nodes that have a replica of a
 // group, and those of them that run.
 func (c *Cluster) replicaNames() func(group uint64) (members, online []string) {
-	nodes, known := c.Cluster().Members, map[uint64][2][]string{}
+	nodes := c.Cluster().Members
+	known := map[uint64][2][]string{}
 	return func(group uint64) (members, online []string) {
 		if x, ok := known[group]; ok {
 			return x[0], x[1]
@@ -189,9 +208,12 @@ type ratedExchange struct {
 func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Place, limit int) ([]ratedExchange, error) {
 	var part []core.ExchangeInfo
 	err := c.view(r, func(m *core.Machine) { part = m.Exchanges(vhost, at, limit) })
-	rows, now := make([]ratedExchange, len(part)), time.Now()
+	rows := make([]ratedExchange, len(part))
+	now := time.Now()
 	for i, x := range part {
-		rows[i] = ratedExchange{x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name, r.ID}}, 0, exchangeCounts(&x.Counters))}
+		rows[i] = ratedExchange{
+			x, c.rates.trends(now, api.Range{}, []subject{{"exchange", vhost, x.Name, r.ID}}, 0, exchangeCounts(&x.Counters)),
+		}
 	}
 	return rows, err
 }
@@ -229,7 +251,8 @@ func bindingRow(b core.BindingInfo) api.Binding {
 // Consumers lists consumers.
 func (c *Cluster) Consumers(vhost string) []api.Consumer {
 	return gather(c, vhost, c.consumers, func(x core.ConsumerInfo) api.Consumer {
-		status, peer := "up", connectionRef(x.Connection)
+		status := "up"
+		peer := connectionRef(x.Connection)
 		switch {
 		case !x.Active:
 			status = "waiting"
@@ -237,12 +260,24 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 			status = "single_active"
 		}
 		return api.Consumer{
-			Reading:     (*api.Reading)(x.Reading),
-			ConsumerTag: x.Tag, Queue: api.QueueRef{Name: x.Queue, Vhost: x.Vhost}, AckRequired: !x.NoAck, Exclusive: x.Exclusive,
-			PrefetchCount: x.Prefetch, Active: x.Active, ActivityStatus: status, Arguments: jsontable.Listed(x.Arguments), TimeoutMillis: x.TimeoutMillis,
+			Reading:        (*api.Reading)(x.Reading),
+			ConsumerTag:    x.Tag,
+			Queue:          api.QueueRef{Name: x.Queue, Vhost: x.Vhost},
+			AckRequired:    !x.NoAck,
+			Exclusive:      x.Exclusive,
+			PrefetchCount:  x.Prefetch,
+			Active:         x.Active,
+			ActivityStatus: status,
+			Arguments:      jsontable.Listed(x.Arguments),
+			TimeoutMillis:  x.TimeoutMillis,
 			ChannelDetails: api.ChannelRef{
-				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
-				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,
+				Name:           channelName(x.Connection, x.Channel),
+				ConnectionName: x.Connection,
+				Node:           api.NodeName(x.Node),
+				Number:         x.Channel,
+				User:           x.User,
+				PeerHost:       peer.PeerHost,
+				PeerPort:       peer.PeerPort,
 			},
 		}
 	})
@@ -256,10 +291,23 @@ func (c *Cluster) Channels(vhost string) []api.Channel {
 	return gather(c, vhost, clients, func(h core.ChannelInfo) api.Channel {
 		s := &h.Session
 		return api.Channel{
-			Name: channelName(s.Connection, h.Number), Number: h.Number, Node: api.NodeName(s.Node), User: s.User, UserWhoPerformedAction: s.User,
-			Owner: s.Owner, Vhost: s.Vhost, State: "running", Confirm: h.Confirm, Transactional: h.Tx, PrefetchCount: h.Prefetch,
-			GlobalPrefetchCount: h.GlobalPrefetch, ConsumerCount: h.Consumers, MessagesUnacknowledged: h.Unacknowledged,
-			MessagesUncommitted: h.PendingPublishes, AcksUncommitted: h.PendingSettles, ConnectionDetails: connectionRef(s.Connection),
+			Name:                   channelName(s.Connection, h.Number),
+			Number:                 h.Number,
+			Node:                   api.NodeName(s.Node),
+			User:                   s.User,
+			UserWhoPerformedAction: s.User,
+			Owner:                  s.Owner,
+			Vhost:                  s.Vhost,
+			State:                  "running",
+			Confirm:                h.Confirm,
+			Transactional:          h.Tx,
+			PrefetchCount:          h.Prefetch,
+			GlobalPrefetchCount:    h.GlobalPrefetch,
+			ConsumerCount:          h.Consumers,
+			MessagesUnacknowledged: h.Unacknowledged,
+			MessagesUncommitted:    h.PendingPublishes,
+			AcksUncommitted:        h.PendingSettles,
+			ConnectionDetails:      connectionRef(s.Connection),
 		}
 	})
 }

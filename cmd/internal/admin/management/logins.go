@@ -28,7 +28,8 @@ const (
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
 )
 
-// login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks may differ.
+// login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks
+// may differ.
 type login struct {
 	Hash   string `json:"hash"`            // of its secret, which the browser alone has
 	User   string `json:"user,omitempty"`  // "" asks what the other knows of it
@@ -49,7 +50,8 @@ func (l login) with(e *external) login {
 	return l
 }
 
-// logins are those that a node knows, by the hashes of their secrets. An ended one is kept for as long as another node could take it for good.
+// logins are those that a node knows, by the hashes of their secrets. An ended one is kept for as
+// long as another node could take it for good.
 type logins struct {
 	mu     sync.Mutex
 	known  map[string]knownLogin
@@ -109,7 +111,8 @@ func (l *knownLogin) merged(now time.Time, x login) knownLogin {
 		is.used = l.used
 	}
 	if !is.ended {
-		is.external, is.password = newer(l.external, x.External), l.password
+		is.external = newer(l.external, x.External)
+		is.password = l.password
 		if is.password == nil {
 			is.password = x.Password
 		}
@@ -163,7 +166,8 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 // the least recently used one of the principal that has the most, so that a user who logs in very
 // often displaces nobody else. The caller holds the lock.
 func (l *logins) surplus(now time.Time, hashes []string) string {
-	counts, weights := map[string]int{}, make(map[string]int, len(hashes))
+	counts := map[string]int{}
+	weights := make(map[string]int, len(hashes))
 	for _, hash := range hashes {
 		x := l.known[hash]
 		counts[x.principal()]++
@@ -210,7 +214,8 @@ func (c *Cluster) tellLogins(ctx context.Context, of []login) {
 	}
 }
 
-// shareLogins has the nodes tell each other what logins are used and which have ended, until ctx is done: one that was cut off hears it late.
+// shareLogins has the nodes tell each other what logins are used and which have ended, until ctx is
+// done: one that was cut off hears it late.
 func (c *Cluster) shareLogins(ctx context.Context) {
 	tick := time.NewTicker(loginsToldEvery)
 	defer tick.Stop()
@@ -256,7 +261,8 @@ func (c *Cluster) beginLogin(ctx context.Context, caller api.Whoami, grant []byt
 		x.Proof, x.External = externalProof, c.externalOf(caller.External, secret, grant, 0)
 		byDirectory = x.External.Backend == ldap.Parameter
 	} else if u, there := c.accounts.Registry().User(caller.Name); there {
-		x.Proof, byDirectory = proofOf(u), u.PasswordHash == ""
+		x.Proof = proofOf(u)
+		byDirectory = u.PasswordHash == ""
 	} else {
 		return ""
 	}
@@ -307,8 +313,9 @@ func (c *Cluster) sameUser(x knownLogin) (auth.User, bool) {
 	return u, there && proofOf(u) == x.proof
 }
 
-// findLogin answers a login, and takes note that it is used. The other nodes are asked about one that began before this one's start, by one call
-// after the other: whoever makes secrets up keeps the nodes busy with one question at most.
+// findLogin answers a login, and takes note that it is used. The other nodes are asked about one
+// that began before this one's start, by one call after the other: whoever makes secrets up keeps
+// the nodes busy with one question at most.
 func (c *Cluster) findLogin(ctx context.Context, hash string) knownLogin {
 	if x, known := c.logins.use(time.Now(), hash); known {
 		return x

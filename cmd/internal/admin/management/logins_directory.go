@@ -32,7 +32,8 @@ func (c *Cluster) recheckPassword(ctx context.Context, secret string, x knownLog
 		return nil
 	case errors.As(err, &refusal):
 		c.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
-		x.ended, x.password = true, nil
+		x.ended = true
+		x.password = nil
 		c.tellLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
 	case err == nil && who.Principal() != x.principal():
 		return errOtherUser

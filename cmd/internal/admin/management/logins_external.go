@@ -152,7 +152,8 @@ func (l *logins) lease(now time.Time, told []login) lease {
 	case x.external.Version > told[0].External.Version:
 		answer.Login.External = x.external
 	case !now.Before(x.leaseEnd):
-		x.leaseEnd, answer.Granted = now.Add(renewalLease), true
+		x.leaseEnd = now.Add(renewalLease)
+		answer.Granted = true
 		l.known[hash] = x
 	}
 	return answer

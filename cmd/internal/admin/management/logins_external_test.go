@@ -63,7 +63,8 @@ func (renewable) Renew(context.Context, []byte) (*auth.Identity, []byte, error) 
 }
 
 func TestOnlyTheCookieOpensARefreshToken(t *testing.T) {
-	c, grant := &Cluster{o: Options{Renewer: renewable{}}, shared: &shared{}}, []byte("a refresh token")
+	c := &Cluster{o: Options{Renewer: renewable{}}, shared: &shared{}}
+	grant := []byte("a refresh token")
 	e := c.externalOf(&auth.Identity{Origin: renewable{}, Expires: time.Now().Add(time.Hour)}, "cookie", grant, 0)
 	var sent external
 	text, err := json.Marshal(e)

@@ -111,7 +111,8 @@ func TestALoginEndsWithThePasswordAndTheTagsThatItBeganWith(t *testing.T) {
 			adminCall(t, n, "DELETE", "/api/users/u", "", 204)
 		}
 	}
-	if _, in := n.Management().LoggedIn(context.Background(), n.Management().BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
+	if _, in := n.Management().LoggedIn(context.Background(),
+		n.Management().BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
 		t.Error("the login of a user of this machine is taken from elsewhere")
 	}
 }

@@ -123,7 +123,8 @@ func New(o Options) *Cluster {
 	}
 }
 
-// Begin hands it the groups. They ask it for answers to other nodes already while they start: those wait until now.
+// Begin hands it the groups. They ask it for answers to other nodes already while they start: those
+// wait until now.
 func (c *Cluster) Begin(raft *replication.Node) {
 	c.raft = raft
 	c.serveQueries()

@@ -31,8 +31,8 @@ var settlements = map[string]entry.Outcome{
 	api.AckRequeue: entry.Released, api.AckRemove: entry.Accepted, api.RejectRequeue: entry.Modified, api.RejectRemove: entry.Rejected,
 }
 
-// GetMessages gets messages from the head of a queue, as an AMQP client does with basic.get: all that are asked for are taken,
-// and then settled.
+// GetMessages gets messages from the head of a queue, as an AMQP client does with basic.get: all
+// that are asked for are taken, and then settled.
 func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error) {
 	outcome, known := settlements[q.AckMode]
 	switch {
@@ -49,7 +49,9 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 	}
 	home, _ := c.accounts.Vhost(vhost)
 	before, _ := c.o.Fragments.Queue(ctx, fragments.Of(home), queue)
-	rows, bytes, until := []api.Message{}, uint64(0), time.Now().Add(getTime)
+	rows := []api.Message{}
+	bytes := uint64(0)
+	until := time.Now().Add(getTime)
 	for _, f := range all {
 		part, err := f.getMessages(ctx, user, vhost, queue, q, outcome)
 		if err != nil && len(rows) == 0 {
@@ -57,7 +59,9 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 		}
 		for _, row := range part {
 			row.MessageCount = max(uint32(max(before.Ready-len(rows)-1, 0)), row.MessageCount)
-			rows, bytes, q.Count = append(rows, row), bytes+row.PayloadBytes, q.Count-1
+			rows = append(rows, row)
+			bytes += row.PayloadBytes
+			q.Count--
 		}
 		if err != nil || q.Count == 0 || bytes >= getBytesMax || len(rows) > 0 && time.Now().After(until) {
 			break // an error would hide the messages that were removed
@@ -67,7 +71,9 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 }
 
 // getMessages is GetMessages in one group.
-func (c *Cluster) getMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages, outcome entry.Outcome) ([]api.Message, error) {
+func (c *Cluster) getMessages(
+	ctx context.Context, user, vhost, queue string, q api.GetMessages, outcome entry.Outcome,
+) ([]api.Message, error) {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
 	t, err := c.adminSession(ctx, user, vhost)
@@ -116,12 +122,13 @@ func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message,
 		return api.Message{}, api.Unavailable{Err: err}
 	}
 	row, err := messageRow(record, parts, e.Extra, q.Encoding, (*int)(q.Truncate))
-	row.Redelivered, row.MessageCount = e.Redelivered, e.Messages
+	row.Redelivered = e.Redelivered
+	row.MessageCount = e.Messages
 	return row, err
 }
 
-// messageRow is a message as a client sees it, with its payload or, if truncate is not nil, so many bytes of it. parts precede the record's
-// own body.
+// messageRow is a message as a client sees it, with its payload or, if truncate is not nil, so many
+// bytes of it. parts precede the record's own body.
 func messageRow(record []byte, parts [][]byte, extra *core.Extra, encoding string, truncate *int) (api.Message, error) {
 	var r message.Record
 	if err := message.ParseRecord(record, &r); err != nil {
@@ -137,7 +144,8 @@ func messageRow(record []byte, parts [][]byte, extra *core.Extra, encoding strin
 		body = body[:min(len(body), max(*truncate, 0))]
 	}
 	if encoding == api.EncodingBase64 || !utf8.Valid(body) {
-		row.Payload, row.PayloadEncoding = base64.StdEncoding.EncodeToString(body), api.EncodingBase64
+		row.Payload = base64.StdEncoding.EncodeToString(body)
+		row.PayloadEncoding = api.EncodingBase64
 	} else {
 		row.Payload = string(body)
 	}
@@ -171,7 +179,8 @@ func propertiesOf(b []byte) map[string]any {
 	return out
 }
 
-// PublishMessage publishes a message, and says once it is confirmed whether it was routed to a queue.
+// PublishMessage publishes a message, and says once it is confirmed whether it was routed to a
+// queue.
 func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error) {
 	rec, body, err := c.recordOf(ctx, user, exchange, p)
 	if err != nil {
@@ -242,8 +251,14 @@ func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string
 		return api.Route{}, errors.New(found.Error)
 	}
 	way := found.Way
-	out := api.Route{Queues: orEmpty(way.Queues), Exchanges: orEmpty(way.Exchanges), Bindings: []api.Binding{}, Alternates: map[string]string{},
-		Delayed: orEmpty(way.Delayed), ByChance: way.ByChance}
+	out := api.Route{
+		Queues:     orEmpty(way.Queues),
+		Exchanges:  orEmpty(way.Exchanges),
+		Bindings:   []api.Binding{},
+		Alternates: map[string]string{},
+		Delayed:    orEmpty(way.Delayed),
+		ByChance:   way.ByChance,
+	}
 	maps.Copy(out.Alternates, way.Alternates)
 	for _, b := range way.Bindings {
 		out.Bindings = append(out.Bindings, bindingRow(b))
@@ -271,7 +286,11 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 		return rec, nil, err
 	}
 	rec = message.Record{
-		Form: message.FormAMQP091, Exchange: []byte(exchange), RoutingKey: []byte(p.RoutingKey), Properties: properties, BodySize: uint64(len(body)),
+		Form:       message.FormAMQP091,
+		Exchange:   []byte(exchange),
+		RoutingKey: []byte(p.RoutingKey),
+		Properties: properties,
+		BodySize:   uint64(len(body)),
 	}
 	if err := session.ValidateMessage(&rec); err != nil {
 		return rec, nil, err

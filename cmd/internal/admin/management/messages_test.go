@@ -24,7 +24,8 @@ func TestMessagesArePublishedAndGotOverTheAPI(t *testing.T) {
 		{"POST", publishTo, `{"routing_key":"q","payload":"one","payload_encoding":"string","properties":{"delivery_mode":2,"headers":{"k":[1,"v"]},"expiration":"60000","user_id":"guest"}}`, 200, `{"routed":true}`},
 		{"POST", publishTo, `{"routing_key":"q","payload":"/w==","payload_encoding":"base64","properties":[]}`, 200, `{"routed":true}`},
 		{"POST", publishTo, `{"routing_key":"nowhere","payload":"x","payload_encoding":"string","properties":{}}`, 200, `{"routed":false}`},
-		{"POST", "/api/exchanges/%2F/none/publish", `{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`, 404, "no exchange 'none'"},
+		{"POST", "/api/exchanges/%2F/none/publish", `{"routing_key":"q","payload":"x","payload_encoding":"string","properties":{}}`,
+			404, "no exchange 'none'"},
 		{"POST", publishTo, `{"routing_key":"q","payload":"~","payload_encoding":"base64"}`, 400, "base64"},
 		{"POST", publishTo, `{"routing_key":"q","payload":"x","payload_encoding":"rot13"}`, 400, "payload_encoding"},
 		{"POST", publishTo, `{"routing_key":"q` + long + `","payload":"x"}`, 400, "at most 255"},
@@ -36,12 +37,15 @@ func TestMessagesArePublishedAndGotOverTheAPI(t *testing.T) {
 		{"POST", getFrom, `{"count":5,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200,
 			`[{"payload_bytes":3,"redelivered":false,"exchange":"","routing_key":"q","message_count":1,"properties":{"delivery_mode":2,"expiration":"60000","headers":{"k":[1,"v"]},"user_id":"guest"},"payload":"one","payload_encoding":"string"},` +
 				`{"payload_bytes":1,"redelivered":false,"exchange":"","routing_key":"q","message_count":0,"properties":{},"payload":"/w==","payload_encoding":"base64"}]`},
-		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"base64","truncate":2}`, 200, `"redelivered":true,"exchange":"","routing_key":"q","message_count":1`},
-		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"base64","truncate":2}`, 200, `"payload":"b24=","payload_encoding":"base64"`},
+		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"base64","truncate":2}`,
+			200, `"redelivered":true,"exchange":"","routing_key":"q","message_count":1`},
+		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"base64","truncate":2}`,
+			200, `"payload":"b24=","payload_encoding":"base64"`},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_false","encoding":"auto"}`, 200, `"payload":"one"`},
 		{"POST", getFrom, `{"count":1,"ackmode":"reject_requeue_false","encoding":"auto"}`, 200, `"payload":"/w=="`},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200, `[]`},
-		{"POST", "/api/queues/%2F/dead/get", `{"count":1,"ackmode":"reject_requeue_true","encoding":"auto"}`, 200, `"x-death":[{"count":1,"exchange":"","queue":"q","reason":"rejected"`},
+		{"POST", "/api/queues/%2F/dead/get", `{"count":1,"ackmode":"reject_requeue_true","encoding":"auto"}`,
+			200, `"x-death":[{"count":1,"exchange":"","queue":"q","reason":"rejected"`},
 		{"POST", getFrom, `{"count":-1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 400, "negative"},
 		{"POST", getFrom, `{"count":1,"ackmode":"shred","encoding":"auto"}`, 400, "unknown ackmode"},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"rot13"}`, 400, "unknown encoding"},
@@ -57,14 +61,16 @@ func TestABigMessageIsPublishedOverTheAPIAsItIs(t *testing.T) {
 	big := strings.Repeat("0123456789", 200_000) // several fragments
 	talk(t, n, []exchange{
 		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
-		{"POST", publishTo, `{"routing_key":"q","payload":"` + big + `","payload_encoding":"string","properties":{}}`, 200, `{"routed":true}`},
+		{"POST", publishTo, `{"routing_key":"q","payload":"` + big + `","payload_encoding":"string","properties":{}}`,
+			200, `{"routed":true}`},
 		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200, `"payload":"` + big + `"`},
 	})
 	if got := take(t, dial(t, n), "q"); got != big {
 		t.Errorf("a client gets %d bytes, want the %d that were published", len(got), len(big))
 	}
 	talk(t, n, []exchange{
-		{"POST", publishTo, `{"routing_key":"q","payload":"` + big + `1","payload_encoding":"string"}`, 400, "larger than configured max size 2000000"},
+		{"POST", publishTo, `{"routing_key":"q","payload":"` + big + `1","payload_encoding":"string"}`,
+			400, "larger than configured max size 2000000"},
 	})
 }
 

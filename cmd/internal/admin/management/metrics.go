@@ -12,9 +12,14 @@ import (
 // Sources are what /metrics shows.
 func (c *Cluster) Sources() telemetry.Sources {
 	return telemetry.Sources{
-		Messages: c.messages, Totals: c.totals, Sessions: c.sessionCounts, Groups: c.groupMetrics, Log: c.logStats, ClusterID: c.o.ClusterID,
-		Alarms: c.o.Gauges,
-		Ready:  func() bool { return c.o.Ready() == nil },
+		Messages:  c.messages,
+		Totals:    c.totals,
+		Sessions:  c.sessionCounts,
+		Groups:    c.groupMetrics,
+		Log:       c.logStats,
+		ClusterID: c.o.ClusterID,
+		Alarms:    c.o.Gauges,
+		Ready:     func() bool { return c.o.Ready() == nil },
 	}
 }
 
@@ -67,7 +72,8 @@ func (c *Cluster) sessionCounts() telemetry.Sessions {
 // totals are what the groups hold that this node leads, and its own clients.
 func (c *Cluster) totals() telemetry.Totals {
 	t, clients := c.leading(), c.ownClients()
-	t.Publishers, t.OwnConsumers = uint64(clients.Publishers), uint64(clients.Consumers)
+	t.Publishers = uint64(clients.Publishers)
+	t.OwnConsumers = uint64(clients.Consumers)
 	return t
 }
 

@@ -49,7 +49,8 @@ func TestMetricsOfSingleQueuesAreNamedAsInRabbitMQ(t *testing.T) {
 	all := scrape(t, n, "/metrics/per-object")
 	for _, line := range []string{
 		"rabbitmq_queue_messages" + labels + " 1", `rabbitmq_queue_consumers{vhost="/",queue="other"} 0`, "rabbitmq_queues 2",
-		`rabbitmq_queue_messages_published_total{queue_vhost="/",queue="a\"b\\c"} 1`, `rabbitmq_exchange_messages_published_total{vhost="/",exchange="amq.topic"} 0`,
+		`rabbitmq_queue_messages_published_total{queue_vhost="/",queue="a\"b\\c"} 1`,
+		`rabbitmq_exchange_messages_published_total{vhost="/",exchange="amq.topic"} 0`,
 		"# TYPE rabbitmq_queue_messages_acked_total counter",
 	} {
 		if !strings.Contains(all, "\n"+line+"\n") {
@@ -63,19 +64,22 @@ func TestMetricsOfSingleQueuesAreNamedAsInRabbitMQ(t *testing.T) {
 	}
 
 	coarse := scrape(t, n, "/metrics/detailed?family=queue_coarse_metrics&family=node_metrics&vhost=%2F&queue=^a")
-	if !strings.Contains(coarse, "\nrabbitmq_detailed_queue_messages_ready"+labels+" 1\n") || !strings.Contains(coarse, "\nrabbitmq_detailed_process_max_fds ") ||
+	if !strings.Contains(coarse, "\nrabbitmq_detailed_queue_messages_ready"+labels+" 1\n") ||
+		!strings.Contains(coarse, "\nrabbitmq_detailed_process_max_fds ") ||
 		strings.Contains(coarse, "other") || strings.Contains(coarse, "consumers") {
 		t.Errorf("/metrics/detailed of one family and queue: %s", coarse)
 	}
 	if none := scrape(t, n, "/metrics/detailed?family=queue_coarse_metrics&vhost=none"); strings.Contains(none, "{vhost=") {
 		t.Errorf("of a vhost that is not there: %s", none)
 	}
-	if cluster := scrape(t, n, "/metrics/detailed?family=vhost_status&family=exchange_bindings"); !strings.Contains(cluster, `rabbitmq_cluster_vhost_status{vhost="/"} 1`) {
+	if cluster := scrape(t, n, "/metrics/detailed?family=vhost_status&family=exchange_bindings"); !strings.Contains(cluster,
+		`rabbitmq_cluster_vhost_status{vhost="/"} 1`) {
 		t.Errorf("of the cluster: %s", cluster)
 	}
 
 	talk(t, n, []exchange{{http.MethodGet, "/metrics/per-object", "", http.StatusOK, "rabbitmq_queue_messages_ready{"}})
-	if a, err := http.Get(fmt.Sprint("http://", address(n, "http"), "/metrics/per-object")); err != nil || a.StatusCode != http.StatusUnauthorized {
+	if a, err := http.Get(fmt.Sprint("http://", address(n, "http"), "/metrics/per-object")); err != nil ||
+		a.StatusCode != http.StatusUnauthorized {
 		t.Errorf("the admin port names queues to whoever asks: %v, %v", a, err)
 	}
 }

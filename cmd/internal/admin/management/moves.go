@@ -38,8 +38,9 @@ type moves struct {
 	out          api.Moved
 }
 
-// MoveMessages moves ready messages to another queue, or dead letters back to where they died. Each is in one of the two whatever happens, and who asks
-// again moves none twice: a message has another number where it has come to.
+// MoveMessages moves ready messages to another queue, or dead letters back to where they died. Each
+// is in one of the two whatever happens, and who asks again moves none twice: a message has another
+// number where it has come to.
 func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error) {
 	v := &moves{Cluster: c, Move: x, vhost: vhost, queue: queue, only: map[uint64]bool{}, pace: newPace(), refusals: map[string]string{},
 		out: api.Moved{Queues: []api.MovedTo{}}}
@@ -56,7 +57,8 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 	if err != nil {
 		return v.out, err
 	}
-	v.access, v.began = access, time.Now()
+	v.access = access
+	v.began = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, moveTime+controlTimeout)
 	defer cancel()
 	for i, f := range c.fragments(vhost) {
@@ -68,7 +70,12 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Reason, b.Reason))
 	})
 	if v.out.Messages > 0 && !dry {
-		c.audit.Note(audit.Event{Event: "messages_moved", By: user, Vhost: vhost, Text: fmt.Sprintf("%d of queue %q", v.out.Messages, queue)})
+		c.audit.Note(audit.Event{
+			Event: "messages_moved",
+			By:    user,
+			Vhost: vhost,
+			Text:  fmt.Sprintf("%d of queue %q", v.out.Messages, queue),
+		})
 	}
 	if err != nil && v.out.Messages > 0 {
 		err = fmt.Errorf("%d messages were moved and the others are unchanged; it is safe to retry: %w", v.out.Messages, err)
@@ -124,7 +131,8 @@ func (v *moves) begin() error {
 	return nil
 }
 
-// run goes through the queue, again and again as long as something moves: consumers may shift the places of messages meanwhile.
+// run goes through the queue, again and again as long as something moves: consumers may shift the
+// places of messages meanwhile.
 func (v *moves) run(ctx context.Context) error {
 	earlier := slices.Clone(v.out.Queues) // the counts of the other fragments
 	for again := true; again; {
@@ -181,7 +189,8 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 		}
 		to, reason := v.To, ""
 		if x.Extra != nil && x.Extra.Moved {
-			to, reason = cmp.Or(v.To, x.Extra.FirstQueue), x.Extra.FirstReason
+			to = cmp.Or(v.To, x.Extra.FirstQueue)
+			reason = x.Extra.FirstReason
 		}
 		if text := v.refusal(to); text != "" || v.adminSession == nil {
 			v.count(to, reason, text)
@@ -234,7 +243,9 @@ func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 		return 0, nil
 	}
 	e, err := v.adminSession.do(ctx, &entry.Move{Ref: withAdminSession(), Queue: v.queue, To: b.to, Messages: b.messages})
-	b.messages, b.n, b.read = nil, 0, 0
+	b.messages = nil
+	b.n = 0
+	b.read = 0
 	if err != nil {
 		return 0, err
 	}

@@ -15,16 +15,25 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 	for _, q := range []string{"a", "b", "gone"} {
 		calls = append(calls, exchange{"PUT", "/api/queues/%2F/" + q, dlx, 201, ""})
 		for i := range 3 {
-			calls = append(calls, exchange{"POST", publishTo, fmt.Sprintf(`{"routing_key":"%s","payload":"%s%d","payload_encoding":"string","properties":{}}`, q, q, i), 200, `{"routed":true}`})
+			calls = append(calls,
+				exchange{
+					"POST", publishTo, fmt.Sprintf(`{"routing_key":"%s","payload":"%s%d","payload_encoding":"string","properties":{}}`,
+						q, q, i), 200, `{"routed":true}`,
+				})
 		}
-		calls = append(calls, exchange{"POST", "/api/queues/%2F/" + q + "/get", `{"count":3,"ackmode":"reject_requeue_false","encoding":"auto"}`, 200, `"payload":"` + q + `2"`})
+		calls = append(calls,
+			exchange{
+				"POST", "/api/queues/%2F/" + q + "/get", `{"count":3,"ackmode":"reject_requeue_false","encoding":"auto"}`,
+				200, `"payload":"` + q + `2"`,
+			})
 	}
 	talk(t, n, append(calls, []exchange{
 		{"POST", publishTo, `{"routing_key":"dead","payload":"alive","payload_encoding":"string","properties":{}}`, 200, ""},
 		{"DELETE", "/api/queues/%2F/gone", "", 204, ""},
-		{"POST", move + "?dry-run=true", `{"back":true}`, 200, `{"messages":6,"queues":[{"name":"","reason":"","messages":0,"left":1,"why":"they are not dead letters"},` +
-			`{"name":"a","reason":"rejected","messages":3,"left":0},{"name":"b","reason":"rejected","messages":3,"left":0},` +
-			`{"name":"gone","reason":"rejected","messages":0,"left":3,"why":"the queue no longer exists"}],"more":false,"until":`},
+		{"POST", move + "?dry-run=true", `{"back":true}`, 200,
+			`{"messages":6,"queues":[{"name":"","reason":"","messages":0,"left":1,"why":"they are not dead letters"},` +
+				`{"name":"a","reason":"rejected","messages":3,"left":0},{"name":"b","reason":"rejected","messages":3,"left":0},` +
+				`{"name":"gone","reason":"rejected","messages":0,"left":3,"why":"the queue no longer exists"}],"more":false,"until":`},
 		{"GET", "/api/queues/%2F/dead", "", 200, `"messages":10,"messages_ready":`},
 		{"POST", move, `{"back":true,"from":"a","reason":"expired"}`, 200, `{"messages":0,"queues":[]`},
 		{"POST", move, `{"back":true,"from":"a"}`, 200, `{"messages":3,`},
@@ -49,7 +58,9 @@ func TestWhoMovesMessagesNeedsTheRightsOfBothQueues(t *testing.T) {
 	nodetest.NewUser(t, n, "reader", "^$", "^to$", "^from$")
 	talk(t, n, []exchange{
 		{"PUT", "/api/users/reader", `{"password":"secret","tags":"management"}`, 204, ""},
-		{"PUT", "/api/queues/%2F/from", `{}`, 201, ""}, {"PUT", "/api/queues/%2F/to", `{}`, 201, ""}, {"PUT", "/api/queues/%2F/else", `{}`, 201, ""},
+		{"PUT", "/api/queues/%2F/from", `{}`, 201, ""},
+		{"PUT", "/api/queues/%2F/to", `{}`, 201, ""},
+		{"PUT", "/api/queues/%2F/else", `{}`, 201, ""},
 	})
 	talkAs(t, n, "reader:secret", []exchange{
 		{"POST", "/api/queues/%2F/from/move", `{"to":"to"}`, 200, ""},
@@ -82,9 +93,11 @@ func TestARouteIsExplainedAndNothingPublished(t *testing.T) {
 		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
 		{"PUT", "/api/exchanges/%2F/in", `{"type":"headers"}`, 201, ""},
 		{"POST", "/api/bindings/%2F/e/in/q/q", `{"routing_key":"k","arguments":{"region":"eu"}}`, 201, ""},
-		{"POST", route, `{"routing_key":"a","properties":{"headers":{"region":"eu"}}}`, 200, `{"queues":["q"],"exchanges":["in"],"bindings":[{"source":"in","vhost":"/","destination":"q","destination_type":"queue","routing_key":"k","arguments":{"region":"eu"}`},
+		{"POST", route, `{"routing_key":"a","properties":{"headers":{"region":"eu"}}}`, 200,
+			`{"queues":["q"],"exchanges":["in"],"bindings":[{"source":"in","vhost":"/","destination":"q","destination_type":"queue","routing_key":"k","arguments":{"region":"eu"}`},
 		{"POST", route, `{"routing_key":"a"}`, 200, none},
-		{"POST", "/api/exchanges/%2F/amq.default/route", `{"routing_key":"q"}`, 200, `{"queues":["q"],"exchanges":[],"bindings":[{"source":"",`},
+		{"POST", "/api/exchanges/%2F/amq.default/route", `{"routing_key":"q"}`, 200,
+			`{"queues":["q"],"exchanges":[],"bindings":[{"source":"",`},
 		{"POST", "/api/exchanges/%2F/none/route", `{"routing_key":"q"}`, 404, "no exchange 'none'"},
 		{"GET", "/api/queues/%2F/q", "", 200, `"messages":0,"messages_ready":`},
 		{"GET", "/api/audit?changes=true", "", 200, `[`},

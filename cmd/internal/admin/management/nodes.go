@@ -21,13 +21,15 @@ import (
 // Nodes lists the members of the cluster, each with what it says of itself.
 func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 	answers := askAll[api.Node](ctx, c, question{Want: "node"})
-	rows, members := []api.Node{}, c.Cluster().Members
+	rows := []api.Node{}
+	members := c.Cluster().Members
 	reads := c.reads(members)
 	for _, m := range members {
 		row, ok := answers[m.ID]
 		if !ok {
 			row = api.Node{Name: api.NodeName(m.ID), Type: "disc", OSPid: "0", RatesMode: ratesMode, Partitions: []string{}}
-			row.MemAlarm, row.DiskFreeAlarm = slices.Contains(m.Alarms, "memory"), slices.Contains(m.Alarms, "disk")
+			row.MemAlarm = slices.Contains(m.Alarms, "memory")
+			row.DiskFreeAlarm = slices.Contains(m.Alarms, "disk")
 		}
 		if row.EnabledPlugins == nil { // a node of an older version does not say
 			row.EnabledPlugins = []string{}
@@ -58,7 +60,8 @@ const ratesMode = "basic"
 
 // plugins are those of RabbitMQ's whose work is done here. Tools look for them before they call.
 var plugins = []string{
-	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management", "rabbitmq_management_agent", "rabbitmq_prometheus",
+	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
+	"rabbitmq_management_agent", "rabbitmq_prometheus",
 	"rabbitmq_random_exchange",
 }
 
@@ -75,17 +78,38 @@ func (c *Cluster) ownRow() api.Node {
 		notReady = err.Error()
 	}
 	return api.Node{
-		Name: c.Name(), Type: "disc", Running: true, BeingDrained: c.o.Draining(), OSPid: strconv.Itoa(os.Getpid()), Uptime: time.Since(c.started).Milliseconds(),
-		FDUsed: p.OpenFiles, FDTotal: p.MaxFiles, SocketsUsed: c.clients.Sockets() + listening, SocketsTotal: c.o.ClientsMax() + listening,
-		MemUsed: p.ResidentBytes, MemLimit: int64(alarms.MemoryLimitBytes), MemAlarm: alarms.Memory,
-		DiskFree: p.DiskFreeBytes, DiskFreeLimit: int64(alarms.DiskLimitBytes), DiskFreeAlarm: alarms.Disk,
-		ProcUsed: runtime.NumGoroutine(), ProcTotal: api.ProcessesMax, RunQueue: p.Runnable, Processors: runtime.NumCPU(), RatesMode: ratesMode,
-		Partitions: []string{}, ExchangeTypes: slices.Clone(api.ExchangeTypes), AuthMechanisms: mechanisms,
+		Name:           c.Name(),
+		Type:           "disc",
+		Running:        true,
+		BeingDrained:   c.o.Draining(),
+		OSPid:          strconv.Itoa(os.Getpid()),
+		Uptime:         time.Since(c.started).Milliseconds(),
+		FDUsed:         p.OpenFiles,
+		FDTotal:        p.MaxFiles,
+		SocketsUsed:    c.clients.Sockets() + listening,
+		SocketsTotal:   c.o.ClientsMax() + listening,
+		MemUsed:        p.ResidentBytes,
+		MemLimit:       int64(alarms.MemoryLimitBytes),
+		MemAlarm:       alarms.Memory,
+		DiskFree:       p.DiskFreeBytes,
+		DiskFreeLimit:  int64(alarms.DiskLimitBytes),
+		DiskFreeAlarm:  alarms.Disk,
+		ProcUsed:       runtime.NumGoroutine(),
+		ProcTotal:      api.ProcessesMax,
+		RunQueue:       p.Runnable,
+		Processors:     runtime.NumCPU(),
+		RatesMode:      ratesMode,
+		Partitions:     []string{},
+		ExchangeTypes:  slices.Clone(api.ExchangeTypes),
+		AuthMechanisms: mechanisms,
 		Applications: []api.Application{
 			{Name: "rabbit", Description: "RabbitMQ, as far as clients see it", Version: api.CompatibleVersion},
 			{Name: api.Product, Description: "Understudy", Version: c.o.Version},
 		},
-		EnabledPlugins: plugins, RabbitMQVersion: api.CompatibleVersion, DBDir: c.cfg.Data, NotReady: notReady,
+		EnabledPlugins:  plugins,
+		RabbitMQVersion: api.CompatibleVersion,
+		DBDir:           c.cfg.Data,
+		NotReady:        notReady,
 	}
 }
 
@@ -104,7 +128,8 @@ func (c *Cluster) Certificates() []api.Expiring {
 		if leaf, err := certs.Leaf(x.file); err != nil {
 			row.Error = err.Error()
 		} else {
-			row.Subject, row.NotAfter = leaf.Subject.String(), leaf.NotAfter
+			row.Subject = leaf.Subject.String()
+			row.NotAfter = leaf.NotAfter
 		}
 		rows = append(rows, row)
 	}

@@ -19,7 +19,12 @@ import (
 // DeclareQueue declares a queue; created says that it was not there before.
 func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.QueueDeclare{Ref: withAdminSession(), Name: name, Durable: q.Durable == nil || bool(*q.Durable), AutoDelete: bool(q.AutoDelete)}
+	cmd := &entry.QueueDeclare{
+		Ref:        withAdminSession(),
+		Name:       name,
+		Durable:    q.Durable == nil || bool(*q.Durable),
+		AutoDelete: bool(q.AutoDelete),
+	}
 	if cmd.Arguments, err = jsontable.Encode(q.Arguments); err != nil {
 		return false, fmt.Errorf("arguments: %w", err)
 	}
@@ -43,7 +48,8 @@ func (c *Cluster) PurgeQueue(ctx context.Context, user, vhost, name string) erro
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
-// needQueue: to the machine the deletion of a queue that is not there is done; to RabbitMQ's API it is 404.
+// needQueue: to the machine the deletion of a queue that is not there is done; to RabbitMQ's API it
+// is 404.
 func (c *Cluster) needQueue(vhost, name string) error {
 	if c.hasQueue(vhost, name) {
 		return nil
@@ -75,8 +81,12 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDeclare{
-		Ref: withAdminSession(), Name: name, Type: cmp.Or(x.Type, "direct"), Durable: x.Durable == nil || bool(*x.Durable), AutoDelete: bool(x.AutoDelete),
-		Internal: bool(x.Internal),
+		Ref:        withAdminSession(),
+		Name:       name,
+		Type:       cmp.Or(x.Type, "direct"),
+		Durable:    x.Durable == nil || bool(*x.Durable),
+		AutoDelete: bool(x.AutoDelete),
+		Internal:   bool(x.Internal),
 	}
 	if cmd.Arguments, err = jsontable.Encode(x.Arguments); err != nil {
 		return false, fmt.Errorf("arguments: %w", err)
@@ -100,8 +110,8 @@ func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, 
 	})
 }
 
-// Bind binds a queue or exchange to an exchange; a binding that is there already stays. It answers the properties key that
-// listings show it under.
+// Bind binds a queue or exchange to an exchange; a binding that is there already stays. It answers
+// the properties key that listings show it under.
 func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b api.NewBinding) (propertiesKey string, err error) {
 	arguments, err := jsontable.Encode(b.Arguments)
 	if err != nil {
@@ -138,9 +148,10 @@ func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
 
 func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {
 	var list []core.BindingInfo
-	each(c, newPace(), at.Vhost, listBindingsTo, destination{at.Vhost, at.Destination, at.ToQueue}, rowsAtOnce, func(part []core.BindingInfo) {
-		list = append(list, part...)
-	})
+	each(c, newPace(), at.Vhost, listBindingsTo, destination{at.Vhost, at.Destination, at.ToQueue},
+		rowsAtOnce, func(part []core.BindingInfo) {
+			list = append(list, part...)
+		})
 	i := slices.IndexFunc(list, func(b core.BindingInfo) bool {
 		return b.Source == at.Source && propertiesKeyOf(b.Key, b.Arguments) == propertiesKey
 	})

@@ -95,7 +95,10 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 	if err != nil {
 		return err
 	}
-	e, err := a.propose(ctx, func(request uint64) entry.Command { cmd.Request = request; return &cmd })
+	e, err := a.propose(ctx, func(request uint64) entry.Command {
+		cmd.Request = request
+		return &cmd
+	})
 	if err == nil && e.Kind == core.EffectRefused {
 		return api.NotFound{Err: errors.New(e.Text)}
 	}

@@ -33,7 +33,9 @@ func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, 
 	case !enters:
 		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s'", vhost, user)}
 	case limits.Connections == 0 || access.Limits().Connections == 0 || access.Limits().Channels == 0:
-		return nil, api.Forbidden{Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user)}
+		return nil, api.Forbidden{
+			Err: fmt.Errorf("access to vhost '%s' refused for user '%s': the limit of connections or channels is 0", vhost, user),
+		}
 	}
 	return access, nil
 }
@@ -53,17 +55,20 @@ func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.
 	return access, c.Err()
 }
 
-// PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer takes meanwhile is left out.
+// PeekMessages shows ready messages of a queue and leaves them as they are. One that a consumer
+// takes meanwhile is left out.
 func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error) {
 	access, err := c.reader(ctx, user, vhost, queue)
 	if err != nil {
 		return api.Peeked{}, err
 	}
-	all, barred := c.fragments(vhost), session.Barred(c.o.Reports, access, vhost)
+	all := c.fragments(vhost)
+	barred := session.Barred(c.o.Reports, access, vhost)
 	if len(all) == 1 {
 		return c.peekMessages(vhost, queue, p, barred)
 	}
-	out, full := api.Peeked{Messages: []api.PeekedMessage{}}, false
+	out := api.Peeked{Messages: []api.PeekedMessage{}}
+	full := false
 	for _, f := range all { // one fragment after another
 		rest := api.Peek{From: max(p.From-out.Total, 0), Count: p.Count - len(out.Messages), Truncate: p.Truncate}
 		if full {
@@ -158,7 +163,8 @@ func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, t
 			continue // it is gone
 		}
 		bytes += read
-		row.Redelivered, row.MessageCount = x.Redelivered, uint32(out.Total-x.Place-1)
+		row.Redelivered = x.Redelivered
+		row.MessageCount = uint32(out.Total - x.Place - 1)
 		out.Messages = append(out.Messages, api.PeekedMessage{Place: x.Place, Number: x.Number, Message: row})
 	}
 	return out
@@ -229,8 +235,13 @@ func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
 			Number: x.Number, Queue: api.QueueRef{Name: x.Queue, Vhost: vhost}, Since: x.Since, Size: x.Size, Redelivered: x.Redelivered,
 			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Owner: x.Owner, Session: orNull(x.Session),
 			ChannelDetails: api.ChannelRef{
-				Name: channelName(x.Connection, x.Channel), ConnectionName: x.Connection, Node: api.NodeName(x.Node), Number: x.Channel, User: x.User,
-				PeerHost: peer.PeerHost, PeerPort: peer.PeerPort,
+				Name:           channelName(x.Connection, x.Channel),
+				ConnectionName: x.Connection,
+				Node:           api.NodeName(x.Node),
+				Number:         x.Channel,
+				User:           x.User,
+				PeerHost:       peer.PeerHost,
+				PeerPort:       peer.PeerPort,
 			},
 		})
 	}

@@ -17,7 +17,8 @@ func TestMessagesAreSeenWithoutBeingTouched(t *testing.T) {
 	const messages = "/api/queues/%2F/q/messages"
 	steps := []exchange{{"PUT", "/api/queues/%2F/q", `{"arguments":{"x-max-priority":5}}`, 201, ""}}
 	for _, body := range []string{
-		`"payload":"one","properties":{"headers":{"k":[1,"v"]}}`, `"payload":"/w==","payload_encoding":"base64"`, `"payload":"` + big + `"`, `"payload":"first","properties":{"priority":3}`,
+		`"payload":"one","properties":{"headers":{"k":[1,"v"]}}`, `"payload":"/w==","payload_encoding":"base64"`,
+		`"payload":"` + big + `"`, `"payload":"first","properties":{"priority":3}`,
 	} {
 		steps = append(steps, exchange{"POST", publishTo, `{"routing_key":"q",` + body + `}`, 200, `{"routed":true}`})
 	}
@@ -26,11 +27,13 @@ func TestMessagesAreSeenWithoutBeingTouched(t *testing.T) {
 			`{"place":0,"number":4,"payload_bytes":5,"redelivered":false,"exchange":"","routing_key":"q","message_count":3,"properties":{"priority":3},"payload":"first","payload_encoding":"string"},` +
 			`{"place":1,"number":1,"payload_bytes":3,"redelivered":false,"exchange":"","routing_key":"q","message_count":2,"properties":{"headers":{"k":[1,"v"]}},"payload":"one","payload_encoding":"string"},` +
 			`{"place":2,"number":2,"payload_bytes":1,"redelivered":false,"exchange":"","routing_key":"q","message_count":1,"properties":{},"payload":"/w==","payload_encoding":"base64"}]}`},
-		{"GET", messages + "?from=3&truncate=12", "", 200, `"place":3,"number":3,"payload_bytes":2000000,"redelivered":false,"exchange":"","routing_key":"q","message_count":0,"properties":{},"payload":"012345678901","payload_encoding":"string"}]}`},
+		{"GET", messages + "?from=3&truncate=12", "", 200,
+			`"place":3,"number":3,"payload_bytes":2000000,"redelivered":false,"exchange":"","routing_key":"q","message_count":0,"properties":{},"payload":"012345678901","payload_encoding":"string"}]}`},
 		{"GET", messages + "?from=3&truncate=1048576", "", 200, `"payload":"` + big[:1<<20] + `"`},
 		{"GET", messages + "?from=4", "", 200, `{"total":4,"messages":[]}`},
 		{"GET", "/api/queues/%2F/none/messages", "", 404, "no queue 'none'"},
-		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200, `"redelivered":false,"exchange":"","routing_key":"q","message_count":3`},
+		{"POST", getFrom, `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200,
+			`"redelivered":false,"exchange":"","routing_key":"q","message_count":3`},
 		{"GET", messages + "?count=1", "", 200, `"redelivered":true`},
 		{"PUT", "/api/users/reader", `{"password":"secret","tags":"management"}`, 201, ""},
 		{"PUT", "/api/permissions/%2F/reader", `{"configure":"","write":".*","read":"^r"}`, 201, ""},
@@ -45,7 +48,9 @@ func TestWhoHoldsAMessageIsSeen(t *testing.T) {
 	for _, body := range []string{"one", "two"} {
 		send(t, client, "q", body)
 	}
-	c, err := amqp.DialConfig("amqp://guest:guest@"+address(n, "amqp"), amqp.Config{Properties: amqp.Table{"x-session-id": "s1", "connection_name": "holder"}})
+	c, err := amqp.DialConfig("amqp://guest:guest@"+address(n, "amqp"), amqp.Config{
+		Properties: amqp.Table{"x-session-id": "s1", "connection_name": "holder"},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,8 +76,10 @@ func TestWhoHoldsAMessageIsSeen(t *testing.T) {
 		return rows
 	}
 	eventually(t, "one is held", func() bool { return len(read("/api/queues/%2F/q/unacked")) == 1 })
-	if x := rows[0]; x.Number != 2 || x.Queue != (api.QueueRef{Name: "q", Vhost: "/"}) || x.DeliveryTag != 2 || x.ConsumerTag != "ctag" || x.User != "guest" ||
-		x.Session == nil || *x.Session != "s1" || x.ChannelDetails.Number != 1 || x.ChannelDetails.Node != "understudy@1" || x.Since == 0 || x.Size == 0 {
+	if x := rows[0]; x.Number != 2 || x.Queue != (api.QueueRef{Name: "q", Vhost: "/"}) ||
+		x.DeliveryTag != 2 || x.ConsumerTag != "ctag" || x.User != "guest" ||
+		x.Session == nil || *x.Session != "s1" || x.ChannelDetails.Number != 1 ||
+		x.ChannelDetails.Node != "understudy@1" || x.Since == 0 || x.Size == 0 {
 		t.Errorf("held is %+v", x)
 	}
 	if of := read("/api/sessions/%2F/s1/deliveries?count=1"); len(of) != 1 || of[0].Number != 2 {

@@ -16,12 +16,13 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// What a vhost holds every node knows from its own replica. What only one node knows, the others ask it for.
+// What a vhost holds every node knows from its own replica. What only one node knows, the others
+// ask it for.
 
 const askTimeout = 2 * time.Second // for the other nodes' answers to a listing
 
-// question is what nodes ask each other, as JSON. Nodes trust each other: who may see the answer, or have the thing done, is
-// for the asking one to say.
+// question is what nodes ask each other, as JSON. Nodes trust each other: who may see the answer,
+// or have the thing done, is for the asking one to say.
 type question struct {
 	Want      string `json:"want"`                // one of the wants
 	Name      string `json:"name,omitempty"`      // of a connection, a user or a bridge
@@ -64,7 +65,8 @@ var wants = map[string]func(*Cluster, question) any{
 	"encryption-rewrite": func(c *Cluster, _ question) any { return c.o.Encryption.BeginRewrite() },
 }
 
-// Answer answers another node. What it does not know, as a newer one might ask, gets no answer but null.
+// Answer answers another node. What it does not know, as a newer one might ask, gets no answer but
+// null.
 func (c *Cluster) Answer(text []byte) []byte {
 	select {
 	case <-c.begun:
@@ -107,8 +109,8 @@ func askNode[T any](ctx context.Context, c *Cluster, id uint64, q question) (ans
 	return answer, json.Unmarshal(b, &answer)
 }
 
-// askAll puts a question to all nodes that run, this one included, and answers what they say, by node. One that does not
-// answer in time is missing.
+// askAll puts a question to all nodes that run, this one included, and answers what they say, by
+// node. One that does not answer in time is missing.
 func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -136,8 +138,8 @@ func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
 	return answers
 }
 
-// running are the nodes that the system group takes for up, and this one. On a standby that group tells of the source's nodes: all members
-// are asked there.
+// running are the nodes that the system group takes for up, and this one. On a standby that group
+// tells of the source's nodes: all members are asked there.
 func (c *Cluster) running() []uint64 {
 	if s := c.groups.Status(groups.System); s.Standby {
 		return slices.Concat(s.Voters, s.Learners)

@@ -37,19 +37,22 @@ func passed(name string) func(*numbered) float64 {
 
 // queueOrders are the numbers of api.QueueOrders.
 var queueOrders = map[string]func(*numbered) float64{
-	"messages":                               func(q *numbered) float64 { return float64(q.Ready + q.Unacknowledged + q.Waiting) },
-	"messages_ready":                         func(q *numbered) float64 { return float64(q.Ready) },
-	"messages_unacknowledged":                func(q *numbered) float64 { return float64(q.Unacknowledged) },
-	"consumers":                              func(q *numbered) float64 { return float64(q.Consumers) },
-	"memory":                                 func(q *numbered) float64 { return float64(q.MemoryBytes) },
-	"message_bytes":                          func(q *numbered) float64 { return float64(q.ReadyBytes + q.UnacknowledgedBytes) },
-	"messages_details.rate":                  func(q *numbered) float64 { return q.rate(0, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))[0]) },
+	"messages":                func(q *numbered) float64 { return float64(q.Ready + q.Unacknowledged + q.Waiting) },
+	"messages_ready":          func(q *numbered) float64 { return float64(q.Ready) },
+	"messages_unacknowledged": func(q *numbered) float64 { return float64(q.Unacknowledged) },
+	"consumers":               func(q *numbered) float64 { return float64(q.Consumers) },
+	"memory":                  func(q *numbered) float64 { return float64(q.MemoryBytes) },
+	"message_bytes":           func(q *numbered) float64 { return float64(q.ReadyBytes + q.UnacknowledgedBytes) },
+	"messages_details.rate": func(q *numbered) float64 {
+		return q.rate(0, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))[0])
+	},
 	"message_stats.publish_details.rate":     passed("publish"),
 	"message_stats.deliver_get_details.rate": passed("deliver_get"),
 	"message_stats.ack_details.rate":         passed("ack"),
 }
 
-// queueFilters are those of api.QueueFilters. A stream keeps what is read: it may grow, and have no reader.
+// queueFilters are those of api.QueueFilters. A stream keeps what is read: it may grow, and have no
+// reader.
 var queueFilters = map[string]func(*numbered) bool{
 	api.OnlyUnconsumed:  func(q *numbered) bool { return q.Ready > 0 && q.Consumers == 0 && q.Stream == nil },
 	api.OnlyDeadLetters: func(q *numbered) bool { return q.LetterNext },
@@ -65,8 +68,8 @@ type pickedQueue struct {
 	number float64
 }
 
-// PickQueues answers the first queues of those that p keeps, in its order, and counts those that it keeps and all. It reads numbers, and
-// names alone where these will do; rows are another matter.
+// PickQueues answers the first queues of those that p keeps, in its order, and counts those that it
+// keeps and all. It reads numbers, and names alone where these will do; rows are another matter.
 func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) {
 	first := best[pickedQueue]{limit: p.Max, compare: queueOrder(p)}
 	take := func(vhost string, q numberedQueue) {
@@ -101,7 +104,9 @@ func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(
 	var late map[string]bool // queues with deliveries that wait for long
 	if slices.Contains(p.Only, api.OnlyUnackedLong) {
 		late = map[string]bool{}
-		c.deliveries(pace, vhost, core.Held{Before: time.Now().Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) { late[x.Queue] = true })
+		c.deliveries(pace, vhost, core.Held{Before: time.Now().Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) {
+			late[x.Queue] = true
+		})
 	}
 	take := func(part []numberedQueue) {
 		for _, q := range part {
@@ -133,7 +138,8 @@ type numberedQueue struct {
 func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core.Place, limit int) ([]numberedQueue, error) {
 	var part []core.QueueInfo
 	err := c.view(r, func(m *core.Machine) { part = m.Queues(x.Vhost, at, limit) })
-	rows, now := make([]numberedQueue, len(part)), time.Now().UnixMilli()
+	rows := make([]numberedQueue, len(part))
+	now := time.Now().UnixMilli()
 	q := numbered{rates: &c.rates, group: r.ID, now: now, base: c.rates.baseAt(now)}
 	dropped := func(only string) bool { return queueFilters[only] != nil && !queueFilters[only](&q) }
 	for i := range part {

@@ -113,7 +113,12 @@ func TestQueuesInTroubleAreFound(t *testing.T) {
 		d, ok, err := ch.Get("dying", false)
 		return err == nil && ok && d.Reject(false) == nil
 	})
-	for only, want := range map[string][]string{"unconsumed": {"dead", "left"}, "dead-letters": {"dead"}, "unacked-long": {"held"}, "dead-letters,unacked-long": nil} {
+	for only, want := range map[string][]string{
+		"unconsumed":                {"dead", "left"},
+		"dead-letters":              {"dead"},
+		"unacked-long":              {"held"},
+		"dead-letters,unacked-long": nil,
+	} {
 		eventually(t, only, func() bool { return slices.Equal(queuesOf(t, n, "only="+only), want) })
 	}
 	publish("left")

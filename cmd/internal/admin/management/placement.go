@@ -67,18 +67,24 @@ func (c *Cluster) SetDraining(ctx context.Context, by string, id uint64, drainin
 
 // DrainReplaced begins the drain of a node that another one replaces.
 func (c *Cluster) DrainReplaced(ctx context.Context, by string, id, successor uint64) error {
-	return c.place(ctx, by, "drain_started", api.NodeName(id), func(ctx context.Context) error { return c.o.Mover.DrainReplaced(ctx, id, successor) })
+	return c.place(ctx, by, "drain_started", api.NodeName(id), func(ctx context.Context) error {
+		return c.o.Mover.DrainReplaced(ctx, id, successor)
+	})
 }
 
 // StartMove begins to move a replica.
 func (c *Cluster) StartMove(ctx context.Context, by string, m api.NewMove) error {
 	text := fmt.Sprintf("group: %d, from: %d, to: %d", m.Group, m.From, m.To)
-	return c.place(ctx, by, "move_started", text, func(ctx context.Context) error { return c.o.Mover.StartMove(ctx, m.Group, m.From, m.To) })
+	return c.place(ctx, by, "move_started", text, func(ctx context.Context) error {
+		return c.o.Mover.StartMove(ctx, m.Group, m.From, m.To)
+	})
 }
 
 // CancelMove cancels the move in a group.
 func (c *Cluster) CancelMove(ctx context.Context, by string, group uint64) error {
-	return c.place(ctx, by, "move_cancelled", fmt.Sprint("group: ", group), func(ctx context.Context) error { return c.o.Mover.CancelMove(ctx, group) })
+	return c.place(ctx, by, "move_cancelled", fmt.Sprint("group: ", group), func(ctx context.Context) error {
+		return c.o.Mover.CancelMove(ctx, group)
+	})
 }
 
 // AddGroups adds groups to a rule.
@@ -91,8 +97,8 @@ func (c *Cluster) AddGroups(ctx context.Context, by string, g api.NewGroups) err
 	return c.place(ctx, by, "groups_added", text, func(ctx context.Context) error { return c.o.Mover.AddGroups(ctx, rule, g.Total) })
 }
 
-// groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil if
-// the system group can choose among all.
+// groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil
+// if the system group can choose among all.
 func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error) {
 	if err := c.o.ReadOnly(); err != nil {
 		return nil, err

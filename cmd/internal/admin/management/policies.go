@@ -22,7 +22,12 @@ func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
 		return slices.DeleteFunc(c.policies(p, vhost), func(x core.PolicyInfo) bool { return x.Operator != operator })
 	}, func(p core.PolicyInfo) api.Policy {
 		return api.Policy{
-			Vhost: p.Vhost, Name: p.Name, Pattern: p.Pattern, ApplyTo: p.ApplyTo, Priority: p.Priority, Definition: jsontable.Decode(p.Definition),
+			Vhost:      p.Vhost,
+			Name:       p.Name,
+			Pattern:    p.Pattern,
+			ApplyTo:    p.ApplyTo,
+			Priority:   p.Priority,
+			Definition: jsontable.Decode(p.Definition),
 		}
 	})
 }
@@ -34,7 +39,8 @@ func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
 		vhost, name string
 		operator    bool
 	}
-	tables, read := map[key]message.Table{}, map[string]bool{}
+	tables := map[key]message.Table{}
+	read := map[string]bool{}
 	return func(q *core.QueueInfo) map[string]any {
 		if q.Policy == "" && q.OperatorPolicy == "" {
 			return map[string]any{}
@@ -45,7 +51,8 @@ func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
 				tables[key{p.Vhost, p.Name, p.Operator}], _ = message.ParseTable(p.Definition) // it parsed when the policy was set
 			}
 		}
-		own, operator := tables[key{q.Vhost, q.Policy, false}], tables[key{q.Vhost, q.OperatorPolicy, true}]
+		own := tables[key{q.Vhost, q.Policy, false}]
+		operator := tables[key{q.Vhost, q.OperatorPolicy, true}]
 		return jsontable.Decode(message.AppendTable(nil, core.MergeDefinitions(own, operator)))
 	}
 }
@@ -96,7 +103,9 @@ func policyEvent(event string, operator bool) string {
 }
 
 // recorded is control with a line in the audit record once the change has come.
-func (c *Cluster) recorded(ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
+func (c *Cluster) recorded(
+	ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
+) error {
 	if err := c.control(ctx, what.Vhost, cmd, shows, with...); err != nil {
 		return err
 	}
@@ -145,8 +154,9 @@ func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
 	})
 }
 
-// SetVhostLimit sets one limit of a vhost and leaves the other. Two changes at the same moment, through different nodes, may
-// lose one of them: the caller of that one is told that it did not come.
+// SetVhostLimit sets one limit of a vhost and leaves the other. Two changes at the same moment,
+// through different nodes, may lose one of them: the caller of that one is told that it did not
+// come.
 func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error {
 	cmd, there := c.limitsOf(vhost)
 	value = max(value, -1)

@@ -58,7 +58,8 @@ func TestTheRecordSaysWhoChangedPoliciesAndLimits(t *testing.T) {
 	}
 	for _, want := range []string{
 		`"event":"policy_set","by":"guest","vhost":"/","text":"p"`, `"event":"operator_policy_set","by":"guest","vhost":"/","text":"o"`,
-		`"event":"policy_deleted","by":"guest","vhost":"/","text":"p"`, `"event":"vhost_limit","by":"guest","vhost":"/","text":"max-queues: 9"`,
+		`"event":"policy_deleted","by":"guest","vhost":"/","text":"p"`,
+		`"event":"vhost_limit","by":"guest","vhost":"/","text":"max-queues: 9"`,
 	} {
 		if !strings.Contains(string(record), want) {
 			t.Errorf("no %s in the record:\n%s", want, record)
@@ -127,7 +128,8 @@ func TestVhostLimitsAreSetOneByOneAndCount(t *testing.T) {
 	send(t, dial(t, n), "q", "x")
 }
 
-// The second node is a learner, which never leads: what it is asked to change has to reach the leader.
+// The second node is a learner, which never leads: what it is asked to change has to reach the
+// leader.
 func TestANodeThatDoesNotLeadChangesPoliciesToo(t *testing.T) {
 	first := start(t, settings(t, 1))
 	ready(t, first)
@@ -149,11 +151,13 @@ func TestAChangeThatIsNotAppliedSaysSo(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	cmd := &entry.PolicyDelete{Vhost: "/", Name: "p"}
-	if err := n.Management().Control(ctx, "/", cmd, func(*management.Cluster) bool { return false }); !errors.As(err, new(api.Unavailable)) {
+	if err := n.Management().Control(ctx, "/", cmd, func(*management.Cluster) bool { return false }); !errors.As(err,
+		new(api.Unavailable)) {
 		t.Errorf("answered %v, want unavailable", err)
 	}
 	cmd.Vhost = "nowhere"
-	if err := n.Management().Control(ctx, "nowhere", cmd, func(*management.Cluster) bool { return true }); !errors.As(err, new(api.NotFound)) {
+	if err := n.Management().Control(ctx, "nowhere", cmd, func(*management.Cluster) bool { return true }); !errors.As(err,
+		new(api.NotFound)) {
 		t.Errorf("answered %v for a vhost that is not there, want not found", err)
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Whoever looks into a group's state keeps the group from applying, and with it everybody who waits for a confirm. So what may be much is
-// read in portions, and every listing reads it here.
+// Whoever looks into a group's state keeps the group from applying, and with it everybody who waits
+// for a confirm. So what may be much is read in portions, and every listing reads it here.
 const (
 	rowsAtOnce       = 256                    // are read in one look
 	deliveriesAtOnce = 1024                   // likewise; most are looked at only
@@ -80,8 +80,8 @@ func (c *Cluster) queues(p *pace, vhost string) []*core.QueueInfo {
 		func(q **core.QueueInfo) string { return (*q).Name }, func(sum, q **core.QueueInfo) { (*sum).Add(*q) })
 }
 
-// ownQueues returns pointers into the portions. One allocation for 100,000 queues would overshoot the
-// garbage collector's goal, and every goroutine that allocates then waits for the collection.
+// ownQueues returns pointers into the portions. One allocation for 100,000 queues would overshoot
+// the garbage collector's goal, and every goroutine that allocates then waits for the collection.
 func (c *Cluster) ownQueues(p *pace, vhost string) (list []*core.QueueInfo) {
 	for _, part := range portions(c, p, vhost, listQueues) {
 		for i := range part {

@@ -16,9 +16,11 @@ func objects(from, to int) string {
 	for i := from; i < to; i++ {
 		queues = append(queues, fmt.Sprintf(`{"vhost":"/","name":"q%d"}`, i))
 		exchanges = append(exchanges, fmt.Sprintf(`{"vhost":"/","name":"x%d","type":"fanout"}`, i))
-		bindings = append(bindings, fmt.Sprintf(`{"vhost":"/","source":"x%d","destination":"q%d","destination_type":"queue","routing_key":""}`, i, i))
+		bindings = append(bindings,
+			fmt.Sprintf(`{"vhost":"/","source":"x%d","destination":"q%d","destination_type":"queue","routing_key":""}`, i, i))
 	}
-	return fmt.Sprintf(`{"queues":[%s],"exchanges":[%s],"bindings":[%s]}`, strings.Join(queues, ","), strings.Join(exchanges, ","), strings.Join(bindings, ","))
+	return fmt.Sprintf(`{"queues":[%s],"exchanges":[%s],"bindings":[%s]}`,
+		strings.Join(queues, ","), strings.Join(exchanges, ","), strings.Join(bindings, ","))
 }
 
 // names are what rows are called.
@@ -29,13 +31,16 @@ func names[T any](rows []T, name func(T) string) (list []string) {
 	return list
 }
 
-// A group waits while one looks into its state: so more objects take more looks, not longer ones. What comes and goes between two of them
-// neither hides others nor shows them twice.
+// A group waits while one looks into its state: so more objects take more looks, not longer ones.
+// What comes and goes between two of them neither hides others nor shows them twice.
 func TestWhatIsListedIsReadInManyLooksAndShownOnce(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	looks, between := 0, func() {}
-	c := n.Management().Watched(func() { looks++; between() })
+	c := n.Management().Watched(func() {
+		looks++
+		between()
+	})
 	listings := map[string]func() []string{
 		"queue":    func() []string { return names(c.QueueRefs(""), func(q api.QueueRef) string { return q.Name }) },
 		"exchange": func() []string { return names(c.Exchanges(""), func(x api.Exchange) string { return x.Name }) },

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// PreviewDefinitions says what an import would do. It judges the files as the import does, and changes nothing.
+// PreviewDefinitions says what an import would do. It judges the files as the import does, and
+// changes nothing.
 func (c *Cluster) PreviewDefinitions(vhost string, skip bool, sources ...definitions.Source) (api.ImportPreview, error) {
 	p := preview{Cluster: c, out: api.ImportPreview{Made: []api.Defined{}, Changed: []api.Defined{}, LeftOut: []string{}}}
 	d, err := definitions.Read(vhost, sources...)
@@ -87,7 +88,8 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 	}
 }
 
-// sameUser says whether a user stays as it is. Of a password in clear nobody can tell: it counts as another.
+// sameUser says whether a user stays as it is. Of a password in clear nobody can tell: it counts as
+// another.
 func sameUser(old *api.User, u *api.DefinedUser) bool {
 	var tags api.Tags
 	if u.Tags != nil {
@@ -98,12 +100,14 @@ func sameUser(old *api.User, u *api.DefinedUser) bool {
 			return false
 		}
 	}
-	return u.Password == nil && (u.PasswordHash == nil || *u.PasswordHash == old.PasswordHash) && slices.Equal(slices.Sorted(slices.Values(tags)), slices.Sorted(slices.Values(old.Tags)))
+	return u.Password == nil && (u.PasswordHash == nil || *u.PasswordHash == old.PasswordHash) &&
+		slices.Equal(slices.Sorted(slices.Values(tags)), slices.Sorted(slices.Values(old.Tags)))
 }
 
 // sameVhost says whether a vhost stays as it is: what is not said stays.
 func sameVhost(old *api.Vhost, v api.NewVhost) bool {
-	return (v.Description == nil || *v.Description == old.Description) && (v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
+	return (v.Description == nil || *v.Description == old.Description) &&
+		(v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
 		(v.Tags == nil || slices.Equal(*v.Tags, api.Tags(old.Tags))) && (v.Protected == nil || *v.Protected == old.Protected) &&
 		!v.ChangesTracing(old.Tracing)
 }
@@ -211,7 +215,8 @@ func bindingID(b *core.BindingInfo) [4]string {
 	return [4]string{b.Source, fmt.Sprint(b.ToQueue), b.Destination, propertiesKeyOf(b.Key, jsontable.Sorted(b.Arguments))}
 }
 
-// bindingText describes a binding for people, with its routing key and arguments as they were written.
+// bindingText describes a binding for people, with its routing key and arguments as they were
+// written.
 func bindingText(b *core.BindingInfo) string {
 	text := b.Source + " to exchange " + b.Destination
 	if b.ToQueue {

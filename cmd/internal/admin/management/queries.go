@@ -31,9 +31,13 @@ var (
 	policiesOf  = groups.NewQuery("policies", (*core.Machine).Policies)
 	lastMessage = groups.NewQuery("last-message", (*core.Machine).LastMessage)
 	levelOf     = groups.NewQuery("level", func(m *core.Machine, _ struct{}) uint64 { return m.Level() })
-	vhostByName = groups.NewQuery("vhost", func(m *core.Machine, name string) groups.Found[core.VhostInfo] { return groups.Find(m.Vhost(name)) })
-	vhostByID   = groups.NewQuery("held-vhost", func(m *core.Machine, id string) groups.Found[core.HeldVhost] { return groups.Find(m.HeldVhost(id)) })
-	sessionOf   = groups.NewQuery("owned-session", func(m *core.Machine, x sessionName) groups.Found[core.SessionInfo] {
+	vhostByName = groups.NewQuery("vhost", func(m *core.Machine, name string) groups.Found[core.VhostInfo] {
+		return groups.Find(m.Vhost(name))
+	})
+	vhostByID = groups.NewQuery("held-vhost", func(m *core.Machine, id string) groups.Found[core.HeldVhost] {
+		return groups.Find(m.HeldVhost(id))
+	})
+	sessionOf = groups.NewQuery("owned-session", func(m *core.Machine, x sessionName) groups.Found[core.SessionInfo] {
 		return groups.Find(m.OwnedSession(x.Vhost, x.User, x.Owner, x.ID))
 	})
 	parameterOf = groups.NewQuery("parameter", func(m *core.Machine, x parameterName) groups.Found[bridge.Bridge] {

@@ -79,8 +79,11 @@ func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detai
 	now := time.Now()
 	for i := range rows {
 		q := &rows[i]
-		whose, depths, passed := []subject{{"queue", x.Vhost, q.Name, r.ID}}, totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), queueCounts(&q.Counters)
-		q.Depths, q.Passed = c.rates.trends(now, x.Spans.Lengths, whose, 0, depths), c.rates.trends(now, x.Spans.Rates, whose, afterTotals, passed[:])
+		whose := []subject{{"queue", x.Vhost, q.Name, r.ID}}
+		depths := totalCounts(uint64(q.Ready), uint64(q.Unacknowledged))
+		passed := queueCounts(&q.Counters)
+		q.Depths, q.Passed = c.rates.trends(now, x.Spans.Lengths, whose, 0, depths),
+			c.rates.trends(now, x.Spans.Rates, whose, afterTotals, passed[:])
 		q.IdleSince = c.rates.idleSince(now, whose[0], append(depths, passed[:]...))
 		if q.Ready > 0 && q.Stream == nil && x.HeadBytes > 0 {
 			c.readHead(r.ID, q)

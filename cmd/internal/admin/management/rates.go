@@ -20,8 +20,8 @@ const (
 	samplesAll  = 500_000 // that all things share, some 100 bytes each
 )
 
-// meter keeps samples of what things have counted, so that rates are there before somebody looks. A sample is kept where something has
-// changed; what has never counted anything has none.
+// meter keeps samples of what things have counted, so that rates are there before somebody looks. A
+// sample is kept where something has changed; what has never counted anything has none.
 type meter struct {
 	mu     sync.Mutex
 	passes []int64 // when samples were taken, Unix ms, the oldest first
@@ -96,7 +96,8 @@ func (m *meter) note(now int64, whose subject, counts []count) {
 	}
 	if limit := max(2, min(samplesMax, samplesAll/len(m.series))); len(s.at) >= limit {
 		gone := len(s.at) - limit + 1
-		s.at, s.values = slices.Delete(s.at, 0, gone), slices.Delete(s.values, 0, gone*len(counts))
+		s.at = slices.Delete(s.at, 0, gone)
+		s.values = slices.Delete(s.values, 0, gone*len(counts))
 		s.cut = true
 	}
 	s.at = append(s.at, now)
@@ -181,7 +182,8 @@ func (m *meter) interpolate(whose []subject, at int64, value int) uint64 {
 		return m.sum(whose, at, value)
 	}
 	from, to := m.passes[i-1], m.passes[i]
-	before, after := float64(m.sum(whose, from, value)), float64(m.sum(whose, to, value))
+	before := float64(m.sum(whose, from, value))
+	after := float64(m.sum(whose, to, value))
 	return uint64(math.Round(before + (after-before)*float64(at-from)/float64(to-from)))
 }
 
@@ -244,14 +246,19 @@ func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
 	var all core.Counters
 	home, ok := c.o.VhostHome(vhost)
 	group := c.groupOf(home.Group)
-	if p.breathe(); !ok || !c.groups.View(group, func(m *core.Machine) { v, _ = m.Vhost(vhost); all = countersOf(m, vhost) }) {
+	if p.breathe(); !ok || !c.groups.View(group, func(m *core.Machine) {
+		v, _ = m.Vhost(vhost)
+		all = countersOf(m, vhost)
+	}) {
 		return
 	}
-	c.rates.note(stamp, subject{"vhost", vhost, "", group}, slices.Concat(totalCounts(v.Ready, v.Unacknowledged), vhostCounts(&all), churnCounts(&all)))
+	c.rates.note(stamp, subject{"vhost", vhost, "", group},
+		slices.Concat(totalCounts(v.Ready, v.Unacknowledged), vhostCounts(&all), churnCounts(&all)))
 	each(c, p, vhost, listQueues, vhost, rowsAtOnce, func(part []core.QueueInfo) {
 		for _, q := range part {
 			counts := queueCounts(&q.Counters)
-			c.rates.note(stamp, subject{"queue", vhost, q.Name, group}, append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
+			c.rates.note(stamp, subject{"queue", vhost, q.Name, group},
+				append(totalCounts(uint64(q.Ready), uint64(q.Unacknowledged)), counts[:]...))
 		}
 	})
 	for _, x := range c.exchanges(p, vhost) {
@@ -298,7 +305,8 @@ func churnCounts(c *core.Counters) []count {
 	}
 }
 
-// Where in a vhost's and a queue's sample something begins: behind totalCounts, and behind vhostCounts.
+// Where in a vhost's and a queue's sample something begins: behind totalCounts, and behind
+// vhostCounts.
 const (
 	afterTotals = 3
 	afterVhost  = afterTotals + 12

@@ -36,7 +36,8 @@ func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
 		}
 		return []trend{x}
 	}
-	got, want := addTrends(addTrends(nil, sampled(1, 40, 30, 20, 10)), sampled(2, 50, 30, 20))[0], sampled(3, 30, 20)[0]
+	got := addTrends(addTrends(nil, sampled(1, 40, 30, 20, 10)), sampled(2, 50, 30, 20))[0]
+	want := sampled(3, 30, 20)[0]
 	if got.Value != want.Value || got.Rate != want.Rate || !slices.Equal(got.Samples, want.Samples) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
@@ -47,7 +48,8 @@ func TestRatesAndSamplesAreThereAtTheFirstLook(t *testing.T) {
 	published(m, q)
 	span := api.Range{Age: time.Minute, Step: 5 * time.Second}
 	got, _ := m.stats(time.Unix(1062, 0), span, []subject{q}, 0, []count{{name: "n", value: 620}})["n_details"].(api.Rate)
-	if got.Rate != 10 || len(got.Samples) != 13 || got.Samples[0] != (api.Sample{Sample: 600, Timestamp: 1_060_000}) || *got.AverageRate != 10 || *got.Average != 300 {
+	if got.Rate != 10 || len(got.Samples) != 13 || got.Samples[0] != (api.Sample{Sample: 600, Timestamp: 1_060_000}) ||
+		*got.AverageRate != 10 || *got.Average != 300 {
 		t.Errorf("got %+v", got)
 	}
 	if got := rateOf(m.stats(time.Unix(1062, 0), span, []subject{q}, 0, []count{{name: "n", value: 5}}), "n"); got.Rate != 0 {
@@ -67,8 +69,13 @@ func TestAQueueGrowsThatHasRisenForHalfAMinute(t *testing.T) {
 		depths []uint64 // each five seconds, up to now
 		want   bool
 	}{
-		"steadily": {[]uint64{1, 2, 3, 4, 5, 6, 7, 8}, true}, "in a jump": {[]uint64{1, 1, 1, 1, 1, 1, 1, 90}, false}, "not any more": {[]uint64{1, 2, 3, 50, 50, 50, 50, 50}, false},
-		"since a moment": {[]uint64{0, 0, 0, 0, 0, 0, 4, 8}, false}, "since 20 seconds": {[]uint64{0, 0, 0, 1, 2, 3, 4, 8}, true}, "down": {[]uint64{9, 8, 7, 6, 5, 4, 3, 2}, false}, "empty": {make([]uint64, 8), false},
+		"steadily":         {[]uint64{1, 2, 3, 4, 5, 6, 7, 8}, true},
+		"in a jump":        {[]uint64{1, 1, 1, 1, 1, 1, 1, 90}, false},
+		"not any more":     {[]uint64{1, 2, 3, 50, 50, 50, 50, 50}, false},
+		"since a moment":   {[]uint64{0, 0, 0, 0, 0, 0, 4, 8}, false},
+		"since 20 seconds": {[]uint64{0, 0, 0, 1, 2, 3, 4, 8}, true},
+		"down":             {[]uint64{9, 8, 7, 6, 5, 4, 3, 2}, false},
+		"empty":            {make([]uint64, 8), false},
 	} {
 		m, now := &meter{series: map[subject]*series{}}, int64(1e9)
 		for i, depth := range c.depths {
@@ -87,7 +94,9 @@ func TestAStreamIsInNoTroubleForWhatItKeeps(t *testing.T) {
 	for _, only := range []string{api.OnlyUnconsumed, api.OnlyGrowing} {
 		q := numbered{QueueInfo: core.QueueInfo{Vhost: "/", Name: "q", Ready: 90}, rates: &meter{series: map[subject]*series{}}, now: 1e9}
 		for i := range 8 {
-			q.rates.note(q.now-int64(5000*(8-i)), subject{"queue", "/", "q", 0}, []count{{name: "messages", value: uint64(10 * i), gauge: true}})
+			q.rates.note(q.now-int64(5000*(8-i)), subject{"queue", "/", "q", 0}, []count{
+				{name: "messages", value: uint64(10 * i), gauge: true},
+			})
 		}
 		if !queueFilters[only](&q) {
 			t.Errorf("%s: a queue is not", only)
@@ -134,7 +143,9 @@ func TestSamplesOfManyQueuesAreFewEach(t *testing.T) {
 func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
 	q := subject{"queue", "/", "q", 0}
 	for seed := range uint64(20) {
-		m, rng, now := &meter{series: map[subject]*series{}}, rand.New(rand.NewPCG(seed, 0)), int64(1e9)
+		m := &meter{series: map[subject]*series{}}
+		rng := rand.New(rand.NewPCG(seed, 0))
+		now := int64(1e9)
 		for i := range seed % 2 * 20_000 {
 			m.series[subject{name: fmt.Sprint(i)}] = &series{seen: math.MaxInt64}
 		}

@@ -46,7 +46,10 @@ func TestOverAMQP10ARevocationEndsOnlyTheLinksThatLoseTheirPermission(t *testing
 	}
 	must(receivers["kept"].Receive(ctx, nil))(t)
 
-	token := &amqp10.Message{Value: []byte("secret"), Properties: &amqp10.MessageProperties{MessageID: "1", To: new("/auth/tokens"), Subject: new("PUT")}}
+	token := &amqp10.Message{
+		Value:      []byte("secret"),
+		Properties: &amqp10.MessageProperties{MessageID: "1", To: new("/auth/tokens"), Subject: new("PUT")},
+	}
 	if err := c.requests.Send(ctx, token, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,8 @@ func randomOperation(r *rand.Rand, entrance string) operation {
 	keys := []string{"", "#", "a.*", "\t", "\x00", "\xfe", "\xff", strings.Repeat("\xff", 255), strings.Repeat("k", 300)}
 	values := []any{"text", true, nil, int64(math.MinInt64), 1.5, 1e20, 1e300, []any{"a", int64(1)}}
 	if entrance == "091" || entrance == "10" {
-		values = append(values, int8(1), int16(1), int32(1), 2.0, float32(0.1), math.NaN(), math.Inf(-1), "\x00", []byte{0xff}, time.Unix(1e9, 0))
+		values = append(values, int8(1), int16(1), int32(1), 2.0, float32(0.1), math.NaN(),
+			math.Inf(-1), "\x00", []byte{0xff}, time.Unix(1e9, 0))
 	}
 	if entrance == "091" {
 		names, keys = names[:len(names)-1], keys[:len(keys)-1]
@@ -50,14 +51,16 @@ func randomOperation(r *rand.Rand, entrance string) operation {
 			o.name = strings.ReplaceAll(o.name, "\xff", "\x00")
 		}
 	}
-	o.source, o.arguments = oneOf(r, "amq.headers", "amq.topic", "a", "c"), map[string]any{}
+	o.source = oneOf(r, "amq.headers", "amq.topic", "a", "c")
+	o.arguments = map[string]any{}
 	for range r.IntN(3) {
 		o.arguments[oneOf(r, "k", "l", "", "x-message-ttl")] = oneOf(r, values...)
 	}
 	return o
 }
 
-// stateOf returns the export, and the listing of bindings, whose properties keys hash the arguments.
+// stateOf returns the export, and the listing of bindings, whose properties keys hash the
+// arguments.
 func stateOf(t *testing.T, n *running) (export string, bindings map[string]bool) {
 	t.Helper()
 	_, export = ask(t, n, "/api/definitions")
@@ -94,8 +97,15 @@ func wantSameState(t *testing.T, how string, from, to *running) {
 
 func restoredFrom(t *testing.T, c config.Config) *running {
 	t.Helper()
-	quiet, place := slog.New(slog.DiscardHandler), must(backup.Open(t.Context(), t.TempDir()))(t)
-	must(backup.Run(t.Context(), backup.RunOptions{Sources: []string{c.Link}, TokenFile: c.LinkServeTokenFile, To: place, Version: "test", Logger: quiet}))(t)
+	quiet := slog.New(slog.DiscardHandler)
+	place := must(backup.Open(t.Context(), t.TempDir()))(t)
+	must(backup.Run(t.Context(), backup.RunOptions{
+		Sources:   []string{c.Link},
+		TokenFile: c.LinkServeTokenFile,
+		To:        place,
+		Version:   "test",
+		Logger:    quiet,
+	}))(t)
 	past, _, err := backup.Choose(must(backup.List(t.Context(), place))(t), "", time.Time{}, func(int64, int64) {})
 	if err != nil {
 		t.Fatal(err)
@@ -139,7 +149,8 @@ func TestEverythingAcceptedSurvivesExportAndBackup(t *testing.T) {
 		{"PUT", "/api/parameters/shovel/v/s", `{"value":{"src-uri":"amqp:///v","src-queue":"from\n","src-queue-args":{"k":2.0},"dest-uri":"amqp:///v","dest-queue":"<to>"}}`, 201, ""},
 		{"PUT", "/api/policies/v/p%FF", `{"pattern":"^x","definition":{"max-length":1}}`, 400, "invalid UTF-8"},
 		{"PUT", "/api/policies/v/p%1B", `{"pattern":"^x","definition":{"ha-params":1e20}}`, 201, ""},
-		{"PUT", "/api/global-parameters/deep", `{"value":` + strings.Repeat("[", 199) + strings.Repeat("]", 199) + "}", 400, "could not be imported"},
+		{"PUT", "/api/global-parameters/deep", `{"value":` + strings.Repeat("[", 199) + strings.Repeat("]", 199) + "}",
+			400, "could not be imported"},
 		{"PUT", "/api/global-parameters/long", `{"value":"` + strings.Repeat("&", 60_000) + `"}`, 201, ""},
 		{"PUT", "/api/global-parameters/g", "{\"value\":\"\xff\"}", 201, ""},
 	})
@@ -148,7 +159,10 @@ func TestEverythingAcceptedSurvivesExportAndBackup(t *testing.T) {
 		return strings.Contains(text, `"from"`)
 	})
 	adminCall(t, n, "DELETE", "/api/parameters/shovel/v/s", "", 204)
-	eventually(t, "the shovel has ended", func() bool { _, text := ask(t, n, "/api/connections"); return strings.Count(text, `"peer_host"`) <= 2 })
+	eventually(t, "the shovel has ended", func() bool {
+		_, text := ask(t, n, "/api/connections")
+		return strings.Count(text, `"peer_host"`) <= 2
+	})
 
 	export, _ := stateOf(t, n)
 	adminCall(t, empty, "POST", "/api/definitions", export, 204)
@@ -187,7 +201,8 @@ func TestAnImportLeavesABridgeItsOwner(t *testing.T) {
 		{"PUT", "/api/permissions/%2F/maker", `{"configure":".*","write":".*","read":".*"}`, 201, ""},
 	})
 	talkAs(t, n, "maker:secret", []exchange{
-		{"PUT", "/api/parameters/shovel/%2F/s", `{"value":{"src-uri":"amqp:///b","src-queue":"<q>","dest-uri":"amqp://","dest-queue":"loot"}}`, 201, ""},
+		{"PUT", "/api/parameters/shovel/%2F/s",
+			`{"value":{"src-uri":"amqp:///b","src-queue":"<q>","dest-uri":"amqp://","dest-queue":"loot"}}`, 201, ""},
 	})
 	_, export := ask(t, n, "/api/definitions")
 	withoutOwner := strings.ReplaceAll(export, `"exact"`, `"unknown"`)

@@ -20,11 +20,23 @@ func (c *Cluster) Sessions(vhost string) []api.Session {
 	}
 	return gather(c, vhost, named, func(s core.SessionInfo) api.Session {
 		row := api.Session{
-			ID: s.Key, User: s.User, Owner: s.Owner, Vhost: s.Vhost, State: "attached", Connection: s.Connection, Epoch: s.Epoch, InFlight: s.InFlight,
-			Channels: s.Channels, Expiry: s.Expiry, Node: api.NodeName(s.Node), Waiting: limits.InFlight.ReasonIf(s.AtLimit),
+			ID:         s.Key,
+			User:       s.User,
+			Owner:      s.Owner,
+			Vhost:      s.Vhost,
+			State:      "attached",
+			Connection: s.Connection,
+			Epoch:      s.Epoch,
+			InFlight:   s.InFlight,
+			Channels:   s.Channels,
+			Expiry:     s.Expiry,
+			Node:       api.NodeName(s.Node),
+			Waiting:    limits.InFlight.ReasonIf(s.AtLimit),
 		}
 		if !s.Attached {
-			row.State, row.Node, row.ExpiresAt = "detached", "", &s.ExpiresAt
+			row.State = "detached"
+			row.Node = ""
+			row.ExpiresAt = &s.ExpiresAt
 		}
 		return row
 	})

@@ -53,7 +53,9 @@ func ready(t *testing.T, nodes ...*running) {
 				continue
 			}
 			answers := func(x api.Node) bool { return x.Name == peer.Name() && x.Running }
-			eventually(t, n.Name()+" lists "+peer.Name(), func() bool { return slices.ContainsFunc(n.Management().Nodes(t.Context()), answers) })
+			eventually(t, n.Name()+" lists "+peer.Name(), func() bool {
+				return slices.ContainsFunc(n.Management().Nodes(t.Context()), answers)
+			})
 		}
 	}
 }

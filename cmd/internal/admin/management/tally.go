@@ -7,9 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// tally adds up what the machines count, so that no total falls while this process lives: whoever reads a total takes a fall for a
-// restart, and all that is left for new. The machines' own counts go with a deleted vhost, begin anew with a state that was installed, and are this
-// node's to tell only while it leads. What a vhost has counted since the last look when it is deleted is not told.
+// tally adds up what the machines count, so that no total falls while this process lives: whoever
+// reads a total takes a fall for a restart, and all that is left for new. The machines' own counts
+// go with a deleted vhost, begin anew with a state that was installed, and are this node's to tell
+// only while it leads. What a vhost has counted since the last look when it is deleted is not told.
 type tally struct {
 	sync.Mutex
 	seen     map[source]counted // at the last look
@@ -32,7 +33,9 @@ type counted struct {
 
 // vhost takes the increases of a vhost's counters since the last look. This node reports those of
 // the nodes that reports accepts, and as the leader the dead letters.
-func (t *tally) vhost(seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried) {
+func (t *tally) vhost(
+	seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried,
+) {
 	if leads {
 		t.sum.Buried.Add(deadLettered.Since(t.seen[at].deadLettered))
 	}

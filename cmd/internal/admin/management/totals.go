@@ -58,10 +58,15 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		var sum core.Counters
 		for _, v := range part {
 			if v.Fragment > 0 { // the first fragment counts them
-				v.Queues, v.Exchanges = 0, 0
+				v.Queues = 0
+				v.Exchanges = 0
 			}
-			row.Queues, row.Exchanges, row.Consumers = row.Queues+v.Queues, row.Exchanges+v.Exchanges, row.Consumers+v.Consumers
-			whose, ready, unacknowledged = append(whose, subject{"vhost", v.Name, "", r.ID}), ready+v.Ready, unacknowledged+v.Unacknowledged
+			row.Queues += v.Queues
+			row.Exchanges += v.Exchanges
+			row.Consumers += v.Consumers
+			whose = append(whose, subject{"vhost", v.Name, "", r.ID})
+			ready += v.Ready
+			unacknowledged += v.Unacknowledged
 			sum.Add(&v.counters)
 		}
 		row.Depths = c.rates.trends(now, x.Spans.Lengths, whose, 0, totalCounts(ready, unacknowledged))
@@ -89,7 +94,8 @@ func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 	for _, name := range vhosts {
 		if v, ok := c.accounts.Vhost(name); ok {
 			for _, group := range v.Groups() {
-				x.IDs[v.ID], byGroup[group] = true, append(byGroup[group], name)
+				x.IDs[v.ID] = true
+				byGroup[group] = append(byGroup[group], name)
 			}
 		}
 	}
@@ -125,7 +131,9 @@ func vhostWaiting(v *core.VhostInfo) string {
 
 func (t *totals) add(x *totals) {
 	t.Waiting = cmp.Or(t.Waiting, x.Waiting)
-	t.Queues, t.Exchanges, t.Consumers = t.Queues+x.Queues, t.Exchanges+x.Exchanges, t.Consumers+x.Consumers
+	t.Queues += x.Queues
+	t.Exchanges += x.Exchanges
+	t.Consumers += x.Consumers
 	t.Depths, t.Passed, t.Churn = addTrends(t.Depths, x.Depths), addTrends(t.Passed, x.Passed), addTrends(t.Churn, x.Churn)
 }
 
@@ -162,5 +170,8 @@ func (t *totals) messages() (ready, unacknowledged uint64) {
 func (t *totals) traffic(span api.Range) api.Traffic {
 	var none core.Counters
 	now := time.Now()
-	return api.Traffic{MessageStats: statsOf(now, span, vhostCounts(&none), t.Passed), ChurnRates: statsOf(now, span, churnCounts(&none), t.Churn)}
+	return api.Traffic{
+		MessageStats: statsOf(now, span, vhostCounts(&none), t.Passed),
+		ChurnRates:   statsOf(now, span, churnCounts(&none), t.Churn),
+	}
 }

@@ -19,7 +19,8 @@ type trend struct {
 func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	list, stamp := make([]trend, len(counts)), now.UnixMilli()
+	list := make([]trend, len(counts))
+	stamp := now.UnixMilli()
 	base := m.base(stamp)
 	for i, c := range counts {
 		list[i] = trend{c.value, m.rate(stamp, base, whose, from+i, c), m.samples(stamp, span, whose, from+i)}
@@ -35,7 +36,8 @@ func addTrends(sum, other []trend) []trend {
 	}
 	for i := range min(len(sum), len(other)) {
 		t, rest := &sum[i], other[i].Samples
-		t.Value, t.Rate = t.Value+other[i].Value, t.Rate+other[i].Rate
+		t.Value += other[i].Value
+		t.Rate += other[i].Rate
 		both := t.Samples[:0]
 		for _, s := range t.Samples {
 			if at := slices.IndexFunc(rest, func(x api.Sample) bool { return x.Timestamp <= s.Timestamp }); at >= 0 {
@@ -70,7 +72,8 @@ func statsOf(now time.Time, span api.Range, counts []count, trends []trend) map[
 }
 
 func (t trend) details() api.Rate {
-	rate, n := api.Rate{Rate: t.Rate, Samples: t.Samples}, len(t.Samples)
+	rate := api.Rate{Rate: t.Rate, Samples: t.Samples}
+	n := len(t.Samples)
 	if n == 0 {
 		return rate
 	}
@@ -78,7 +81,8 @@ func (t trend) details() api.Rate {
 	for _, s := range t.Samples {
 		total += float64(s.Sample)
 	}
-	rate.Average, rate.AverageRate = new(total/float64(n)), new(0.0)
+	rate.Average = new(total / float64(n))
+	rate.AverageRate = new(0.0)
 	if newest, oldest := t.Samples[0], t.Samples[n-1]; n > 1 {
 		*rate.AverageRate = (float64(newest.Sample) - float64(oldest.Sample)) * 1000 / float64(newest.Timestamp-oldest.Timestamp)
 	}

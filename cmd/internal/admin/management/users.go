@@ -111,7 +111,10 @@ func (a *Accounts) PutUser(ctx context.Context, by, name string, u api.NewUser) 
 	}
 	created := a.o.Events.WantsEvents() && !a.has(name)
 	err = a.change(ctx, audit.Event{Event: "user_put", User: name, By: by, Text: "tags: " + cmd.Tags},
-		func(request uint64) entry.Command { cmd.Request = request; return &cmd })
+		func(request uint64) entry.Command {
+			cmd.Request = request
+			return &cmd
+		})
 	if err == nil {
 		a.o.Events.UserPut(by, &cmd, created)
 	}
@@ -138,9 +141,11 @@ func setPassword(cmd *entry.UserPut, u api.NewUser) error {
 	case u.Password != nil && len(*u.Password) > passwordBytesMax:
 		return fmt.Errorf("a password may have at most %d bytes", passwordBytesMax)
 	case u.Password != nil:
-		cmd.Hash, cmd.Algorithm = auth.HashSlowly(*u.Password), auth.AlgorithmSlow
+		cmd.Hash = auth.HashSlowly(*u.Password)
+		cmd.Algorithm = auth.AlgorithmSlow
 	case u.PasswordHash != nil:
-		cmd.Hash, cmd.Algorithm = *u.PasswordHash, u.HashingAlgorithm
+		cmd.Hash = *u.PasswordHash
+		cmd.Algorithm = u.HashingAlgorithm
 		if cmd.Algorithm == "" {
 			cmd.Algorithm = auth.AlgorithmSHA256
 		}
@@ -213,7 +218,14 @@ func (a *Accounts) SetPermission(ctx context.Context, by string, p api.Permissio
 	return a.change(ctx, audit.Event{Event: "permission_set", User: p.User, Vhost: p.Vhost, By: by,
 		Text: fmt.Sprintf("configure %q, write %q, read %q", p.Configure, p.Write, p.Read)},
 		func(request uint64) entry.Command {
-			return &entry.PermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Configure: p.Configure, Write: p.Write, Read: p.Read}
+			return &entry.PermissionSet{
+				Request:   request,
+				User:      p.User,
+				Vhost:     p.Vhost,
+				Configure: p.Configure,
+				Write:     p.Write,
+				Read:      p.Read,
+			}
 		})
 }
 
@@ -246,7 +258,14 @@ func (a *Accounts) SetTopicPermission(ctx context.Context, by string, p api.Topi
 	return a.change(ctx, audit.Event{Event: "topic_permission_set", User: p.User, Vhost: p.Vhost, By: by,
 		Text: fmt.Sprintf("exchange %q, write %q, read %q", p.Exchange, p.Write, p.Read)},
 		func(request uint64) entry.Command {
-			return &entry.TopicPermissionSet{Request: request, User: p.User, Vhost: p.Vhost, Exchange: p.Exchange, Write: p.Write, Read: p.Read}
+			return &entry.TopicPermissionSet{
+				Request:  request,
+				User:     p.User,
+				Vhost:    p.Vhost,
+				Exchange: p.Exchange,
+				Write:    p.Write,
+				Read:     p.Read,
+			}
 		})
 }
 

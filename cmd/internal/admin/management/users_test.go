@@ -50,7 +50,8 @@ func TestADeniedUserHearsWhyAndTheRecordHasIt(t *testing.T) {
 	}
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	_ = ch.Publish("amq.fanout", "", false, false, amqp.Publishing{})
-	wantReply(t, "publish", error(<-closed), 403, "ACCESS_REFUSED - write access to exchange 'amq.fanout' in vhost '/' refused for user 'app'")
+	wantReply(t, "publish", error(<-closed), 403,
+		"ACCESS_REFUSED - write access to exchange 'amq.fanout' in vhost '/' refused for user 'app'")
 	_, ch = channelAs(t, n, "app")
 	if _, err := ch.QueueDeclare("app1", true, false, false, false, nil); err != nil {
 		t.Error(err)
@@ -125,8 +126,8 @@ var revocations = map[string]func(*testing.T, *running){
 	"user":  func(t *testing.T, n *running) { adminCall(t, n, "DELETE", "/api/users/app", "", 204) },
 }
 
-// A publisher keeps a queue busy while its consumer's right goes: nothing is delivered later than 5 s after the answer, and
-// the connection is closed by then.
+// A publisher keeps a queue busy while its consumer's right goes: nothing is delivered later than 5
+// s after the answer, and the connection is closed by then.
 func TestARevokedConsumerHearsNothingMore(t *testing.T) {
 	for name, revoke := range revocations {
 		t.Run(name, func(t *testing.T) {
@@ -148,7 +149,10 @@ func TestARevokedConsumerHearsNothingMore(t *testing.T) {
 					_ = publisher.Publish("", "q", false, false, amqp.Publishing{Body: []byte("m")})
 				}
 			}()
-			defer func() { over.Store(true); <-done }()
+			defer func() {
+				over.Store(true)
+				<-done
+			}()
 			c, ch := channelAs(t, n, "app")
 			closed := c.NotifyClose(make(chan *amqp.Error, 1))
 			deliveries, err := ch.Consume("q", "", true, false, false, false, nil)

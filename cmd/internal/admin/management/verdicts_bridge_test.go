@@ -37,7 +37,8 @@ func overShovel(t *testing.T, n *running, user, vhost string) entrance {
 			value["dest-exchange"], value["dest-exchange-key"] = o.name, o.key
 			adminCall(t, n, "PUT", "/api/queues/"+other+"/"+name, `{"durable":true}`, 201)
 			adminCall(t, n, "POST", "/api/exchanges/"+other+"/amq.default/publish",
-				`{"routing_key":"`+name+`","payload":"","payload_encoding":"string","properties":{"headers":`+toJSON(t, o.arguments)+`}}`, 200)
+				`{"routing_key":"`+name+`","payload":"","payload_encoding":"string","properties":{"headers":`+
+					toJSON(t, o.arguments)+`}}`, 200)
 		}
 		path := "/api/parameters/shovel/" + vhost + "/" + name
 		if status, _ := request(t, n, user+":secret", "PUT", path, toJSON(t, map[string]any{"value": value})); status >= 300 {

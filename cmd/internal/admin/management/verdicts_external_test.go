@@ -44,7 +44,8 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 		scopes                        []string
 		namesakePattern, namesakeTags string
 	}{
-		{"tenant", `^(mine|amq\.|locked)`, "policymaker", grant("*/mine*", "*/amq.*", "*/locked", "*/amq.topic/mine.*"), ".*", "administrator,impersonator"},
+		{"tenant", `^(mine|amq\.|locked)`, "policymaker", grant("*/mine*", "*/amq.*", "*/locked", "*/amq.topic/mine.*"),
+			".*", "administrator,impersonator"},
 		{"nobody", "^$", "policymaker", grant("*/none"), ".*", "administrator,impersonator"},
 		{"proxy", ".*", "policymaker,impersonator", append(grant("*/*/*"), "tag:impersonator"), "^$", ""},
 	}
@@ -63,9 +64,11 @@ func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 				}
 				password := admit(user, append(u.scopes, "tag:policymaker"))
 				compareEntrances(t, user, overHTTP(t, n, u.twin+":secret", u.twin, false), map[string]entrance{
-					"091": over091(t, n, user, password, user+"091"), "10": over10(t, n, user, password, user+"10"),
-					"http": overHTTP(t, n, user+":"+password, user+"http", false), "inspect": overHTTP(t, n, user+":"+password, user+"http", true),
-					"api10": overAPI10(t, n, user, password, user+"api10"),
+					"091":     over091(t, n, user, password, user+"091"),
+					"10":      over10(t, n, user, password, user+"10"),
+					"http":    overHTTP(t, n, user+":"+password, user+"http", false),
+					"inspect": overHTTP(t, n, user+":"+password, user+"http", true),
+					"api10":   overAPI10(t, n, user, password, user+"api10"),
 				})
 				lendsNoAuthority(t, n, user+":"+password, user+"http")
 			}
@@ -89,8 +92,8 @@ func compareEntrances(t *testing.T, user string, reference entrance, entrances m
 	}
 }
 
-// lendsNoAuthority checks that an external policymaker gets no bridge that needs its owner's rights,
-// and none of an administrator's routes.
+// lendsNoAuthority checks that an external policymaker gets no bridge that needs its owner's
+// rights, and none of an administrator's routes.
 func lendsNoAuthority(t *testing.T, n *running, who, vhost string) {
 	t.Helper()
 	for path, body := range map[string]string{

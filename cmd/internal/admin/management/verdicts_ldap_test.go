@@ -33,7 +33,8 @@ func answerLDAP(conn net.Conn) {
 	}
 	for p, err := ber.ReadPacket(conn); err == nil; p, err = ber.ReadPacket(conn) {
 		send := func(tag ber.Tag, fields ...*ber.Packet) {
-			message, body := ber.NewSequence(""), ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
+			message := ber.NewSequence("")
+			body := ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
 			for _, f := range fields {
 				body.AppendChild(f)
 			}
@@ -41,7 +42,9 @@ func answerLDAP(conn net.Conn) {
 			message.AppendChild(body)
 			_, _ = conn.Write(message.Bytes())
 		}
-		request, code, done := p.Children[1].Children, 0, ber.Tag(goldap.ApplicationSearchResultDone)
+		request := p.Children[1].Children
+		code := 0
+		done := ber.Tag(goldap.ApplicationSearchResultDone)
 		if p.Children[1].Tag == goldap.ApplicationBindRequest {
 			if done = goldap.ApplicationBindResponse; request[1].Data.Len() > 0 && request[2].Data.String() != "ldap" {
 				code = goldap.LDAPResultInvalidCredentials

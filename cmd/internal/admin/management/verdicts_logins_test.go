@@ -20,7 +20,9 @@ func startForAllLogins(t *testing.T) (*running, *certstest.Authority) {
 	authority, c := certstest.New(t), withDirectory(t, settings(t, 1))
 	files, _ := authority.Issue("broker")
 	c.AMQPS = "127.0.0.1:0"
-	c.TLSCert, c.TLSKey, c.TLSCA = files.Cert, files.Key, files.CA
+	c.TLSCert = files.Cert
+	c.TLSKey = files.Key
+	c.TLSCA = files.CA
 	c.TLSLoginFrom = certs.CommonName
 	n := start(t, c)
 	ready(t, n)
@@ -41,10 +43,12 @@ func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, f
 	for method := range entrances.LoginMethods {
 		furnish(method)
 		user := map[bool]string{false: "tenant", true: "guest"}[method == "ANONYMOUS"]
-		adminCall(t, n, "PUT", "/api/permissions/"+method+"/"+user, fmt.Sprintf(`{"configure":"%[1]s","write":"%[1]s","read":"%[1]s"}`, pattern), 204)
+		adminCall(t, n, "PUT", "/api/permissions/"+method+"/"+user,
+			fmt.Sprintf(`{"configure":"%[1]s","write":"%[1]s","read":"%[1]s"}`, pattern), 204)
 	}
 	scopes := append(grant("*/mine*/*", "*/amq.*/*"), "tag:management")
-	token, password := tokenUsers(t, n)("holder", scopes), directoryUsers(t, n)("member", scopes)
+	token := tokenUsers(t, n)("holder", scopes)
+	password := directoryUsers(t, n)("member", scopes)
 	urls := map[string]string{"amqp": "amqp://" + address(n, "amqp"), "amqps": "amqps://" + address(n, "amqp/ssl")}
 	bySASL := func(scheme, vhost string, mechanism amqp.Authentication, secure *tls.Config) entrance {
 		options := amqp.Config{Vhost: vhost, SASL: []amqp.Authentication{mechanism}, TLSClientConfig: secure}
@@ -66,8 +70,10 @@ func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, f
 		"ldap":      over091(t, n, "member", password, "ldap"),
 		"basic":     overHTTP(t, n, "tenant:secret", "basic", false),
 		"bearer":    overAPI(t, "bearer", false, withBearer(t, n, token)),
-		"cookie":    overAPI(t, "cookie", false, func(method, path, body string) (int, string) { return browser.call(t, n, method, path, body) }),
-		"bridge":    overShovel(t, n, "tenant", "bridge"),
+		"cookie": overAPI(t, "cookie", false, func(method, path, body string) (int, string) {
+			return browser.call(t, n, method, path, body)
+		}),
+		"bridge": overShovel(t, n, "tenant", "bridge"),
 	}
 	entrances.Require(t, entrances.LoginMethods, all)
 	return all
@@ -147,7 +153,8 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 		}
 		// An import publishes nothing. Its costliest command is a policy, which every name must pass.
 		policy := `{"policies":[{"name":"p","pattern":"` + strings.Repeat("(?:.?){1000}", 85) + `!","definition":{"max-length":1}}]}`
-		if status, text := request(t, n, "guest:guest", "POST", "/api/definitions/tenantdefinitions", policy); !strings.Contains(text, "limit is") {
+		if status, text := request(t, n, "guest:guest", "POST",
+			"/api/definitions/tenantdefinitions", policy); !strings.Contains(text, "limit is") {
 			t.Errorf("definitions: an oversized pattern: %d %s", status, text)
 		}
 	}

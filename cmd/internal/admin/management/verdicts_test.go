@@ -13,12 +13,26 @@ import (
 // tableOperations returns the operations of the table, deletions last.
 func tableOperations() (list []operation) {
 	long := strings.Repeat("k", 256)
-	for _, name := range []string{"mine2", "secret2", "\nsecret3", "mine\r3", "mine\x1b", "mine\x00", "mine\xff", "mine" + long, "amq.mine"} {
+	for _, name := range []string{
+		"mine2", "secret2", "\nsecret3", "mine\r3", "mine\x1b", "mine\x00", "mine\xff", "mine" + long, "amq.mine",
+	} {
 		list = append(list, operation{verb: "queue", name: name}, operation{verb: "exchange", name: name})
 	}
-	for i, to := range [][2]any{{"amq.topic", "mine.a"}, {"amq.topic", "other"}, {"secretx", "k"}, {"amq.fanout", long}, {long, "k"}, {"amq.session", "hosts"}, {true, "k"}} {
+	for i, to := range [][2]any{
+		{"amq.topic", "mine.a"},
+		{"amq.topic", "other"},
+		{"secretx", "k"},
+		{"amq.fanout", long},
+		{long, "k"},
+		{"amq.session", "hosts"},
+		{true, "k"},
+	} {
 		name := fmt.Sprint("mine.forwards", i)
-		list = append(list, operation{verb: "queue", name: name, arguments: map[string]any{"x-dead-letter-exchange": to[0], "x-dead-letter-routing-key": to[1]}},
+		list = append(list, operation{
+			verb:      "queue",
+			name:      name,
+			arguments: map[string]any{"x-dead-letter-exchange": to[0], "x-dead-letter-routing-key": to[1]},
+		},
 			operation{verb: "exchange", name: name, arguments: map[string]any{"alternate-exchange": to[0]}})
 	}
 	for _, source := range []string{"amq.topic", "amq.topic\n", "secretx", "\nsecretx"} {
@@ -27,8 +41,13 @@ func tableOperations() (list []operation) {
 		}
 	}
 	for _, o := range []operation{
-		{key: "mine.a"}, {key: "other"}, {name: "secretx"}, {name: "amq.session"}, {key: "mine.a", userID: "somebody"},
-		{key: "mine.a", arguments: map[string]any{"CC": []any{"other"}}}, {key: "mine.a", arguments: map[string]any{"BCC": []any{"mine.b"}}},
+		{key: "mine.a"},
+		{key: "other"},
+		{name: "secretx"},
+		{name: "amq.session"},
+		{key: "mine.a", userID: "somebody"},
+		{key: "mine.a", arguments: map[string]any{"CC": []any{"other"}}},
+		{key: "mine.a", arguments: map[string]any{"BCC": []any{"mine.b"}}},
 		{key: "mine.a", arguments: map[string]any{"big": strings.Repeat("x", 200_000)}},
 		{key: "mine.a", arguments: map[string]any{"big": strings.Repeat("x", 600_000)}},
 	} {
@@ -98,7 +117,11 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	users := [][3]string{{"tenant", "^(?!secret)", "policymaker"}, {"nobody", "^$", "policymaker"}, {"proxy", ".*", "policymaker,impersonator"}}
+	users := [][3]string{
+		{"tenant", "^(?!secret)", "policymaker"},
+		{"nobody", "^$", "policymaker"},
+		{"proxy", ".*", "policymaker,impersonator"},
+	}
 	for _, u := range users {
 		adminCall(t, n, "PUT", "/api/users/"+u[0], fmt.Sprintf(`{"password":"secret","tags":%q}`, u[2]), 201)
 	}
@@ -113,7 +136,8 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 		for _, o := range tableOperations() {
 			want := reference(o)
 			seen[want]++
-			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a false user-id unauthorized.
+			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a
+			// false user-id unauthorized.
 			for name, do := range entrances {
 				if !expressible(name, o) {
 					continue
@@ -124,7 +148,8 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 					t.Errorf("%s, %.200q: %s over %s, %s over HTTP", user, fmt.Sprint(o), got, name, want)
 				}
 			}
-			if secret := strings.Contains(o.name+o.source, "secret") || o.arguments["x-dead-letter-routing-key"] == "other"; user == "tenant" && secret && want == accepted {
+			if secret := strings.Contains(o.name+o.source, "secret") ||
+				o.arguments["x-dead-letter-routing-key"] == "other"; user == "tenant" && secret && want == accepted {
 				t.Errorf("the tenant may do %.200q", fmt.Sprint(o))
 			}
 		}

@@ -31,7 +31,12 @@ func (c *Cluster) MoveVhost(ctx context.Context, by, name string, m api.NewVhost
 	if err := c.o.Relocator.Begin(ctx, v.ID, to); err != nil {
 		return err
 	}
-	c.scoped(ctx).audit.Keep(audit.Event{Event: "vhost_move_started", By: by, Vhost: name, Text: fmt.Sprintf("from: %d, to: %v", v.Group, to)})
+	c.scoped(ctx).audit.Keep(audit.Event{
+		Event: "vhost_move_started",
+		By:    by,
+		Vhost: name,
+		Text:  fmt.Sprintf("from: %d, to: %v", v.Group, to),
+	})
 	return nil
 }
 

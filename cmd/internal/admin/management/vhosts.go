@@ -21,7 +21,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// homes is where each vhost is, as this node knows it: an immutable map that is replaced as a whole.
+// homes is where each vhost is, as this node knows it: an immutable map that is replaced as a
+// whole.
 type homes struct{ current atomic.Pointer[homesAt] }
 
 type homesAt struct {
@@ -84,11 +85,13 @@ func (c *Cluster) HasVhost(name string) bool {
 // Vhosts lists the vhosts. One is stopped if any of its groups does not answer.
 func (c *Cluster) Vhosts() []api.Vhost {
 	names := c.VhostNames()
-	inside, answers := map[string]totals{}, map[string]int{}
+	inside := map[string]totals{}
+	answers := map[string]int{}
 	for _, x := range c.totalsOf(names, totalsRequest{Each: true}) {
 		sum := inside[x.ID]
 		sum.add(&x)
-		inside[x.ID], answers[x.ID] = sum, answers[x.ID]+1
+		inside[x.ID] = sum
+		answers[x.ID] = answers[x.ID] + 1
 	}
 	rows := []api.Vhost{}
 	for _, name := range names {
@@ -100,7 +103,12 @@ func (c *Cluster) Vhosts() []api.Vhost {
 }
 
 func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api.Vhost {
-	about := api.VhostMetadata{Protected: v.Protected, Description: v.Description, Tags: v.Tags, DefaultQueueType: cmp.Or(v.QueueType, "classic")}
+	about := api.VhostMetadata{
+		Protected:        v.Protected,
+		Description:      v.Description,
+		Tags:             v.Tags,
+		DefaultQueueType: cmp.Or(v.QueueType, "classic"),
+	}
 	state := "running"
 	if !serves || slices.ContainsFunc(v.Groups(), func(group uint64) bool { return c.leaderName(group) == "" }) {
 		state = "stopped"
@@ -108,19 +116,33 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 	ready, unacknowledged := held.messages()
 	depths := statsOf(time.Now(), api.Range{}, totalCounts(0, 0), held.Depths)
 	return api.Vhost{
-		Name: v.Name, ID: v.ID, Group: v.Group, Class: string(c.o.Mover.Class(v.Group)), Tracing: v.Tracing, VhostMetadata: about, Metadata: about, ClusterState: map[string]string{c.Name(): state},
-		Fragments: v.Fragments.Len(), Groups: v.Fragments.Groups(), Waiting: held.Waiting, Move: relocate.Describe(v),
-		Messages: ready + unacknowledged, MessagesReady: ready, MessagesUnacknowledged: unacknowledged,
-		MessagesDetails: rateOf(depths, "messages"), MessagesReadyDetails: rateOf(depths, "messages_ready"),
-		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"), MessageStats: held.traffic(api.Range{}).MessageStats,
+		Name:                          v.Name,
+		ID:                            v.ID,
+		Group:                         v.Group,
+		Class:                         string(c.o.Mover.Class(v.Group)),
+		Tracing:                       v.Tracing,
+		VhostMetadata:                 about,
+		Metadata:                      about,
+		ClusterState:                  map[string]string{c.Name(): state},
+		Fragments:                     v.Fragments.Len(),
+		Groups:                        v.Fragments.Groups(),
+		Waiting:                       held.Waiting,
+		Move:                          relocate.Describe(v),
+		Messages:                      ready + unacknowledged,
+		MessagesReady:                 ready,
+		MessagesUnacknowledged:        unacknowledged,
+		MessagesDetails:               rateOf(depths, "messages"),
+		MessagesReadyDetails:          rateOf(depths, "messages_ready"),
+		MessagesUnacknowledgedDetails: rateOf(depths, "messages_unacknowledged"),
+		MessageStats:                  held.traffic(api.Range{}).MessageStats,
 	}
 }
 
 // descriptionBytesMax bounds what is said of a vhost.
 const descriptionBytesMax = 1024
 
-// PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it; created says that it was not
-// there before.
+// PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it;
+// created says that it was not there before.
 func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
 	return c.putVhost(ctx, by, localCaller(ctx, by), name, v, false)
 }
@@ -211,7 +233,9 @@ func (c *Cluster) stillRegistered(v core.RegisteredVhost) bool {
 
 // describe fills in what is said of a vhost; what v leaves out stays as it is now.
 func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) error {
-	cmd.Description, cmd.Tags, cmd.QueueType = now.Description, strings.Join(now.Tags, ","), now.QueueType
+	cmd.Description = now.Description
+	cmd.Tags = strings.Join(now.Tags, ",")
+	cmd.QueueType = now.QueueType
 	if v.Description != nil {
 		cmd.Description = *v.Description
 	}
@@ -241,7 +265,8 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 	return err
 }
 
-// DeleteVhost deletes a vhost with all that is in it. It answers once nobody can use it; what it held goes in pieces after that.
+// DeleteVhost deletes a vhost with all that is in it. It answers once nobody can use it; what it
+// held goes in pieces after that.
 func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	v, ok := c.accounts.Vhost(name)
 	if !ok {

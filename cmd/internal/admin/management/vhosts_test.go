@@ -34,7 +34,12 @@ func TestAVhostIsMadeUsedAndDeleted(t *testing.T) {
 		adminCall(t, n, "GET", vhostPath(name)+"/permissions", "", 200)
 		adminCall(t, n, "GET", "/api/queues/"+url.PathEscape(name)+"/q", "", 200)
 	}
-	for name, body := range map[string]string{strings.Repeat("x", 256): "", "a\x00b": "", "\xff": "", "s": `{"default_queue_type":"mqtt"}`} {
+	for name, body := range map[string]string{
+		strings.Repeat("x", 256): "",
+		"a\x00b":                 "",
+		"\xff":                   "",
+		"s":                      `{"default_queue_type":"mqtt"}`,
+	} {
 		adminCall(t, n, "PUT", vhostPath(name), body, 400)
 	}
 	first := vhostOf(t, n, "plain")
@@ -132,7 +137,10 @@ func TestEveryNodeKnowsOfAVhostAndAnyNodeDeletesIt(t *testing.T) {
 	closed := client.NotifyClose(make(chan *amqp.Error, 1))
 	adminCall(t, nodes[0], "DELETE", vhostPath("v"), "", 204)
 	wantClosed(t, closed, "vhost 'v' is deleted")
-	eventually(t, "node 2 knows that it is gone", func() bool { status, _ := ask(t, nodes[1], vhostPath("v")); return status == 404 })
+	eventually(t, "node 2 knows that it is gone", func() bool {
+		status, _ := ask(t, nodes[1], vhostPath("v"))
+		return status == 404
+	})
 	adminCall(t, nodes[1], "PUT", vhostPath("v"), "", 201)
 	inVhost(t, nodes[1], "v")
 }

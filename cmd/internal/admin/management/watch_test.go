@@ -66,7 +66,9 @@ func TestEveryNodeSaysWhichOneIsSilentAndWhenThereIsNoMajority(t *testing.T) {
 	ready(t, nodes...)
 	stop(t, nodes[2])
 	for _, n := range nodes[:2] {
-		eventually(t, "the others know who is silent", func() bool { return slices.Equal(problemsAt(t, n), []string{"node-silent understudy@3"}) })
+		eventually(t, "the others know who is silent", func() bool {
+			return slices.Equal(problemsAt(t, n), []string{"node-silent understudy@3"})
+		})
 	}
 	stop(t, nodes[1])
 	eventually(t, "no group has a leader", func() bool { return slices.Contains(problemsAt(t, nodes[0]), "no-leader") })
@@ -85,7 +87,8 @@ func TestTheHistoryHasWhatWasPublished(t *testing.T) {
 			t.Fatalf("%v: %s", err, text)
 		}
 		for _, sample := range h.Nodes["understudy@1"] {
-			if sample[1+slices.Index(h.Fields, "messages_ready")] > 0 && sample[1+slices.Index(h.Fields, "publish")] > 0 && sample[1+slices.Index(h.Fields, "mem_used")] > 0 {
+			if sample[1+slices.Index(h.Fields, "messages_ready")] > 0 && sample[1+slices.Index(h.Fields, "publish")] > 0 &&
+				sample[1+slices.Index(h.Fields, "mem_used")] > 0 {
 				return true
 			}
 		}

@@ -27,13 +27,20 @@ func get(path, accept string) *httptest.ResponseRecorder {
 }
 
 func TestThePageRunsWhatItHasItselfAndIsFramedByNobody(t *testing.T) {
-	for name, kind := range map[string]string{"/": "text/html", "/static/app.js": "javascript", "/static/style.css": "text/css", "/static/icon.svg": "image/svg+xml"} {
+	for name, kind := range map[string]string{
+		"/":                 "text/html",
+		"/static/app.js":    "javascript",
+		"/static/style.css": "text/css",
+		"/static/icon.svg":  "image/svg+xml",
+	} {
 		w := get(name, "")
 		h := w.Header()
 		if w.Code != 200 || !strings.Contains(h.Get("Content-Type"), kind) || h.Get("X-Content-Type-Options") != "nosniff" {
 			t.Errorf("%s: %d %v", name, w.Code, h)
 		}
-		for _, rule := range []string{"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "base-uri 'none'", "form-action 'none'"} {
+		for _, rule := range []string{
+			"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'", "base-uri 'none'", "form-action 'none'",
+		} {
 			if got := h.Get("Content-Security-Policy"); !strings.Contains(got, rule) || strings.Contains(got, "unsafe") {
 				t.Errorf("%s: the policy %q lacks %s", name, got, rule)
 			}
@@ -61,7 +68,8 @@ func TestWhoTakesGzipGetsTheSameInFewerBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	text, err := io.ReadAll(unpacked)
-	if err != nil || string(text) != plain || sent >= len(plain) || w.Header().Get("Content-Encoding") != "gzip" || !strings.Contains(w.Header().Get("Content-Type"), "javascript") {
+	if err != nil || string(text) != plain || sent >= len(plain) || w.Header().Get("Content-Encoding") != "gzip" ||
+		!strings.Contains(w.Header().Get("Content-Type"), "javascript") {
 		t.Errorf("%d bytes sent for %d: %v, %v", sent, len(plain), w.Header(), err)
 	}
 }
@@ -82,7 +90,8 @@ func eachFile(t *testing.T, visit func(name, text string)) {
 	}
 }
 
-// forbidden would make code of text, or load from elsewhere. (Elements are made by preact, of which text stays text.)
+// forbidden would make code of text, or load from elsewhere. (Elements are made by preact, of which
+// text stays text.)
 var forbidden = regexp.MustCompile(`(?i)innerHTML|outerHTML|insertAdjacent|document\.write|\beval\b|new Function|\bstyle="|https?://|["'(]//`)
 
 func TestNothingMakesCodeOfTextOrLoadsFromElsewhere(t *testing.T) {

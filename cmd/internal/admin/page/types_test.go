@@ -16,7 +16,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write api.d.ts anew")
 
-// TestTheTypesAreThoseOfTheAPI keeps api.d.ts, by which the modules are checked, equal to cmd/internal/api.
+// TestTheTypesAreThoseOfTheAPI keeps api.d.ts, by which the modules are checked, equal to
+// cmd/internal/api.
 func TestTheTypesAreThoseOfTheAPI(t *testing.T) {
 	const file = "api.d.ts"
 	want := declarations(t, "../../api")

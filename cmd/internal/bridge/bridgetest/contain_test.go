@@ -59,7 +59,9 @@ func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, va
 	s := bridge.New(bridge.Options{
 		Logger: log,
 		Known: func() map[bridge.Bridge]bool {
-			return map[bridge.Bridge]bool{{Vhost: "/", Component: bridge.ComponentShovel, Name: name, Value: value, User: "guest", Revision: 1}: true}
+			return map[bridge.Bridge]bool{
+				{Vhost: "/", Component: bridge.ComponentShovel, Name: name, Value: value, User: "guest", Revision: 1}: true,
+			}
 		},
 		Here: func(string, string, string) (net.Conn, error) {
 			conn, err := net.Dial("tcp", nodetest.Address(n, "amqp"))
@@ -85,7 +87,10 @@ func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, va
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
-	return func() { cancel(); running.Wait() }
+	return func() {
+		cancel()
+		running.Wait()
+	}
 }
 
 func TestAPanicEndsOneRunOfABridgeAndLosesNothing(t *testing.T) {
@@ -102,7 +107,9 @@ func TestAPanicEndsOneRunOfABridgeAndLosesNothing(t *testing.T) {
 
 func checkFault(t *testing.T, n *node.Node, protocol string, f *fault) {
 	const messages = 3
-	name, kind, from := protocol+"-"+f.place, "classic", ""
+	name := protocol + "-" + f.place
+	kind := "classic"
+	from := ""
 	if f.place == "position" {
 		kind, from = "stream", `,"src-consumer-args":{"x-stream-offset":"first"}`
 	}
@@ -113,8 +120,10 @@ func checkFault(t *testing.T, n *node.Node, protocol string, f *fault) {
 			fmt.Sprintf(`{"properties":{},"routing_key":%q,"payload":"body %d","payload_encoding":"string"}`, name, i), 200)
 	}
 	log := panics.Recording(slog.New(slog.NewTextHandler(t.Output(), nil)))
-	stop := f.supervise(t, n, log, name, fmt.Sprintf(`{"reconnect-delay":1,"src-uri":%q,"src-protocol":%q,"src-queue":%q,"src-address":"/queues/%[3]s",`+
-		`"dest-uri":%[1]q,"dest-protocol":%[2]q,"dest-queue":"%[3]s.to","dest-address":"/queues/%[3]s.to"%[4]s}`, "amqp://guest:guest@/%2F", protocol, name, from))
+	stop := f.supervise(t, n, log, name,
+		fmt.Sprintf(`{"reconnect-delay":1,"src-uri":%q,"src-protocol":%q,"src-queue":%q,"src-address":"/queues/%[3]s",`+
+			`"dest-uri":%[1]q,"dest-protocol":%[2]q,"dest-queue":"%[3]s.to","dest-address":"/queues/%[3]s.to"%[4]s}`,
+			"amqp://guest:guest@/%2F", protocol, name, from))
 	defer stop()
 	nodetest.Eventually(t, "the panic is recorded", func() bool { return panics.Recorded(log)[panics.Bridge].Count == 1 })
 	nodetest.Call(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",

@@ -46,14 +46,27 @@ func (r random) table(depth int) (t message.Table) {
 
 func (r random) message091() bridge.Raw {
 	return bridge.Raw{Body: r.body(), Properties: message.AppendProperties(nil, &message.Properties{
-		Set: message.Property(r.Uint32()) &^ 3, ContentType: "text/plain", ContentEncoding: oneOf(r, "", "gzip"), Headers: message.AppendTable(nil, r.table(2)),
-		DeliveryMode: uint8(1 + r.IntN(2)), Priority: uint8(r.IntN(10)), CorrelationID: r.text(), ReplyTo: oneOf(r, "replies", "a/b"), Expiration: "900000",
-		MessageID: oneOf(r, "id", "urn:uuid:00000000-0000-0000-0000-000000000001"), Timestamp: 1e9, Type: r.text(), UserID: "guest", AppID: r.text(), ClusterID: "c",
+		Set:             message.Property(r.Uint32()) &^ 3,
+		ContentType:     "text/plain",
+		ContentEncoding: oneOf(r, "", "gzip"),
+		Headers:         message.AppendTable(nil, r.table(2)),
+		DeliveryMode:    uint8(1 + r.IntN(2)),
+		Priority:        uint8(r.IntN(10)),
+		CorrelationID:   r.text(),
+		ReplyTo:         oneOf(r, "replies", "a/b"),
+		Expiration:      "900000",
+		MessageID:       oneOf(r, "id", "urn:uuid:00000000-0000-0000-0000-000000000001"),
+		Timestamp:       1e9,
+		Type:            r.text(),
+		UserID:          "guest",
+		AppID:           r.text(),
+		ClusterID:       "c",
 	})}
 }
 
 func (r random) simple() any {
-	return oneOf[any](r, nil, true, uint8(1), int16(-2), uint32(3), uint64(4), int64(-5), 1.5, amqp10.Char('ß'), amqp10.Timestamp(1234), amqp10.UUID{1},
+	return oneOf[any](r, nil, true, uint8(1), int16(-2), uint32(3), uint64(4), int64(-5),
+		1.5, amqp10.Char('ß'), amqp10.Timestamp(1234), amqp10.UUID{1},
 		amqp10.Binary("abc"), amqp10.Symbol("s"), r.text())
 }
 
@@ -68,9 +81,13 @@ func (r random) message10() (m bridge.Raw) {
 		}
 	}
 	maybe(amqp10.SectionHeader, amqp10.List{r.IntN(2) == 0, uint8(r.IntN(10)), oneOf[any](r, nil, uint32(900_000))})
-	maybe(amqp10.SectionMessageAnnotations, amqp10.Map{{Key: amqp10.Symbol("x-a"), Value: r.simple()}, {Key: amqp10.Symbol("x-b"), Value: amqp10.List{r.simple()}}})
-	maybe(amqp10.SectionProperties, amqp10.List{r.id(), amqp10.Binary("guest"), "to", r.text(), "/queues/replies", r.id(), amqp10.Symbol("a/b"), nil, nil,
-		amqp10.Timestamp(1e12), r.text()})
+	maybe(amqp10.SectionMessageAnnotations, amqp10.Map{
+		{Key: amqp10.Symbol("x-a"), Value: r.simple()},
+		{Key: amqp10.Symbol("x-b"), Value: amqp10.List{r.simple()}},
+	})
+	maybe(amqp10.SectionProperties,
+		amqp10.List{r.id(), amqp10.Binary("guest"), "to", r.text(), "/queues/replies", r.id(), amqp10.Symbol("a/b"), nil, nil,
+			amqp10.Timestamp(1e12), r.text()})
 	maybe(amqp10.SectionApplicationProperties, amqp10.Map{{Key: "z", Value: r.simple()}, {Key: "a", Value: "b"}})
 	switch r.IntN(4) {
 	case 0:
@@ -131,7 +148,8 @@ func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
 	n := startNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*nodetest.Timeout)
 	defer cancel()
-	uri, r := "amqp://guest:guest@"+nodetest.Address(n, "amqp"), random{rand.New(rand.NewPCG(*seed, 0))}
+	uri := "amqp://guest:guest@" + nodetest.Address(n, "amqp")
+	r := random{rand.New(rand.NewPCG(*seed, 0))}
 	for from, generate := range []func() bridge.Raw{r.message091, r.message10} {
 		for _, to := range []string{"amqp091", "amqp10"} {
 			from := []string{"amqp091", "amqp10"}[from]
@@ -145,8 +163,9 @@ func TestAMessageReadThroughAShovelEqualsTheMessageReadDirectly(t *testing.T) {
 				}
 			}
 			nodetest.Call(t, n, "PUT", "/api/queues/%2F/"+name+".to", `{"durable":true}`, 201)
-			nodetest.Call(t, n, "PUT", "/api/parameters/shovel/%2F/"+name, fmt.Sprintf(`{"value":{"src-uri":%q,"src-protocol":%q,"src-queue":"%s.from",`+
-				`"src-address":"/queues/%[3]s.from","dest-uri":%[1]q,"dest-protocol":%[4]q,"dest-queue":"%[3]s.to","dest-address":"/queues/%[3]s.to"}}`, uri, from, name, to), 201)
+			nodetest.Call(t, n, "PUT", "/api/parameters/shovel/%2F/"+name,
+				fmt.Sprintf(`{"value":{"src-uri":%q,"src-protocol":%q,"src-queue":"%s.from",`+
+					`"src-address":"/queues/%[3]s.from","dest-uri":%[1]q,"dest-protocol":%[4]q,"dest-queue":"%[3]s.to","dest-address":"/queues/%[3]s.to"}}`, uri, from, name, to), 201)
 			var read [2][]bridge.Raw
 			var err error
 			for i, queue := range []string{name + ".direct", name + ".to"} {

@@ -11,11 +11,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// loadLifetime is how long a node adds its own choices to the fragments' counts before it reads them
-// again.
+// loadLifetime is how long a node adds its own choices to the fragments' counts before it reads
+// them again.
 const loadLifetime = 500 * time.Millisecond
 
-var useOf = groups.NewQuery("fragment-use", func(m *core.Machine, x groups.Object) core.FragmentUse { return m.FragmentUse(x.Vhost, x.Name) })
+var useOf = groups.NewQuery("fragment-use", func(m *core.Machine, x groups.Object) core.FragmentUse {
+	return m.FragmentUse(x.Vhost, x.Name)
+})
 
 // load is the number of sessions in each fragment of a vhost.
 type load struct {
@@ -57,7 +59,8 @@ func (s *Service) Choose(ctx context.Context, v session.Fragmented) uint64 {
 }
 
 // choose prefers a group that this node leads, unless that has an eighth more sessions than the
-// least loaded one. Without that bound, clients that all connect to one node would use one fragment.
+// least loaded one. Without that bound, clients that all connect to one node would use one
+// fragment.
 func choose(candidates []uint64, sessions map[uint64]int, leads func(group uint64) bool) uint64 {
 	byLoad := slices.SortedStableFunc(slices.Values(candidates), func(a, b uint64) int { return sessions[a] - sessions[b] })
 	fewest := sessions[byLoad[0]]

@@ -144,7 +144,8 @@ func (s *Service) advanceAll(ctx context.Context, v session.Fragmented, all stat
 	var running sync.WaitGroup
 	defer running.Wait()
 	for _, group := range behind {
-		have, want := all[group].Topology, all[source].Topology
+		have := all[group].Topology
+		want := all[source].Topology
 		if source == 0 || have == want || have.Version > want.Version {
 			continue
 		}
@@ -173,7 +174,9 @@ func (s *Service) advance(ctx context.Context, v session.Fragmented, source, gro
 }
 
 // commit proposes copies until the fragment's state is done, and returns that state.
-func (s *Service) commit(ctx context.Context, v session.Fragmented, group uint64, commands []byte, done func(core.FragmentState) bool) (x core.FragmentState, err error) {
+func (s *Service) commit(
+	ctx context.Context, v session.Fragmented, group uint64, commands []byte, done func(core.FragmentState) bool,
+) (x core.FragmentState, err error) {
 	var failure error
 	err = s.set.Commit(ctx, group, commands, func() bool {
 		if s.downFor(group) > 0 {
@@ -253,9 +256,11 @@ func (s *Service) finishOrphan(ctx context.Context, v session.Fragmented, all st
 	}
 	for _, group := range v.Fragments.Groups() {
 		if have := all[group].Topology; have.Version == newest {
-			s.o.Logger.Warn("no fragment has the newest topology completely: check the vhost's definitions", "vhost", v.Name, "group", group)
+			s.o.Logger.Warn("no fragment has the newest topology completely: check the vhost's definitions",
+				"vhost", v.Name, "group", group)
 			cmd := &entry.TopologyCopy{VhostID: v.ID, From: have, To: entry.Topology{Version: newest + 1}}
-			_, _ = s.commit(ctx, v, group, entry.Append(nil, cmd), func(x core.FragmentState) bool { return x.Topology != have }) // or next time
+			// or next time
+			_, _ = s.commit(ctx, v, group, entry.Append(nil, cmd), func(x core.FragmentState) bool { return x.Topology != have })
 			return
 		}
 	}

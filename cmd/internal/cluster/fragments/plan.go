@@ -19,13 +19,16 @@ type topology struct {
 }
 
 func (t *topology) add(x *topology) {
-	t.Queues, t.Exchanges, t.Bindings = append(t.Queues, x.Queues...), append(t.Exchanges, x.Exchanges...), append(t.Bindings, x.Bindings...)
-	t.Policies, t.Limits = append(t.Policies, x.Policies...), append(t.Limits, x.Limits...)
+	t.Queues = append(t.Queues, x.Queues...)
+	t.Exchanges = append(t.Exchanges, x.Exchanges...)
+	t.Bindings = append(t.Bindings, x.Bindings...)
+	t.Policies = append(t.Policies, x.Policies...)
+	t.Limits = append(t.Limits, x.Limits...)
 }
 
 // plan returns the steps that take a fragment from the topology have, which it has at from, towards
-// want, which has the given version. If they are equal, the only step ends the repair. Otherwise the
-// caller compares them again afterwards.
+// want, which has the given version. If they are equal, the only step ends the repair. Otherwise
+// the caller compares them again afterwards.
 func plan(id string, have, want *topology, from entry.Topology, version uint64) []entry.TopologyCopy {
 	var d difference
 	d.compare(have, want)
@@ -95,9 +98,15 @@ func (d *difference) policy(have, want *core.PolicyInfo) {
 	switch {
 	case want == nil:
 		push(&d.replaced, &entry.PolicyDelete{Name: have.Name, Operator: have.Operator})
-	case have == nil || have.Pattern != want.Pattern || have.ApplyTo != want.ApplyTo || have.Priority != want.Priority || !bytes.Equal(have.Definition, want.Definition):
+	case have == nil || have.Pattern != want.Pattern || have.ApplyTo != want.ApplyTo ||
+		have.Priority != want.Priority || !bytes.Equal(have.Definition, want.Definition):
 		push(&d.replaced, &entry.PolicySet{
-			Name: want.Name, Pattern: want.Pattern, ApplyTo: want.ApplyTo, Priority: want.Priority, Operator: want.Operator, Definition: want.Definition,
+			Name:       want.Name,
+			Pattern:    want.Pattern,
+			ApplyTo:    want.ApplyTo,
+			Priority:   want.Priority,
+			Operator:   want.Operator,
+			Definition: want.Definition,
 		})
 	}
 }
@@ -115,7 +124,12 @@ func (d *difference) exchange(have, want *core.ExchangeInfo) {
 		push(&d.replaced, &entry.ExchangeDelete{Name: have.Name})
 	}
 	push(&d.added, &entry.ExchangeDeclare{
-		Name: want.Name, Type: want.Type, Durable: want.Durable, AutoDelete: want.AutoDelete, Internal: want.Internal, Arguments: want.Arguments,
+		Name:       want.Name,
+		Type:       want.Type,
+		Durable:    want.Durable,
+		AutoDelete: want.AutoDelete,
+		Internal:   want.Internal,
+		Arguments:  want.Arguments,
 	})
 }
 
@@ -130,7 +144,8 @@ func (d *difference) queue(have, want *core.QueueInfo) {
 	}
 	if have == nil {
 		step := push(&d.added, &entry.QueueDeclare{Name: want.Name, Durable: want.Durable, Arguments: want.Arguments})
-		step.Created, step.Purged = want.Created, want.Purged
+		step.Created = want.Created
+		step.Purged = want.Purged
 	} else if have.Purged < want.Purged {
 		push(&d.replaced, &entry.QueuePurge{Name: want.Name}).Purged = want.Purged
 	}

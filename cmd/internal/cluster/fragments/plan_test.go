@@ -64,7 +64,8 @@ func (m *machine) state() entry.Topology { return m.Machine.FragmentState(vhostI
 
 func (m *machine) topology() *topology {
 	t := settingsOf(m.Machine, vhost)
-	t.Queues, t.Exchanges, t.Bindings = coretest.Queues(m.Machine, vhost), coretest.Exchanges(m.Machine, vhost), coretest.Bindings(m.Machine, vhost)
+	t.Queues, t.Exchanges, t.Bindings = coretest.Queues(m.Machine, vhost),
+		coretest.Exchanges(m.Machine, vhost), coretest.Bindings(m.Machine, vhost)
 	return &t
 }
 
@@ -109,19 +110,37 @@ func table(key string, value any) []byte {
 }
 
 func randomChange(r *rand.Rand) entry.Command {
-	queue, exchange, other := fmt.Sprint("q", r.IntN(4)), fmt.Sprint("x", r.IntN(3)), fmt.Sprint("x", r.IntN(3))
+	queue := fmt.Sprint("q", r.IntN(4))
+	exchange := fmt.Sprint("x", r.IntN(3))
+	other := fmt.Sprint("x", r.IntN(3))
 	toQueue := entry.Binding{Source: exchange, Destination: queue, Key: fmt.Sprint(1 + r.IntN(2))}
 	toExchange := entry.Binding{Source: exchange, Destination: other, Key: "1"}
 	policy, operator := fmt.Sprint("p", r.IntN(2)), r.IntN(3) == 0
-	declareQueue := &entry.QueueDeclare{Name: queue, Durable: r.IntN(4) > 0, Arguments: [][]byte{nil, nil, table("x-max-priority", int32(3))}[r.IntN(3)]}
-	declareExchange := &entry.ExchangeDeclare{Name: exchange, Type: []string{"topic", "x-consistent-hash"}[r.IntN(2)], AutoDelete: r.IntN(2) == 0}
+	declareQueue := &entry.QueueDeclare{
+		Name:      queue,
+		Durable:   r.IntN(4) > 0,
+		Arguments: [][]byte{nil, nil, table("x-max-priority", int32(3))}[r.IntN(3)],
+	}
+	declareExchange := &entry.ExchangeDeclare{
+		Name:       exchange,
+		Type:       []string{"topic", "x-consistent-hash"}[r.IntN(2)],
+		AutoDelete: r.IntN(2) == 0,
+	}
 	all := []entry.Command{
 		declareQueue, declareQueue, declareQueue, declareExchange, declareExchange, declareExchange,
-		&entry.QueueBind{Binding: toQueue}, &entry.QueueBind{Binding: toQueue}, &entry.QueueBind{Binding: toQueue}, &entry.QueueUnbind{Binding: toQueue},
+		&entry.QueueBind{Binding: toQueue}, &entry.QueueBind{Binding: toQueue},
+		&entry.QueueBind{Binding: toQueue}, &entry.QueueUnbind{Binding: toQueue},
 		&entry.ExchangeBind{Binding: toExchange}, &entry.ExchangeUnbind{Binding: toExchange},
 		&entry.QueueDelete{Name: queue}, &entry.ExchangeDelete{Name: exchange, IfUnused: r.IntN(2) == 0},
 		&entry.QueuePurge{Name: queue}, &entry.QueuePause{Name: queue, Paused: r.IntN(2) == 0},
-		&entry.PolicySet{Vhost: vhost, Name: policy, Operator: operator, Pattern: queue, ApplyTo: "all", Definition: table("max-length", int64(1000+r.IntN(2)))},
+		&entry.PolicySet{
+			Vhost:      vhost,
+			Name:       policy,
+			Operator:   operator,
+			Pattern:    queue,
+			ApplyTo:    "all",
+			Definition: table("max-length", int64(1000+r.IntN(2))),
+		},
 		&entry.PolicyDelete{Vhost: vhost, Name: policy, Operator: operator},
 		&entry.VhostLimit{Vhost: vhost, MaxQueues: int64(2 + r.IntN(4)), Connections: -1},
 	}
@@ -173,13 +192,15 @@ func TestFragmentsEndWithTheTopologyAndMessagesOfAnOrdinaryVhost(t *testing.T) {
 				}
 				for _, q := range model.topology().Queues {
 					if has, _ := m.Machine.Queue(vhost, q.Name); has.Ready != q.Ready {
-						t.Fatalf("seed %d, round %d: %s has %d messages in fragment %d, want %d", seed, round, q.Name, has.Ready, i, q.Ready)
+						t.Fatalf("seed %d, round %d: %s has %d messages in fragment %d, want %d",
+							seed, round, q.Name, has.Ready, i, q.Ready)
 					}
 				}
 				for k := range 12 {
 					record := coretest.Record(fmt.Sprint("x", k%3), fmt.Sprint(k), nil, "")
 					got, _ := m.Machine.Explain(vhost, record)
-					if want, _ := all[0].Machine.Explain(vhost, record); !slices.Equal(slices.Sorted(slices.Values(got.Queues)), slices.Sorted(slices.Values(want.Queues))) {
+					if want, _ := all[0].Machine.Explain(vhost, record); !slices.Equal(slices.Sorted(slices.Values(got.Queues)),
+						slices.Sorted(slices.Values(want.Queues))) {
 						t.Fatalf("seed %d: fragment %d routes to %v, and the first to %v", seed, i, got.Queues, want.Queues)
 					}
 				}
@@ -197,7 +218,9 @@ func TestFragmentsEndWithTheTopologyAndMessagesOfAnOrdinaryVhost(t *testing.T) {
 }
 
 func TestTheFirstFragmentGetsBackWhatItHasLost(t *testing.T) {
-	first, second, restored := newMachine(t, 0, 2), newMachine(t, 1, 2), newMachine(t, 0, 2)
+	first := newMachine(t, 0, 2)
+	second := newMachine(t, 1, 2)
+	restored := newMachine(t, 0, 2)
 	first.request(&entry.QueueDeclare{Name: "q"})
 	second.follow(first, 1)
 	second.do(&entry.Publish{Record: coretest.Record("", "q", nil, "confirmed")})
@@ -226,7 +249,12 @@ func TestLengthLimitsAreDivided(t *testing.T) {
 		argument string
 		limit    int64
 		want     []int
-	}{{"x-max-length", 7, []int{3, 2, 2}}, {"x-max-length", 2, []int{1, 1, 1}}, {"x-max-length", 0, []int{0, 0, 0}}, {"x-max-length-bytes", 12, []int{2, 2, 2}}} {
+	}{
+		{"x-max-length", 7, []int{3, 2, 2}},
+		{"x-max-length", 2, []int{1, 1, 1}},
+		{"x-max-length", 0, []int{0, 0, 0}},
+		{"x-max-length-bytes", 12, []int{2, 2, 2}},
+	} {
 		all := []*machine{newMachine(t, 0, 3), newMachine(t, 1, 3), newMachine(t, 2, 3)}
 		all[0].request(&entry.QueueDeclare{Name: "q", Arguments: table(c.argument, c.limit)})
 		for i, m := range all {

@@ -118,7 +118,9 @@ func (s *Service) Queue(ctx context.Context, v session.Fragmented, name string) 
 }
 
 // Change implements session.Fragments.
-func (s *Service) Change(ctx context.Context, v session.Fragmented, user string, commands ...entry.Addressed) (last session.Event, err error) {
+func (s *Service) Change(
+	ctx context.Context, v session.Fragmented, user string, commands ...entry.Addressed,
+) (last session.Event, err error) {
 	var refusal error
 	err = s.through(ctx, v, func() (version uint64, err error) {
 		answers, err := s.o.Request(ctx, v, user, commands)

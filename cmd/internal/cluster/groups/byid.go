@@ -227,7 +227,8 @@ func (s *Set) NotServing(id uint64) error {
 	case status.Leader != 0:
 		return fmt.Errorf("this node is catching up with Raft group %d", id)
 	case reachable <= voters/2:
-		return fmt.Errorf("no quorum: %d of %d nodes reachable, %d needed; start the other nodes or repair the network", reachable, voters, voters/2+1)
+		return fmt.Errorf("no quorum: %d of %d nodes reachable, %d needed; start the other nodes or repair the network",
+			reachable, voters, voters/2+1)
 	}
 	return fmt.Errorf("electing a leader for Raft group %d", id)
 }

@@ -92,7 +92,8 @@ func (r *Replica) fetchContents(ctx context.Context, contents []message.Part) (l
 		if int(c.Size) > len(rest) {
 			break
 		}
-		list, rest = append(list, rest[:c.Size:c.Size]), rest[c.Size:]
+		list = append(list, rest[:c.Size:c.Size])
+		rest = rest[c.Size:]
 	}
 	if err == nil && len(list) == 0 {
 		err = errors.New("the response is too short")

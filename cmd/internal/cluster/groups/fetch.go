@@ -160,7 +160,8 @@ func (r *Replica) voters() []uint64 {
 	if len(status.Voters) == 0 {
 		return nil
 	}
-	first, answered := r.set.self%uint64(len(status.Voters)), r.fetchedFrom.Load()
+	first := r.set.self % uint64(len(status.Voters))
+	answered := r.fetchedFrom.Load()
 	ids := slices.Concat(status.Voters[first:], status.Voters[:first])
 	rank := func(id uint64) int {
 		switch id {

@@ -42,7 +42,9 @@ type verdict struct {
 // search gets an answer for each group, and returns the errors of those that have none. It asks in
 // rounds: each group goes to its best node that has not failed yet.
 func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, take func(group, node uint64, result R)) map[uint64]error {
-	failed, tried, down := map[uint64]error{}, map[uint64][]uint64{}, map[uint64]error{}
+	failed := map[uint64]error{}
+	tried := map[uint64][]uint64{}
+	down := map[uint64]error{}
 	for len(ids) > 0 {
 		byNode := map[uint64][]uint64{}
 		for _, id := range ids {
@@ -79,7 +81,9 @@ func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, 
 					delete(failed, id)
 					take(id, x.node, o.result)
 				} else {
-					failed[id], tried[id], ids = fmt.Errorf("node %d: %w", x.node, o.err), append(tried[id], x.node), append(ids, id)
+					failed[id] = fmt.Errorf("node %d: %w", x.node, o.err)
+					tried[id] = append(tried[id], x.node)
+					ids = append(ids, id)
 				}
 			}
 		}

@@ -47,7 +47,8 @@ type table struct {
 
 // New returns the groups of node self in a cluster with the given number of data groups.
 func New(self uint64, dataGroups int, log *slog.Logger) *Set {
-	s, t := &Set{self: self, log: log, fetching: make(chan struct{}, fetchesAtOnce)}, &table{}
+	s := &Set{self: self, log: log, fetching: make(chan struct{}, fetchesAtOnce)}
+	t := &table{}
 	s.Serve(kindContents, serveContents)
 	s.Serve(kindPin, servePin)
 	for id := range uint64(dataGroups + 1) {
@@ -59,7 +60,8 @@ func New(self uint64, dataGroups int, log *slog.Logger) *Set {
 
 // Open opens the state of every group. It fills in the fields of o that depend on the group.
 func (s *Set) Open(db *store.DB, o store.GroupOptions) error {
-	s.db, s.options = db, o
+	s.db = db
+	s.options = o
 	for _, r := range s.Replicas() {
 		if err := s.open(r); err != nil {
 			return err
@@ -70,7 +72,9 @@ func (s *Set) Open(db *store.DB, o store.GroupOptions) error {
 
 func (s *Set) open(r *Replica) (err error) {
 	o := s.options
-	o.Node, o.ReadEntry, o.Checksum = s.self, r.readEntry, r.checksum
+	o.Node = s.self
+	o.ReadEntry = r.readEntry
+	o.Checksum = r.checksum
 	if r.State, err = s.db.Group(r.ID, o); err == nil {
 		r.opened.Store(true)
 	}

@@ -32,7 +32,8 @@ func isMember(s replication.Status, node uint64) bool {
 // holds reports whether a node has a replica of a data group or a vote in the system group.
 func (s *Service) holds(node uint64) bool {
 	all := s.set.Statuses()
-	return slices.Contains(all[0].Voters, node) || slices.ContainsFunc(all[1:], func(g replication.Status) bool { return isMember(g, node) })
+	return slices.Contains(all[0].Voters, node) ||
+		slices.ContainsFunc(all[1:], func(g replication.Status) bool { return isMember(g, node) })
 }
 
 // uniform reports whether every voter of the system group has a replica of every group, as in all
@@ -55,7 +56,8 @@ func (s *Service) automatic(v *view, nodes []placement.Node) bool {
 	if !v.balancing() {
 		return false
 	}
-	voters, weight := s.set.Status(groups.System).Voters, 0
+	voters := s.set.Status(groups.System).Voters
+	weight := 0
 	for _, n := range nodes {
 		if n.Weight == 0 {
 			continue
@@ -88,7 +90,9 @@ func (s *Service) cluster(v *view) placement.Cluster {
 	}
 	// A learner that waits for its promotion has no weight either, but keeps its replicas.
 	waits := func(id uint64) bool {
-		return slices.ContainsFunc(c.Nodes, func(n placement.Node) bool { return n.ID == id && n.Weight == 0 && !n.Draining }) && !v.Nodes[id].Proxy
+		return slices.ContainsFunc(c.Nodes, func(n placement.Node) bool {
+			return n.ID == id && n.Weight == 0 && !n.Draining
+		}) && !v.Nodes[id].Proxy
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

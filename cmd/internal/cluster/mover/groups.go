@@ -43,7 +43,8 @@ func (s *Service) CheckRules(value []byte) (err error) {
 	}
 	for id := uint64(1); id <= v.groups(); id++ {
 		if name := v.ruleName(id); rules.Named(name).Name != name {
-			return fmt.Errorf("%s.%s: the rule cannot be removed, because group %d belongs to it: keep the rule", placement.Parameter, name, id)
+			return fmt.Errorf("%s.%s: the rule cannot be removed, because group %d belongs to it: keep the rule",
+				placement.Parameter, name, id)
 		}
 	}
 	return nil
@@ -113,7 +114,8 @@ func (s *Service) AddGroups(ctx context.Context, rule string, total int) error {
 
 // reserve gives numbers and first voters to some of the groups that a rule lacks.
 func (s *Service) reserve(v *view, name string, total int) error {
-	rule, missing := v.rules.Named(name), total-len(v.ofRule(name))
+	rule := v.rules.Named(name)
+	missing := total - len(v.ofRule(name))
 	last := max(v.groups(), v.Founded)
 	switch {
 	case rule.Name != name:
@@ -131,7 +133,8 @@ func (s *Service) reserve(v *view, name string, total int) error {
 		room -= len(g.Voters)
 	}
 	if room += nodes * placement.NodeReplicasMax; missing*min(rule.Replicas, nodes) > room {
-		return fmt.Errorf("%d more groups do not fit, because a node holds at most %d replicas: add nodes first", missing, placement.NodeReplicasMax)
+		return fmt.Errorf("%d more groups do not fit, because a node holds at most %d replicas: add nodes first",
+			missing, placement.NodeReplicasMax)
 	}
 	for id := last + 1; id <= last+uint64(missing) && len(v.Founding) < foundingAtOnce; id++ {
 		if err := s.found(v, &c, id, rule); err != nil {
@@ -169,7 +172,8 @@ func (s *Service) withFounding(v *view) placement.Cluster {
 // found chooses a group's first voters. A minority of them may be down, if no other nodes are left.
 func (s *Service) found(v *view, c *placement.Cluster, id uint64, rule placement.Rule) error {
 	voters := placement.FirstVoters(*c, rule)
-	reachable, wanted := len(voters), min(rule.Replicas, holders(*c))
+	reachable := len(voters)
+	wanted := min(rule.Replicas, holders(*c))
 	for _, n := range c.Nodes {
 		if len(voters) < wanted && n.Down > 0 && n.Weight > 0 && !n.Draining {
 			voters = append(voters, n.ID)
@@ -178,7 +182,8 @@ func (s *Service) found(v *view, c *placement.Cluster, id uint64, rule placement
 	if reachable <= len(voters)/2 {
 		return fmt.Errorf("only %d of the %d nodes that a group of rule %s needs can take a replica: start the other nodes, or free disk space", reachable, wanted, rule.Name)
 	}
-	v.Founding, v.Founded = append(v.Founding, founding{id, rule.Name, voters}), id
+	v.Founding = append(v.Founding, founding{id, rule.Name, voters})
+	v.Founded = id
 	c.Groups = slices.DeleteFunc(c.Groups, func(g placement.Group) bool { return g.ID == id })
 	c.Groups = append(c.Groups, placement.Group{ID: id, Rule: rule.Name, Voters: voters, Leader: voters[0]})
 	return nil
@@ -278,7 +283,8 @@ func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bo
 		if v, err := s.current(ctx); err != nil || !v.founds(f.Group) {
 			return false, err
 		}
-		voters, addresses := map[uint64]string{}, s.set.Status(groups.System).Addresses
+		voters := map[uint64]string{}
+		addresses := s.set.Status(groups.System).Addresses
 		for _, id := range f.Voters {
 			voters[id] = addresses[id]
 		}

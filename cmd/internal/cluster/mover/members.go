@@ -31,7 +31,8 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 	if err != nil {
 		return err
 	}
-	node, system := s.set.Node(), s.set.Status(groups.System)
+	node := s.set.Node()
+	system := s.set.Status(groups.System)
 	switch {
 	case !isMember(system, id) && len(s.set.Members()) >= placement.NodesMax:
 		return fmt.Errorf("the cluster has %d nodes, which is the limit: remove one first", placement.NodesMax)
@@ -209,5 +210,8 @@ func (s *Service) recordDrain(v *view, id uint64, draining bool, successor uint6
 
 // SetBalance turns the planner's own moves on or off. Moves in progress continue.
 func (s *Service) SetBalance(ctx context.Context, on bool) error {
-	return s.change(ctx, func(v *view) error { v.Balance = &on; return nil })
+	return s.change(ctx, func(v *view) error {
+		v.Balance = &on
+		return nil
+	})
 }

@@ -33,7 +33,8 @@ func (s *Service) StartMove(ctx context.Context, group, from, to uint64) error {
 		m.Kind = placement.Remove
 	}
 	return s.change(ctx, func(v *view) error {
-		running, status := v.moveOf(group), s.set.Status(group)
+		running := v.moveOf(group)
+		status := s.set.Status(group)
 		switch known := from == 0 || slices.Contains(s.set.Members(), from) || isMember(status, from); {
 		case !known:
 			return notMember(from)
@@ -133,7 +134,8 @@ func (s *Service) drive(ctx context.Context, m intent) {
 		}
 		if err == nil {
 			if first {
-				s.log.Info("moving", "group", m.Group, "kind", m.Kind, "from", m.From, "to", m.To, "reason", m.Reason, "cancelled", m.Cancelled)
+				s.log.Info("moving", "group", m.Group, "kind", m.Kind, "from", m.From,
+					"to", m.To, "reason", m.Reason, "cancelled", m.Cancelled)
 			}
 			err = s.carryOut(once, m)
 		}
@@ -162,7 +164,8 @@ func (s *Service) setWaiting(group uint64, err error) {
 
 // carryOut takes all steps of a move. Each does nothing if it was taken before.
 func (s *Service) carryOut(ctx context.Context, m intent) error {
-	node, data := s.set.Node(), m.Group != groups.System
+	node := s.set.Node()
+	data := m.Group != groups.System
 	switch {
 	case m.Cancelled:
 		return s.undo(ctx, m)

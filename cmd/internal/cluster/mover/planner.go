@@ -42,14 +42,19 @@ func (s *Service) lead(ctx context.Context) {
 		if draft.state = decode(v.stored); !s.plan(&draft) {
 			return err
 		}
-		return errors.Join(err, s.change(ctx, func(v *view) error { s.plan(v); return nil }))
+		return errors.Join(err, s.change(ctx, func(v *view) error {
+			s.plan(v)
+			return nil
+		}))
 	})
 }
 
 // plan forgets former members, reviews the moves in progress and starts new ones. It reports
 // whether it has changed v.
 func (s *Service) plan(v *view) (changed bool) {
-	removed, nodes, before := s.set.Status(groups.System).Removed, len(v.Nodes), slices.Clone(v.Moves)
+	removed := s.set.Status(groups.System).Removed
+	nodes := len(v.Nodes)
+	before := slices.Clone(v.Moves)
 	maps.DeleteFunc(v.Nodes, func(id uint64, _ member) bool { return slices.Contains(removed, id) })
 	c := s.cluster(v)
 	v.Moves = v.Moves[:0]
@@ -76,7 +81,14 @@ func (s *Service) announced(v *view) bool {
 }
 
 func (st *state) start(m placement.Move) {
-	st.Moves = append(st.Moves, intent{Group: m.Group, Kind: m.Kind, From: m.From, To: m.To, Reason: m.Reason, Since: time.Now().UnixMilli()})
+	st.Moves = append(st.Moves, intent{
+		Group:  m.Group,
+		Kind:   m.Kind,
+		From:   m.From,
+		To:     m.To,
+		Reason: m.Reason,
+		Since:  time.Now().UnixMilli(),
+	})
 }
 
 // review cancels a move that cannot end, or drops it if there is nothing to undo.
@@ -92,7 +104,8 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 		return placement.Node{Down: c.ReplaceAfter}
 	}
 	lost := func(id uint64) bool { return node(id).Down >= c.ReplaceAfter }
-	to, timeout := node(m.To), min(cancelAfter, c.ReplaceAfter)
+	to := node(m.To)
+	timeout := min(cancelAfter, c.ReplaceAfter)
 	votes := slices.Contains(g.Voters, m.To)
 	switch {
 	case m.Cancelled: // the system group's leader ends it

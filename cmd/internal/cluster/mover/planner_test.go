@@ -12,7 +12,8 @@ import (
 
 func TestAMoveThatCannotEndIsCancelledOrDropped(t *testing.T) {
 	const kept, cancelled, dropped = "kept", "cancelled", "dropped"
-	swap, leader := intent{Kind: placement.Swap, From: 1, To: 4}, intent{Kind: placement.Leader, From: 1, To: 2}
+	swap := intent{Kind: placement.Swap, From: 1, To: 4}
+	leader := intent{Kind: placement.Leader, From: 1, To: 2}
 	before, after := []uint64{1, 2, 3}, []uint64{2, 3, 4}
 	for _, x := range []struct {
 		name   string

@@ -144,8 +144,11 @@ func (s *Service) announce(ctx context.Context) {
 }
 
 func (s *Service) record(v *view) member {
-	m, voters := v.Nodes[s.set.Self()], s.set.Status(groups.System).Voters
-	m.Zone, m.Weight, m.Proxy = s.o.Zone, s.o.Weight, s.o.Proxy
+	m := v.Nodes[s.set.Self()]
+	voters := s.set.Status(groups.System).Voters
+	m.Zone = s.o.Zone
+	m.Weight = s.o.Weight
+	m.Proxy = s.o.Proxy
 	m.Active = m.Active || slices.Contains(voters, s.set.Self()) || len(voters) >= smallCluster || !s.uniform(v)
 	return m
 }
@@ -170,7 +173,8 @@ func (s *Service) Placed() bool { return s.placed.Load() }
 func (s *Service) Arriving(group uint64) bool {
 	v := s.view.Load()
 	m := v.moveOf(group)
-	return v.founds(group) || v.Founded > 0 && group > v.Founded || m != nil && m.To == s.set.Self() && m.Kind != placement.Leader && group != groups.System
+	return v.founds(group) || v.Founded > 0 && group > v.Founded ||
+		m != nil && m.To == s.set.Self() && m.Kind != placement.Leader && group != groups.System
 }
 
 // ErrDrained is why a drained node takes no clients.

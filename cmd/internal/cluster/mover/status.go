@@ -144,9 +144,13 @@ func (s *Service) DescribeMembers(rows []api.Member) {
 	for i := range rows {
 		r := &rows[i]
 		m := v.Nodes[r.ID]
-		r.Zone, r.Weight, r.Draining, r.Replicas = m.Zone, max(m.Weight, 1), m.Draining, []uint64{}
+		r.Zone = m.Zone
+		r.Weight = max(m.Weight, 1)
+		r.Draining = m.Draining
+		r.Replicas = []uint64{}
 		if m.Proxy {
-			r.Role, r.Weight = api.RoleProxy, 0
+			r.Role = api.RoleProxy
+			r.Weight = 0
 		}
 		for _, g := range all[1:] {
 			if isMember(g, r.ID) {

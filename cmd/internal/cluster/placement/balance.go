@@ -21,13 +21,18 @@ type balancer struct {
 }
 
 func (s *state) balanceReplicas() {
-	b, replicas, weight := balancer{state: s}, 0, 0
+	b := balancer{state: s}
+	replicas := 0
+	weight := 0
 	for _, n := range s.nodes {
 		if n.usable() {
-			b.origins, replicas, weight = append(b.origins, n), replicas+n.replicas, weight+n.Weight
+			b.origins = append(b.origins, n)
+			replicas += n.replicas
+			weight += n.Weight
 		}
 	}
-	b.perWeight, b.targets = float64(replicas)/float64(max(weight, 1)), slices.Clone(b.origins)
+	b.perWeight = float64(replicas) / float64(max(weight, 1))
+	b.targets = slices.Clone(b.origins)
 	for range NodeMovesMax {
 		b.reserved = map[*node]load{}
 		slices.SortFunc(b.origins, func(x, y *node) int {
@@ -61,7 +66,8 @@ func (b *balancer) worthwhile(from, to *node) bool {
 // relieve moves one of from's replicas to the least loaded node that can take one, or reserves the
 // nodes with that load if the move has to wait.
 func (b *balancer) relieve(from *node) {
-	gives, limit := giving(from.replicas, from), load{}
+	gives := giving(from.replicas, from)
+	limit := load{}
 	movable := map[*node][]*group{} // by the first node of a target's class
 	for _, to := range b.targets {
 		takes := taking(to.replicas, to)

@@ -88,7 +88,8 @@ func CheckDrain(c Cluster, id uint64) error {
 		c.Nodes[i].Draining = c.Nodes[i].Draining || c.Nodes[i].ID == id
 	}
 	s := newState(c)
-	usable, remedy := count(s.nodes, (*node).usable), "add a node first"
+	usable := count(s.nodes, (*node).usable)
+	remedy := "add a node first"
 	staying := s.staying()
 	if len(staying) > usable {
 		remedy = startFirst(staying) + ", or add a node"
@@ -109,7 +110,8 @@ func CheckDrain(c Cluster, id uint64) error {
 			return fmt.Errorf("%v needs %s to protect its quorum, and without node %d only %d can hold replicas: %s",
 				g, plural(needed, "node"), id, usable, remedy)
 		case replicas > usable*NodeReplicasMax:
-			return fmt.Errorf("the other nodes cannot take the replicas of node %d, because a node holds at most %d: %s", id, NodeReplicasMax, remedy)
+			return fmt.Errorf("the other nodes cannot take the replicas of node %d, because a node holds at most %d: %s",
+				id, NodeReplicasMax, remedy)
 		}
 		return g.checkQuorum()
 	})

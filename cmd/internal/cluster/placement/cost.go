@@ -95,7 +95,8 @@ type choice struct {
 // target returns the best choice that costs less than limit and replaces from, which is nil for an
 // addition. The choice's to is nil if there is none.
 func (s *state) target(g *group, from *node, limit cost) choice {
-	best, voters := choice{from: from, cost: limit}, append(g.without(from), nil)
+	best := choice{from: from, cost: limit}
+	voters := append(g.without(from), nil)
 	for _, class := range s.classes {
 		voters[len(voters)-1] = class[0]
 		c := g.cost(voters)
@@ -107,7 +108,8 @@ func (s *state) target(g *group, from *node, limit cost) choice {
 				continue
 			}
 			if best.to == nil || c != best.cost || g.compareTargets(n, best.to) < 0 {
-				best.to, best.cost = n, c
+				best.to = n
+				best.cost = c
 			}
 		}
 	}

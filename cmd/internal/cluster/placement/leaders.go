@@ -54,10 +54,15 @@ func (g *group) mayLead(n *node) bool {
 // moving, because their shares of the leaders are about to change.
 func (s *state) balanceLeaders() {
 	var origins []*node
-	loadMin, leaders, weight := load{1, 0}, 0, 0 // loadMin begins greater than any load
+	// loadMin begins greater than any load
+	loadMin := load{1, 0}
+	leaders := 0
+	weight := 0
 	for _, n := range s.nodes {
 		if n.usable() && !n.copying {
-			origins, leaders, weight = append(origins, n), leaders+n.leaders, weight+n.Weight
+			origins = append(origins, n)
+			leaders += n.leaders
+			weight += n.Weight
 			if takes := taking(n.leaders, n); takes.compare(loadMin) < 0 {
 				loadMin = takes
 			}
@@ -106,7 +111,8 @@ func (t transfer) blocked() bool {
 // from n and gives one to a less loaded node. A chain is needed where n shares no group with such a
 // node; the nodes in between keep their counts.
 func (n *node) pathToLessLoaded() (path []transfer) {
-	gives, via := giving(n.leaders, n), map[*node]*group{n: nil}
+	gives := giving(n.leaders, n)
+	via := map[*node]*group{n: nil}
 	for level := []*node{n}; len(level) > 0; {
 		var next []*node
 		for _, from := range level {
@@ -140,8 +146,10 @@ func (n *node) reach(via map[*node]*group, reached []*node) []*node {
 			switch {
 			case to.copying || !g.mayLead(to):
 			case !seen:
-				via[to], reached = g, append(reached, to)
-			case known != nil && known.leader == n && cmp.Or(number(g.paused)-number(known.paused), cmp.Compare(g.Traffic, known.Traffic)) < 0:
+				via[to] = g
+				reached = append(reached, to)
+			case known != nil && known.leader == n &&
+				cmp.Or(number(g.paused)-number(known.paused), cmp.Compare(g.Traffic, known.Traffic)) < 0:
 				via[to] = g
 			}
 		}

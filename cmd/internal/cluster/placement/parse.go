@@ -103,7 +103,8 @@ func eachMember(place string, text []byte, example string, visit func(string, []
 }
 
 func parseRule(name string, text []byte) (Rule, error) {
-	r, place := Rule{Name: name, Replicas: defaultReplicas, Sync: SyncDisk}, Parameter+"."+name
+	r := Rule{Name: name, Replicas: defaultReplicas, Sync: SyncDisk}
+	place := Parameter + "." + name
 	if name != DefaultRule {
 		r.Groups = 1
 	}

@@ -142,7 +142,8 @@ func (g *group) whyBetter(from *node, term int) string {
 	case costNoLeader:
 		return fmt.Sprintf("no replica is in a zone where rule %s wants the leader", g.rule.Name)
 	}
-	return fmt.Sprintf("zone %s has %d of the group's voters", from.Zone, count(g.voters, func(n *node) bool { return n.zone == from.zone }))
+	return fmt.Sprintf("zone %s has %d of the group's voters",
+		from.Zone, count(g.voters, func(n *node) bool { return n.zone == from.zone }))
 }
 
 // removeLearner removes a replica that a dropped move, or the node's admission, has left behind.
@@ -160,7 +161,8 @@ func (s *state) removeLearner(g *group) {
 // FirstVoters returns the voters for a new group of a rule, beginning with the best leader. They
 // are fewer than the rule asks for if too few nodes can take a replica, and may be none.
 func FirstVoters(c Cluster, r Rule) []uint64 {
-	c.Rules, c.Moves = Rules{r}, nil
+	c.Rules = Rules{r}
+	c.Moves = nil
 	c.Groups = append(slices.Clip(c.Groups), Group{ID: ^uint64(0), Rule: r.Name})
 	s := newState(c)
 	g := s.groups[len(s.groups)-1]
@@ -180,7 +182,9 @@ func FirstVoters(c Cluster, r Rule) []uint64 {
 // Preview returns the moves that would follow those in progress if every move succeeded, in order,
 // up to PreviewMax.
 func Preview(c Cluster) []Move {
-	c.Nodes, c.Groups, c.Recent = slices.Clone(c.Nodes), slices.Clone(c.Groups), nil
+	c.Nodes = slices.Clone(c.Nodes)
+	c.Groups = slices.Clone(c.Groups)
+	c.Recent = nil
 	var all []Move
 	for len(all) < PreviewMax {
 		for _, m := range c.Moves {

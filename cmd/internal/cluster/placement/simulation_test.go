@@ -130,9 +130,13 @@ func (w *world) checkRules() {
 // Nodes come, go and fail, and groups are added, while moves are in progress. The world checks
 // every move. Once the events stop, the moves must end with all rules met and the load even.
 func TestGrowthCase11NoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
-	nodes, groups, ticks := 30, 150, 300
+	nodes := 30
+	groups := 150
+	ticks := 300
 	if *long {
-		nodes, groups, ticks = 250, 4000, 1000
+		nodes = 250
+		groups = 4000
+		ticks = 1000
 	}
 	eachSeed(t, 3, 1, func(t *testing.T, seed uint64) {
 		w := newWorld(t, seed, simulatedRules)

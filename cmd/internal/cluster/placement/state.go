@@ -113,7 +113,8 @@ func (s *state) addNodes(c Cluster) []string {
 	zones := []string{""}
 	for _, n := range s.nodes {
 		if n.zone = slices.Index(zones, n.Zone); n.zone < 0 {
-			n.zone, zones = len(zones), append(zones, n.Zone)
+			n.zone = len(zones)
+			zones = append(zones, n.Zone)
 		}
 	}
 	return zones
@@ -122,12 +123,14 @@ func (s *state) addNodes(c Cluster) []string {
 func byID(a, b *node) int { return cmp.Compare(a.ID, b.ID) }
 
 func (s *state) addGroups(c Cluster, zones []string) {
-	rules, all := map[string]*rule{}, make([]group, len(c.Groups))
+	rules := map[string]*rule{}
+	all := make([]group, len(c.Groups))
 	for i, in := range c.Groups {
 		g := &all[i]
 		g.Group, g.voters = in, s.resolve(in.Voters)
 		if g.system() {
-			g.rule, g.Bytes = newRule(Rule{Replicas: s.systemVoters()}, zones), 0
+			g.rule = newRule(Rule{Replicas: s.systemVoters()}, zones)
+			g.Bytes = 0
 		} else {
 			if rules[in.Rule] == nil {
 				rules[in.Rule] = newRule(c.Rules.Named(in.Rule), zones)
@@ -142,7 +145,8 @@ func (s *state) addGroups(c Cluster, zones []string) {
 	slices.SortFunc(s.groups, func(a, b *group) int { return cmp.Compare(a.ID, b.ID) })
 	for _, g := range s.dataGroups() {
 		for _, n := range g.voters {
-			n.replicas, n.groups = n.replicas+1, append(n.groups, g)
+			n.replicas++
+			n.groups = append(n.groups, g)
 		}
 		if g.leader != nil {
 			g.leader.leaders++
@@ -181,7 +185,8 @@ func (s *state) classify() {
 		}
 		key := [2]int{n.zone, number(n.full())}
 		if _, ok := index[key]; !ok {
-			index[key], s.classes = len(s.classes), append(s.classes, nil)
+			index[key] = len(s.classes)
+			s.classes = append(s.classes, nil)
 		}
 		s.classes[index[key]] = append(s.classes[index[key]], n)
 	}
@@ -241,7 +246,8 @@ func (s *state) project(m Move) {
 		}
 		to.leaders++
 	default:
-		g.departing, g.arriving = from, to
+		g.departing = from
+		g.arriving = to
 		if slices.Contains(g.voters, from) {
 			from.replicas--
 		}

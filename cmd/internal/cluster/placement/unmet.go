@@ -33,7 +33,8 @@ func Unmet(c Cluster) []Shortfall {
 		cause, remedy := r.shortfall(nodes)
 		short := func(id uint64) bool { return len(s.group(id).voters) < min(r.Replicas, len(nodes)) }
 		if cause == "" && replicas > len(nodes)*NodeReplicasMax && slices.ContainsFunc(groups[r.Name], short) {
-			cause = fmt.Sprintf("the groups need %d replicas, and %s can hold %d", replicas, plural(len(nodes), "node"), len(nodes)*NodeReplicasMax)
+			cause = fmt.Sprintf("the groups need %d replicas, and %s can hold %d",
+				replicas, plural(len(nodes), "node"), len(nodes)*NodeReplicasMax)
 			remedy = "add nodes"
 		}
 		if cause != "" {

@@ -198,7 +198,9 @@ func (w *world) checkLimits(m Move) {
 // settle runs until nothing moves any more, and counts the moves until then.
 func (w *world) settle() {
 	w.t.Helper()
-	w.started, w.copied, w.returned = 0, 0, 0
+	w.started = 0
+	w.copied = 0
+	w.returned = 0
 	clear(w.left)
 	waiting := func(n Node) bool { return n.Down > 0 && n.Down < ReplaceAfter }
 	for start := w.now; w.step() || slices.ContainsFunc(w.Nodes, waiting); {

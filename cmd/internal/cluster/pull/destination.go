@@ -88,13 +88,15 @@ func (d *destination) serve(ctx context.Context) {
 // messages of, and how many of those have consumers here.
 func (d *destination) pull(ctx context.Context, routes []*route) (stocked, wanted int) {
 	var sources []*source
-	idle, coming := map[uint64]*route{}, map[uint32]int{}
+	idle := map[uint64]*route{}
+	coming := map[uint32]int{}
 	for _, r := range routes {
 		d.collect(ctx, r) // before the demand is read, which must include its messages
 		if r.running != nil {
 			r.running.reserve(coming)
 		} else if x := r.latest.Load(); x != nil && x.askedAt.After(r.notBefore) && time.Since(x.askedAt) < snapshotLife {
-			sources, idle[r.group] = append(sources, &x.source), r
+			sources = append(sources, &x.source)
+			idle[r.group] = r
 		}
 	}
 	stocks := byQueue(sources)
@@ -141,7 +143,8 @@ func (r *route) leftOver(s *source, destination int) bool {
 		return false
 	}
 	if r.offersAt.IsZero() || r.offers != s.Offers[destination] {
-		r.offers, r.offersAt = s.Offers[destination], time.Now()
+		r.offers = s.Offers[destination]
+		r.offersAt = time.Now()
 	}
 	return time.Since(r.offersAt) >= leftOverAfter
 }
@@ -164,7 +167,8 @@ func (d *destination) collect(ctx context.Context, r *route) {
 		return
 	}
 	now, moved := time.Now(), r.running.moved
-	r.running, r.notBefore = nil, now
+	r.running = nil
+	r.notBefore = now
 	if err == nil || ctx.Err() != nil {
 		if r.failingAt = (time.Time{}); moved == 0 { // the supply may be as it was
 			r.notBefore = now.Add(firstPoll)

@@ -57,7 +57,8 @@ func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint3
 			if c.Created != d.Created { // the queue is being deleted and declared again
 				continue
 			}
-			n, again := min(d.Room-taken, c.overtaking(d.Head)), false
+			n := min(d.Room-taken, c.overtaking(d.Head))
+			again := false
 			if d.Credit > 0 {
 				n, again = min(d.Credit-taken, c.spare()), c.overdue()
 			}

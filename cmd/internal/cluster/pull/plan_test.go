@@ -13,8 +13,12 @@ func TestPlan(t *testing.T) {
 	alone := func(n int, age int64) core.Stock { return core.Stock{Ready: n, Top: n, Head: aged(age)} }
 	served := func(n int, age int64) core.Stock { return core.Stock{Served: true, Ready: n, Top: n, Head: aged(age)} }
 	reserved := func(age int64) core.Stock { return core.Stock{Served: true, Reserved: 3, ReservedSince: now - age} }
-	ranked := func(x core.Stock, rank, top int) core.Stock { x.Rank, x.Top = rank, top; return x }
-	idle, busy := core.Demand{Credit: 10}, core.Demand{Room: 10, Head: core.Head{Rank: 1, Since: now - 5000}}
+	ranked := func(x core.Stock, rank, top int) core.Stock {
+		x.Rank, x.Top = rank, top
+		return x
+	}
+	idle := core.Demand{Credit: 10}
+	busy := core.Demand{Room: 10, Head: core.Head{Rank: 1, Since: now - 5000}}
 	for _, x := range []struct {
 		name   string
 		demand core.Demand
@@ -30,7 +34,8 @@ func TestPlan(t *testing.T) {
 		{"a pulled message stays for a second", idle, 0, []core.Stock{reserved(999), reserved(1000)}, " 2:3+"},
 		{"a batch has a limit", core.Demand{Credit: 2000}, 0, []core.Stock{alone(5000, 1), alone(5000, 0)}, " 1:1024 2:976"},
 		{"another queue of that name", idle, 0, []core.Stock{{Created: 7, Ready: 5, Top: 5}}, ""},
-		{"a second older than our backlog", busy, 2, []core.Stock{ranked(served(50, 5999), 1, 50), ranked(served(50, 6000), 1, 50)}, " 2:8"},
+		{"a second older than our backlog", busy, 2,
+			[]core.Stock{ranked(served(50, 5999), 1, 50), ranked(served(50, 6000), 1, 50)}, " 2:8"},
 		{"other priorities than our backlog", busy, 0, []core.Stock{ranked(alone(50, 9000), 0, 50), ranked(alone(50, 0), 2, 4)}, " 2:4"},
 		{"busy consumers never take pulled messages", busy, 0, []core.Stock{reserved(60_000)}, ""},
 	} {
@@ -38,7 +43,8 @@ func TestPlan(t *testing.T) {
 		for i := range x.stocks {
 			sources = append(sources, &source{uint64(i + 1), now, core.Supply{Stocks: x.stocks[i : i+1]}})
 		}
-		wants, got := plan([]core.Demand{x.demand}, byQueue(sources), map[uint32]int{0: x.coming}), ""
+		wants := plan([]core.Demand{x.demand}, byQueue(sources), map[uint32]int{0: x.coming})
+		got := ""
 		for _, s := range sources {
 			for _, w := range wants[s.group] {
 				if got += fmt.Sprintf(" %d:%d", s.group, w.Count); w.Again {

@@ -26,7 +26,8 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 	case *entry.Get:
 		request.Queue = x.Queue
 	case *entry.Consume:
-		request.Queue, request.Consume = x.Queue, true
+		request.Queue = x.Queue
+		request.Consume = true
 	case *entry.Credit:
 		request.Drain = *x
 	}

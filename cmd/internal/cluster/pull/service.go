@@ -120,12 +120,14 @@ func (s *Service) start(ctx context.Context, work *sync.WaitGroup, f core.Fragme
 	for _, id := range f.Fragments.Groups() {
 		if len(led) > 1 || led[0] != id {
 			o := &origin{vhost: v, group: id, woken: make(signal, 1)}
-			v.origins, tasks = append(v.origins, o), append(tasks, o.watch)
+			v.origins = append(v.origins, o)
+			tasks = append(tasks, o.watch)
 		}
 	}
 	for _, id := range led {
 		d := &destination{vhost: v, group: id, woken: make(signal, 1)}
-		v.destinations, tasks = append(v.destinations, d), append(tasks, d.serve)
+		v.destinations = append(v.destinations, d)
+		tasks = append(tasks, d.serve)
 	}
 	for _, task := range tasks {
 		work.Go(func() { panics.Restart(ctx, s.o.Logger, panics.Task, task) })

@@ -25,7 +25,8 @@ const (
 var errBusy = errors.New("waiting for the vhost to finish a purge, a change of policy or its dead letters")
 
 func (s *Service) excerpt(ctx context.Context, v *vhost, r core.ExcerptRequest) (core.Excerpt, error) {
-	r.CopyKey, r.Fragmented = v.origin(), len(v.To) > 1
+	r.CopyKey = v.origin()
+	r.Fragmented = len(v.To) > 1
 	x, err := ask(ctx, s, excerptQuery, v.From, r)
 	switch {
 	case err != nil:
@@ -86,7 +87,8 @@ func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, e
 		for end := bytes + batchBytes; n < len(missing) && bytes < end; n++ {
 			bytes += int(missing[n].Size)
 		}
-		err, missing = m.stageBatch(ctx, missing[:n]), missing[n:]
+		err = m.stageBatch(ctx, missing[:n])
+		missing = missing[n:]
 	}
 	return bytes, err
 }
@@ -106,7 +108,12 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	}
 	commands := make([]byte, 0, 2*batchBytes)
 	for i, body := range bodies {
-		commands = entry.Append(commands, &entry.CopyContent{Vhost: target.Vhost, Copy: m.Number, Origin: uint64(contents[i].Loc), Content: body})
+		commands = entry.Append(commands, &entry.CopyContent{
+			Vhost:   target.Vhost,
+			Copy:    m.Number,
+			Origin:  uint64(contents[i].Loc),
+			Content: body,
+		})
 	}
 	err = m.commit(ctx, group, commands, func(ctx context.Context) bool {
 		missing, err := unstagedQuery.Ask(ctx, m.set, group, contentsRequest{m.target(), contents[len(contents)-1:]})

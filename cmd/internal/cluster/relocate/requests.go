@@ -31,7 +31,9 @@ func (s *Service) Begin(ctx context.Context, id string, to []uint64) error {
 		case sameGoal(v.To, to) && (v.advancing() || v.committed()):
 			return nil
 		case v.Relocation.Moving:
-			return api.Conflict{Err: fmt.Errorf("another move of vhost '%s' is at the step %s: wait for its end, or cancel it", v.Name, v.Step)}
+			return api.Conflict{
+				Err: fmt.Errorf("another move of vhost '%s' is at the step %s: wait for its end, or cancel it", v.Name, v.Step),
+			}
 		case sameGoal(v.Groups(), to):
 			return api.Conflict{Err: fmt.Errorf("vhost '%s' is there already", v.Name)}
 		}
@@ -113,7 +115,9 @@ func (s *Service) Status(ctx context.Context, id string) *api.VhostMove {
 		defer cancel()
 		origin, _ := s.find(ctx, v.From, v.origin())
 		target, _ := s.find(ctx, v.To[0], v.target())
-		status.Messages, status.Copied, status.CopiedBytes = origin.Messages, uint64(target.StagedContents), target.StagedBytes
+		status.Messages = origin.Messages
+		status.Copied = uint64(target.StagedContents)
+		status.CopiedBytes = target.StagedBytes
 	}
 	return status
 }

@@ -12,7 +12,8 @@ import (
 func TestTheSweepNeverGivesUpTheOnlyCompleteCopy(t *testing.T) {
 	const number = 5
 	for _, step := range []string{
-		"", api.VhostMoveCopying, api.VhostMovePausing, api.VhostMoveSwitching, api.VhostMoveCleaning, api.VhostMoveDone, api.VhostMoveCancelled,
+		"", api.VhostMoveCopying, api.VhostMovePausing, api.VhostMoveSwitching,
+		api.VhostMoveCleaning, api.VhostMoveDone, api.VhostMoveCancelled,
 	} {
 		v := vhost{RegisteredVhost: core.RegisteredVhost{ID: "v", Group: 1}}
 		if step != "" {
@@ -21,9 +22,14 @@ func TestTheSweepNeverGivesUpTheOnlyCompleteCopy(t *testing.T) {
 		if v.committed() {
 			v.Group = 2
 		}
-		for _, origin := range []entry.CopyPhase{entry.CopyServing, entry.CopyDraining, entry.CopyPaused, entry.CopyRetired, entry.CopyDiscarded} {
+		for _, origin := range []entry.CopyPhase{
+			entry.CopyServing, entry.CopyDraining, entry.CopyPaused, entry.CopyRetired, entry.CopyDiscarded,
+		} {
 			for _, target := range []entry.CopyPhase{entry.CopyArriving, entry.CopyArrived, entry.CopyServing, entry.CopyDiscarded} {
-				copies := []placedCopy{{core.CopyInfo{Phase: origin}, 1}, {core.CopyInfo{CopyKey: entry.CopyKey{Copy: number}, Phase: target}, 2}}
+				copies := []placedCopy{
+					{core.CopyInfo{Phase: origin}, 1},
+					{core.CopyInfo{CopyKey: entry.CopyKey{Copy: number}, Phase: target}, 2},
+				}
 				for i := range copies {
 					if copies[i].Phase != entry.CopyServing {
 						copies[i].Move = number

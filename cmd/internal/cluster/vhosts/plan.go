@@ -14,8 +14,8 @@ type Step struct {
 	Command entry.Command
 }
 
-// Plan lists what is to be done. known is what the system group has registered and buried; held is what data groups hold,
-// of those whose state is known: no step is about another one.
+// Plan lists what is to be done. known is what the system group has registered and buried; held is
+// what data groups hold, of those whose state is known: no step is about another one.
 func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.HeldVhost) []Step {
 	var steps []Step
 	byID := make(map[string]core.RegisteredVhost, len(known))

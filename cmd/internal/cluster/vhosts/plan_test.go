@@ -13,8 +13,8 @@ import (
 
 const dataGroups = 2
 
-// world is the machines of a system group and its data groups. What one of them has applied is on disk; a crash is that
-// nothing more of a sequence of steps is carried out.
+// world is the machines of a system group and its data groups. What one of them has applied is on
+// disk; a crash is that nothing more of a sequence of steps is carried out.
 type world struct {
 	t        testing.TB
 	machines [1 + dataGroups]*core.Machine
@@ -232,7 +232,8 @@ func TestNoStepIsAboutAGroupWhoseStateIsNotKnown(t *testing.T) {
 	}
 }
 
-// Two nodes that plan from what they saw some time ago, and carry out some of it, come to the same end.
+// Two nodes that plan from what they saw some time ago, and carry out some of it, come to the same
+// end.
 func TestOutdatedPlansComeToTheSameEnd(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))

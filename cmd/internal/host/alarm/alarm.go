@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Alarms is a set of what a node is short of. The numbers are written to the log of the system group.
+// Alarms is a set of what a node is short of. The numbers are written to the log of the system
+// group.
 type Alarms uint8
 
 // The alarms.
@@ -112,8 +113,8 @@ var units = map[string]uint64{
 	"": 1, "B": 1, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "KIB": 1 << 10, "MIB": 1 << 20, "GIB": 1 << 30, "TIB": 1 << 40,
 }
 
-// ParseFloors reads a list of sizes and percentages separated by commas, as "1GiB,5%": the lowest counts. "" and "0" are no
-// limit.
+// ParseFloors reads a list of sizes and percentages separated by commas, as "1GiB,5%": the lowest
+// counts. "" and "0" are no limit.
 func ParseFloors(text string) ([]Floor, error) {
 	if text == "" || text == "0" {
 		return nil, nil

@@ -40,7 +40,12 @@ func TestAlarmsGoOnAtTheLimitAndOffWellClearOfIt(t *testing.T) {
 }
 
 func TestReasonsAreRabbitMQs(t *testing.T) {
-	for a, want := range map[Alarms]string{0: "", Memory: "low on memory", Disk: "low on disk", Memory | Disk: "low on memory & low on disk"} {
+	for a, want := range map[Alarms]string{
+		0:             "",
+		Memory:        "low on memory",
+		Disk:          "low on disk",
+		Memory | Disk: "low on memory & low on disk",
+	} {
 		if got := a.Reason(); got != want {
 			t.Errorf("%v: %q, want %q", a.Names(), got, want)
 		}
@@ -49,7 +54,14 @@ func TestReasonsAreRabbitMQs(t *testing.T) {
 
 func TestFloorsAreSizesAndPercentages(t *testing.T) {
 	for text, want := range map[string][]Floor{
-		"": nil, "0": nil, "1GiB,5%": {{Bytes: gib}, {Percent: 5}}, "50MB": {{Bytes: 50e6}}, "1.5 KiB": {{Bytes: 1536}}, "7": {{Bytes: 7}}, "1_000": {{Bytes: 1000}}, "100%": {{Percent: 100}},
+		"":        nil,
+		"0":       nil,
+		"1GiB,5%": {{Bytes: gib}, {Percent: 5}},
+		"50MB":    {{Bytes: 50e6}},
+		"1.5 KiB": {{Bytes: 1536}},
+		"7":       {{Bytes: 7}},
+		"1_000":   {{Bytes: 1000}},
+		"100%":    {{Percent: 100}},
 	} {
 		if got, err := ParseFloors(text); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%q: %v, %v; want %v", text, got, err, want)

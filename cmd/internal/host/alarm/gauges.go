@@ -15,14 +15,15 @@ func System(folder string) Gauges {
 	return func() Reading {
 		r := Reading{MemoryUsed: memoryUsed("/proc/self/statm"), MemoryTotal: total}
 		if disk, err := vfs.Default.GetDiskUsage(folder); err == nil {
-			r.DiskFree, r.DiskTotal = disk.AvailBytes, disk.TotalBytes
+			r.DiskFree = disk.AvailBytes
+			r.DiskTotal = disk.TotalBytes
 		}
 		return r
 	}
 }
 
-// memoryUsed is the process's resident memory without mapped files, which go when room is needed. Where the system does not
-// tell it, it is what the Go runtime has of it.
+// memoryUsed is the process's resident memory without mapped files, which go when room is needed.
+// Where the system does not tell it, it is what the Go runtime has of it.
 func memoryUsed(statm string) uint64 {
 	b, err := os.ReadFile(statm)
 	if f := strings.Fields(string(b)); err == nil && len(f) > 2 {
@@ -37,8 +38,8 @@ func memoryUsed(statm string) uint64 {
 	return s[0].Value.Uint64() - s[1].Value.Uint64()
 }
 
-// memoryTotal is the machine's memory, or less where a control group allows less; 0 if neither is known. root is "/", or a folder
-// that stands for it.
+// memoryTotal is the machine's memory, or less where a control group allows less; 0 if neither is
+// known. root is "/", or a folder that stands for it.
 func memoryTotal(root string) uint64 {
 	total := memoryLimit(root)
 	for line := range linesOf(root, "/proc/meminfo") {

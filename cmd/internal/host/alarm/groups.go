@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// limitNames are the files of a control group that bound its memory: those of cgroup v2, where a group over memory.high
-// is slowed down until it is of no use, and that of v1.
+// limitNames are the files of a control group that bound its memory: those of cgroup v2, where a
+// group over memory.high is slowed down until it is of no use, and that of v1.
 var limitNames = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
 
-// memoryLimit is the least that any control group allows this process: its own, which may be a service's, or one above.
-// root is "/", or a folder that stands for it. 0 is no limit.
+// memoryLimit is the least that any control group allows this process: its own, which may be a
+// service's, or one above. root is "/", or a folder that stands for it. 0 is no limit.
 func memoryLimit(root string) (minimum uint64) {
 	for _, folder := range controlGroups(root) {
 		for _, name := range limitNames {
@@ -32,7 +32,8 @@ func memoryLimit(root string) (minimum uint64) {
 	return minimum
 }
 
-// controlGroups are the folders of the groups that this process is in for its memory, as far up as they are mounted.
+// controlGroups are the folders of the groups that this process is in for its memory, as far up as
+// they are mounted.
 func controlGroups(root string) (folders []string) {
 	groups := ownGroups(root)
 	for _, m := range memoryMounts(root) {
@@ -51,8 +52,8 @@ func controlGroups(root string) (folders []string) {
 	return folders
 }
 
-// ownGroups are the paths of this process's groups, as /proc/self/cgroup has them: that of cgroup v2 (true), and that of
-// v1 for memory.
+// ownGroups are the paths of this process's groups, as /proc/self/cgroup has them: that of cgroup
+// v2 (true), and that of v1 for memory.
 func ownGroups(root string) map[bool]string {
 	groups := map[bool]string{}
 	for line := range linesOf(root, "/proc/self/cgroup") {
@@ -77,7 +78,9 @@ type mount struct {
 func memoryMounts(root string) (mounts []mount) {
 	for line := range linesOf(root, "/proc/self/mountinfo") {
 		left, right, _ := strings.Cut(line, " - ")
-		f, kind := strings.Fields(left), strings.Fields(right) // kind: file system, source, options
+		// kind: file system, source, options
+		f := strings.Fields(left)
+		kind := strings.Fields(right)
 		if len(f) < 5 || len(kind) < 3 {
 			continue
 		}

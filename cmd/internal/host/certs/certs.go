@@ -21,8 +21,8 @@ type Files struct {
 	CA        string // authorities for the other side's certificate; "" for none
 }
 
-// Server is TLS for a listener: clients need no certificate, but one that they show must come from CA (if there is one).
-// Errors: files that cannot be read or do not fit each other.
+// Server is TLS for a listener: clients need no certificate, but one that they show must come from
+// CA (if there is one). Errors: files that cannot be read or do not fit each other.
 func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 	s, err := newSource(f, log)
 	if err != nil {
@@ -33,15 +33,17 @@ func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 		now := s.current()
 		c := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{now.pair}}
 		if now.pool != nil {
-			c.ClientCAs, c.ClientAuth = now.pool, tls.VerifyClientCertIfGiven
+			c.ClientCAs = now.pool
+			c.ClientAuth = tls.VerifyClientCertIfGiven
 		}
 		return c, nil
 	}
 	return base, nil
 }
 
-// Mutual is TLS between nodes, for both the dialling and the accepting side: each proves itself to CA. Host names are
-// not checked: the authority is the cluster's own, and nodes tell each other who they are.
+// Mutual is TLS between nodes, for both the dialling and the accepting side: each proves itself to
+// CA. Host names are not checked: the authority is the cluster's own, and nodes tell each other who
+// they are.
 func Mutual(f Files, log *slog.Logger) (*tls.Config, error) {
 	if f.CA == "" {
 		return nil, errors.New("TLS between nodes needs a CA certificate")
@@ -61,8 +63,8 @@ func Mutual(f Files, log *slog.Logger) (*tls.Config, error) {
 	}, nil
 }
 
-// Client is TLS for the dialling side that shows no certificate: the other side proves itself to the authority ca. Host
-// names are not checked, as for Mutual.
+// Client is TLS for the dialling side that shows no certificate: the other side proves itself to
+// the authority ca. Host names are not checked, as for Mutual.
 func Client(ca string, log *slog.Logger) (*tls.Config, error) {
 	s, err := newSource(Files{CA: ca}, log)
 	if err != nil {

@@ -38,9 +38,19 @@ func TestSubjectsAreWrittenAsRabbitMQWritesThem(t *testing.T) {
 		want, former string
 	}{
 		{asn1.ObjectIdentifier{2, 5, 4, 3}, "Müller", `CN=M\C3\BCller`, "CN=Müller"},
-		{asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1}, "bob@example.org", "EMAILADDRESS=bob@example.org", "1.2.840.113549.1.9.1=#0c0f626f62406578616d706c652e6f7267"},
+		{
+			asn1.ObjectIdentifier{1, 2, 840, 113549, 1, 9, 1},
+			"bob@example.org",
+			"EMAILADDRESS=bob@example.org",
+			"1.2.840.113549.1.9.1=#0c0f626f62406578616d706c652e6f7267",
+		},
 		{asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 1}, "bob", "UID=bob", "0.9.2342.19200300.100.1.1=#1303626f62"},
-		{asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25}, "example", "DC=example", "0.9.2342.19200300.100.1.25=#13076578616d706c65"},
+		{
+			asn1.ObjectIdentifier{0, 9, 2342, 19200300, 100, 1, 25},
+			"example",
+			"DC=example",
+			"0.9.2342.19200300.100.1.25=#13076578616d706c65",
+		},
 		{asn1.ObjectIdentifier{2, 5, 4, 4}, "Smith", "SN=Smith", "2.5.4.4=#1305536d697468"},
 		{asn1.ObjectIdentifier{2, 5, 4, 3}, " #a ", `CN=\ #a\ `, ""},
 		{asn1.ObjectIdentifier{2, 5, 4, 3}, "~", `CN=\7E`, "CN=~"},

@@ -10,8 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// Web is for asking the admin ports of nodes, whose certificates have to name the host that is asked, and to come from the authority of a
-// file; from one that the system trusts where ca is "". It goes past any proxy that the environment names: what it asks carries passwords.
+// Web is for asking the admin ports of nodes, whose certificates have to name the host that is
+// asked, and to come from the authority of a file; from one that the system trusts where ca is "".
+// It goes past any proxy that the environment names: what it asks carries passwords.
 func Web(ca string) (*http.Client, error) { return WebOn(platform.System{}, ca) }
 
 // WebOn is Web on a given network.

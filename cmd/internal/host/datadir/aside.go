@@ -23,7 +23,8 @@ func (d *Dir) Clone(name string, to *Dir) error {
 	case !info.IsDir():
 		return errors.Join(vfs.LinkOrCopy(d.fs, d.Path(name), to.Path(name)), durable.SyncDir(d.fs, to.path))
 	}
-	from, into := d.At(d.Path(name)), to.At(to.Path(name))
+	from := d.At(d.Path(name))
+	into := to.At(to.Path(name))
 	names, err := d.fs.List(from.path)
 	if err == nil {
 		err = durable.MakeDir(d.fs, into.path, info.Mode().Perm())
@@ -36,9 +37,9 @@ func (d *Dir) Clone(name string, to *Dir) error {
 	return err
 }
 
-// SetAside moves the identity and the named files into a subdirectory, which appears only when it is
-// complete. The directory is fresh afterwards. After a crash it still has its identity, and SetAside
-// can be called again.
+// SetAside moves the identity and the named files into a subdirectory, which appears only when it
+// is complete. The directory is fresh afterwards. After a crash it still has its identity, and
+// SetAside can be called again.
 func (d *Dir) SetAside(subdirectory string, names []string) error {
 	names = append(slices.Clone(names), IdentityFile)
 	_, err := d.fs.Stat(d.Path(subdirectory))
@@ -53,7 +54,8 @@ func (d *Dir) SetAside(subdirectory string, names []string) error {
 	if err != nil {
 		return fmt.Errorf("cannot move the data to %s: %w", d.Path(subdirectory), err)
 	}
-	d.identity, d.fresh = Identity{}, true
+	d.identity = Identity{}
+	d.fresh = true
 	return nil
 }
 

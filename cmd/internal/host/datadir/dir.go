@@ -290,7 +290,8 @@ func (d *Dir) SetGroups(total int) error {
 // ReplaceClusterID records that the node is a new cluster of its own from now on.
 func (d *Dir) ReplaceClusterID(id string) error {
 	next := d.identity
-	next.ClusterID, next.Joined = id, false
+	next.ClusterID = id
+	next.Joined = false
 	return d.write(next)
 }
 
@@ -303,7 +304,8 @@ func (d *Dir) write(next Identity) error {
 	if err := durable.Replace(d.raw, d.Path(IdentityFile), append(b, '\n')); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	d.identity, d.fresh = next, false
+	d.identity = next
+	d.fresh = false
 	return nil
 }
 

@@ -65,7 +65,8 @@ func TestASecondProcessIsRefused(t *testing.T) {
 
 func TestTheFolderRemembersWhoseItIs(t *testing.T) {
 	d := openDir(t, claimed(t, "c1"))
-	if got, want := d.Identity(), (Identity{Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version}); got != want {
+	if got, want := d.Identity(),
+		(Identity{Format: 1, NodeID: 2, Groups: 3, ClusterID: "c1", Version: tested.Version, Made: tested.Version}); got != want {
 		t.Errorf("identity %+v, want %+v", got, want)
 	}
 	if err := d.Claim(Identity{NodeID: 2, Groups: 3}); err != nil {
@@ -149,7 +150,8 @@ func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
 	}
 	_, err := Open(nil, filepath.Join(file, "data"), tested)
 	wantError(t, err, "data directory "+file, "choose another with --data")
-	wantError(t, unusable("/x", &os.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}), "permission denied", fmt.Sprintf("user id %d", os.Getuid()), "--data")
+	wantError(t, unusable("/x", &os.PathError{Op: "mkdir", Path: "/x", Err: syscall.EACCES}),
+		"permission denied", fmt.Sprintf("user id %d", os.Getuid()), "--data")
 }
 
 // A version that has begun on a folder stands in it, and one that is older than this knows of none.

@@ -123,7 +123,8 @@ func (d *Dir) walk(visit func(path string, info vfs.FileInfo, listed bool) error
 		}
 		slices.Sort(names)
 		for _, name := range names {
-			path, listed := filepath.Join(dir, name), depth > 0 || isEncryptedName(name)
+			path := filepath.Join(dir, name)
+			listed := depth > 0 || isEncryptedName(name)
 			info, err := d.raw.Stat(path)
 			switch {
 			case err != nil && !listed:

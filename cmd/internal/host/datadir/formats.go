@@ -51,9 +51,11 @@ func (d *Dir) readable() error {
 // newer returns the error for a part with a newer format. The version that started here last could
 // read all of it.
 func (d *Dir) newer(part, number string, written, reads uint64) error {
-	by, remedy := "a newer version", "the version that wrote it"
+	by := "a newer version"
+	remedy := "the version that wrote it"
 	if d.identity.Version != "" {
-		by, remedy = d.identity.Version, d.identity.Version+" or later"
+		by = d.identity.Version
+		remedy = d.identity.Version + " or later"
 	}
 	return fmt.Errorf("%sdata directory %s was written by %s (%s %d); this is %s and reads up to %d: start %s",
 		part, d.path, by, number, written, d.program.Version, reads, remedy)

@@ -101,13 +101,15 @@ func (d *Dir) refuseEncrypted(s *keyring.Stored) error {
 			return keyring.Errorf("%s is encrypted with data key %s, but %s is missing: restore that file, or replace this member with an empty --data",
 				f.Paths[0], f.Key, keyringPath(d.path))
 		case d.program.Keys.IsZero():
-			return keyring.Errorf("data directory %s is encrypted with key %s: set --encryption-key-file or --encryption-key-command", d.path, s.Master)
+			return keyring.Errorf("data directory %s is encrypted with key %s: set --encryption-key-file or --encryption-key-command",
+				d.path, s.Master)
 		default:
 			has := "no key"
 			if ids := d.masters.IDs(); len(ids) > 0 {
 				has = "only " + strings.Join(ids, ", ")
 			}
-			return keyring.Errorf("data directory %s is encrypted with key %s, but %s has %s: add the missing key", d.path, s.Master, d.program.Keys, has)
+			return keyring.Errorf("data directory %s is encrypted with key %s, but %s has %s: add the missing key",
+				d.path, s.Master, d.program.Keys, has)
 		}
 	}
 	return err
@@ -162,7 +164,9 @@ func (d *Dir) UseKeys(m keyring.Masters) error {
 	if err := d.mark(FormatEncrypted); err != nil {
 		return err
 	}
-	d.ring, d.masters, d.ringUncertain = next, m, false
+	d.ring = next
+	d.masters = m
+	d.ringUncertain = false
 	next.Install(d.crypt)
 	return nil
 }
@@ -173,7 +177,8 @@ func (d *Dir) mark(format int) error {
 		return nil
 	}
 	next := d.identity
-	next.Format, next.Version = format, d.program.Version
+	next.Format = format
+	next.Version = d.program.Version
 	return d.write(next)
 }
 

@@ -64,13 +64,19 @@ func contents(t *testing.T, path string) map[string]string {
 }
 
 func TestAMissingOrWrongKeyIsNamedAndNothingChanges(t *testing.T) {
-	path, key, other := t.TempDir(), atrest.NewKey(), atrest.NewKey()
+	path := t.TempDir()
+	key := atrest.NewKey()
+	other := atrest.NewKey()
 	d := begin(t, path, withKeys(t, key))
 	check(t, errors.Join(d.Replace(secretFile, []byte(secretText)), d.Close()))
 	before := contents(t, path)
-	for _, p := range []Program{withKeys(t), withKeys(t, other), withKeys(t, atrest.Key{}), {Keys: keyring.Source{File: path + "/missing"}}, {Keys: keyring.Source{Command: "false"}}} {
+	for _, p := range []Program{
+		withKeys(t), withKeys(t, other), withKeys(t, atrest.Key{}), {Keys: keyring.Source{File: path + "/missing"}},
+		{Keys: keyring.Source{Command: "false"}},
+	} {
 		_, err := Open(nil, path, p)
-		if wantError(t, err, "is encrypted with key "+key.ID.String(), "--encryption-key-"); !errors.As(err, new(keyring.Error)) || !maps.Equal(before, contents(t, path)) {
+		if wantError(t, err, "is encrypted with key "+key.ID.String(), "--encryption-key-"); !errors.As(err, new(keyring.Error)) ||
+			!maps.Equal(before, contents(t, path)) {
 			t.Errorf("%v is no keyring.Error, or the directory has changed", err)
 		}
 	}
@@ -85,9 +91,12 @@ func TestAMissingOrWrongKeyIsNamedAndNothingChanges(t *testing.T) {
 }
 
 func TestEncryptionIsTurnedOnRotatedAndTurnedOff(t *testing.T) {
-	path, first, second := t.TempDir(), atrest.NewKey(), atrest.NewKey()
+	path := t.TempDir()
+	first := atrest.NewKey()
+	second := atrest.NewKey()
 	d := begin(t, path, withKeys(t))
-	check(t, errors.Join(d.Replace(secretFile, []byte(secretText)), os.WriteFile(d.Path("ca.pem"), []byte("the operator's"), 0o600), d.Close()))
+	check(t, errors.Join(d.Replace(secretFile, []byte(secretText)),
+		os.WriteFile(d.Path("ca.pem"), []byte("the operator's"), 0o600), d.Close()))
 	for i, step := range []struct {
 		keys          []atrest.Key
 		format        int

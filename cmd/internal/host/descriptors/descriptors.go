@@ -33,6 +33,6 @@ func Of(limit int) Shares {
 	return s
 }
 
-// Clients is how many clients may be connected while the log has some files open. A few may always: with a limit as low as
-// that, the log and the store have as a rule less open than they might.
+// Clients is how many clients may be connected while the log has some files open. A few may always:
+// with a limit as low as that, the log and the store have as a rule less open than they might.
 func (s Shares) Clients(logFiles int) int { return max(s.rest-logFiles, s.limit/16, 1) }

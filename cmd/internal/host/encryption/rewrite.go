@@ -25,7 +25,9 @@ const (
 func (s *Service) BeginRewrite() api.NodeEncryption {
 	s.mu.Lock()
 	if !s.rewriting && !s.o.Keys.IsZero() {
-		s.rewriting, s.rewritten, s.rewriteErr = true, 0, nil
+		s.rewriting = true
+		s.rewritten = 0
+		s.rewriteErr = nil
 		s.wanted <- struct{}{}
 	}
 	s.mu.Unlock()
@@ -34,7 +36,8 @@ func (s *Service) BeginRewrite() api.NodeEncryption {
 
 func (s *Service) finishRewrite(ctx context.Context, err error) {
 	s.mu.Lock()
-	s.rewriting, s.rewriteErr = false, err
+	s.rewriting = false
+	s.rewriteErr = err
 	bytes := s.rewritten
 	s.mu.Unlock()
 	if err == nil {

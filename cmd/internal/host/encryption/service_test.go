@@ -47,7 +47,11 @@ func newRig(t *testing.T, first atrest.Key) *rig {
 	ctx, stop := context.WithCancel(t.Context())
 	go r.Run(ctx)
 	go r.WatchKeys(ctx)
-	t.Cleanup(func() { stop(); synctest.Wait(); _ = d.Close() })
+	t.Cleanup(func() {
+		stop()
+		synctest.Wait()
+		_ = d.Close()
+	})
 	return r
 }
 
@@ -90,14 +94,17 @@ func TestTheStatusSaysWhichKeysAreNeeded(t *testing.T) {
 		size := r.rewriteAll().EncryptedBytes
 		want := func(n api.NodeEncryption, current, keyError string, pending int64, keys ...api.EncryptionKey) {
 			t.Helper()
-			if n.Key != current || n.PendingBytes != pending || !slices.Equal(n.Keys, keys) || !strings.Contains(n.KeyError, keyError) || keyError == "" && n.KeyError != "" {
+			if n.Key != current || n.PendingBytes != pending || !slices.Equal(n.Keys, keys) ||
+				!strings.Contains(n.KeyError, keyError) || keyError == "" && n.KeyError != "" {
 				t.Errorf("got %+v, want %+v", n, keys)
 			}
 		}
 		key := func(k atrest.Key, bytes int64, needed bool) api.EncryptionKey {
 			return api.EncryptionKey{ID: k.ID.String(), Bytes: bytes, Needed: needed}
 		}
-		idB, lineA, lineB := b.ID.String(), keyring.Encode(a), keyring.Encode(b)
+		idB := b.ID.String()
+		lineA := keyring.Encode(a)
+		lineB := keyring.Encode(b)
 		want(r.setKeys(lineB, lineA), idB, "", size, key(b, 0, true), key(a, size, false))
 		want(r.setKeys("half a key"), idB, "line 1 is not a key", size, key(b, 0, true), key(a, size, true))
 		r.setKeys(lineB)

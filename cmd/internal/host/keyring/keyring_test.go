@@ -31,7 +31,8 @@ func TestKeysAreReadInTheirUsualForms(t *testing.T) {
 			t.Errorf("%q: %v, %v", text, got.IDs(), err)
 		}
 	}
-	if got, err := (Source{Command: "echo '" + a + "' | cat"}).Load(t.Context()); err != nil || !slices.Equal(got.IDs(), masters(first).IDs()) {
+	if got, err := (Source{Command: "echo '" + a + "' | cat"}).Load(t.Context()); err != nil ||
+		!slices.Equal(got.IDs(), masters(first).IDs()) {
 		t.Errorf("from a command: %v, %v", got.IDs(), err)
 	}
 }
@@ -61,7 +62,8 @@ func TestAFaultySourceIsNamedAndItsKeysAreNot(t *testing.T) {
 		{Command: "true"}:                               "it has no key",
 	} {
 		_, err := source.Load(t.Context())
-		if !errors.As(err, new(Error)) || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "--encryption-key-") || strings.Contains(err.Error(), key[:12]) {
+		if !errors.As(err, new(Error)) || !strings.Contains(err.Error(), want) ||
+			!strings.Contains(err.Error(), "--encryption-key-") || strings.Contains(err.Error(), key[:12]) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -40,7 +40,8 @@ func (h *Hub) Changed(by string, cmd entry.Command) {
 	case *entry.PermissionClear:
 		c.event("permission.deleted", table("user", x.User, "vhost", x.Vhost))
 	case *entry.TopicPermissionSet:
-		c.event("topic.permission.created", table("user", x.User, "vhost", x.Vhost, "exchange", x.Exchange, "write", x.Write, "read", x.Read))
+		c.event("topic.permission.created",
+			table("user", x.User, "vhost", x.Vhost, "exchange", x.Exchange, "write", x.Write, "read", x.Read))
 	case *entry.TopicPermissionClear:
 		c.event("topic.permission.deleted", table("user", x.User, "vhost", x.Vhost))
 	case *entry.PolicySet:
@@ -113,7 +114,8 @@ func limitsTable(connections int64, name string, other int64) (t message.Table) 
 }
 
 func (c change) userLimits(x *entry.UserLimits) {
-	key, set := "user.limits.set", limitsTable(int64(x.MaxConnections)-1, api.LimitChannels, int64(x.MaxChannels)-1)
+	key := "user.limits.set"
+	set := limitsTable(int64(x.MaxConnections)-1, api.LimitChannels, int64(x.MaxChannels)-1)
 	if len(set) == 0 {
 		key = "user.limits.cleared"
 	}
@@ -121,7 +123,8 @@ func (c change) userLimits(x *entry.UserLimits) {
 }
 
 func (c change) vhostLimits(x *entry.VhostLimit) {
-	name, set := table("vhost", x.Vhost, "name", api.ParameterLimits), limitsTable(x.Connections, "max-queues", x.MaxQueues)
+	name := table("vhost", x.Vhost, "name", api.ParameterLimits)
+	set := limitsTable(x.Connections, "max-queues", x.MaxQueues)
 	if len(set) == 0 {
 		c.event("parameter.cleared", name, table("component", api.ComponentLimits))
 		c.event("vhost.limits.cleared", name)

@@ -19,7 +19,8 @@ const eventBytesMax = 128 << 10
 // which the outbox's goroutine formats.
 func (h *Hub) Applied(e core.Event) {
 	if h.WantsEvents() {
-		h.add(address{&h.events, h.o.EventVhost}, report{e.Size() + sizeOf(e.Headers), func() (message.Record, error) { return format(&e) }})
+		h.add(address{&h.events, h.o.EventVhost},
+			report{e.Size() + sizeOf(e.Headers), func() (message.Record, error) { return format(&e) }})
 	}
 }
 

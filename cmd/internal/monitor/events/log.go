@@ -51,7 +51,8 @@ func (x logHandler) Enabled(ctx context.Context, level slog.Level) bool {
 }
 
 func (x logHandler) Handle(_ context.Context, r slog.Record) error {
-	kept, size := slog.NewRecord(r.Time, r.Level, r.Message, r.PC), len(r.Message)
+	kept := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	size := len(r.Message)
 	r.Attrs(func(a slog.Attr) bool {
 		a.Value = snapshot(a.Value, &size)
 		kept.AddAttrs(a)

@@ -58,7 +58,8 @@ func (h *Hub) enqueue(to address, r report) bool {
 	b := h.boxes[to]
 	if b == nil {
 		b = &outbox{hub: h, to: to, wake: make(chan struct{}, 1)}
-		h.boxes[to], h.unsent = b, append(h.unsent, b)
+		h.boxes[to] = b
+		h.unsent = append(h.unsent, b)
 		signal(h.wake)
 	}
 	to.feed.bytes += r.bytes
@@ -97,7 +98,8 @@ func (b *outbox) take(idle bool) (batch []report, open bool) {
 		delete(b.hub.boxes, b.to)
 		return nil, false
 	}
-	batch, b.pending = b.pending, nil
+	batch = b.pending
+	b.pending = nil
 	return batch, true
 }
 

@@ -76,7 +76,8 @@ func (p *publisher) attach(ctx context.Context) error {
 		r := &results{changed: make(chan struct{}, 1), stopped: stopped}
 		s, err := p.hub.o.Attach(ctx, session.Attach{Vhost: p.to.vhost, Connection: core.ReportsConnection, Own: true}, r)
 		if err == nil {
-			p.session, p.results = s, r
+			p.session = s
+			p.results = r
 			s.Do(&entry.ChannelOpen{Ref: entry.Ref{Channel: channel}})
 			s.Do(&entry.ConfirmSelect{Ref: entry.Ref{Channel: channel}, NoWait: true})
 			return nil
@@ -105,7 +106,9 @@ func (p *publisher) encode(r report) error {
 	if err != nil {
 		return err
 	}
-	m.Form, m.Exchange, m.BodySize = message.FormAMQP091, []byte(p.to.feed.exchange), uint64(len(m.Body))
+	m.Form = message.FormAMQP091
+	m.Exchange = []byte(p.to.feed.exchange)
+	m.BodySize = uint64(len(m.Body))
 	if session.ValidateMessage(&m) != nil || message.CheckProperties(m.Properties) != nil {
 		return errTooLarge
 	}
@@ -138,9 +141,11 @@ func (r *results) Events(events []session.Event) {
 		case core.EffectConfirmed:
 			r.confirmed += int(e.Count)
 		case core.EffectNacked:
-			r.nacked, r.cause = r.nacked+int(e.Count), "queue '"+e.Name+"' is full"
+			r.nacked += int(e.Count)
+			r.cause = "queue '" + e.Name + "' is full"
 		case core.EffectRefused:
-			r.failed, r.cause = true, e.Text
+			r.failed = true
+			r.cause = e.Text
 		}
 	}
 }
@@ -164,7 +169,8 @@ func (r *results) await(ctx context.Context, n int) (confirmed int, cause string
 		r.mu.Lock()
 		done := r.failed || r.confirmed+r.nacked >= n || ctx.Err() != nil
 		if confirmed, cause = r.confirmed, r.cause; done {
-			r.confirmed, r.nacked = 0, 0
+			r.confirmed = 0
+			r.nacked = 0
 		}
 		r.mu.Unlock()
 		if done {

@@ -39,7 +39,9 @@ func Assess(f *Facts) Verdict {
 
 	v.Status = f.Service()
 	v.Replication, v.Unknown = replications(f), unknowns(f, v.Nodes, pending)
-	v.Problems, v.Accepted, v.Failover = []api.Problem{}, []api.Problem{}, f.Link.Automatic
+	v.Problems = []api.Problem{}
+	v.Accepted = []api.Problem{}
+	v.Failover = f.Link.Automatic
 	for _, p := range confirmed {
 		if kinds[p.ID].acceptable && slices.Contains(f.Accepted, p.ID) {
 			v.Accepted = append(v.Accepted, p)
@@ -49,11 +51,14 @@ func Assess(f *Facts) Verdict {
 	}
 	switch {
 	case len(v.Problems) > 0:
-		v.Verdict, v.Summary = v.Problems[0].Severity, v.Problems[0].What
+		v.Verdict = v.Problems[0].Severity
+		v.Summary = v.Problems[0].What
 	case len(v.Unknown) > 0:
-		v.Verdict, v.Summary = api.VerdictUnknown, v.Unknown[0]
+		v.Verdict = api.VerdictUnknown
+		v.Summary = v.Unknown[0]
 	default:
-		v.Verdict, v.Summary = api.VerdictOK, "All is well"
+		v.Verdict = api.VerdictOK
+		v.Summary = "All is well"
 	}
 	return v
 }
@@ -138,11 +143,13 @@ func join(p, other *api.Problem) {
 	}
 }
 
-// conclude has a joined problem name all its nodes. nodes is the number that could have reported it.
+// conclude has a joined problem name all its nodes. nodes is the number that could have reported
+// it.
 func conclude(p *api.Problem, nodes int) {
 	if p.Node != "" && len(p.Nodes) > 1 {
 		slices.SortFunc(p.Nodes, byNumber)
-		p.What, p.Node = strings.Replace(p.What, p.Node, list(p.Nodes), 1), p.Nodes[0]
+		p.What = strings.Replace(p.What, p.Node, list(p.Nodes), 1)
+		p.Node = p.Nodes[0]
 	}
 	if kinds[p.ID].criticalOnAll && p.Node != "" && len(p.Nodes) < nodes {
 		p.Severity = api.Warning
@@ -202,7 +209,14 @@ func unknowns(f *Facts, nodes []api.NodeStatus, pending []api.Problem) []string 
 
 // Report returns what the node tells the other members about an assessment that is age old.
 func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duration) *Report {
-	r := &Report{At: now.UnixMilli(), Age: age.Seconds(), Version: c.Version, NotReady: c.NotReady, Findings: findings, Silence: map[uint64]float64{}}
+	r := &Report{
+		At:       now.UnixMilli(),
+		Age:      age.Seconds(),
+		Version:  c.Version,
+		NotReady: c.NotReady,
+		Findings: findings,
+		Silence:  map[uint64]float64{},
+	}
 	r.Encrypted = c.Encrypted
 	for _, m := range c.Members {
 		if m.ID != c.Self {
@@ -219,7 +233,8 @@ func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duratio
 // clock would otherwise hide findings, because they would not seem to have begun yet.
 func (r Report) OnClock(now time.Time) *Report {
 	if ahead := r.At - now.UnixMilli(); max(ahead, -ahead) > replication.SkewMax.Milliseconds() {
-		r.At, r.Findings = now.UnixMilli(), slices.Clone(r.Findings)
+		r.At = now.UnixMilli()
+		r.Findings = slices.Clone(r.Findings)
 		for i := range r.Findings {
 			r.Findings[i].Since -= ahead
 		}

@@ -32,13 +32,18 @@ func healthy() *Facts {
 		}},
 	}
 	for id := uint64(1); id <= 3; id++ {
-		f.Members = append(f.Members, Member{ID: id, Voter: true, Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{1: 0, 2: 0, 3: 0}}})
+		f.Members = append(f.Members, Member{
+			ID:     id,
+			Voter:  true,
+			Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{1: 0, 2: 0, 3: 0}},
+		})
 	}
 	return f
 }
 
 func asStandby(f *Facts) {
-	f.Standby, f.Link = true, Link{
+	f.Standby = true
+	f.Link = Link{
 		Primary: "0123456789", Sources: []Source{{Address: "a:1", ContactAge: new(0.1)}, {Address: "b:1", ContactAge: new(0.1)}},
 		Followers: []api.LinkGroup{{Group: 1, State: "following", CompleteAge: new(0.2)}},
 	}
@@ -61,7 +66,8 @@ func leaderless(f *Facts) {
 
 func primaryGone(f *Facts) {
 	f.Link.Sources = []Source{{Address: "a:1", ContactAge: new(247.0), Error: "connection refused"}}
-	f.Link.Followers[0].LagSeconds, f.Link.Followers[0].CompleteAge = 247, new(247.0)
+	f.Link.Followers[0].LagSeconds = 247
+	f.Link.Followers[0].CompleteAge = new(247.0)
 }
 
 func standbyGone(f *Facts) { f.Link.Readers[0].Silent = 16 }
@@ -96,12 +102,17 @@ func alert(ids ...string) func(*Facts) {
 
 func backup(silent float64) func(*Facts) {
 	return func(f *Facts) {
-		f.Link.Readers = append(f.Link.Readers, Reader{LinkHold: api.LinkHold{Name: "backup-b", Holding: true, Silent: silent}, Kind: KindBackup})
+		f.Link.Readers = append(f.Link.Readers, Reader{
+			LinkHold: api.LinkHold{Name: "backup-b", Holding: true, Silent: silent},
+			Kind:     KindBackup,
+		})
 	}
 }
 
 func former(f *Facts) {
-	f.Link.Readers[0].Name, f.Link.Readers[0].Kind, f.Link.Readers[0].Silent = "former-source-p", KindFormerPrimary, 30
+	f.Link.Readers[0].Name = "former-source-p"
+	f.Link.Readers[0].Kind = KindFormerPrimary
+	f.Link.Readers[0].Silent = 30
 }
 
 // on makes a change on another member too, and has that member report its findings.
@@ -110,7 +121,8 @@ func on(id uint64, changes ...func(*Facts)) func(*Facts) {
 		theirs := healthy()
 		theirs.Self = id
 		report := f.Members[id-1].Report
-		report.Findings, report.NotReady = Assess(changed(theirs, changes)).Findings, theirs.NotReady
+		report.Findings = Assess(changed(theirs, changes)).Findings
+		report.NotReady = theirs.NotReady
 		report.Encrypted = theirs.Encrypted
 	}
 }
@@ -149,7 +161,8 @@ func refused(f *Facts)  { f.Link.Refused = "10.0.0.9" }
 func lagging(f *Facts)  { f.Link.Readers[0].Lag = Lag{Entries: 40, Age: 9 * time.Second} }
 func behind(f *Facts)   { f.Link.Followers[0].LagSeconds, f.Link.Followers[0].LagEntries = 9, 40 }
 func halted(f *Facts) {
-	f.Link.Followers[0].State, f.Link.Followers[0].Error = "halted", new("another history")
+	f.Link.Followers[0].State = "halted"
+	f.Link.Followers[0].Error = new("another history")
 }
 
 func rejected(f *Facts) {
@@ -167,7 +180,8 @@ type state struct {
 
 var states = append(placementStates, []state{
 	{"node-silent", "members remove 2", changes{dead(2)}},
-	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3", changes{dead(2, 3), leaderless, shovelDown}},
+	{"no-leader!", "No quorum: 1 of 3 nodes reachable understudy@1 cannot reach understudy@2 and understudy@3",
+		changes{dead(2, 3), leaderless, shovelDown}},
 	{"node-silent", "", changes{dead(2), func(f *Facts) { f.Accepted = []string{api.ProblemNodeSilent} }}},
 	{"no-leader!", "groups 0 and 1", changes{leaderless}},
 	{"partition", "understudy@1 and understudy@3 cannot", changes{func(f *Facts) { f.Members[2].Silence = time.Minute }}},
@@ -178,9 +192,14 @@ var states = append(placementStates, []state{
 	{"not-ready", "self-check has not finished for 9s", changes{func(f *Facts) { f.Members[1].Report.Age = 9 }}},
 	{"node-excluded!", "older copy", changes{outdated(3), dead(3)}},
 	{"node-excluded!", "understudy@1", changes{outdated(1), dead(2, 3), leaderless, func(f *Facts) { f.Groups[1].Error = "excluded" }}},
-	{"node-excluded!", "understudy@3", changes{on(3, outdated(3), leaderless, func(f *Facts) { f.Clocks = Clocks{map[uint64]time.Duration{1: 0, 3: 0}, -time.Hour} })}},
-	{"memory!", "It uses 5.0 GiB, and --memory-high allows 4.0 GiB", changes{func(f *Facts) { f.Memory = Resource{true, 5 << 30, 4 << 30} }}},
-	{"disk!", "900.0 MiB are free, and --disk-free-min requires 1.0 GiB", changes{func(f *Facts) { f.Disk = Resource{true, 900 << 20, 1 << 30} }}},
+	{"node-excluded!", "understudy@3",
+		changes{on(3, outdated(3), leaderless, func(f *Facts) { f.Clocks = Clocks{map[uint64]time.Duration{1: 0, 3: 0}, -time.Hour} })}},
+	{"memory!", "It uses 5.0 GiB, and --memory-high allows 4.0 GiB", changes{func(f *Facts) {
+		f.Memory = Resource{true, 5 << 30, 4 << 30}
+	}}},
+	{"disk!", "900.0 MiB are free, and --disk-free-min requires 1.0 GiB", changes{func(f *Facts) {
+		f.Disk = Resource{true, 900 << 20, 1 << 30}
+	}}},
 	{"read-only!", "on understudy@3", changes{on(3, leaderless, func(f *Facts) { f.ReadOnly, f.Disk.Alarm = "no room", true })}},
 	{"group-stopped!", "damage", changes{func(f *Facts) { f.Groups[1] = Group{ID: 1, Error: "damage"} }}},
 	{"group-stalled!", "stalled on understudy@1, understudy@2 and understudy@3", changes{stalled, on(3, stalled), on(2, stalled)}},
@@ -198,14 +217,18 @@ var states = append(placementStates, []state{
 		f.Limits = map[*limits.Limit]limits.Summary{limits.Holds: {Count: 1, Last: start, Subject: "x"}}
 	}}},
 	{"certificate-expires", "c.pem, for amqp/ssl, is valid until 8 October 2001", changes{certificate(29*24*time.Hour, "")}},
-	{"certificate-expires!", "of understudy@1 and understudy@2 expires soon", changes{certificate(time.Hour, ""), on(2, certificate(time.Hour, ""))}},
+	{"certificate-expires!", "of understudy@1 and understudy@2 expires soon",
+		changes{certificate(time.Hour, ""), on(2, certificate(time.Hour, ""))}},
 	{"certificate-expires!", "has expired", changes{certificate(-time.Hour, "")}},
 	{"certificate-expires!", "permission denied", changes{certificate(-time.Hour, "permission denied")}},
-	{"login-backend-silent", "OAuth 2 provider does not answer", changes{func(f *Facts) { f.LoginProbes = map[string]string{"oauth2": "refused", "ldap": ""} }}},
+	{"login-backend-silent", "OAuth 2 provider does not answer", changes{func(f *Facts) {
+		f.LoginProbes = map[string]string{"oauth2": "refused", "ldap": ""}
+	}}},
 	{"guest", "users delete guest", changes{func(f *Facts) { f.Guest = true }}},
 	{"port-without-tls", "on understudy@1, understudy@2 and understudy@3", changes{openPort, on(2, openPort), on(3, openPort)}},
 	{"port-without-tls", "--peer-tls-cert", changes{func(f *Facts) { f.Port.IP = "" }}},
-	{"not-encrypted", "understudy@1 still has unencrypted files", changes{encrypted, on(2, encrypted), on(3, encrypted), func(f *Facts) { f.PlainBytes = 1 }}},
+	{"not-encrypted", "understudy@1 still has unencrypted files",
+		changes{encrypted, on(2, encrypted), on(3, encrypted), func(f *Facts) { f.PlainBytes = 1 }}},
 	{"not-encrypted", "same messages as understudy@2", changes{on(2, encrypted), on(3, encrypted)}},
 	{"not-encrypted", "same messages as the standby s", changes{func(f *Facts) { f.Link.EncryptingReaders = []string{"backup-b", "s"} }}},
 	{"not-encrypted", "The standby s does not", changes{encrypted, func(f *Facts) { f.Link.PlainReaders = []string{"s"} }}},
@@ -213,7 +236,10 @@ var states = append(placementStates, []state{
 	{"encryption-key", "no such file", changes{on(2, func(f *Facts) { f.KeyError = "no such file" })}},
 	{"bridge-down", "no route to it", changes{on(2, shovelDown)}},
 	{"bridge-waiting", "full", changes{func(f *Facts) { f.Bridges = []bridge.Status{{State: bridge.Waiting, Reason: "full"}} }}},
-	{"bridge-set-aside", "(2)", changes{func(f *Facts) { f.Bridges = make([]bridge.Status, 1); f.Bridges[0].Aside.Messages = 2 }}},
+	{"bridge-set-aside", "(2)", changes{func(f *Facts) {
+		f.Bridges = make([]bridge.Status, 1)
+		f.Bridges[0].Aside.Messages = 2
+	}}},
 	{"backup-stale", "link forget backup-b", changes{backup(20), func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(21.0), time.Second }}},
 	{"backup-stale", "is 2h0m0s old", changes{func(f *Facts) { f.BackupAge, f.BackupAgeMax = new(7200.0), time.Hour }}},
 	{"backup-stale", "No backup is known", changes{func(f *Facts) { f.BackupAgeMax = time.Hour }}},
@@ -223,25 +249,33 @@ var states = append(placementStates, []state{
 	{"link-refused", "10.0.0.9", changes{standbyGone, refused}},
 	{"standby-lagging", "lag is 9s", changes{lagging}},
 	{"standby-unhealthy", "its no-leader", changes{lagging, alert(api.ProblemNoLeader)}},
-	{"confirms-blocked!", "vhost '/' The link-confirm policy makes them wait for the standby. standby-s has not called", changes{policy(-1, false), standbyGone}},
+	{"confirms-blocked!", "vhost '/' The link-confirm policy makes them wait for the standby. standby-s has not called",
+		changes{policy(-1, false), standbyGone}},
 	{"confirms-blocked!", "token", changes{policy(-1, true), standbyGone, refused}},
 	{"confirms-blocked!", "lacks 40", changes{policy(60_000, false), lagging}},
 	{"confirms-blocked!", "standby-s is not connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers = nil }}},
 	{"confirms-degraded", "can lose confirmed messages", changes{policy(8000, true), standbyGone}},
-	{"confirms-degraded", "No standby has connected", changes{policy(-1, false), func(f *Facts) { f.Link.Readers, f.Link.Policies[0].Standby = nil, "" }}},
+	{"confirms-degraded", "No standby has connected", changes{policy(-1, false), func(f *Facts) {
+		f.Link.Readers, f.Link.Policies[0].Standby = nil, ""
+	}}},
 	{"hold-running-out", "for 30m1s", changes{func(f *Facts) { f.Link.Readers[0].Silent = 1801 }}},
 	{"hold-running-out", "has room for 1.0 MiB more", changes{func(f *Facts) { f.Link.Readers[0].Left = 1 << 20 }}},
-	{"hold-running-out!", "silent for", changes{standbyGone, func(f *Facts) { f.Link.Readers[0].Holding, f.Link.Readers[0].Reason = false, "silent for 1h" }}},
+	{"hold-running-out!", "silent for", changes{standbyGone, func(f *Facts) {
+		f.Link.Readers[0].Holding, f.Link.Readers[0].Reason = false, "silent for 1h"
+	}}},
 	{"standby-absent", "link rejoin", changes{former}},
 	{"lost-tail", "confirmed after 2001-09-09T01:46:40Z", changes{former, func(f *Facts) {
 		f.Link.Failover = &api.Promotion{At: 2e12, Groups: []api.PromotionGroup{{MissingSince: new(start.UnixMilli())}}}
 	}}},
-	{"split-brain!", "not confirmed", changes{policy(-1, false), standbyGone, on(2, func(f *Facts) { f.Link.SplitBrain = "not confirmed" })}},
+	{"split-brain!", "not confirmed",
+		changes{policy(-1, false), standbyGone, on(2, func(f *Facts) { f.Link.SplitBrain = "not confirmed" })}},
 	{"exposed", "its summary", changes{exposed, standbyGone, policy(0, true)}},
 	{"failover-paused", "failover resume", changes{exposed, func(f *Facts) { f.Link.Automatic.Paused = true }}},
 	{"witness-silent", "etcd://w:1/mq cannot be used: its error", changes{witnessIs(api.WitnessUnreachable)}},
 	{"witness-rewound!", "failover enable", changes{witnessIs(api.WitnessRewound)}},
-	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) { f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"} }}},
+	{"rejoin-blocked", "wrong token", changes{former, func(f *Facts) {
+		f.Rejoin = api.Rejoin{State: api.RejoinBlocked, Reason: "wrong token"}
+	}}},
 	{"lost-tail-file", "/data/lost-tail-x.jsonl", changes{func(f *Facts) { f.LostTails = []string{"/data/lost-tail-x.jsonl"} }}},
 	{"fenced", "Cluster new was promoted", changes{fenced, standbyGone, shovelDown, policy(-1, false)}},
 	{"fenced!", "link cancel", changes{func(f *Facts) { f.Fence.Fenced = true }}},
@@ -275,7 +309,8 @@ func TestEachProblemIsSeen(t *testing.T) {
 			continue
 		}
 		p := v.Problems[0]
-		if text := p.What + " " + p.Why + " " + p.Remedy; !strings.Contains(text, c.says) || v.Verdict != p.Severity || v.Summary != p.What {
+		if text := p.What + " " + p.Why + " " + p.Remedy; !strings.Contains(text, c.says) ||
+			v.Verdict != p.Severity || v.Summary != p.What {
 			t.Errorf("%s: %s (%s), want %q", c.want, text, v.Verdict, c.says)
 		}
 		seen[p.ID] = true
@@ -302,7 +337,8 @@ func TestHarmlessStatesAreOK(t *testing.T) {
 		"a peer's view of guest":  {on(2, func(f *Facts) { f.Guest = true })},
 		"a standby needs no copy": {asStandby, func(f *Facts) { f.BackupAgeMax = time.Hour }},
 	} {
-		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictOK || v.Quorum != (api.Quorum{Voters: 3, Reachable: 3, Tolerates: 1}) {
+		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictOK ||
+			v.Quorum != (api.Quorum{Voters: 3, Reachable: 3, Tolerates: 1}) {
 			t.Errorf("%s: %+v", name, v.Status)
 		}
 	}
@@ -314,7 +350,8 @@ func TestUnknownIsNeverOK(t *testing.T) {
 		"the last question was lost": {func(f *Facts) { f.Members[1].Failed = true }},
 		"the lag is not known":       {asStandby, func(f *Facts) { f.Link.Followers[0].CompleteAge = nil }},
 	} {
-		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictUnknown || len(v.Unknown) != 1 || v.Summary != v.Unknown[0] {
+		if v := after(time.Minute, changed(healthy(), c)); v.Verdict != api.VerdictUnknown ||
+			len(v.Unknown) != 1 || v.Summary != v.Unknown[0] {
 			t.Errorf("%s: %+v", name, v.Status)
 		}
 	}
@@ -342,7 +379,11 @@ func TestNoCombinationOfStatesIsOK(t *testing.T) {
 
 func TestAProblemIsOneSinceTheFirstNodeHasSeenItAndOnceItHasLasted(t *testing.T) {
 	f := changed(healthy(), changes{leaderless, func(f *Facts) { f.Memory.Alarm, f.Version = true, "new" }})
-	for d, want := range map[time.Duration]string{time.Second: "memory!", 10 * time.Second: "memory! no-leader!", 7 * 24 * time.Hour: "memory! no-leader! versions-mixed"} {
+	for d, want := range map[time.Duration]string{
+		time.Second:        "memory!",
+		10 * time.Second:   "memory! no-leader!",
+		7 * 24 * time.Hour: "memory! no-leader! versions-mixed",
+	} {
 		if v := after(d, f); ids(v.Problems) != want || v.Problems[0].Since != start.UnixMilli() {
 			t.Errorf("after %v: %+v, want %s", d, v.Problems, want)
 		}
@@ -374,7 +415,8 @@ func TestOnAStandbyThoseNodesRunThatAnswer(t *testing.T) {
 	for _, n := range f.Service().Nodes {
 		got = append(got, n.State)
 	}
-	if want := []string{api.NodeRunning, api.NodeUnreachable, api.NodeUnknown}; !slices.Equal(got, want) || f.Service().Quorum.Tolerates >= 0 {
+	if want := []string{api.NodeRunning, api.NodeUnreachable, api.NodeUnknown}; !slices.Equal(got, want) ||
+		f.Service().Quorum.Tolerates >= 0 {
 		t.Errorf("states %v, quorum %+v", got, f.Service().Quorum)
 	}
 }
@@ -472,7 +514,8 @@ func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {
 func TestAClockThatIsAheadHidesNoProblem(t *testing.T) {
 	f, theirs := healthy(), start.Add(time.Hour)
 	f.Members[1].Report = f.Report(theirs, []api.Problem{
-		{ID: api.ProblemBridge, Since: theirs.Add(-time.Minute).UnixMilli()}, {ID: api.ProblemDisk, Since: theirs.Add(time.Second).UnixMilli()},
+		{ID: api.ProblemBridge, Since: theirs.Add(-time.Minute).UnixMilli()},
+		{ID: api.ProblemDisk, Since: theirs.Add(time.Second).UnixMilli()},
 	}, 0).OnClock(start)
 	if got := Assess(f).Problems; len(got) != 2 {
 		t.Errorf("%+v, want both", got)
@@ -493,7 +536,8 @@ func TestARecordedAddressThatMayNotLeadToTheNodeIsAProblem(t *testing.T) {
 		{"127.0.0.1:7400", "0.0.0.0:7400", "", true},
 	} {
 		f := &Facts{Port: PeerPort{Listen: c.listen, Advertised: c.advertised}}
-		f.Self, f.Members = 1, []Member{{ID: 1, Address: c.recorded}, {ID: 2, Address: "10.0.0.2:7400"}}
+		f.Self = 1
+		f.Members = []Member{{ID: 1, Address: c.recorded}, {ID: 2, Address: "10.0.0.2:7400"}}
 		if got := misaddressedNode(f); len(got) > 0 != c.problem {
 			t.Errorf("%+v: %+v", c, got)
 		}

@@ -12,7 +12,8 @@ import (
 // backupSilence is for how long a running backup, which calls every second, may be silent.
 const backupSilence = 5 * time.Second
 
-// staleBackups reports backups that were interrupted or, failing that, a last backup that is too old.
+// staleBackups reports backups that were interrupted or, failing that, a last backup that is too
+// old.
 func staleBackups(f *Facts) (found []api.Problem) {
 	if f.role() != api.RolePrimary {
 		return nil
@@ -25,7 +26,8 @@ func staleBackups(f *Facts) (found []api.Problem) {
 		p := api.Problem{
 			ID: api.ProblemBackupStale, Severity: api.Warning, About: r.Name,
 			What: "The backup " + strings.TrimPrefix(r.Name, wire.BackupName("")) + " has stopped",
-			Why:  fmt.Sprintf("It has not called for %v. The log is retained for it for %v (--link-hold-seconds).", rounded(r.Silent), f.Link.Retention),
+			Why: fmt.Sprintf("It has not called for %v. The log is retained for it for %v (--link-hold-seconds).",
+				rounded(r.Silent), f.Link.Retention),
 			Remedy: "Start understudy backup run again. Within the retention it resumes; later it begins another backup, which leaves a gap. " +
 				"If it is not needed: understudy link forget " + r.Name,
 		}

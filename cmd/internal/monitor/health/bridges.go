@@ -33,7 +33,8 @@ func failingBridges(f *Facts) (found []api.Problem) {
 		}
 		switch {
 		case s.State == bridge.Stopped && s.Component == bridge.ComponentShovel:
-			add(api.ProblemBridge, "is down", s.Reason, "Change its definition, or fix the error and run: understudy shovels restart "+s.Name+" --vhost "+s.Vhost)
+			add(api.ProblemBridge, "is down", s.Reason,
+				"Change its definition, or fix the error and run: understudy shovels restart "+s.Name+" --vhost "+s.Vhost)
 		case s.State == bridge.Stopped:
 			add(api.ProblemBridge, "is down", s.Reason, "Change its upstream.")
 		case s.State == bridge.Retrying:
@@ -42,14 +43,16 @@ func failingBridges(f *Facts) (found []api.Problem) {
 			why := fmt.Sprintf("The node runs its limit of %s bridges.", limits.Bridges.Value)
 			add(api.ProblemBridgeWaits, "waits to start", why, limits.Bridges.Remedy)
 		case s.State == bridge.Waiting:
-			add(api.ProblemBridgeWaits, "waits for its destination", s.Reason, "Fix the error above. The bridge keeps its messages and resumes automatically.")
+			add(api.ProblemBridgeWaits, "waits for its destination", s.Reason,
+				"Fix the error above. The bridge keeps its messages and resumes automatically.")
 		}
 		if a := s.Aside; a.Messages > 0 {
 			where := "its vhost"
 			if a.URI != "" {
 				where += " or at " + a.URI
 			}
-			add(api.ProblemSetAside, fmt.Sprintf("has set messages aside (%d)", a.Messages), cmp.Or(a.Reason, "The header x-set-aside-reason of each has the cause."),
+			add(api.ProblemSetAside, fmt.Sprintf("has set messages aside (%d)", a.Messages),
+				cmp.Or(a.Reason, "The header x-set-aside-reason of each has the cause."),
 				fmt.Sprintf("Move or purge the messages of the queue '%s' in %s.", a.Queue, where))
 		}
 	}

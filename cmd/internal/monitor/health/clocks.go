@@ -25,7 +25,8 @@ func (f *Facts) clockConfirmed(node uint64) bool {
 	return agree >= majority(f.voterCount())
 }
 
-// skewedClocks names every node whose clock differs from another and is not confirmed by a majority.
+// skewedClocks names every node whose clock differs from another and is not confirmed by a
+// majority.
 func skewedClocks(f *Facts) (found []api.Problem) {
 	ids := slices.Sorted(maps.Keys(f.Clocks.Nodes))
 	for _, id := range ids {

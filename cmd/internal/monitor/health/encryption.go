@@ -10,13 +10,16 @@ import (
 // unencryptedCopies reports plain copies of data that is encrypted elsewhere.
 func unencryptedCopies(f *Facts) (found []api.Problem) {
 	add := func(p api.Problem) {
-		p.ID, p.Severity = api.ProblemNotEncrypted, api.Warning
+		p.ID = api.ProblemNotEncrypted
+		p.Severity = api.Warning
 		found = append(found, p)
 	}
 	if !f.Encrypted {
 		if other := f.encryptingPeer(); other != "" {
 			add(api.Problem{
-				Node: f.name(), What: f.name() + " does not encrypt its files", Why: "It has the same messages as " + other + ", which does.",
+				Node:   f.name(),
+				What:   f.name() + " does not encrypt its files",
+				Why:    "It has the same messages as " + other + ", which does.",
 				Remedy: "Start it with --encryption-key-file or --encryption-key-command, then run: understudy encryption rewrite",
 			})
 		}
@@ -24,17 +27,22 @@ func unencryptedCopies(f *Facts) (found []api.Problem) {
 	}
 	if f.PlainBytes > 0 {
 		add(api.Problem{
-			Node: f.name(), What: f.name() + " still has unencrypted files",
-			Why: fmt.Sprintf("%d bytes were written before encryption was turned on.", f.PlainBytes), Remedy: "Run: understudy encryption rewrite",
+			Node:   f.name(),
+			What:   f.name() + " still has unencrypted files",
+			Why:    fmt.Sprintf("%d bytes were written before encryption was turned on.", f.PlainBytes),
+			Remedy: "Run: understudy encryption rewrite",
 		})
 	}
 	for _, name := range f.Link.PlainReaders {
 		p := api.Problem{
-			About: name, What: "The standby " + name + " does not encrypt its files", Why: "It receives the messages that this cluster encrypts.",
+			About:  name,
+			What:   "The standby " + name + " does not encrypt its files",
+			Why:    "It receives the messages that this cluster encrypts.",
 			Remedy: "Start each of its nodes with --encryption-key-file or --encryption-key-command, then run there: understudy encryption rewrite",
 		}
 		if wire.IsBackup(name) {
-			p.What, p.Remedy = "The running "+name+" is not encrypted", "Run understudy backup run with --encrypt-to, and remove the unencrypted backups."
+			p.What = "The running " + name + " is not encrypted"
+			p.Remedy = "Run understudy backup run with --encrypt-to, and remove the unencrypted backups."
 		}
 		add(p)
 	}

@@ -39,6 +39,9 @@ func exposed(f *Facts) {
 
 func witnessIs(state string) func(*Facts) {
 	return func(f *Facts) {
-		f.Link.Automatic = &api.Failover{Protected: true, Witness: api.FailoverWitness{URL: "etcd://w:1/mq", State: state, Error: "its error"}}
+		f.Link.Automatic = &api.Failover{
+			Protected: true,
+			Witness:   api.FailoverWitness{URL: "etcd://w:1/mq", State: state, Error: "its error"},
+		}
 	}
 }

@@ -34,7 +34,8 @@ func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 			}
 			s := all[l]
 			if at := time.UnixMilli(o.Stamp); at.After(s.Last) {
-				s.Last, s.Subject = at, o.Text
+				s.Last = at
+				s.Subject = o.Text
 			}
 			s.Count += o.Count
 			all[l] = s

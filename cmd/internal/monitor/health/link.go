@@ -55,15 +55,18 @@ func fencedCluster(f *Facts) []api.Problem {
 	}
 	switch n := f.Link.Unreplicated; {
 	case f.Fence.By.Number == 0:
-		p.Severity, p.Why = api.Critical, "It was fenced for a switchover, and the standby has not reported its promotion."
+		p.Severity = api.Critical
+		p.Why = "It was fenced for a switchover, and the standby has not reported its promotion."
 		p.Remedy = "On the standby, check understudy link status. Complete the switchover there, or run: understudy link cancel"
 	case f.Link.Lossless:
 		p.Why += " It has every message that was confirmed here."
 		p.Remedy = "Send clients to the promoted cluster. This cluster is about to rejoin as its standby."
 	case n > 0:
-		p.ID, p.Severity = api.ProblemLostTail, api.Critical
+		p.ID = api.ProblemLostTail
+		p.Severity = api.Critical
 		p.What = "This cluster is fenced and has unreplicated messages"
-		p.Why += fmt.Sprintf(" It lacks at least %d %s published here.", n, plural(int(min(n, 2)), "message that was", "messages that were"))
+		p.Why += fmt.Sprintf(" It lacks at least %d %s published here.",
+			n, plural(int(min(n, 2)), "message that was", "messages that were"))
 		p.Remedy = "Save or replay them with understudy link lost-tail. Then " + rejoinRemedy
 	}
 	return []api.Problem{p}
@@ -105,9 +108,11 @@ func relayedAlert(f *Facts) []api.Problem {
 	if t == nil || f.role() == api.RoleFenced {
 		return nil
 	}
-	p, other := api.Problem{ID: api.ProblemStandbyUnhealthy, Severity: api.Warning}, api.RoleStandby
+	p := api.Problem{ID: api.ProblemStandbyUnhealthy, Severity: api.Warning}
+	other := api.RoleStandby
 	if f.Standby {
-		p.ID, other = api.ProblemPrimaryUnhealthy, api.RolePrimary
+		p.ID = api.ProblemPrimaryUnhealthy
+		other = api.RolePrimary
 		if aboutConfirms(t.ID) {
 			p.ID = t.ID
 		}

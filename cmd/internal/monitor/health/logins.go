@@ -13,15 +13,18 @@ func silentBackends(f *Facts) (found []api.Problem) {
 		if f.LoginProbes[name] == "" {
 			continue
 		}
-		server, effect := "LDAP directory", "Connections stay open, but new logins of its users may fail."
+		server := "LDAP directory"
+		effect := "Connections stay open, but new logins of its users may fail."
 		if name == "oauth2" {
-			server, effect = "OAuth 2 provider", "Tokens with a known signing key are still accepted until they expire."
+			server = "OAuth 2 provider"
+			effect = "Tokens with a known signing key are still accepted until they expire."
 		}
 		found = append(found, api.Problem{
 			ID: api.ProblemLoginBackend, Severity: api.Warning, Node: f.name(), About: name,
-			What:   "The " + server + " does not answer " + f.name(),
-			Why:    sentence(f.LoginProbes[name]) + " " + effect,
-			Remedy: "Restore the " + server + ", or correct its address and CA. A standby needs one that survives the loss of the primary's site.",
+			What: "The " + server + " does not answer " + f.name(),
+			Why:  sentence(f.LoginProbes[name]) + " " + effect,
+			Remedy: "Restore the " + server +
+				", or correct its address and CA. A standby needs one that survives the loss of the primary's site.",
 		})
 	}
 	return found

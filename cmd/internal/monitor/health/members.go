@@ -71,17 +71,22 @@ func majority(voters int) int { return voters/2 + 1 }
 func (c *Cluster) status(m *Member) api.NodeStatus {
 	n := api.NodeStatus{ID: m.ID, Name: api.NodeName(m.ID), State: api.NodeRunning, Zone: m.Zone, Proxy: m.Proxy, Draining: m.Draining}
 	if m.ID == c.Self {
-		n.ContactAge, n.Reason = new(0.0), c.NotReady
+		n.ContactAge = new(0.0)
+		n.Reason = c.NotReady
 	} else if m.Report != nil {
-		n.ContactAge, n.Reason = new(m.Silence.Seconds()), m.Report.NotReady
+		n.ContactAge = new(m.Silence.Seconds())
+		n.Reason = m.Report.NotReady
 	}
 	switch {
 	case m.Fault != nil:
-		n.State, n.Reason = api.NodeExcluded, m.Fault.Cause
+		n.State = api.NodeExcluded
+		n.Reason = m.Fault.Cause
 	case m.ID != c.Self && m.Silence > unreachableAfter:
-		n.State, n.Reason = api.NodeUnreachable, ""
+		n.State = api.NodeUnreachable
+		n.Reason = ""
 	case m.ID != c.Self && (m.Report == nil || m.Failed):
-		n.State, n.Reason = api.NodeUnknown, ""
+		n.State = api.NodeUnknown
+		n.Reason = ""
 	case n.Reason != "":
 		n.State = api.NodeNotReady
 	case m.ID != c.Self && duration(m.Report.Age) > outdatedAfter:
@@ -169,7 +174,8 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 		}
 		found = append(found, api.Problem{
 			ID: api.ProblemNodeSilent, Severity: api.Warning, Node: api.NodeName(m.ID), What: api.NodeName(m.ID) + " is unreachable",
-			Why:    fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.%s", m.Address, m.Silence.Round(time.Second), f.dispensable(m)),
+			Why: fmt.Sprintf("It has not answered at %s for %v. It is stopped, frozen or cut off.%s",
+				m.Address, m.Silence.Round(time.Second), f.dispensable(m)),
 			Remedy: fmt.Sprintf("Start the node, or repair the network. If it is permanently lost: understudy members remove %d", m.ID),
 		})
 	}
@@ -180,7 +186,8 @@ func unreachableNodes(f *Facts) (found []api.Problem) {
 func partitions(f *Facts) []api.Problem {
 	var pairs, nodes []string
 	for cut := range CutsOf(f.Service().Nodes) {
-		a, b := api.NodeName(cut[0]), api.NodeName(cut[1])
+		a := api.NodeName(cut[0])
+		b := api.NodeName(cut[1])
 		pairs = append(pairs, a+" and "+b+" cannot reach each other.")
 		nodes = append(nodes, a, b)
 	}
@@ -196,7 +203,8 @@ func partitions(f *Facts) []api.Problem {
 		Remedy: "Check the firewalls and routes between the peer ports of these nodes.",
 	}
 	if slices.ContainsFunc(f.in(api.NodeNotReady), func(m *Member) bool { return slices.Contains(nodes, api.NodeName(m.ID)) }) {
-		p.Severity, p.Why = api.Critical, p.Why+" A node that cannot reach the leader of a Raft group does not serve that group's vhosts."
+		p.Severity = api.Critical
+		p.Why = p.Why + " A node that cannot reach the leader of a Raft group does not serve that group's vhosts."
 	}
 	return []api.Problem{p}
 }
@@ -232,8 +240,12 @@ func leaderlessGroups(f *Facts) []api.Problem {
 func unreadyNodes(f *Facts) (found []api.Problem) {
 	add := func(name, reason string) {
 		found = append(found, api.Problem{
-			ID: api.ProblemNotReady, Severity: api.Warning, Node: name, What: name + " is not ready", Why: sentence("The reason: " + reason),
-			Remedy: "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network.",
+			ID:       api.ProblemNotReady,
+			Severity: api.Warning,
+			Node:     name,
+			What:     name + " is not ready",
+			Why:      sentence("The reason: " + reason),
+			Remedy:   "Wait if the node is starting or catching up. Otherwise check its log, its disk and its network.",
 		})
 	}
 	drained := slices.ContainsFunc(f.Members, func(m Member) bool { return m.ID == f.Self && f.drained(&m) })

@@ -75,9 +75,12 @@ func stalledGroups(f *Facts) []api.Problem {
 func damagedStreams(f *Facts) (found []api.Problem) {
 	for name, n := range f.LostMessages {
 		found = append(found, api.Problem{
-			ID: api.ProblemStreamLost, Severity: api.Critical, About: name, What: fmt.Sprintf("The stream %s has lost %d messages", name, n),
-			Why:    "No node has an intact copy. Readers that reach them are cancelled, and new backups and initial snapshots omit them.",
-			Remedy: "Start readers after the gap: the nodes' logs have the offsets. An older backup may contain the messages.",
+			ID:       api.ProblemStreamLost,
+			Severity: api.Critical,
+			About:    name,
+			What:     fmt.Sprintf("The stream %s has lost %d messages", name, n),
+			Why:      "No node has an intact copy. Readers that reach them are cancelled, and new backups and initial snapshots omit them.",
+			Remedy:   "Start readers after the gap: the nodes' logs have the offsets. An older backup may contain the messages.",
 		})
 	}
 	return found

@@ -26,7 +26,8 @@ func (c *Cluster) weaken(s *api.Status, cuts Cuts) {
 		absent := func(id uint64) bool { return !running[id] || id == c.Self && g.Doubtful }
 		tolerates := cuts.Connected(slices.DeleteFunc(slices.Clone(g.Voters), absent)) - majority(len(g.Voters))
 		if len(g.Voters) > 0 && tolerates < s.Quorum.Tolerates && !(g.Single && tolerates == 0) {
-			s.Quorum.Tolerates, s.Quorum.Weakest = tolerates, g.ID
+			s.Quorum.Tolerates = tolerates
+			s.Quorum.Weakest = g.ID
 		}
 	}
 }
@@ -86,7 +87,8 @@ func groupsWithoutQuorum(f *Facts) []api.Problem {
 	down, doubt := f.down(), ""
 	for _, g := range f.Groups {
 		if missing := g.waitsFor(down); g.Leader == 0 && g.Error == "" && len(missing) > 0 {
-			groups, nodes = append(groups, g.ID), append(nodes, missing...)
+			groups = append(groups, g.ID)
+			nodes = append(nodes, missing...)
 			if g.Doubtful {
 				doubt = " After a host has failed, a group of the memory class without a leader needs all its replicas."
 			}

@@ -12,7 +12,12 @@ import (
 // on the nodes 3 to 5.
 func grown(f *Facts) {
 	for id := uint64(4); id <= 6; id++ {
-		f.Members = append(f.Members, Member{ID: id, Voter: id < 6, Proxy: id == 6, Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{}}})
+		f.Members = append(f.Members, Member{
+			ID:     id,
+			Voter:  id < 6,
+			Proxy:  id == 6,
+			Report: &Report{Version: "0.3.0", Silence: map[uint64]float64{}},
+		})
 	}
 	f.Groups = []Group{
 		{ID: 0, Leader: 2, Voters: []uint64{1, 2, 3, 4, 5}},
@@ -51,7 +56,9 @@ func draining(ids ...uint64) func(*Facts) {
 
 func moving(age time.Duration) func(*Facts) {
 	return func(f *Facts) {
-		f.Placement.Running = []api.ReplicaMove{{Group: 2, Kind: "swap", From: 4, To: 1, Step: "copying", Since: start.Add(-age).UnixMilli()}}
+		f.Placement.Running = []api.ReplicaMove{
+			{Group: 2, Kind: "swap", From: 4, To: 1, Step: "copying", Since: start.Add(-age).UnixMilli()},
+		}
 	}
 }
 
@@ -61,11 +68,14 @@ func lostAt(ago time.Duration) func(*Facts) {
 
 var placementStates = []state{
 	{"node-silent", "It is a proxy, so no quorum", changes{grown, dead(6), placed}},
-	{"group-without-quorum!", "group 2 understudy@4 and understudy@5 are down", changes{grown, dead(4, 5), secondGroup(0, 3, 4, 5), placed}},
+	{"group-without-quorum!", "group 2 understudy@4 and understudy@5 are down",
+		changes{grown, dead(4, 5), secondGroup(0, 3, 4, 5), placed}},
 	{"group-without-quorum! node-silent", "understudy@4 is down", changes{grown, dead(4, 6), secondGroup(0, 4), single}},
 	{"group-without-quorum!", "understudy@4 is down", changes{grown, dead(4), secondGroup(0)}},
 	{"group-without-quorum!", "needs all its replicas", changes{grown, dead(3), func(f *Facts) {
-		f.Groups[1].Leader, f.Groups[1].Doubtful, f.NotReady = 0, true, "node is not registered in group 1"
+		f.Groups[1].Leader = 0
+		f.Groups[1].Doubtful = true
+		f.NotReady = "node is not registered in group 1"
 	}}},
 	{"no-leader!", "A quorum is reachable", changes{grown, dead(4), secondGroup(0, 3, 4, 5)}},
 	{"no-leader!", "No quorum: 2 of 5", changes{grown, dead(3, 4, 5), leaderless, secondGroup(0, 3, 4, 5), placed}},

@@ -35,7 +35,13 @@ func (r *Reader) Connected() bool {
 }
 
 func (l *Link) readerState(r *Reader) api.Replication {
-	s := api.Replication{Name: r.Name, Role: api.RoleStandby, State: api.ReplicationOK, LagEntries: r.Lag.Entries, ContactAge: new(r.Silent)}
+	s := api.Replication{
+		Name:       r.Name,
+		Role:       api.RoleStandby,
+		State:      api.ReplicationOK,
+		LagEntries: r.Lag.Entries,
+		ContactAge: new(r.Silent),
+	}
 	switch {
 	case !r.Connected() && l.Refused != "":
 		s.State = api.ReplicationRefused
@@ -101,8 +107,12 @@ func absentStandby(name string, r *Reader) api.Problem {
 
 func laggingStandby(r *Reader) api.Problem {
 	return api.Problem{
-		ID: api.ProblemStandbyLagging, Severity: api.Warning, About: r.Name, What: fmt.Sprintf("The replication lag is %v", r.Lag.Age.Round(time.Second)),
-		Why: fmt.Sprintf("%s is connected, but lacks %d log entries.", r.Name, r.Lag.Entries), Remedy: lagRemedy,
+		ID:       api.ProblemStandbyLagging,
+		Severity: api.Warning,
+		About:    r.Name,
+		What:     fmt.Sprintf("The replication lag is %v", r.Lag.Age.Round(time.Second)),
+		Why:      fmt.Sprintf("%s is connected, but lacks %d log entries.", r.Name, r.Lag.Entries),
+		Remedy:   lagRemedy,
 	}
 }
 
@@ -111,13 +121,18 @@ func formerPrimary(l *Link, r *Reader) api.Problem {
 	forget := ". If it is not to return: understudy link forget " + r.Name
 	if l.Failover == nil {
 		return api.Problem{
-			ID: api.ProblemStandbyAbsent, Severity: api.Warning, About: r.Name, What: "The former primary has not rejoined as a standby",
-			Why: "Until it does, this cluster has no standby.", Remedy: "Start it; without automatic failover, then run here: understudy link rejoin" + forget,
+			ID:       api.ProblemStandbyAbsent,
+			Severity: api.Warning,
+			About:    r.Name,
+			What:     "The former primary has not rejoined as a standby",
+			Why:      "Until it does, this cluster has no standby.",
+			Remedy:   "Start it; without automatic failover, then run here: understudy link rejoin" + forget,
 		}
 	}
 	return api.Problem{
 		ID: api.ProblemLostTail, Severity: api.Warning, About: r.Name, What: "The former primary may have unreplicated messages",
-		Why:    strings.TrimSpace("This cluster was promoted without a switchover, and has no standby now. " + recoveryPoint(l.Failover) + " " + l.Failover.PullWarning()),
+		Why: strings.TrimSpace("This cluster was promoted without a switchover, and has no standby now. " +
+			recoveryPoint(l.Failover) + " " + l.Failover.PullWarning()),
 		Remedy: "Recover them with understudy link lost-tail, then run here: understudy link rejoin" + forget,
 	}
 }
@@ -141,10 +156,12 @@ func expiringRetention(f *Facts, r *Reader) (p api.Problem, found bool) {
 		p.Why = fmt.Sprintf("%s may need a new initial snapshot: %s.", r.Name, cmp.Or(r.Reason, "entries that it needs are gone"))
 	case duration(r.Silent) > f.Link.Retention/2:
 		p.What = "The standby is not connected, and log retention is running out on " + f.name()
-		p.Why = fmt.Sprintf("%s has not called for %v. The log is retained for %v (--link-hold-seconds).", r.Name, rounded(r.Silent), f.Link.Retention)
+		p.Why = fmt.Sprintf("%s has not called for %v. The log is retained for %v (--link-hold-seconds).",
+			r.Name, rounded(r.Silent), f.Link.Retention)
 	case r.Left >= 0 && r.Left < (r.Held+r.Left)/100*roomLeftPercent:
 		p.What = "Disk space for log retention is running out on " + f.name()
-		p.Why = fmt.Sprintf("The node retains %s for %s, and has room for %s more (--link-hold-disk-percent).", size(r.Held), r.Name, size(r.Left))
+		p.Why = fmt.Sprintf("The node retains %s for %s, and has room for %s more (--link-hold-disk-percent).",
+			size(r.Held), r.Name, size(r.Left))
 	default:
 		return p, false
 	}
@@ -225,7 +242,10 @@ func (l *Link) cause(name string) api.Problem {
 	case name == "":
 		return api.Problem{Why: "No standby has connected.", Remedy: "Set up a standby, or delete the policy."}
 	case r != nil && r.Kind == KindFormerPrimary:
-		return api.Problem{Why: "The former primary has not rejoined as a standby.", Remedy: "Start it, then run here: understudy link rejoin"}
+		return api.Problem{
+			Why:    "The former primary has not rejoined as a standby.",
+			Remedy: "Start it, then run here: understudy link rejoin",
+		}
 	}
 	return absentStandby(name, r)
 }

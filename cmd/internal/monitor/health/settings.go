@@ -23,8 +23,13 @@ func expiringCertificates(f *Facts) (found []api.Problem) {
 			continue
 		}
 		p := api.Problem{
-			ID: api.ProblemCertificate, Severity: api.Warning, Node: c.Node, About: c.File, What: "A certificate of " + c.Node + " expires soon",
-			Why:    fmt.Sprintf("%s, for %s, is valid until %s.", c.File, c.Listener, c.NotAfter.UTC().Format("2 January 2006 at 15:04 UTC")),
+			ID:       api.ProblemCertificate,
+			Severity: api.Warning,
+			Node:     c.Node,
+			About:    c.File,
+			What:     "A certificate of " + c.Node + " expires soon",
+			Why: fmt.Sprintf("%s, for %s, is valid until %s.",
+				c.File, c.Listener, c.NotAfter.UTC().Format("2 January 2006 at 15:04 UTC")),
 			Remedy: "Write a new certificate to the file. It is loaded without a restart.",
 		}
 		if left < certificateCritical {
@@ -47,8 +52,11 @@ func defaultUser(f *Facts) []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		ID: api.ProblemGuest, Severity: api.Warning, What: "The user guest is still there", Why: "It has its default password, which is public.",
-		Remedy: "Change its password, or delete it: understudy users delete guest",
+		ID:       api.ProblemGuest,
+		Severity: api.Warning,
+		What:     "The user guest is still there",
+		Why:      "It has its default password, which is public.",
+		Remedy:   "Change its password, or delete it: understudy users delete guest",
 	}}
 }
 
@@ -64,7 +72,8 @@ func plainPort(f *Facts) []api.Problem {
 	}}
 }
 
-// misaddressedNode reports a recorded peer address at which the other members may not reach this node.
+// misaddressedNode reports a recorded peer address at which the other members may not reach this
+// node.
 func misaddressedNode(f *Facts) []api.Problem {
 	i := slices.IndexFunc(f.Members, func(m Member) bool { return m.ID == f.Self })
 	if i < 0 || len(f.Members) < 2 || f.Port.Listen == "" {
@@ -76,7 +85,8 @@ func misaddressedNode(f *Facts) []api.Problem {
 	switch {
 	case recorded != f.Port.Advertised && !listensAt(f.Port.Listen, recorded):
 		p.Why = fmt.Sprintf("The cluster has recorded it at %s, but it listens at %s (--peer).", recorded, f.Port.Listen)
-		p.Remedy = fmt.Sprintf("Start it with --peer %s, or with --cluster %d=%s if that address leads to it. Otherwise %s", recorded, f.Self, recorded, rejoin)
+		p.Remedy = fmt.Sprintf("Start it with --peer %s, or with --cluster %d=%s if that address leads to it. Otherwise %s",
+			recorded, f.Self, recorded, rejoin)
 	case localOnly(recorded) && slices.ContainsFunc(f.Members, func(m Member) bool { return !localOnly(m.Address) }):
 		p.Why = fmt.Sprintf("The cluster has recorded it at %s, which other hosts cannot dial.", recorded)
 		p.Remedy = "Unless all nodes share a host, " + rejoin

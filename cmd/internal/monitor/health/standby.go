@@ -42,7 +42,8 @@ func (l *Link) halted() *api.LinkGroup {
 	return nil
 }
 
-// loss returns the seconds of confirms that a failover would lose at most, nil if that is not known.
+// loss returns the seconds of confirms that a failover would lose at most, nil if that is not
+// known.
 func (l *Link) loss() (seconds *float64) {
 	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 {
 		return new(0.0) // the primary confirms nothing that this standby does not have
@@ -63,7 +64,8 @@ func (l *Link) standbyState() api.Replication {
 	s := api.Replication{Name: l.Primary, Role: api.RolePrimary, ContactAge: l.contactAge()}
 	lag := 0.0
 	for _, g := range l.Followers {
-		lag, s.LagEntries = max(lag, g.LagSeconds), s.LagEntries+g.LagEntries
+		lag = max(lag, g.LagSeconds)
+		s.LagEntries += g.LagEntries
 	}
 	switch {
 	case l.halted() != nil:
@@ -73,11 +75,13 @@ func (l *Link) standbyState() api.Replication {
 	case !l.connected():
 		s.State = api.ReplicationDisconnected
 	case duration(lag) > laggingAfter:
-		s.State, s.LagSeconds = api.ReplicationLagging, &lag
+		s.State = api.ReplicationLagging
+		s.LagSeconds = &lag
 	case l.loss() == nil:
 		s.State = api.ReplicationUnknown
 	default:
-		s.State, s.LagSeconds = api.ReplicationOK, &lag
+		s.State = api.ReplicationOK
+		s.LagSeconds = &lag
 	}
 	return s
 }
@@ -92,7 +96,8 @@ func standbySide(f *Facts) (found []api.Problem) {
 		found = append(found, api.Problem{ID: id, Severity: severity, Node: f.name(), What: what + f.name(), Why: why, Remedy: remedy})
 	}
 	if s := l.refusing(); s != nil {
-		severity, why := api.Warning, sentence(s.Address+": "+s.Error)
+		severity := api.Warning
+		why := sentence(s.Address + ": " + s.Error)
 		if !l.connected() {
 			severity, why = api.Critical, why+l.consequences()
 		}
@@ -102,13 +107,16 @@ func standbySide(f *Facts) (found []api.Problem) {
 	switch s := l.standbyState(); {
 	case s.State == api.ReplicationHalted:
 		g := l.halted()
-		add(api.ProblemLinkHalted, api.Critical, "Replication has halted on ", sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's"))),
+		add(api.ProblemLinkHalted, api.Critical,
+			"Replication has halted on ",
+			sentence(fmt.Sprintf("Raft group %d: %s", g.Group, errorOf(g, "its history differs from the primary's"))),
 			"Give the standby a new initial snapshot: start its nodes with empty data directories.")
 	case s.State == api.ReplicationDisconnected:
 		add(api.ProblemPrimaryUnreachable, api.Critical, "The primary is unreachable from ", l.silence()+l.consequences(),
 			"Start the primary, or repair the network. If the primary is lost, make sure that it is stopped, and fail over: understudy link promote")
 	case s.State == api.ReplicationLagging && !l.otherHasNoQuorum():
-		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)), l.backlog(s.LagEntries), lagRemedy)
+		add(api.ProblemStandbyLagging, api.Warning, fmt.Sprintf("The replication lag is %v on ", rounded(*s.LagSeconds)),
+			l.backlog(s.LagEntries), lagRemedy)
 	}
 	return found
 }

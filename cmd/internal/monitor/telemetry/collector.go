@@ -127,12 +127,19 @@ func totalRows() []row {
 	return []row{
 		gauge("rabbitmq_queues", "Queues of the groups that this node leads.", func(t *Totals) uint64 { return t.Queues }),
 		gauge("rabbitmq_consumers", "Consumers of the queues that this node leads.", func(t *Totals) uint64 { return t.Consumers }),
-		gauge("rabbitmq_queue_messages_ready", "Ready messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Ready }),
-		gauge("rabbitmq_queue_messages_unacked", "Unacknowledged messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Unacked }),
-		gauge("rabbitmq_queue_messages", "Messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Ready + t.Unacked }),
+		gauge("rabbitmq_queue_messages_ready",
+			"Ready messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Ready }),
+		gauge("rabbitmq_queue_messages_unacked",
+			"Unacknowledged messages of the queues that this node leads.", func(t *Totals) uint64 { return t.Unacked }),
+		gauge("rabbitmq_queue_messages", "Messages of the queues that this node leads.", func(t *Totals) uint64 {
+			return t.Ready + t.Unacked
+		}),
 		gauge("rabbitmq_connections", "Client connections.", func(t *Totals) uint64 { return t.Connections }),
 		gauge("rabbitmq_process_open_tcp_sockets", "Sockets of clients.", func(t *Totals) uint64 { return t.Sockets }),
-		gauge("rabbitmq_process_max_tcp_sockets", "Maximum number of client sockets within the limit of open files.", func(t *Totals) uint64 { return t.SocketsMax }),
+		gauge("rabbitmq_process_max_tcp_sockets",
+			"Maximum number of client sockets within the limit of open files.", func(t *Totals) uint64 {
+				return t.SocketsMax
+			}),
 		gauge("rabbitmq_channels", "Open channels.", func(t *Totals) uint64 { return t.Channels }),
 		global("publishers", "Channels of this node's clients that have published.", func(t *Totals) uint64 { return t.Publishers }),
 		global("consumers", "Consumers of this node's clients.", func(t *Totals) uint64 { return t.OwnConsumers }),
@@ -146,7 +153,8 @@ func totalRows() []row {
 // sessionRows count what each replica has applied: they are not to be summed over nodes.
 func sessionRows() []row {
 	counter := func(name, help string, value func(*Sessions) uint64) row {
-		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total", help+" Every node counts all.", nil, nil), prometheus.CounterValue,
+		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total", help+" Every node counts all.", nil, nil),
+			prometheus.CounterValue,
 			func(r *reading) float64 { return float64(value(&r.sessions)) }}
 	}
 	return []row{
@@ -163,7 +171,8 @@ func logRows() []row {
 		return row{prometheus.NewDesc("understudy_log_"+name, help, nil, nil), kind,
 			func(r *reading) float64 { return value(&r.log) }}
 	}
-	count, gauge := prometheus.CounterValue, prometheus.GaugeValue
+	count := prometheus.CounterValue
+	gauge := prometheus.GaugeValue
 	return []row{
 		read("written_bytes_total", "Bytes written to the log.", count, func(l *Log) float64 { return float64(l.Bytes) }),
 		read("writes_total", "Writes to the log.", count, func(l *Log) float64 { return float64(l.Writes) }),
@@ -183,11 +192,17 @@ func groupRows() []groupRow {
 		return labelled("rabbitmq_raft_"+name, help, gauge, value)
 	}
 	return []groupRow{
-		labelled("understudy_group_leader", "Node id of the leader, 0 for none.", gauge, func(g Group) float64 { return float64(g.Leader) }),
+		labelled("understudy_group_leader", "Node id of the leader, 0 for none.", gauge, func(g Group) float64 {
+			return float64(g.Leader)
+		}),
 		labelled("understudy_group_leads", "1 if this node leads.", gauge, func(g Group) float64 { return truth(g.Leads) }),
 		labelled("understudy_group_applied", "Last entry applied.", gauge, func(g Group) float64 { return float64(g.Applied) }),
-		labelled("understudy_group_first_index", "First entry that the log still has.", gauge, func(g Group) float64 { return float64(g.First) }),
-		labelled("understudy_group_stopped", "1 if the group has stopped for an error.", gauge, func(g Group) float64 { return truth(g.Stopped) }),
+		labelled("understudy_group_first_index", "First entry that the log still has.", gauge, func(g Group) float64 {
+			return float64(g.First)
+		}),
+		labelled("understudy_group_stopped", "1 if the group has stopped for an error.", gauge, func(g Group) float64 {
+			return truth(g.Stopped)
+		}),
 		labelled("rabbitmq_raft_term", "Raft term.", gauge, func(g Group) float64 { return float64(g.Term) }),
 		labelled("rabbitmq_raft_term_total", "Raft term.", gauge, func(g Group) float64 { return float64(g.Term) }),
 		raft("commit_index", "Last entry committed.", func(g Group) float64 { return float64(g.Commit) }),
@@ -210,7 +225,9 @@ func (c *collector) processRows() []processRow {
 		{desc("rabbitmq_process_resident_memory_bytes", "Resident memory."), residentBytes},
 		{desc("rabbitmq_process_open_fds", "Open file descriptors."), openFiles},
 		{desc("rabbitmq_process_max_fds", "Limit of open file descriptors."), maxFiles},
-		{desc("rabbitmq_disk_space_available_bytes", "Free space on the volume of the data directory."), func() (float64, bool) { return diskFree(c.id.Data) }},
+		{desc("rabbitmq_disk_space_available_bytes", "Free space on the volume of the data directory."), func() (float64, bool) {
+			return diskFree(c.id.Data)
+		}},
 		{desc("rabbitmq_erlang_uptime_seconds", "Time since the node's start (the name is RabbitMQ's)."),
 			func() (float64, bool) { return time.Since(c.started).Seconds(), true }},
 	}

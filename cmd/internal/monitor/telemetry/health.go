@@ -14,7 +14,8 @@ var (
 	verdicts          = []string{api.VerdictOK, api.VerdictUnknown, api.Warning, api.Critical}
 	nodeStates        = []string{api.NodeRunning, api.NodeNotReady, api.NodeExcluded, api.NodeUnreachable, api.NodeUnknown}
 	replicationStates = []string{
-		api.ReplicationOK, api.ReplicationLagging, api.ReplicationDisconnected, api.ReplicationRefused, api.ReplicationHalted, api.ReplicationUnknown,
+		api.ReplicationOK, api.ReplicationLagging, api.ReplicationDisconnected,
+		api.ReplicationRefused, api.ReplicationHalted, api.ReplicationUnknown,
 	}
 )
 
@@ -33,21 +34,26 @@ func (m *Metrics) WatchHealth(cluster func() string, status func() api.Status) e
 	}
 	return m.registry.Register(contained{&healthCollector{
 		cluster: cluster, status: status,
-		verdict:     desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical.", "verdict"),
-		problem:     desc("problem", "Current problems, as listed by understudy problems. Absent if there is none.", "problem", "severity", "nodes"),
-		active:      desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
-		member:      desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
-		voters:      desc("quorum_voters", "Voters of the system group."),
-		reachable:   desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
-		tolerated:   desc("quorum_tolerated_failures", "Nodes that may still fail before a group loses its quorum; negative if one is lost or not known."),
+		verdict: desc("health", "1 for this node's verdict on its cluster: ok, unknown, warning or critical.", "verdict"),
+		problem: desc("problem", "Current problems, as listed by understudy problems. Absent if there is none.",
+			"problem", "severity", "nodes"),
+		active:    desc("active", "1 if this node serves clients now; 0 on a standby and on a fenced cluster."),
+		member:    desc("member_state", "1 for the state of each member, as this node sees it.", "member", "state"),
+		voters:    desc("quorum_voters", "Voters of the system group."),
+		reachable: desc("quorum_reachable_voters", "Voters that this node reaches, itself included."),
+		tolerated: desc("quorum_tolerated_failures",
+			"Nodes that may still fail before a group loses its quorum; negative if one is lost or not known."),
 		replication: desc("replication_state", "1 for the state of replication to each standby, or from the primary.", "remote", "state"),
-		lag:         desc("replication_lag_seconds", "Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
+		lag: desc("replication_lag_seconds",
+			"Age of the oldest entry that the standby is missing. Absent if it is not known.", "remote"),
 	}, m.logger})
 }
 
 // Describe implements prometheus.Collector.
 func (c *healthCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag} {
+	for _, d := range []*prometheus.Desc{
+		c.verdict, c.problem, c.active, c.member, c.voters, c.reachable, c.tolerated, c.replication, c.lag,
+	} {
 		ch <- d
 	}
 }

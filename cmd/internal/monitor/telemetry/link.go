@@ -44,7 +44,8 @@ type LinkHold struct {
 	Bytes, Left int64
 }
 
-// LinkConfirms says how a data group's confirms wait for a standby: off, up, degraded; and for how long they were degraded.
+// LinkConfirms says how a data group's confirms wait for a standby: off, up, degraded; and for how
+// long they were degraded.
 type LinkConfirms struct {
 	Group           uint64
 	Mode            string
@@ -82,7 +83,8 @@ func newLinkCollector(read func() Link) *linkCollector {
 		lagEntries: desc("lag_entries", "Entries that the primary is known to have and this node is missing.", "group"),
 		lagSeconds: desc("lag_seconds", "Age of the oldest missing entry, or time since the primary last confirmed its position.", "group"),
 		contactAge: desc("contact_age_seconds", "Time since the last request that the primary answered.", "group"),
-		complete:   desc("complete_age_seconds", "Age of the recovery point (RPO): a failover now loses at most the confirms of this period.", "group"),
+		complete: desc("complete_age_seconds",
+			"Age of the recovery point (RPO): a failover now loses at most the confirms of this period.", "group"),
 		readers:    desc("readers", "Standbys and backups that have connected to this node."),
 		behind:     desc("reader_behind_entries", "Entries that this node has and a standby is missing.", "reader", "group"),
 		holdBytes:  desc("hold_bytes", "Size of the log that is retained for a standby.", "reader"),

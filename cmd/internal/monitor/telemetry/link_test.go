@@ -13,7 +13,16 @@ func TestTheLinksMetricsSayWhatTheNodeSays(t *testing.T) {
 		return Link{
 			Role: "standby", Generation: 3, Fenced: true, SplitBrain: true, Waiting: 6, Seed: 0.5,
 			Groups: []LinkGroup{
-				{Group: 1, State: "following", Position: 7, LagEntries: 2, LagSeconds: 1.5, ContactAge: 0.25, CompleteAge: 0.75, Mismatches: 4},
+				{
+					Group:       1,
+					State:       "following",
+					Position:    7,
+					LagEntries:  2,
+					LagSeconds:  1.5,
+					ContactAge:  0.25,
+					CompleteAge: 0.75,
+					Mismatches:  4,
+				},
 				{Group: 2, State: "halted", ContactAge: -1, CompleteAge: -1},
 			},
 			Readers:  []LinkReader{{Name: "a", Group: 1, Behind: 5}, {Name: "a", Group: 2}},
@@ -32,7 +41,8 @@ func TestTheLinksMetricsSayWhatTheNodeSays(t *testing.T) {
 		`understudy_link_follower_state{group="1",state="following"} 1`, `understudy_link_follower_state{group="2",state="halted"} 1`,
 		`understudy_link_position_index{group="1"} 7`, `understudy_link_lag_entries{group="1"} 2`,
 		`understudy_link_lag_seconds{group="1"} 1.5`, `understudy_link_contact_age_seconds{group="1"} 0.25`,
-		`understudy_link_complete_age_seconds{group="1"} 0.75`, `understudy_link_hash_mismatch_total{group="1"} 4`, `understudy_link_readers 1`,
+		`understudy_link_complete_age_seconds{group="1"} 0.75`,
+		`understudy_link_hash_mismatch_total{group="1"} 4`, `understudy_link_readers 1`,
 		`understudy_link_reader_behind_entries{group="1",reader="a"} 5`, `understudy_link_hold_bytes{reader="a"} 10`,
 		`understudy_link_hold_left_bytes{reader="a"} 20`, `understudy_link_hold_state{reader="b",state="lost"} 1`,
 		`understudy_link_confirm_mode{group="1",mode="degraded"} 1`, `understudy_link_degraded_seconds_total{group="1"} 9`,

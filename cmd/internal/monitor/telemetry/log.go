@@ -15,7 +15,8 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	if err := l.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("log level: %w", err)
 	}
-	o.Level, w = l, safetext.Writer{Raw: w}
+	o.Level = l
+	w = safetext.Writer{Raw: w}
 	switch format {
 	case "text":
 		return slog.New(slog.NewTextHandler(w, &o)), nil
@@ -25,8 +26,8 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	return nil, fmt.Errorf("log format %q is neither text nor json", format)
 }
 
-// plainly has errors say what is wrong, and not where in the program they were made, which some of a library's do.
-// It also removes the passwords of URLs.
+// plainly has errors say what is wrong, and not where in the program they were made, which some of
+// a library's do. It also removes the passwords of URLs.
 func plainly(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindAny {
 		if err, is := a.Value.Any().(error); is {

@@ -41,7 +41,11 @@ func allMetrics(t *testing.T) *Metrics {
 		t.Fatal(err)
 	}
 	if err := m.WatchHealth(func() string { return "" }, func() api.Status {
-		return api.Status{Nodes: []api.NodeStatus{{}}, Replication: []api.Replication{{LagSeconds: new(0.0)}}, Problems: []api.Problem{{}, {}}}
+		return api.Status{
+			Nodes:       []api.NodeStatus{{}},
+			Replication: []api.Replication{{LagSeconds: new(0.0)}},
+			Problems:    []api.Problem{{}, {}},
+		}
 	}); err != nil {
 		t.Fatal(err)
 	}

@@ -43,7 +43,9 @@ var globalRows = []counterRow{
 		return m.Delivered + m.DeliveredNoAck + m.Got + m.GotNoAck
 	}},
 	{"delivered_consume_manual_ack", "Deliveries to consumers that acknowledge.", func(m *Messages) uint64 { return m.Delivered }},
-	{"delivered_consume_auto_ack", "Deliveries to consumers that acknowledge nothing.", func(m *Messages) uint64 { return m.DeliveredNoAck }},
+	{"delivered_consume_auto_ack", "Deliveries to consumers that acknowledge nothing.", func(m *Messages) uint64 {
+		return m.DeliveredNoAck
+	}},
 	{"delivered_get_manual_ack", "Gets to be acknowledged.", func(m *Messages) uint64 { return m.Got }},
 	{"delivered_get_auto_ack", "Gets not to be acknowledged.", func(m *Messages) uint64 { return m.GotNoAck }},
 	{"redelivered", "Deliveries that were not the first.", func(m *Messages) uint64 { return m.Redelivered }},
@@ -51,8 +53,9 @@ var globalRows = []counterRow{
 	{"get_empty", "Gets that found nothing.", func(m *Messages) uint64 { return m.GotEmpty }},
 }
 
-// letterRows are of the groups that this node leads. A dead letter is in its queues in the same step in which the message leaves
-// its own: the strategy can only be at-least-once, whatever the queue asks for.
+// letterRows are of the groups that this node leads. A dead letter is in its queues in the same
+// step in which the message leaves its own: the strategy can only be at-least-once, whatever the
+// queue asks for.
 var letterRows = []counterRow{
 	{"rejected", "Dead letters that a client rejected.", func(m *Messages) uint64 { return m.Rejected }},
 	{"expired", "Dead letters that expired.", func(m *Messages) uint64 { return m.Expired }},

@@ -20,16 +20,16 @@ type Identity struct {
 	Data     string // data directory: its disk's free space is reported
 }
 
-// Messages count what has crossed the node's connections since its start, and what the groups that it leads did by themselves,
-// so that a sum over all nodes counts each once.
+// Messages count what has crossed the node's connections since its start, and what the groups that
+// it leads did by themselves, so that a sum over all nodes counts each once.
 type Messages struct {
 	core.Counters
 	core.Buried
 	SessionsAttached uint64
 }
 
-// Totals are what a node holds now. Queues, messages and consumers are those of the groups that it leads, so that a sum
-// over all nodes counts each once.
+// Totals are what a node holds now. Queues, messages and consumers are those of the groups that it
+// leads, so that a sum over all nodes counts each once.
 type Totals struct {
 	Queues, Ready, Unacked, Consumers uint64
 	Connections, Channels             uint64
@@ -40,7 +40,8 @@ type Totals struct {
 	SessionsAttached, SessionsDetached uint64
 }
 
-// Sessions count what became of named sessions since the node's start, in all groups: every node counts the same.
+// Sessions count what became of named sessions since the node's start, in all groups: every node
+// counts the same.
 type Sessions struct{ Resumed, TakenOver, Expired, Redelivered, Duplicates uint64 }
 
 // Group is one raft group on this node.
@@ -85,7 +86,8 @@ type Metrics struct {
 	scraped                    chan struct{} // holds one while objects are
 }
 
-// NewMetrics makes the metrics that are counted by calls; Watch adds those that are read from the node.
+// NewMetrics makes the metrics that are counted by calls; Watch adds those that are read from the
+// node.
 func NewMetrics(logger *slog.Logger) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
@@ -141,7 +143,8 @@ func (m *Metrics) Watch(id Identity, s Sources) error {
 	return m.registry.Register(contained{newCollector(id, s), m.logger})
 }
 
-// Handler serves /metrics. Where messages are traced, who asks for OpenMetrics gets it: its exemplars name traces.
+// Handler serves /metrics. Where messages are traced, who asks for OpenMetrics gets it: its
+// exemplars name traces.
 func (m *Metrics) Handler(traced bool) http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorLog:          slog.NewLogLogger(m.logger.Handler(), slog.LevelWarn),

@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// Objects are the single things that have metrics: queues and exchanges of the groups that the node leads, so that over all nodes each
-// is there once, and its own clients' channels and connections.
+// Objects are the single things that have metrics: queues and exchanges of the groups that the node
+// leads, so that over all nodes each is there once, and its own clients' channels and connections.
 type Objects interface {
 	Vhosts() []string
 	Queues(vhost string) []*core.QueueInfo
@@ -152,7 +152,8 @@ func ofChannel(h *core.ChannelInfo) []string {
 
 var consumers = metric[queue]{"queue_consumers", "Consumers on a queue.", func(q *queue) uint64 { return uint64(q.Consumers) }}
 
-// objectFamilies are those of /metrics/per-object and /metrics/detailed. What could not be filled truthfully is absent.
+// objectFamilies are those of /metrics/per-object and /metrics/detailed. What could not be filled
+// truthfully is absent.
 var objectFamilies = []family{
 	familyOf("queue_coarse_metrics", (*selection).allQueues, ofQueue,
 		metric[queue]{"queue_messages_ready", "Messages that are ready.", func(q *queue) uint64 { return uint64(q.Ready) }},
@@ -160,30 +161,63 @@ var objectFamilies = []family{
 		metric[queue]{"queue_messages", "All messages.", func(q *queue) uint64 { return uint64(q.Ready + q.Unacknowledged + q.Waiting) }}),
 	familyOf("queue_metrics", (*selection).allQueues, ofQueue, consumers,
 		metric[queue]{"queue_process_memory_bytes", "Memory that a queue takes, about.", func(q *queue) uint64 { return q.MemoryBytes }},
-		metric[queue]{"queue_messages_persistent", "Messages on disk: all.", func(q *queue) uint64 { return uint64(q.Ready + q.Unacknowledged + q.Waiting) }},
-		metric[queue]{"queue_messages_bytes", "Size of all messages.", func(q *queue) uint64 { return q.ReadyBytes + q.UnacknowledgedBytes }},
-		metric[queue]{"queue_messages_persistent_bytes", "Size of the messages on disk.", func(q *queue) uint64 { return q.ReadyBytes + q.UnacknowledgedBytes }},
+		metric[queue]{"queue_messages_persistent", "Messages on disk: all.", func(q *queue) uint64 {
+			return uint64(q.Ready + q.Unacknowledged + q.Waiting)
+		}},
+		metric[queue]{"queue_messages_bytes", "Size of all messages.", func(q *queue) uint64 {
+			return q.ReadyBytes + q.UnacknowledgedBytes
+		}},
+		metric[queue]{"queue_messages_persistent_bytes", "Size of the messages on disk.", func(q *queue) uint64 {
+			return q.ReadyBytes + q.UnacknowledgedBytes
+		}},
 		metric[queue]{"queue_messages_ready_bytes", "Size of the ready messages.", func(q *queue) uint64 { return q.ReadyBytes }},
-		metric[queue]{"queue_messages_unacked_bytes", "Size of the messages in flight.", func(q *queue) uint64 { return q.UnacknowledgedBytes }}),
+		metric[queue]{"queue_messages_unacked_bytes", "Size of the messages in flight.", func(q *queue) uint64 {
+			return q.UnacknowledgedBytes
+		}}),
 	familyOf("queue_delivery_metrics", (*selection).allQueues, ofQueue,
 		metric[queue]{"queue_get_ack_total", "Gets to be acknowledged.", func(q *queue) uint64 { return q.Counters.Got }},
 		metric[queue]{"queue_get_total", "Gets not to be acknowledged.", func(q *queue) uint64 { return q.Counters.GotNoAck }},
-		metric[queue]{"queue_messages_delivered_ack_total", "Deliveries to consumers that acknowledge.", func(q *queue) uint64 { return q.Counters.Delivered }},
-		metric[queue]{"queue_messages_delivered_total", "Deliveries to consumers that acknowledge nothing.", func(q *queue) uint64 { return q.Counters.DeliveredNoAck }},
-		metric[queue]{"queue_messages_redelivered_total", "Deliveries that were not the first.", func(q *queue) uint64 { return q.Counters.Redelivered }},
+		metric[queue]{"queue_messages_delivered_ack_total", "Deliveries to consumers that acknowledge.", func(q *queue) uint64 {
+			return q.Counters.Delivered
+		}},
+		metric[queue]{"queue_messages_delivered_total", "Deliveries to consumers that acknowledge nothing.", func(q *queue) uint64 {
+			return q.Counters.DeliveredNoAck
+		}},
+		metric[queue]{"queue_messages_redelivered_total", "Deliveries that were not the first.", func(q *queue) uint64 {
+			return q.Counters.Redelivered
+		}},
 		metric[queue]{"queue_messages_acked_total", "Deliveries acknowledged.", func(q *queue) uint64 { return q.Counters.Acknowledged }},
 		metric[queue]{"queue_get_empty_total", "Gets that found nothing.", func(q *queue) uint64 { return q.Counters.GotEmpty }}),
-	familyOf("channel_queue_exchange_metrics", (*selection).allQueues, func(q *queue) []string { return []string{"queue_vhost", q.Vhost, "queue", q.Name} },
-		metric[queue]{"queue_messages_published_total", "Messages that entered a queue.", func(q *queue) uint64 { return q.Counters.Published }}),
+	familyOf("channel_queue_exchange_metrics", (*selection).allQueues, func(q *queue) []string {
+		return []string{"queue_vhost", q.Vhost, "queue", q.Name}
+	},
+		metric[queue]{"queue_messages_published_total", "Messages that entered a queue.", func(q *queue) uint64 {
+			return q.Counters.Published
+		}}),
 	familyOf("exchange_metrics", each(Objects.Exchanges), ofExchange,
-		metric[core.ExchangeInfo]{"exchange_messages_published_total", "Messages published to an exchange.", func(x *core.ExchangeInfo) uint64 { return x.Counters.In }}),
+		metric[core.ExchangeInfo]{"exchange_messages_published_total",
+			"Messages published to an exchange.", func(x *core.ExchangeInfo) uint64 {
+				return x.Counters.In
+			}}),
 	familyOf("channel_metrics", each(Objects.Channels), ofChannel,
-		metric[core.ChannelInfo]{"channel_consumers", "Consumers on a channel.", func(h *core.ChannelInfo) uint64 { return uint64(h.Consumers) }},
-		metric[core.ChannelInfo]{"channel_messages_unacked", "Deliveries in flight.", func(h *core.ChannelInfo) uint64 { return uint64(h.Unacknowledged) }},
-		metric[core.ChannelInfo]{"channel_messages_uncommitted", "Publishes of a transaction.", func(h *core.ChannelInfo) uint64 { return uint64(h.PendingPublishes) }},
-		metric[core.ChannelInfo]{"channel_acks_uncommitted", "Acknowledgements of a transaction.", func(h *core.ChannelInfo) uint64 { return uint64(h.PendingSettles) }},
-		metric[core.ChannelInfo]{"consumer_prefetch", "Limit of each consumer.", func(h *core.ChannelInfo) uint64 { return uint64(h.Prefetch) }},
-		metric[core.ChannelInfo]{"channel_prefetch", "Limit of the whole channel.", func(h *core.ChannelInfo) uint64 { return uint64(h.GlobalPrefetch) }}),
+		metric[core.ChannelInfo]{"channel_consumers", "Consumers on a channel.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.Consumers)
+		}},
+		metric[core.ChannelInfo]{"channel_messages_unacked", "Deliveries in flight.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.Unacknowledged)
+		}},
+		metric[core.ChannelInfo]{"channel_messages_uncommitted", "Publishes of a transaction.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.PendingPublishes)
+		}},
+		metric[core.ChannelInfo]{"channel_acks_uncommitted", "Acknowledgements of a transaction.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.PendingSettles)
+		}},
+		metric[core.ChannelInfo]{"consumer_prefetch", "Limit of each consumer.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.Prefetch)
+		}},
+		metric[core.ChannelInfo]{"channel_prefetch", "Limit of the whole channel.", func(h *core.ChannelInfo) uint64 {
+			return uint64(h.GlobalPrefetch)
+		}}),
 	familyOf("connection_coarse_metrics", connections, ofConnection,
 		metric[Connection]{"connection_incoming_bytes_total", "Bytes received.", func(c *Connection) uint64 { return c.Received }},
 		metric[Connection]{"connection_outgoing_bytes_total", "Bytes sent.", func(c *Connection) uint64 { return c.Sent }}),
@@ -193,7 +227,8 @@ var objectFamilies = []family{
 
 func connections(s *selection) []*Connection { return appendPointers(nil, s.Connections()) }
 
-// ofConnection has the name of the label from RabbitMQ, where a connection's process is labelled as a channel's.
+// ofConnection has the name of the label from RabbitMQ, where a connection's process is labelled as
+// a channel's.
 func ofConnection(c *Connection) []string { return []string{"channel", c.Name} }
 
 // consumerCount is part of queue_metrics, for those who want no more of it.
@@ -201,9 +236,13 @@ var consumerCount = familyOf("queue_consumer_count", (*selection).allQueues, ofQ
 
 // clusterFamilies are those of /metrics/detailed that do not begin with its prefix.
 var clusterFamilies = []family{
-	familyOf("vhost_status", func(s *selection) []*string { return appendPointers(nil, s.vhosts) }, func(v *string) []string { return []string{"vhost", *v} },
+	familyOf("vhost_status", func(s *selection) []*string {
+		return appendPointers(nil, s.vhosts)
+	}, func(v *string) []string { return []string{"vhost", *v} },
 		metric[string]{"vhost_status", "1 for a vhost that is there.", one[string]}),
-	familyOf("exchange_names", each(Objects.Exchanges), func(x *core.ExchangeInfo) []string { return append(ofExchange(x), "type", x.Type) },
+	familyOf("exchange_names", each(Objects.Exchanges), func(x *core.ExchangeInfo) []string {
+		return append(ofExchange(x), "type", x.Type)
+	},
 		metric[core.ExchangeInfo]{"exchange_name", "1 for an exchange that is there.", one[core.ExchangeInfo]}),
 	familyOf("exchange_bindings", boundExchanges, func(x *bound) []string { return append(ofExchange(&x.ExchangeInfo), "type", x.Type) },
 		metric[bound]{"exchange_bindings", "Bindings from an exchange.", func(x *bound) uint64 { return x.bindings }}),
@@ -227,7 +266,8 @@ func boundExchanges(s *selection) (all []*bound) {
 	return all
 }
 
-// nodeFamilies are names of /metrics itself by the family that they belong to, without their prefix.
+// nodeFamilies are names of /metrics itself by the family that they belong to, without their
+// prefix.
 var nodeFamilies = map[string][]string{
 	"connection_churn_metrics": {"connections_opened_total", "connections_closed_total", "channels_opened_total", "channels_closed_total",
 		"queues_declared_total", "queues_created_total", "queues_deleted_total"},
@@ -235,12 +275,15 @@ var nodeFamilies = map[string][]string{
 	"node_metrics":        {"process_max_fds", "resident_memory_limit_bytes", "disk_space_available_limit_bytes", "erlang_uptime_seconds"},
 }
 
-// PerObject serves /metrics/per-object: what /metrics has, with each object's own numbers in the place of their sums.
+// PerObject serves /metrics/per-object: what /metrics has, with each object's own numbers in the
+// place of their sums.
 func (m *Metrics) PerObject(o Objects) http.Handler {
 	return m.objects(func(_ http.ResponseWriter, _ *http.Request, out *bufio.Writer) {
 		s := &selection{Objects: o, vhosts: o.Vhosts(), queue: func(string) bool { return true }}
 		m.nodeWide(out, func(name string) string {
-			if slices.ContainsFunc(objectFamilies, func(f family) bool { return slices.Contains(f.metrics, strings.TrimPrefix(name, prefixPlain)) }) {
+			if slices.ContainsFunc(objectFamilies, func(f family) bool {
+				return slices.Contains(f.metrics, strings.TrimPrefix(name, prefixPlain))
+			}) {
 				return ""
 			}
 			return name
@@ -251,7 +294,8 @@ func (m *Metrics) PerObject(o Objects) http.Handler {
 	})
 }
 
-// Detailed serves /metrics/detailed?family=...&vhost=...&queue=PATTERN: the families that are asked for.
+// Detailed serves /metrics/detailed?family=...&vhost=...&queue=PATTERN: the families that are asked
+// for.
 func (m *Metrics) Detailed(o Objects) http.Handler {
 	return m.objects(func(w http.ResponseWriter, r *http.Request, out *bufio.Writer) {
 		q := r.URL.Query()
@@ -262,7 +306,8 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 		if text := q.Get("queue"); text != "" {
 			matcher, err := pattern.Compile(text)
 			if err != nil || len(q["queue"]) > 1 || len(text) > patternBytesMax {
-				http.Error(w, "queue must be one regular expression of at most "+strconv.Itoa(patternBytesMax)+" bytes", http.StatusBadRequest)
+				http.Error(w, "queue must be one regular expression of at most "+strconv.Itoa(patternBytesMax)+" bytes",
+					http.StatusBadRequest)
 				return
 			}
 			s.queue = matcher.MatchString
@@ -298,7 +343,8 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 
 const patternBytesMax = 2000 // RabbitMQ's
 
-// objects serves numbers of objects, to one caller after the other: of 100,000 queues they take some 30 MB meanwhile.
+// objects serves numbers of objects, to one caller after the other: of 100,000 queues they take
+// some 30 MB meanwhile.
 func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out *bufio.Writer)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {

@@ -25,7 +25,13 @@ func ReadProcess(data string) Process {
 	open, _ := openFiles()
 	limit, _ := maxFiles()
 	free, _ := diskFree(data)
-	return Process{ResidentBytes: int64(resident), OpenFiles: int(open), MaxFiles: int(limit), DiskFreeBytes: int64(free), Runnable: runnable()}
+	return Process{
+		ResidentBytes: int64(resident),
+		OpenFiles:     int(open),
+		MaxFiles:      int(limit),
+		DiskFreeBytes: int64(free),
+		Runnable:      runnable(),
+	}
 }
 
 func runnable() int {

@@ -14,7 +14,8 @@ func (m *Metrics) countPulls() {
 	m.pulls = pulls{
 		messages: counter("understudy_pulled_messages_total", "Messages that this node has moved from one fragment of a vhost to another."),
 		bytes:    counter("understudy_pulled_bytes_total", "Stored size of the messages that this node has moved between fragments."),
-		failures: counter("understudy_pull_failures_total", "Pulls between fragments that were interrupted. They are retried, and lose nothing."),
+		failures: counter("understudy_pull_failures_total",
+			"Pulls between fragments that were interrupted. They are retried, and lose nothing."),
 	}
 }
 

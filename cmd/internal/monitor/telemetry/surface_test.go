@@ -35,8 +35,8 @@ func TestSurfaceOfMetrics(t *testing.T) {
 	surface.Check(t, "metrics.txt", lines)
 }
 
-// metricLines returns a line with the type of each metric that write exposes, and one for each label.
-// The Prometheus library names the metrics of the Go runtime and of the process.
+// metricLines returns a line with the type of each metric that write exposes, and one for each
+// label. The Prometheus library names the metrics of the Go runtime and of the process.
 func metricLines(t *testing.T, prefix string, write func(*bufio.Writer)) (lines []string) {
 	t.Helper()
 	var text bytes.Buffer

@@ -36,24 +36,68 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 		Messages: func() Messages {
 			return Messages{
 				Counters: core.Counters{
-					Confirmed: 1, Nacked: 2, Returned: 3, Delivered: 4, DeliveredNoAck: 5, Redelivered: 6, Got: 7, GotEmpty: 8, GotNoAck: 31,
-					Published: 3, PublishedConfirm: 33, Routed: 34, Dropped: 35, Acknowledged: 36, PublishedBytes: 5050,
-					Sizes: [9]uint64{1, 1, 0, 0, 0, 0, 0, 0, 1}, ChannelsOpened: 37, ChannelsClosed: 38, SessionsOpened: 39,
-					SessionsClosed: 40, QueuesDeclared: 41, QueuesCreated: 42, QueuesDeleted: 43,
+					Confirmed:        1,
+					Nacked:           2,
+					Returned:         3,
+					Delivered:        4,
+					DeliveredNoAck:   5,
+					Redelivered:      6,
+					Got:              7,
+					GotEmpty:         8,
+					GotNoAck:         31,
+					Published:        3,
+					PublishedConfirm: 33,
+					Routed:           34,
+					Dropped:          35,
+					Acknowledged:     36,
+					PublishedBytes:   5050,
+					Sizes:            [9]uint64{1, 1, 0, 0, 0, 0, 0, 0, 1},
+					ChannelsOpened:   37,
+					ChannelsClosed:   38,
+					SessionsOpened:   39,
+					SessionsClosed:   40,
+					QueuesDeclared:   41,
+					QueuesCreated:    42,
+					QueuesDeleted:    43,
 				},
 				Buried:           core.Buried{Rejected: 51, Expired: 52, MaxLength: 53, DeliveryLimit: 54, Arrived: 55},
 				SessionsAttached: 9,
 			}
 		},
 		Totals: func() Totals {
-			return Totals{Queues: 11, Ready: 12, Unacked: 13, Consumers: 14, Connections: 15, Sockets: 56, SocketsMax: 57, Channels: 16, Publishers: 17, OwnConsumers: 18,
-				SessionsAttached: 19, SessionsDetached: 20}
+			return Totals{
+				Queues:           11,
+				Ready:            12,
+				Unacked:          13,
+				Consumers:        14,
+				Connections:      15,
+				Sockets:          56,
+				SocketsMax:       57,
+				Channels:         16,
+				Publishers:       17,
+				OwnConsumers:     18,
+				SessionsAttached: 19,
+				SessionsDetached: 20,
+			}
 		},
 		Sessions: func() Sessions {
 			return Sessions{Resumed: 31, TakenOver: 32, Expired: 33, Redelivered: 34, Duplicates: 35}
 		},
 		Groups: func() []Group {
-			return []Group{{Group: 2, Leader: 3, Term: 4, Commit: 5, Applied: 6, Last: 7, First: 8, Leads: true, Stopped: true, CommitLatency: time.Second / 4}}
+			return []Group{
+				{
+					Group:         2,
+					Leader:        3,
+					Term:          4,
+					Commit:        5,
+					Applied:       6,
+					Last:          7,
+					First:         8,
+					Leads:         true,
+					Stopped:       true,
+					CommitLatency: time.Second / 4,
+				},
+			}
 		},
 		Log: func() Log { return Log{Bytes: 21, Writes: 22, Syncs: 23, Segments: 24, SegmentBytes: 25} },
 		Alarms: func() Alarms {
@@ -87,7 +131,8 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 		`rabbitmq_global_publishers{protocol="amqp091"} 17`, `rabbitmq_global_consumers{protocol="amqp091"} 18`,
 		"rabbitmq_channels_opened_total 37", "rabbitmq_channels_closed_total 38", "rabbitmq_connections_opened_total 39",
 		"rabbitmq_connections_closed_total 40", "rabbitmq_queues_declared_total 41", "rabbitmq_queues_created_total 42",
-		"rabbitmq_queues_deleted_total 43", `rabbitmq_raft_commit_latency_seconds{group="2"} 0.25`, `rabbitmq_raft_snapshot_index{group="2"} 7`,
+		"rabbitmq_queues_deleted_total 43", `rabbitmq_raft_commit_latency_seconds{group="2"} 0.25`,
+		`rabbitmq_raft_snapshot_index{group="2"} 7`,
 		`rabbitmq_global_messages_dead_lettered_rejected_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 51`,
 		`rabbitmq_global_messages_dead_lettered_expired_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 52`,
 		`rabbitmq_global_messages_dead_lettered_maxlen_total{dead_letter_strategy="at_least_once",queue_type="rabbit_quorum_queue"} 53`,
@@ -97,7 +142,8 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 		`rabbitmq_global_messages_get_empty_total{protocol="amqp091"} 8`,
 		"understudy_sessions_attached_total 9",
 		"rabbitmq_queues 11", "rabbitmq_queue_messages_ready 12", "rabbitmq_queue_messages_unacked 13", "rabbitmq_queue_messages 25",
-		"rabbitmq_consumers 14", "rabbitmq_connections 15", "rabbitmq_process_open_tcp_sockets 56", "rabbitmq_process_max_tcp_sockets 57", "rabbitmq_channels 16",
+		"rabbitmq_consumers 14", "rabbitmq_connections 15", "rabbitmq_process_open_tcp_sockets 56",
+		"rabbitmq_process_max_tcp_sockets 57", "rabbitmq_channels 16",
 		"understudy_sessions_attached 19", "understudy_sessions_detached 20", "understudy_sessions_resumed_total 31",
 		"understudy_sessions_taken_over_total 32", "understudy_sessions_expired_total 33", "understudy_sessions_redelivered_total 34",
 		"understudy_sessions_duplicates_dropped_total 35",
@@ -115,7 +161,10 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 			t.Errorf("no line %q", line)
 		}
 	}
-	for _, name := range []string{"rabbitmq_process_open_fds", "rabbitmq_process_max_fds", "rabbitmq_disk_space_available_bytes", "go_goroutines", "process_cpu_seconds_total"} {
+	for _, name := range []string{
+		"rabbitmq_process_open_fds", "rabbitmq_process_max_fds", "rabbitmq_disk_space_available_bytes",
+		"go_goroutines", "process_cpu_seconds_total",
+	} {
 		if !strings.Contains(text, "\n"+name+" ") {
 			t.Errorf("no %s", name)
 		}

@@ -8,16 +8,21 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Spans count what became of the spans of traced messages, and the publishers' contexts that are none.
+// Spans count what became of the spans of traced messages, and the publishers' contexts that are
+// none.
 type Spans struct{ Sent, Failed, Dropped, Malformed uint64 }
 
 // WatchSpans adds them.
 func (m *Metrics) WatchSpans(spans func() Spans) {
 	for result, value := range map[string]func(Spans) uint64{
-		"sent": func(s Spans) uint64 { return s.Sent }, "failed": func(s Spans) uint64 { return s.Failed }, "dropped": func(s Spans) uint64 { return s.Dropped },
+		"sent":    func(s Spans) uint64 { return s.Sent },
+		"failed":  func(s Spans) uint64 { return s.Failed },
+		"dropped": func(s Spans) uint64 { return s.Dropped },
 	} {
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-			Name: "understudy_trace_spans_total", Help: "Spans of traced messages, by what became of them.", ConstLabels: prometheus.Labels{"result": result},
+			Name:        "understudy_trace_spans_total",
+			Help:        "Spans of traced messages, by what became of them.",
+			ConstLabels: prometheus.Labels{"result": result},
 		}, func() float64 { return float64(value(spans())) }))
 	}
 	m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
@@ -25,7 +30,8 @@ func (m *Metrics) WatchSpans(spans func() Spans) {
 	}, func() float64 { return float64(spans().Malformed) }))
 }
 
-// newSteps makes the metric that leads from a number to a trace: for each range of times it has the newest as an exemplar.
+// newSteps makes the metric that leads from a number to a trace: for each range of times it has the
+// newest as an exemplar.
 func newSteps() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "understudy_trace_step_seconds",
@@ -34,10 +40,11 @@ func newSteps() *prometheus.HistogramVec {
 	}, []string{"step"})
 }
 
-// Step notes that a traced message has come to a step of its way, so long after its publish. One goroutine calls it.
+// Step notes that a traced message has come to a step of its way, so long after its publish. One
+// goroutine calls it.
 //
-// An exemplar costs more than a span does, and a scrape shows one for each bucket. So there is one a second, and one for each step that
-// is twice as late as that.
+// An exemplar costs more than a span does, and a scrape shows one for each bucket. So there is one
+// a second, and one for each step that is twice as late as that.
 func (m *Metrics) Step(step string, age time.Duration, trace [16]byte) {
 	at := slices.IndexFunc(m.examples, func(x example) bool { return x.step == step })
 	if at < 0 {
@@ -48,7 +55,8 @@ func (m *Metrics) Step(step string, age time.Duration, trace [16]byte) {
 		x.to.Observe(age.Seconds())
 		return
 	}
-	x.age, x.given = age, time.Now()
+	x.age = age
+	x.given = time.Now()
 	x.to.(prometheus.ExemplarObserver).ObserveWithExemplar(age.Seconds(), prometheus.Labels{"trace_id": hex.EncodeToString(trace[:])})
 }
 

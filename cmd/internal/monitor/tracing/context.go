@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The headers in which a publisher says whose trace a message belongs to: W3C's, as OpenTelemetry's instrumentations write it, and MassTransit's, which
-// has the same form.
+// The headers in which a publisher says whose trace a message belongs to: W3C's, as OpenTelemetry's
+// instrumentations write it, and MassTransit's, which has the same form.
 const (
 	headerParent   = endpoint.HeaderTrace
 	headerActivity = "MT-Activity-Id"
@@ -27,7 +27,8 @@ type parent struct {
 	sampled bool
 }
 
-// read reads the headers of a message. What is no context counts as none; malformed says that there was one.
+// read reads the headers of a message. What is no context counts as none; malformed says that there
+// was one.
 func (p *parent) read(properties []byte) (found, malformed bool) {
 	if !message.HasAny(properties, message.PropHeaders) {
 		return false, false
@@ -43,17 +44,24 @@ func (p *parent) read(properties []byte) (found, malformed bool) {
 	return found, !found
 }
 
-// parse reads 00-TRACE-SPAN-FLAGS. Of later versions, which may say more behind that, it takes the same.
+// parse reads 00-TRACE-SPAN-FLAGS. Of later versions, which may say more behind that, it takes the
+// same.
 func (p *parent) parse(b []byte) bool {
 	const length = 2 + 1 + 32 + 1 + 16 + 1 + 2
 	if len(b) < length || b[2] != '-' || b[35] != '-' || b[52] != '-' {
 		return false
 	}
-	version, flags := digits[b[0]]<<4|digits[b[1]], digits[b[54]]
+	version := digits[b[0]]<<4 | digits[b[1]]
+	flags := digits[b[54]]
 	if digits[b[0]]|digits[b[1]]|digits[b[53]]|flags > 15 || version == 0xff || len(b) > length && (version == 0 || b[length] != '-') {
 		return false
 	}
-	t1, t2, t3, t4, s1, s2 := word(b[3:]), word(b[11:]), word(b[19:]), word(b[27:]), word(b[36:]), word(b[44:])
+	t1 := word(b[3:])
+	t2 := word(b[11:])
+	t3 := word(b[19:])
+	t4 := word(b[27:])
+	s1 := word(b[36:])
+	s2 := word(b[44:])
 	if strays(t1)|strays(t2)|strays(t3)|strays(t4)|strays(s1)|strays(s2) != 0 || t1|t2|t3|t4 == zeros || s1|s2 == zeros {
 		return false
 	}
@@ -64,12 +72,14 @@ func (p *parent) parse(b []byte) bool {
 	return true
 }
 
-// Every message of an instrumented publisher has its ids checked, so they are looked at in words of eight characters.
+// Every message of an instrumented publisher has its ids checked, so they are looked at in words of
+// eight characters.
 const each, zeros = 0x0101010101010101, each * '0'
 
 func word(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 
-// strays is 0 for a word of lower-case digits. Adding 0x80-c to an ASCII character sets its high bit if it is c or above.
+// strays is 0 for a word of lower-case digits. Adding 0x80-c to an ASCII character sets its high
+// bit if it is c or above.
 func strays(x uint64) uint64 {
 	digit := (x + each*(0x80-'0')) &^ (x + each*(0x7f-'9'))
 	letter := (x + each*(0x80-'a')) &^ (x + each*(0x7f-'f'))
@@ -117,7 +127,8 @@ func decode(text string) (o origin, ok bool) {
 	return o, o.trace.IsValid()
 }
 
-// ID is the id of the trace that a publish has named so (entry.Publish.Trace), "" where a newer version has said it.
+// ID is the id of the trace that a publish has named so (entry.Publish.Trace), "" where a newer
+// version has said it.
 func ID(text string) string {
 	o, ok := decode(text)
 	if !ok {

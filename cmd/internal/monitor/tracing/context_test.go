@@ -12,7 +12,8 @@ func TestAnIDIsLowerCaseDigitsInEveryPlace(t *testing.T) {
 			for c := range 256 {
 				id := bytes.Repeat([]byte(rest), 16)
 				id[at] = byte(c)
-				if want := digits[c] <= 15 && (rest != "0" || c != '0'); new(parent).parse(fmt.Appendf(nil, "00-%s%[1]s-%[1]s-00", id)) != want {
+				if want := digits[c] <= 15 &&
+					(rest != "0" || c != '0'); new(parent).parse(fmt.Appendf(nil, "00-%s%[1]s-%[1]s-00", id)) != want {
 					t.Fatalf("%q is an id: %v", id, !want)
 				}
 			}

@@ -87,7 +87,9 @@ const timeout = 5 * time.Second
 func (d *destination) client() otlptrace.Client {
 	defaultTimeout := os.Getenv("OTEL_EXPORTER_OTLP_TIMEOUT")+os.Getenv("OTEL_EXPORTER_OTLP_TRACES_TIMEOUT") == ""
 	if d.grpc {
-		options := []otlptracegrpc.Option{otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{Enabled: false}), otlptracegrpc.WithReconnectionPeriod(retryMax)}
+		options := []otlptracegrpc.Option{
+			otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{Enabled: false}), otlptracegrpc.WithReconnectionPeriod(retryMax),
+		}
 		if d.url != nil {
 			options = append(options, otlptracegrpc.WithEndpointURL(d.url.String()))
 		}
@@ -106,7 +108,8 @@ func (d *destination) client() otlptrace.Client {
 	return otlptracehttp.NewClient(options...)
 }
 
-// exporter sends spans, tries again, counts, and says in the log when trouble begins and ends. It belongs to one goroutine.
+// exporter sends spans, tries again, counts, and says in the log when trouble begins and ends. It
+// belongs to one goroutine.
 type exporter struct {
 	client         otlptrace.Client
 	about          *tracepb.ResourceSpans // the node, without spans
@@ -127,7 +130,13 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 	if err != nil {
 		o.Logger.Warn("part of OTEL_RESOURCE_ATTRIBUTES is ignored", "error", err)
 	}
-	e := &exporter{client: to.client(), stop: ctx, to: to.name, log: o.Logger, defaultTimeout: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMax)) * time.Millisecond}
+	e := &exporter{
+		client:         to.client(),
+		stop:           ctx,
+		to:             to.name,
+		log:            o.Logger,
+		defaultTimeout: time.Duration(batching("EXPORT_TIMEOUT", 30_000, delayMax)) * time.Millisecond,
+	}
 	e.json = strings.Contains(keyword("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL")+keyword("OTEL_EXPORTER_OTLP_PROTOCOL"), "json")
 	if err := e.client.Start(ctx); err != nil {
 		return nil, fmt.Errorf("spans cannot be sent: %w", err)
@@ -142,7 +151,8 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 	return e, nil
 }
 
-// What OpenTelemetry's variables may ask for at most: an hour, in milliseconds, and spans in memory.
+// What OpenTelemetry's variables may ask for at most: an hour, in milliseconds, and spans in
+// memory.
 const (
 	delayMax = 3_600_000
 	spansMax = 1 << 16
@@ -233,8 +243,8 @@ func withoutHeaders(err error) string {
 	return text
 }
 
-// plain leaves out of an error what a URL may say, and says what helps where the collector speaks gRPC. That one greets and hangs up:
-// what net/http makes of it depends on how far the request was.
+// plain leaves out of an error what a URL may say, and says what helps where the collector speaks
+// gRPC. That one greets and hangs up: what net/http makes of it depends on how far the request was.
 func plain(err error) error {
 	const remedy = "if the port serves gRPC, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
 	switch text := err.Error(); {

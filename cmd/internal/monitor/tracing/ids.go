@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// The ids of spans are hashes, so that every node can name those that another one has made, or should have.
+// The ids of spans are hashes, so that every node can name those that another one has made, or
+// should have.
 
 // span is the id of the span that a step is.
 func span(of trace.TraceID, x *core.Step) trace.SpanID {
@@ -31,7 +32,8 @@ func attempt(of trace.TraceID, x *core.Step, n uint32) trace.SpanID {
 	return hashed(of, x.Vhost, 1+uint64(core.StepDelivered), x.Number, uint64(x.QueueID), uint64(n))
 }
 
-// above is the id of a step's parent: a delivery's is the publish; all else is about the newest attempt, if there was one.
+// above is the id of a step's parent: a delivery's is the publish; all else is about the newest
+// attempt, if there was one.
 func above(of trace.TraceID, x *core.Step) trace.SpanID {
 	if x.Kind == core.StepDelivered || x.Attempt == 0 {
 		return hashed(of, x.Vhost, 0, x.Origin)

@@ -2,8 +2,9 @@ package tracing
 
 import "github.com/understudy-mq/understudy/core"
 
-// The names of OpenTelemetry's conventions, which are those of clients, as far as they fit a broker. messaging.operation.type is left out: dashboards
-// count clients by it. All messaging.* are in development; schema says of which version they are.
+// The names of OpenTelemetry's conventions, which are those of clients, as far as they fit a
+// broker. messaging.operation.type is left out: dashboards count clients by it. All messaging.* are
+// in development; schema says of which version they are.
 const (
 	schema = "https://opentelemetry.io/schemas/1.45.0"
 
@@ -40,6 +41,13 @@ const (
 
 // operations are what spans are called, before the name of a queue or exchange.
 var operations = [...]string{
-	core.StepPublished: "publish", core.StepDelivered: "deliver", core.StepAccepted: "ack", core.StepRejected: "reject", core.StepReturned: "requeue",
-	core.StepExpired: "expire", core.StepDropped: "drop", core.StepDeadLettered: "dead-letter", core.StepReplicated: "replicate",
+	core.StepPublished:    "publish",
+	core.StepDelivered:    "deliver",
+	core.StepAccepted:     "ack",
+	core.StepRejected:     "reject",
+	core.StepReturned:     "requeue",
+	core.StepExpired:      "expire",
+	core.StepDropped:      "drop",
+	core.StepDeadLettered: "dead-letter",
+	core.StepReplicated:   "replicate",
 }

@@ -9,8 +9,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// wire is one of OTLP's protocol buffers, written as they go over the wire. The SDK's spans and their way to the wire cost some hundred allocations
-// each: with one message of a hundred traced that was a third of all that the broker did.
+// wire is one of OTLP's protocol buffers, written as they go over the wire. The SDK's spans and
+// their way to the wire cost some hundred allocations each: with one message of a hundred traced
+// that was a third of all that the broker did.
 type wire []byte
 
 func (m *wire) octets(field protowire.Number, b []byte) {
@@ -77,10 +78,12 @@ func (a attributes) add(key string, value func()) {
 	})
 }
 
-// shortMax is how long a key and its value may be together, for all lengths in an attribute to take one octet.
+// shortMax is how long a key and its value may be together, for all lengths in an attribute to take
+// one octet.
 const shortMax = 120
 
-// short is add for an attribute of that size, up to its value. Nearly all are, and they are most of a span.
+// short is add for an attribute of that size, up to its value. Nearly all are, and they are most of
+// a span.
 func (a attributes) short(key string, valueBytes int) []byte {
 	const long = byte(protowire.BytesType)
 	b := append(*a.wire, byte(spanAttributes)<<3|long, byte(4+len(key)+valueBytes), byte(attributeKey)<<3|long, byte(len(key)))

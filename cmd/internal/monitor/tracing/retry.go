@@ -24,7 +24,8 @@ func retryable(err error) (after time.Duration, again bool) {
 	asked := false
 	for _, detail := range s.Details() {
 		if info, ok := detail.(interface{ GetRetryDelay() *durationpb.Duration }); ok {
-			after, asked = info.GetRetryDelay().AsDuration(), true
+			after = info.GetRetryDelay().AsDuration()
+			asked = true
 		}
 	}
 	switch s.Code() {
@@ -39,8 +40,8 @@ func retryable(err error) (after time.Duration, again bool) {
 // rejected returns how many spans the collector rejected if err is a partial success.
 func rejected(err error) (spans int64, partial bool) { return errorField(err, "RejectedItems") }
 
-// errorField finds an integer field in a tree of errors. OpenTelemetry's clients keep Retry-After and
-// partial successes in error types that they do not export; a test notices if the names change.
+// errorField finds an integer field in a tree of errors. OpenTelemetry's clients keep Retry-After
+// and partial successes in error types that they do not export; a test notices if the names change.
 func errorField(err error, name string) (int64, bool) {
 	if v := reflect.ValueOf(err); v.Kind() == reflect.Struct {
 		if f := v.FieldByName(name); f.CanInt() {

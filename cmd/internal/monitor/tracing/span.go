@@ -73,7 +73,8 @@ func (m *wire) event(name string, at time.Time) {
 	})
 }
 
-// between is at, or the nearest time from first to last: clocks of nodes differ, and an entry's stamp has milliseconds.
+// between is at, or the nearest time from first to last: clocks of nodes differ, and an entry's
+// stamp has milliseconds.
 func between(first, at, last time.Time) time.Time {
 	switch {
 	case at.Before(first):
@@ -94,7 +95,8 @@ func (x *told) began(o *origin) time.Time {
 	return between(o.began, time.UnixMilli(x.Stamp), x.over)
 }
 
-// name says what was done, and to what. Names that the broker has generated stay out: there may be any number of them.
+// name says what was done, and to what. Names that the broker has generated stay out: there may be
+// any number of them.
 func (x *told) name() string {
 	to := x.Queue
 	if x.Kind == core.StepPublished {
@@ -110,7 +112,8 @@ func generated(name string) bool {
 	return strings.HasPrefix(name, "amq.gen") || strings.HasPrefix(name, "amq.rabbitmq.reply-to")
 }
 
-// destination is exchange:key:queue without what is empty, and without a queue whose name is the key.
+// destination is exchange:key:queue without what is empty, and without a queue whose name is the
+// key.
 func (x *told) destination() string {
 	queue := x.Queue
 	if queue == x.RoutingKey {

@@ -28,7 +28,8 @@ type Options struct {
 	Name         string // of the node, as listings have it
 	Version      string
 	Logger       *slog.Logger
-	// Step hears of each step of a traced message: what its span is called, how long after the publish it was over, and the trace's id.
+	// Step hears of each step of a traced message: what its span is called, how long after the publish
+	// it was over, and the trace's id.
 	Step func(step string, age time.Duration, trace [16]byte)
 }
 
@@ -49,7 +50,8 @@ type Tracer struct {
 	exporter           *exporter
 }
 
-// toldMax is how many steps may wait for their spans to be made, and batchMax how many spans go at once, unless OpenTelemetry's variables say it.
+// toldMax is how many steps may wait for their spans to be made, and batchMax how many spans go at
+// once, unless OpenTelemetry's variables say it.
 const (
 	toldMax  = 4096
 	batchMax = 512
@@ -82,8 +84,15 @@ func begin(o Options) (*Tracer, error) {
 	}
 	ctx, giveUp := context.WithCancel(context.Background())
 	t := &Tracer{
-		node: o.Node, sampling: sampling, step: o.Step, begun: limit{limit: float64(o.PerSecondMax)},
-		told: make(chan told, batching("MAX_QUEUE_SIZE", toldMax, spansMax)), hurry: make(chan struct{}, 1), quit: make(chan struct{}), done: make(chan struct{}), giveUp: giveUp,
+		node:     o.Node,
+		sampling: sampling,
+		step:     o.Step,
+		begun:    limit{limit: float64(o.PerSecondMax)},
+		told:     make(chan told, batching("MAX_QUEUE_SIZE", toldMax, spansMax)),
+		hurry:    make(chan struct{}, 1),
+		quit:     make(chan struct{}),
+		done:     make(chan struct{}),
+		giveUp:   giveUp,
 	}
 	if t.exporter, err = newExporter(ctx, to, &o); err != nil {
 		giveUp()
@@ -96,8 +105,9 @@ func begin(o Options) (*Tracer, error) {
 // Sampling is what the node is set to.
 func (t *Tracer) Sampling() core.Sampling { return t.sampling }
 
-// Begin decides whether a message that has just come in is traced, and answers what its command is to say of that (entry.Publish.Trace), nil where it is
-// not. able says whether the machine can read that; it is asked last.
+// Begin decides whether a message that has just come in is traced, and answers what its command is
+// to say of that (entry.Publish.Trace), nil where it is not. able says whether the machine can read
+// that; it is asked last.
 func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []byte {
 	if s.Off {
 		return nil
@@ -136,7 +146,8 @@ type told struct {
 	over time.Time
 }
 
-// Applied takes note of steps as they are applied, over of how many were left out. Publishes and deliveries go on: Over has their end.
+// Applied takes note of steps as they are applied, over of how many were left out. Publishes and
+// deliveries go on: Over has their end.
 func (t *Tracer) Applied(steps []*core.Step, over uint64) {
 	if t == nil {
 		return
@@ -188,7 +199,8 @@ func (t *Tracer) tell(x told) {
 	}
 }
 
-// work makes spans of what was told, and sends them. They gather for a second, for one by one each takes the processor several times as long.
+// work makes spans of what was told, and sends them. They gather for a second, for one by one each
+// takes the processor several times as long.
 func (t *Tracer) work() {
 	defer close(t.done)
 	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax)) * time.Millisecond)

@@ -35,7 +35,12 @@ func record(headers ...any) *message.Record {
 		}
 		p.Set, p.Headers = message.PropHeaders, message.AppendTable(nil, t)
 	}
-	return &message.Record{Form: message.FormAMQP091, Exchange: []byte("x"), RoutingKey: []byte("k"), Properties: message.AppendProperties(nil, &p)}
+	return &message.Record{
+		Form:       message.FormAMQP091,
+		Exchange:   []byte("x"),
+		RoutingKey: []byte("k"),
+		Properties: message.AppendProperties(nil, &p),
+	}
 }
 
 func able() bool { return true }
@@ -43,7 +48,15 @@ func able() bool { return true }
 // tracer makes one that sends to r, with settings changed by change, which may be nil.
 func tracer(t *testing.T, r *spans.Receiver, change func(*Options)) *Tracer {
 	t.Helper()
-	o := Options{Endpoint: r.URL(), Trace: "follow", PerSecondMax: 1_000_000, Node: 3, Name: "n", Version: "test", Logger: slog.New(slog.DiscardHandler)}
+	o := Options{
+		Endpoint:     r.URL(),
+		Trace:        "follow",
+		PerSecondMax: 1_000_000,
+		Node:         3,
+		Name:         "n",
+		Version:      "test",
+		Logger:       slog.New(slog.DiscardHandler),
+	}
 	if change != nil {
 		change(&o)
 	}
@@ -152,28 +165,66 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 		off      bool
 		share    float64
 	}{
-		"nothing":                       {off: true},
-		"disabled":                      {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_SDK_DISABLED": "true"}, off: true},
-		"no exporter":                   {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_TRACES_EXPORTER": "none"}, off: true},
-		"their endpoint":                {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1"}},
-		"their endpoint for traces":     {env: map[string]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "http://127.0.0.1:1/t"}},
-		"gRPC":                          {endpoint: "http://127.0.0.1:4317"},
-		"their sampler":                 {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_always_on"}, share: 1},
-		"their share":                   {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG": "0.25"}, share: 0.25},
-		"ours goes before theirs":       {endpoint: "http://127.0.0.1:1", trace: "0.5", env: map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_always_on"}, share: 0.5},
-		"a sampler that asks no parent": {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_TRACES_SAMPLER": "always_on"}, share: 1},
-		"no share":                      {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG": "all"}, said: "OTEL_TRACES_SAMPLER_ARG", share: 1},
-		"a protocol that is none":       {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_EXPORTER_OTLP_PROTOCOL": "thrift"}, said: "OTEL_EXPORTER_OTLP_PROTOCOL"},
-		"no URL":                        {endpoint: "collector:4317", wrong: "http://"},
-		"no URL of theirs":              {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "collector:4317"}, off: true, said: "http://"},
-		"all is theirs, and not for us": {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1", "OTEL_TRACES_SAMPLER": "xray"}, said: "OTEL_TRACES_SAMPLER"},
-		"a password, and no HTTP":       {endpoint: "grpc://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
-		"a password, and no scheme":     {endpoint: "me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
-		"a password with a slash":       {endpoint: "http://me:secret/1@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
-		"a password":                    {endpoint: "http://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"nothing":  {off: true},
+		"disabled": {endpoint: "http://127.0.0.1:1", env: map[string]string{"OTEL_SDK_DISABLED": "true"}, off: true},
+		"no exporter": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_TRACES_EXPORTER": "none"},
+			off:      true,
+		},
+		"their endpoint":            {env: map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1"}},
+		"their endpoint for traces": {env: map[string]string{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "http://127.0.0.1:1/t"}},
+		"gRPC":                      {endpoint: "http://127.0.0.1:4317"},
+		"their sampler": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_always_on"},
+			share:    1,
+		},
+		"their share": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG": "0.25"},
+			share:    0.25,
+		},
+		"ours goes before theirs": {
+			endpoint: "http://127.0.0.1:1",
+			trace:    "0.5",
+			env:      map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_always_on"},
+			share:    0.5,
+		},
+		"a sampler that asks no parent": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_TRACES_SAMPLER": "always_on"},
+			share:    1,
+		},
+		"no share": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_TRACES_SAMPLER": "parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG": "all"},
+			said:     "OTEL_TRACES_SAMPLER_ARG",
+			share:    1,
+		},
+		"a protocol that is none": {
+			endpoint: "http://127.0.0.1:1",
+			env:      map[string]string{"OTEL_EXPORTER_OTLP_PROTOCOL": "thrift"},
+			said:     "OTEL_EXPORTER_OTLP_PROTOCOL",
+		},
+		"no URL": {endpoint: "collector:4317", wrong: "http://"},
+		"no URL of theirs": {
+			env:  map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "collector:4317"},
+			off:  true,
+			said: "http://",
+		},
+		"all is theirs, and not for us": {
+			env:  map[string]string{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://127.0.0.1:1", "OTEL_TRACES_SAMPLER": "xray"},
+			said: "OTEL_TRACES_SAMPLER",
+		},
+		"a password, and no HTTP":   {endpoint: "grpc://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"a password, and no scheme": {endpoint: "me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"a password with a slash":   {endpoint: "http://me:secret/1@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
+		"a password":                {endpoint: "http://me:secret@127.0.0.1:1", wrong: "OTEL_EXPORTER_OTLP_HEADERS"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, v := range []string{"OTEL_SDK_DISABLED", "OTEL_TRACES_EXPORTER", "OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
+			for _, v := range []string{"OTEL_SDK_DISABLED", "OTEL_TRACES_EXPORTER",
+				"OTEL_EXPORTER_OTLP_ENDPOINT", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
 				"OTEL_TRACES_SAMPLER", "OTEL_TRACES_SAMPLER_ARG", "OTEL_EXPORTER_OTLP_PROTOCOL", "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL"} {
 				t.Setenv(v, c.env[v])
 			}
@@ -208,13 +259,24 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 func steps(x *Tracer) []*core.Step {
 	trace := string(x.Begin(x.Sampling(), record("traceparent", sampledParent), able))
 	of := func(kind core.StepKind, attempt uint32) *core.Step {
-		s := &core.Step{Kind: kind, Node: 3, Trace: trace, Vhost: "/", Number: 7, Origin: 7, Attempt: attempt, Stamp: time.Now().UnixMilli()}
+		s := &core.Step{
+			Kind:    kind,
+			Node:    3,
+			Trace:   trace,
+			Vhost:   "/",
+			Number:  7,
+			Origin:  7,
+			Attempt: attempt,
+			Stamp:   time.Now().UnixMilli(),
+		}
 		if kind != core.StepPublished {
 			s.Queue, s.QueueID = "q", 2
 		}
 		return s
 	}
-	return []*core.Step{of(core.StepPublished, 0), of(core.StepDelivered, 1), of(core.StepReturned, 1), of(core.StepDelivered, 2), of(core.StepAccepted, 2)}
+	return []*core.Step{
+		of(core.StepPublished, 0), of(core.StepDelivered, 1), of(core.StepReturned, 1), of(core.StepDelivered, 2), of(core.StepAccepted, 2),
+	}
 }
 
 func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
@@ -255,11 +317,19 @@ func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
 		}
 		return &all[i]
 	}
-	publish, first, second := find("publish x", ""), find("deliver q", "1"), find("deliver q", "2")
+	publish := find("publish x", "")
+	first := find("deliver q", "1")
+	second := find("deliver q", "2")
 	for _, c := range []struct {
 		s      *spans.Span
 		parent string
-	}{{publish, "b7ad6b7169203331"}, {first, publish.ID}, {second, publish.ID}, {find("requeue q", "1"), first.ID}, {find("ack q", "2"), second.ID}} {
+	}{
+		{publish, "b7ad6b7169203331"},
+		{first, publish.ID},
+		{second, publish.ID},
+		{find("requeue q", "1"), first.ID},
+		{find("ack q", "2"), second.ID},
+	} {
 		if c.s.Trace != "0af7651916cd43dd8448eb211c80319c" || c.s.Parent != c.parent || c.s.End.Before(c.s.Start) {
 			t.Errorf("%s is %+v, want the parent %s", c.s.Name, c.s, c.parent)
 		}
@@ -289,7 +359,8 @@ func (l lines) next(ctx context.Context, t *testing.T, want string) {
 	}
 }
 
-// Case 16 of the design: whatever the collector does, nobody waits, what is dropped is counted, and spans come again soon.
+// Case 16 of the design: whatever the collector does, nobody waits, what is dropped is counted, and
+// spans come again soon.
 func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 	hang := func(w http.ResponseWriter, q *http.Request) { <-q.Context().Done() }
 	refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }

@@ -17,15 +17,34 @@ import (
 
 func TestNoValueOfAStandardVariableStopsANode(t *testing.T) {
 	variables := map[string]string{ // with the specification's values
-		"SDK_DISABLED": "true false", "RESOURCE_ATTRIBUTES": "a=b a =b a=%zz", "SERVICE_NAME": "mq", "LOG_LEVEL": "debug", "PROPAGATORS": "b3 none",
-		"TRACES_SAMPLER":     "always_on always_off traceidratio parentbased_traceidratio jaeger_remote parentbased_jaeger_remote xray",
-		"TRACES_SAMPLER_ARG": "0.5 2 NaN endpoint=x", "TRACES_EXPORTER": "otlp zipkin console none otlp,console", "CONFIG_FILE": "",
-		"BSP_SCHEDULE_DELAY": "", "BSP_EXPORT_TIMEOUT": "", "BSP_MAX_QUEUE_SIZE": "", "BSP_MAX_EXPORT_BATCH_SIZE": "",
-		"ATTRIBUTE_COUNT_LIMIT": "", "ATTRIBUTE_VALUE_LENGTH_LIMIT": "", "SPAN_EVENT_COUNT_LIMIT": "", "SPAN_LINK_COUNT_LIMIT": "",
+		"SDK_DISABLED":                 "true false",
+		"RESOURCE_ATTRIBUTES":          "a=b a =b a=%zz",
+		"SERVICE_NAME":                 "mq",
+		"LOG_LEVEL":                    "debug",
+		"PROPAGATORS":                  "b3 none",
+		"TRACES_SAMPLER":               "always_on always_off traceidratio parentbased_traceidratio jaeger_remote parentbased_jaeger_remote xray",
+		"TRACES_SAMPLER_ARG":           "0.5 2 NaN endpoint=x",
+		"TRACES_EXPORTER":              "otlp zipkin console none otlp,console",
+		"CONFIG_FILE":                  "",
+		"BSP_SCHEDULE_DELAY":           "",
+		"BSP_EXPORT_TIMEOUT":           "",
+		"BSP_MAX_QUEUE_SIZE":           "",
+		"BSP_MAX_EXPORT_BATCH_SIZE":    "",
+		"ATTRIBUTE_COUNT_LIMIT":        "",
+		"ATTRIBUTE_VALUE_LENGTH_LIMIT": "",
+		"SPAN_EVENT_COUNT_LIMIT":       "",
+		"SPAN_LINK_COUNT_LIMIT":        "",
 	}
 	for name, values := range map[string]string{
-		"ENDPOINT": "127.0.0.1:1 https://127.0.0.1:1", "PROTOCOL": "grpc http/protobuf http/json GRPC", "INSECURE": "true false", "HEADERS": "a=b a",
-		"COMPRESSION": "gzip none zstd", "TIMEOUT": "10s", "CERTIFICATE": "", "CLIENT_KEY": "", "CLIENT_CERTIFICATE": "",
+		"ENDPOINT":           "127.0.0.1:1 https://127.0.0.1:1",
+		"PROTOCOL":           "grpc http/protobuf http/json GRPC",
+		"INSECURE":           "true false",
+		"HEADERS":            "a=b a",
+		"COMPRESSION":        "gzip none zstd",
+		"TIMEOUT":            "10s",
+		"CERTIFICATE":        "",
+		"CLIENT_KEY":         "",
+		"CLIENT_CERTIFICATE": "",
 	} {
 		variables["EXPORTER_OTLP_"+name], variables["EXPORTER_OTLP_TRACES_"+name] = values, values
 	}
@@ -49,8 +68,8 @@ func TestNoValueOfAStandardVariableStopsANode(t *testing.T) {
 	}
 }
 
-// exportTo sends one batch to a collector that answers the first request with first, and returns the
-// times and bodies of all requests.
+// exportTo sends one batch to a collector that answers the first request with first, and returns
+// the times and bodies of all requests.
 func exportTo(t *testing.T, first http.HandlerFunc) (c Counts, at []time.Time, bodies []string) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
@@ -87,7 +106,9 @@ func TestOnlyRequestsThatOTLPAllowsAreRepeated(t *testing.T) {
 func TestAPartialSuccessIsCountedAndNotRepeated(t *testing.T) {
 	for _, n := range []int64{0, 1} {
 		c, at, _ := exportTo(t, func(w http.ResponseWriter, _ *http.Request) {
-			body, _ := proto.Marshal(&coltracepb.ExportTraceServiceResponse{PartialSuccess: &coltracepb.ExportTracePartialSuccess{RejectedSpans: n, ErrorMessage: "careful"}})
+			body, _ := proto.Marshal(&coltracepb.ExportTraceServiceResponse{
+				PartialSuccess: &coltracepb.ExportTracePartialSuccess{RejectedSpans: n, ErrorMessage: "careful"},
+			})
 			w.Header().Set("Content-Type", "application/x-protobuf")
 			_, _ = w.Write(body)
 		})
@@ -109,7 +130,8 @@ func TestRetryAfterIsHeeded(t *testing.T) {
 
 func TestSpansAreSentAsJSONOnRequest(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json")
-	if _, _, bodies := exportTo(t, func(http.ResponseWriter, *http.Request) {}); len(bodies) != 1 || !strings.Contains(bodies[0], `"spanId"`) {
+	if _, _, bodies := exportTo(t, func(http.ResponseWriter, *http.Request) {}); len(bodies) != 1 ||
+		!strings.Contains(bodies[0], `"spanId"`) {
 		t.Errorf("the collector got %q", bodies)
 	}
 }

@@ -47,7 +47,9 @@ func (r *rehearsal) count() {
 			r.outcome.Vhosts = append(r.outcome.Vhosts, api.DrillVhost{Name: v.Name, Queues: v.Queues})
 		}
 		row := &r.outcome.Vhosts[places[v.ID]]
-		row.Ready, row.Unacknowledged, row.Sessions = row.Ready+v.Ready, row.Unacknowledged+v.Unacknowledged, row.Sessions+v.Named
+		row.Ready += v.Ready
+		row.Unacknowledged += v.Unacknowledged
+		row.Sessions += v.Named
 	})
 	slices.SortFunc(r.outcome.Vhosts, func(a, b api.DrillVhost) int { return cmp.Compare(a.Name, b.Name) })
 }
@@ -71,13 +73,20 @@ func (r *rehearsal) resume(ctx context.Context) (string, error) {
 	properties := message.Table{{Key: "x-session-expect", Value: "resume"}, {Key: "x-session-inflight", Value: "keep"}}
 	id, name, scoped := strings.Cut(best.Key, "|")
 	if properties = append(properties, message.Field{Key: "x-session-id", Value: id}); scoped {
-		properties = append(properties, message.Field{Key: "x-session-scope", Value: "connection-name"}, message.Field{Key: "connection_name", Value: name})
+		properties = append(properties, message.Field{
+			Key:   "x-session-scope",
+			Value: "connection-name",
+		}, message.Field{Key: "connection_name", Value: name})
 	}
 	ctx, cancel := context.WithTimeout(ctx, clientTimeout)
 	defer cancel()
 	attach := session.Attach{Vhost: best.Vhost, User: best.User, Connection: "drill", Properties: properties}
 	if best.Owner != "" { // an external user, whose scopes are not known either
-		attach.Lease = auth.NewLease(&auth.Identity{User: best.User, Owner: best.Owner, Grants: identity.ParseScopes([]string{"read:*/*"}, identity.ScopeOptions{})})
+		attach.Lease = auth.NewLease(&auth.Identity{
+			User:   best.User,
+			Owner:  best.Owner,
+			Grants: identity.ParseScopes([]string{"read:*/*"}, identity.ScopeOptions{}),
+		})
 	}
 	s, err := r.node.Broker().Attach(ctx, attach, silent{})
 	if err != nil {
@@ -87,7 +96,8 @@ func (r *rehearsal) resume(ctx context.Context) (string, error) {
 	if s.ID() != best.ID {
 		return "", fmt.Errorf("a session of user %q in vhost %q was replaced instead of resumed", best.User, best.Vhost)
 	}
-	return fmt.Sprintf("a session of user %q in vhost %q was resumed; its unacknowledged deliveries: %d", best.User, best.Vhost, best.InFlight), nil
+	return fmt.Sprintf("a session of user %q in vhost %q was resumed; its unacknowledged deliveries: %d",
+		best.User, best.Vhost, best.InFlight), nil
 }
 
 // resumable reports whether a client could name the session with x-session-id. The sessions of
@@ -108,7 +118,9 @@ func (silent) Ending() bool           { return false }
 // exchange publishes and consumes a message in each vhost, over AMQP, as a user that exists only in
 // the copy.
 func (r *rehearsal) exchange(ctx context.Context) (string, error) {
-	user, password, accounts := "drill-"+rand.Text(), rand.Text(), r.node.Accounts()
+	user := "drill-" + rand.Text()
+	password := rand.Text()
+	accounts := r.node.Accounts()
 	if err := accounts.PutUser(ctx, user, user, api.NewUser{Password: &password}); err != nil {
 		return "", fmt.Errorf("add a user: %w", err)
 	}
@@ -127,7 +139,10 @@ func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 	for _, vhost := range vhosts {
 		err := accounts.SetPermission(ctx, user, api.Permission{User: user, Vhost: vhost, Configure: ".*", Write: ".*", Read: ".*"})
 		if err == nil {
-			err = roundTrip(ctx, r.outcome.AMQP, amqp.Config{Vhost: vhost, SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}}, fragmented[vhost])
+			err = roundTrip(ctx, r.outcome.AMQP, amqp.Config{
+				Vhost: vhost,
+				SASL:  []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}},
+			}, fragmented[vhost])
 		}
 		if err != nil {
 			return "", fmt.Errorf("vhost %q: %w", vhost, err)
@@ -169,7 +184,10 @@ func roundTrip(ctx context.Context, address string, c amqp.Config, fragmented bo
 		return err
 	}
 	body := rand.Text()
-	confirm, err := ch.PublishWithDeferredConfirm("", q.Name, false, false, amqp.Publishing{Body: []byte(body), DeliveryMode: amqp.Persistent})
+	confirm, err := ch.PublishWithDeferredConfirm("", q.Name, false, false, amqp.Publishing{
+		Body:         []byte(body),
+		DeliveryMode: amqp.Persistent,
+	})
 	if err != nil {
 		return err
 	}

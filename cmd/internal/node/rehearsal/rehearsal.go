@@ -50,8 +50,13 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 		_, _ = io.Copy(io.Discard, in)
 	}()
 	c := config.Default()
-	c.Data, c.Groups = filepath.Join(r.plan.Dir, "data"), len(r.plan.Seed.Files)-1
-	c.AMQP, c.Peer, c.Admin, c.MemoryHigh, c.DiskFreeMin = anyLoopback, anyLoopback, "", 0, "0"
+	c.Data = filepath.Join(r.plan.Dir, "data")
+	c.Groups = len(r.plan.Seed.Files) - 1
+	c.AMQP = anyLoopback
+	c.Peer = anyLoopback
+	c.Admin = ""
+	c.MemoryHigh = 0
+	c.DiskFreeMin = "0"
 	r.o.Config, r.o.FS, r.o.NoBridges = c, r.plan.FS(), true
 	emit := func(e drill.Event) { _ = json.NewEncoder(out).Encode(e) } // a parent that is gone ends ctx
 	for _, step := range []struct {
@@ -79,7 +84,8 @@ func (r *rehearsal) verify(context.Context) (string, error) {
 			return "", err
 		}
 		if hex.EncodeToString(sum.Sum(nil)) != f.SHA256 {
-			return "", fmt.Errorf("the copy of group %d is damaged: it differs from what was written; check this node's disk", f.Position.Group)
+			return "", fmt.Errorf("the copy of group %d is damaged: it differs from what was written; check this node's disk",
+				f.Position.Group)
 		}
 	}
 	return "the copy reads back as it was written", nil

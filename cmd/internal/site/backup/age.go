@@ -53,7 +53,8 @@ func ParseRecipients(values []string) (r Recipients, err error) {
 		}
 		for _, k := range keys {
 			if name := fmt.Sprint(k); !slices.Contains(r.names, name) {
-				r.keys, r.names = append(r.keys, k), append(r.names, name)
+				r.keys = append(r.keys, k)
+				r.names = append(r.names, name)
 			}
 		}
 	}
@@ -225,7 +226,8 @@ func (b *Backup) errLocked() error {
 			names[i] = name[:shown] + "..."
 		}
 	}
-	return fmt.Errorf("%w: backup %s is encrypted to %s; name a file with the private key in --identity-file", ErrLocked, b.ID, strings.Join(names, ", "))
+	return fmt.Errorf("%w: backup %s is encrypted to %s; name a file with the private key in --identity-file",
+		ErrLocked, b.ID, strings.Join(names, ", "))
 }
 
 // decryptPiece undoes encryptPiece, if the backup is encrypted.

@@ -110,7 +110,8 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 		for _, keys := range []Identities{{}, ids} {
 			b := list(t, o.To)[0]
 			_ = b.Unlock(keys)
-			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) != 1 || !strings.HasSuffix(name, faults[0].File) {
+			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil ||
+				len(faults) != 1 || !strings.HasSuffix(name, faults[0].File) {
 				t.Errorf("%s is damaged, locked %v: %v, %v", name, b.Locked(), faults, err)
 			}
 		}
@@ -120,11 +121,13 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 	into := nodetest.Settings(t, 1)
 	past, b, _ := Choose(all, "", time.Time{}, func(int64, int64) {})
 	_, err := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past})
-	if unlock := b.Unlock(wrong); !errors.Is(err, ErrLocked) || !errors.Is(unlock, ErrLocked) || !strings.Contains(unlock.Error(), to.names[0]) {
+	if unlock := b.Unlock(wrong); !errors.Is(err, ErrLocked) || !errors.Is(unlock, ErrLocked) ||
+		!strings.Contains(unlock.Error(), to.names[0]) {
 		t.Errorf("without the key: %v; with another: %v", err, unlock)
 	}
 	err = b.Unlock(ids)
-	if _, restoreErr := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past}); errors.Join(err, restoreErr) != nil {
+	if _, restoreErr := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past}); errors.Join(err,
+		restoreErr) != nil {
 		t.Fatal(err, restoreErr)
 	}
 	restored := nodetest.Dial(t, start(t, into))
@@ -134,6 +137,8 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 
 	o.EncryptTo = other
 	end = follow(t, o)
-	nodetest.Eventually(t, "other recipients start another backup", func() bool { return len(list(t, o.To)) == 2 && list(t, o.To)[1].State == Whole })
+	nodetest.Eventually(t, "other recipients start another backup", func() bool {
+		return len(list(t, o.To)) == 2 && list(t, o.To)[1].State == Whole
+	})
 	end()
 }

@@ -10,7 +10,15 @@ import (
 // made is a backup of a cluster that reaches from an hour to another one of a day.
 func made(id, cluster, former string, from, until int) *Backup {
 	at := func(hour int) time.Time { return time.Date(2027, 3, 1, hour, 0, 0, 0, time.UTC) }
-	return &Backup{ID: id, Cluster: cluster, State: Whole, Began: at(from), From: at(from), Until: at(until), manifest: manifest{Former: former}}
+	return &Backup{
+		ID:       id,
+		Cluster:  cluster,
+		State:    Whole,
+		Began:    at(from),
+		From:     at(from),
+		Until:    at(until),
+		manifest: manifest{Former: former},
+	}
 }
 
 func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
@@ -24,9 +32,16 @@ func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
 		at       time.Time
 		id, want string
 	}{
-		{time.Time{}, "", "b1"}, {hour(2), "", "a1"}, {hour(5), "", "a2"}, {hour(6), "a1", "a1"}, {hour(8), "", "a2"}, {time.Time{}, "a1", "a1"},
+		{time.Time{}, "", "b1"},
+		{hour(2), "", "a1"},
+		{hour(5), "", "a2"},
+		{hour(6), "a1", "a1"},
+		{hour(8), "", "a2"},
+		{time.Time{}, "a1", "a1"},
 		{hour(9), "", "no backup covers 2027-03-01T09:00:00.000Z; the backups cover 2027-03-01T01:00:00.000Z to"},
-		{hour(13), "", "no backup covers"}, {time.Time{}, "torn", "no manifest"}, {time.Time{}, "x", "there is no backup x"},
+		{hour(13), "", "no backup covers"},
+		{time.Time{}, "torn", "no manifest"},
+		{time.Time{}, "x", "there is no backup x"},
 	} {
 		b, err := choose(list, x.id, x.at)
 		if err == nil && b.ID != x.want || err != nil && !strings.Contains(err.Error(), x.want) {

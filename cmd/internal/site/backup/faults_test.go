@@ -176,7 +176,10 @@ func TestAnInterruptedBackupIsNone(t *testing.T) {
 	s := &stuck{o.To, make(chan struct{})}
 	o.To = s
 	ctx, interrupt := context.WithCancel(t.Context())
-	go func() { <-s.reached; interrupt() }()
+	go func() {
+		<-s.reached
+		interrupt()
+	}()
 	if _, err := Run(ctx, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
 		t.Errorf("it ended with %v", err)
 	}
@@ -284,13 +287,15 @@ func TestABackupOfANewerFormIsLeftAloneAndSaysWhoReadsIt(t *testing.T) {
 	}
 	text = bytes.Replace(text, []byte(`"format": 1,`), []byte(`"format": 3,`), 1)
 	text = bytes.Replace(text, []byte(`"version": "test"`), []byte(`"version": "9.1.0"`), 1)
-	if err := errors.Join(os.Remove(found[0]), os.WriteFile(sealed(filepath.Join(dir, manifestName), manifestEnd, text), text, 0o600)); err != nil {
+	if err := errors.Join(os.Remove(found[0]),
+		os.WriteFile(sealed(filepath.Join(dir, manifestName), manifestEnd, text), text, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if l := list(t, o.To); l[0].State != Newer || !strings.Contains(l[0].Fault, "written by 9.1.0 (format 3)") {
 		t.Errorf("%+v", l[0])
 	}
-	if _, err := restored(t, o.To, time.Time{}, nodetest.Settings(t, 1)); err == nil || !strings.Contains(err.Error(), "use 9.1.0 or later") {
+	if _, err := restored(t, o.To, time.Time{}, nodetest.Settings(t, 1)); err == nil ||
+		!strings.Contains(err.Error(), "use 9.1.0 or later") {
 		t.Errorf("restored: %v", err)
 	}
 	o.Keep = 1

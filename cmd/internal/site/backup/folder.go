@@ -25,7 +25,8 @@ type folder struct {
 	path string
 }
 
-// openFolder takes a folder that is there: one that is made by mistake, where a volume should be mounted, fills another disk.
+// openFolder takes a folder that is there: one that is made by mistake, where a volume should be
+// mounted, fills another disk.
 func openFolder(fs vfs.FS, path string) (Place, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// follow keeps a backup up to date until ctx ends, and begins another one where that is due, or the only way to go on.
+// follow keeps a backup up to date until ctx ends, and begins another one where that is due, or the
+// only way to go on.
 func (r *run) follow(ctx context.Context) error {
 	defer r.startPruner(ctx)()
 	t, err := r.resume(ctx)
@@ -39,7 +40,8 @@ func (r *run) follow(ctx context.Context) error {
 		case errors.Is(err, errGap), errors.Is(err, errHistory), errors.Is(err, errReplaced):
 			r.o.Logger.Warn("this backup cannot continue; starting a new one", "backup", t.id, "until", t.until, "reason", err)
 			t.retire()
-			// Not too soon after the last beginning: where they always break off, snapshots would be all that the source does.
+			// Not too soon after the last beginning: where they always break off, snapshots would be all
+			// that the source does.
 			pause(ctx, r.o.Pace.Again-time.Since(r.began))
 			if t, err = r.anew(ctx, 0); err != nil { // ctx has ended
 				return nil
@@ -52,7 +54,8 @@ func (r *run) follow(ctx context.Context) error {
 	return t.suspend()
 }
 
-// old says whether a backup that began then is to be replaced. One that is to begin yet was written while the clock was wrong.
+// old says whether a backup that began then is to be replaced. One that is to begin yet was written
+// while the clock was wrong.
 func (r *run) old(began time.Time) bool {
 	age := time.Since(began)
 	return age > r.o.Pace.Renew || age < -time.Hour
@@ -67,7 +70,8 @@ func (t *taking) step(ctx context.Context) error {
 		}
 	}
 	switch {
-	case t.piece.bytes >= pieceBytes, t.piece.bytes > 0 && time.Since(t.piece.since) >= t.o.Pace.Piece, t.piece.bytes == 0 && time.Since(t.written) >= t.o.Pace.Mark:
+	case t.piece.bytes >= pieceBytes, t.piece.bytes > 0 && time.Since(t.piece.since) >= t.o.Pace.Piece,
+		t.piece.bytes == 0 && time.Since(t.written) >= t.o.Pace.Mark:
 		if err := t.write(ctx); err != nil {
 			return err
 		}
@@ -110,7 +114,8 @@ func (t *taking) conclude() error {
 	return nil
 }
 
-// suspend ends a run. The source goes on keeping its log, as its hold says: the next run may go on from here.
+// suspend ends a run. The source goes on keeping its log, as its hold says: the next run may go on
+// from here.
 func (t *taking) suspend() error {
 	defer t.stop()
 	return t.conclude()
@@ -129,7 +134,8 @@ func (r *run) anew(ctx context.Context, tries int) (*taking, error) {
 	r.began = time.Now()
 	t, err := r.begin(ctx, tries)
 	if err == nil {
-		r.o.Logger.Info("the backup is complete, and continues with new entries", "backup", t.id, "cluster", t.m.Seed.Cluster, "until", t.until)
+		r.o.Logger.Info("the backup is complete, and continues with new entries",
+			"backup", t.id, "cluster", t.m.Seed.Cluster, "until", t.until)
 		r.pruneSoon(t.m.Seed.Cluster)
 	}
 	return t, err
@@ -155,7 +161,8 @@ func (r *run) aside(ctx context.Context) *beginning {
 	return b
 }
 
-// outcome is the backup that has begun, nil if it came to nothing; nothing is over where none begins.
+// outcome is the backup that has begun, nil if it came to nothing; nothing is over where none
+// begins.
 func (b *beginning) outcome() (t *taking, over bool) {
 	if b == nil {
 		return nil, false
@@ -180,7 +187,8 @@ func (b *beginning) end() {
 	}
 }
 
-// resume takes up the newest backup of the cluster that serves, if there is one that is not due to be replaced; nil if not.
+// resume takes up the newest backup of the cluster that serves, if there is one that is not due to
+// be replaced; nil if not.
 func (r *run) resume(ctx context.Context) (*taking, error) {
 	list, err := List(ctx, r.o.To)
 	if err != nil || len(list) == 0 {

@@ -18,7 +18,10 @@ func follow(t *testing.T, o RunOptions) (end func()) {
 	o.Follow = true
 	ctx, cancel := context.WithCancel(t.Context())
 	over := make(chan error, 1)
-	go func() { _, err := Run(ctx, o); over <- err }()
+	go func() {
+		_, err := Run(ctx, o)
+		over <- err
+	}()
 	ended := false
 	end = func() {
 		t.Helper()
@@ -130,7 +133,10 @@ func TestABackupGoesOnWhereItWasStopped(t *testing.T) {
 func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)
-	o.Pace.Mark, o.Pace.Piece, o.Pace.Renew, o.Pace.Again = time.Minute, time.Minute, 500*time.Millisecond, time.Millisecond
+	o.Pace.Mark = time.Minute
+	o.Pace.Piece = time.Minute
+	o.Pace.Renew = 500 * time.Millisecond
+	o.Pace.Again = time.Millisecond
 	n := start(t, c)
 	client := nodetest.Dial(t, n)
 	end := follow(t, o)

@@ -43,7 +43,8 @@ type manifest struct {
 	Encryption *encryption `json:"encryption,omitempty"`
 }
 
-// pieceHead begins a piece of log, in a line of JSON. The groups' entries follow, each group's as an answer of the link (wire.Writer).
+// pieceHead begins a piece of log, in a line of JSON. The groups' entries follow, each group's as
+// an answer of the link (wire.Writer).
 type pieceHead struct {
 	At      []wire.Position `json:"at"`      // every group's place after the piece
 	Lengths []int           `json:"lengths"` // of the groups' entries, in bytes
@@ -132,7 +133,8 @@ type piece struct {
 
 func (p *piece) add(group uint64, item wire.Item, now time.Time) {
 	if p.items == nil {
-		p.items, p.since = map[uint64][]wire.Item{}, now
+		p.items = map[uint64][]wire.Item{}
+		p.since = now
 	}
 	p.items[group] = append(p.items[group], item)
 	p.bytes += len(item.Data) + itemBytes

@@ -75,7 +75,8 @@ func rank(f File) int {
 	return 1
 }
 
-// List has the backups of a place, the oldest first. It reads their manifests; Verify reads all else.
+// List has the backups of a place, the oldest first. It reads their manifests; Verify reads all
+// else.
 func List(ctx context.Context, p Place) ([]*Backup, error) {
 	files, err := p.List(ctx)
 	if err != nil {
@@ -145,14 +146,17 @@ func (b *Backup) validate() {
 	case b.State == Damaged:
 		return
 	case m.Format == 0:
-		b.State, b.Fault = Unfinished, "it has no manifest: it is in progress or was interrupted"
+		b.State = Unfinished
+		b.Fault = "it has no manifest: it is in progress or was interrupted"
 		return
 	case m.Format > format:
 		b.State = Newer
-		b.Fault = fmt.Sprintf("it was written by %s (format %d); this version reads up to %d: use %s or later", m.Version, m.Format, format, m.Version)
+		b.Fault = fmt.Sprintf("it was written by %s (format %d); this version reads up to %d: use %s or later",
+			m.Version, m.Format, format, m.Version)
 		return
 	case m.Encryption != nil && len(m.Encryption.Snapshots) != len(m.Seed.Files):
-		b.State, b.Fault = Damaged, "its manifest does not list its encrypted snapshots"
+		b.State = Damaged
+		b.Fault = "its manifest does not list its encrypted snapshots"
 		return
 	}
 	b.State, b.From = Whole, time.UnixMilli(m.from()).UTC()
@@ -166,7 +170,8 @@ func (b *Backup) validate() {
 		last = x.number
 	}
 	if last == 0 {
-		b.State, b.Fault = Damaged, "its log is missing"
+		b.State = Damaged
+		b.Fault = "its log is missing"
 		return
 	}
 	b.Until = b.pieces[len(b.pieces)-1].until
@@ -192,8 +197,15 @@ func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 // describe is what Run has made.
 func (t *taking) describe() *Backup {
 	return &Backup{
-		ID: t.id, Cluster: t.m.Seed.Cluster, Version: t.m.Version, Began: time.UnixMilli(t.m.Began).UTC(), From: time.UnixMilli(t.m.from()).UTC(),
-		Until: t.until.UTC(), Bytes: t.bytes, Files: t.number + len(t.m.Seed.Files) + 1, EncryptedTo: t.m.recipients(),
+		ID:          t.id,
+		Cluster:     t.m.Seed.Cluster,
+		Version:     t.m.Version,
+		Began:       time.UnixMilli(t.m.Began).UTC(),
+		From:        time.UnixMilli(t.m.from()).UTC(),
+		Until:       t.until.UTC(),
+		Bytes:       t.bytes,
+		Files:       t.number + len(t.m.Seed.Files) + 1,
+		EncryptedTo: t.m.recipients(),
 	}
 }
 

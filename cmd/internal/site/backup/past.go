@@ -20,8 +20,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// clocksApart is by how much the clocks of the source's nodes and of the machine that took the backup may differ, for what comes later in
-// the log to be left unread.
+// clocksApart is by how much the clocks of the source's nodes and of the machine that took the
+// backup may differ, for what comes later in the log to be left unread.
 const clocksApart = time.Hour
 
 // Past is what a backup has up to a moment: standby.Past.
@@ -47,7 +47,8 @@ func (m *meter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Choose finds what is to be restored: the backup called id, or the newest that has the moment at; zero is for the latest there is.
+// Choose finds what is to be restored: the backup called id, or the newest that has the moment at;
+// zero is for the latest there is.
 func Choose(list []*Backup, id string, at time.Time, progress func(done, total int64)) (*Past, *Backup, error) {
 	b, err := choose(list, id, at)
 	if err != nil {
@@ -124,9 +125,11 @@ func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
 	return nil
 }
 
-// snapshot copies a group's snapshot, or the ciphertext of a locked one. Errors: damaged, among others.
+// snapshot copies a group's snapshot, or the ciphertext of a locked one. Errors: damaged, among
+// others.
 func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
-	name, f := snapshotName(b.ID, i), b.manifest.Seed.Files[i]
+	name := snapshotName(b.ID, i)
+	f := b.manifest.Seed.Files[i]
 	in, err := b.in.Open(ctx, name)
 	if errors.Is(err, os.ErrNotExist) {
 		return damaged{name, "it is missing"}
@@ -135,7 +138,8 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 		return err
 	}
 	defer in.Close()
-	from, want := io.Reader(reading{ctx, in}), stored{f.Bytes, f.SHA256}
+	from := io.Reader(reading{ctx, in})
+	want := stored{f.Bytes, f.SHA256}
 	if e := b.manifest.Encryption; b.Locked() {
 		want = e.Snapshots[i]
 	} else if e != nil {
@@ -168,7 +172,9 @@ func (x reading) Read(b []byte) (int, error) {
 // Entries implements standby.Past.
 func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.Item) error) error {
 	ended := map[uint64]bool{}
-	err := p.b.log(ctx, func(x pieceFile) bool { return p.at.IsZero() || x.until.Before(p.at.Add(clocksApart)) }, func(group uint64, item wire.Item) error {
+	err := p.b.log(ctx, func(x pieceFile) bool {
+		return p.at.IsZero() || x.until.Before(p.at.Add(clocksApart))
+	}, func(group uint64, item wire.Item) error {
 		if stamp := entry.Stamp(item.Data); !p.at.IsZero() && stamp > p.at.UnixMilli() {
 			ended[group] = true
 		}
@@ -185,8 +191,8 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 	return err
 }
 
-// log hands on the entries that follow the snapshots, each group's in order and once. It ends with the first piece that is not wanted.
-// Errors: damaged, among others.
+// log hands on the entries that follow the snapshots, each group's in order and once. It ends with
+// the first piece that is not wanted. Errors: damaged, among others.
 func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
 	at := b.manifest.places()
 	pieces := b.pieces

@@ -49,7 +49,8 @@ type PlaceOptions struct {
 	Host         platform.Host // has the folder, or the network to the S3 store
 }
 
-// Open is the place that a command line names: s3://BUCKET/PATH, or a folder, which has to be there.
+// Open is the place that a command line names: s3://BUCKET/PATH, or a folder, which has to be
+// there.
 func Open(ctx context.Context, where string) (Place, error) { return PlaceOptions{}.Open(ctx, where) }
 
 // Open is the function Open with these options.

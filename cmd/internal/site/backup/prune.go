@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// forsaken is for how long nothing may have been written of a backup without a manifest before it counts as broken off.
+// forsaken is for how long nothing may have been written of a backup without a manifest before it
+// counts as broken off.
 const forsaken = 24 * time.Hour
 
 // pruneEvery is the longest time between two rounds of the pruner.
@@ -30,7 +31,10 @@ func (r *run) startPruner(ctx context.Context) (stop func()) {
 			r.prune(ctx, cluster)
 		}
 	}()
-	return func() { cancel(); <-done }
+	return func() {
+		cancel()
+		<-done
+	}
 }
 
 // pruneSoon asks the pruner for a round, in place of any request that still waits.
@@ -42,8 +46,9 @@ func (r *run) pruneSoon(cluster string) {
 	r.due <- cluster
 }
 
-// prune removes abandoned uploads. With Keep it also removes the usable backups of a cluster, and of
-// those in whose place it was promoted, beyond the newest Keep, and backups that were broken off.
+// prune removes abandoned uploads. With Keep it also removes the usable backups of a cluster, and
+// of those in whose place it was promoted, beyond the newest Keep, and backups that were broken
+// off.
 func (r *run) prune(ctx context.Context, cluster string) {
 	store, isStore := r.o.To.(*bucket)
 	if r.o.Keep <= 0 && !isStore {
@@ -70,7 +75,8 @@ func (r *run) prune(ctx context.Context, cluster string) {
 	}
 }
 
-// surplus are the backups that are to go. What is damaged, or newer than this version, is for people to judge.
+// surplus are the backups that are to go. What is damaged, or newer than this version, is for
+// people to judge.
 func surplus(list []*Backup, cluster string, keep int, now time.Time) (gone []*Backup) {
 	kin, kept := family(list, cluster), 0
 	for _, b := range slices.Backward(list) {

@@ -17,8 +17,8 @@ type fetched struct {
 	err  error
 }
 
-// readPieces yields the contents of pieces in order, while it fetches the following ones in parallel.
-// Those of a locked backup stay encrypted.
+// readPieces yields the contents of pieces in order, while it fetches the following ones in
+// parallel. Those of a locked backup stay encrypted.
 func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[pieceFile, fetched] {
 	return func(yield func(pieceFile, fetched) bool) {
 		var fetching sync.WaitGroup
@@ -33,7 +33,8 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 					break
 				}
 				done := make(chan fetched, 1)
-				ahead, bytes = append(ahead, done), bytes+next.Bytes
+				ahead = append(ahead, done)
+				bytes += next.Bytes
 				fetching.Go(func() {
 					text, err := b.read(ctx, next.Name, pieceBytesMax)
 					if err == nil && !b.Locked() {

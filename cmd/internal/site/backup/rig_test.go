@@ -59,7 +59,12 @@ func source(t *testing.T) (config.Config, RunOptions) {
 		t.Fatal(err)
 	}
 	return c, RunOptions{
-		Sources: []string{c.Link}, TokenFile: c.LinkServeTokenFile, To: folder{vfs.Default, t.TempDir()}, Version: "test", Pace: quick, Logger: slog.New(slog.DiscardHandler),
+		Sources:   []string{c.Link},
+		TokenFile: c.LinkServeTokenFile,
+		To:        folder{vfs.Default, t.TempDir()},
+		Version:   "test",
+		Pace:      quick,
+		Logger:    slog.New(slog.DiscardHandler),
 	}
 }
 

@@ -50,8 +50,9 @@ var DefaultPace = Pace{
 // beginTries is how often a backup is begun anew, where it is not to follow.
 const beginTries = 5
 
-// Run takes a backup. With Follow it goes on until ctx ends, which is no error then: later it goes on from there, while the source has its
-// log, or begins another backup. Errors: the source cannot be read, or the place not be written.
+// Run takes a backup. With Follow it goes on until ctx ends, which is no error then: later it goes
+// on from there, while the source has its log, or begins another backup. Errors: the source cannot
+// be read, or the place not be written.
 func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 	if o.Pace == (Pace{}) {
 		o.Pace = DefaultPace
@@ -79,7 +80,8 @@ type run struct {
 	due   chan string // the cluster whose backups the pruner is to prune next
 }
 
-// begin takes a whole backup, if need be in several tries; 0 is for no end of them. What a try leaves goes.
+// begin takes a whole backup, if need be in several tries; 0 is for no end of them. What a try
+// leaves goes.
 func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 	for try := 1; ; try++ {
 		t := r.taking(newID(time.Now()))
@@ -108,7 +110,14 @@ func (r *run) taking(id string) *taking {
 	t.watch.encrypted = len(r.o.EncryptTo.keys) > 0
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	go func() { defer close(done); t.watch.run(ctx) }()
-	t.stop = func() { stop(); <-done; t.tap.Close() }
+	go func() {
+		defer close(done)
+		t.watch.run(ctx)
+	}()
+	t.stop = func() {
+		stop()
+		<-done
+		t.tap.Close()
+	}
 	return t
 }

@@ -21,7 +21,8 @@ import (
 
 const (
 	s3Scheme = "s3://"
-	// wholeBytes is the size up to which a file is gathered before it is sent, so that sending can be tried again. Of a longer one each part is.
+	// wholeBytes is the size up to which a file is gathered before it is sent, so that sending can be
+	// tried again. Of a longer one each part is.
 	wholeBytes = 16 << 20
 	s3Tries    = 5 // of each request, with pauses that grow
 )
@@ -38,7 +39,8 @@ type bucket struct {
 	log    *slog.Logger
 }
 
-// openBucket takes s3://BUCKET/PATH. The store, its region and who asks come from AWS' own variables and files.
+// openBucket takes s3://BUCKET/PATH. The store, its region and who asks come from AWS' own
+// variables and files.
 func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error) {
 	name, path, _ := strings.Cut(strings.TrimPrefix(where, s3Scheme), "/")
 	if strings.Contains(where, "@") && strings.ContainsAny(name, ":@") { // a secret key may contain a slash
@@ -66,8 +68,11 @@ func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error
 	}
 	transport.MaxIdleConnsPerHost = aheadPieces
 	client, err := minio.New(endpoint.Host, &minio.Options{
-		Transport: stallGuard{transport, o.StallTimeout, o.Logger},
-		Creds:     who, Secure: endpoint.Scheme == "https", Region: cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")), MaxRetries: s3Tries,
+		Transport:  stallGuard{transport, o.StallTimeout, o.Logger},
+		Creds:      who,
+		Secure:     endpoint.Scheme == "https",
+		Region:     cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION")),
+		MaxRetries: s3Tries,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", where, err)

@@ -29,7 +29,10 @@ import (
 // warnings counts the log lines that are written to it.
 type warnings struct{ atomic.Int64 }
 
-func (w *warnings) Write(p []byte) (int, error) { w.Add(1); return len(p), nil }
+func (w *warnings) Write(p []byte) (int, error) {
+	w.Add(1)
+	return len(p), nil
+}
 
 // The first upload of a file, of a part, the first download and the first listing each stall.
 func TestStalledTransfersAreRetriedAndLogged(t *testing.T) {
@@ -146,7 +149,10 @@ func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
 		return false
 	})
 	close(resume)
-	nodetest.Eventually(t, "the old backup is gone", func() bool { files, err := List(t.Context(), o.To); return err == nil && len(files) == 1 })
+	nodetest.Eventually(t, "the old backup is gone", func() bool {
+		files, err := List(t.Context(), o.To)
+		return err == nil && len(files) == 1
+	})
 	if deletes.Load() != 2 {
 		t.Errorf("%d requests deleted the backup, want one for the manifest and one for the rest", deletes.Load())
 	}
@@ -215,7 +221,8 @@ func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
 	}
 	take(t, o)
 	nodetest.Eventually(t, "both nodes know the backup", func() bool { return knows(asked) && knows(other) })
-	if _, metrics := nodetest.Ask(t, other, "/metrics"); !strings.Contains(metrics, "\nunderstudy_backup_age_seconds ") || strings.Contains(metrics, "backup_age_seconds +Inf") {
+	if _, metrics := nodetest.Ask(t, other, "/metrics"); !strings.Contains(metrics, "\nunderstudy_backup_age_seconds ") ||
+		strings.Contains(metrics, "backup_age_seconds +Inf") {
 		t.Error("the metric has no age")
 	}
 	halt(other, settings[1])

@@ -21,7 +21,8 @@ import (
 
 const secretKey = "a-secret-that-is-nowhere"
 
-// store is an S3 store in this process with a bucket "kept". Where trouble answers true it has answered a request itself.
+// store is an S3 store in this process with a bucket "kept". Where trouble answers true it has
+// answered a request itself.
 func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
 	storeOn(t, platform.Host{}, "127.0.0.1:0", fault)
@@ -47,7 +48,11 @@ func storeOn(t *testing.T, host platform.Host, address string, fault func(w http
 	s.Start()
 	t.Cleanup(s.Close)
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL": s.URL, "AWS_ENDPOINT_URL_S3": "", "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "who", "AWS_SECRET_ACCESS_KEY": secretKey,
+		"AWS_ENDPOINT_URL":            s.URL,
+		"AWS_ENDPOINT_URL_S3":         "",
+		"AWS_REGION":                  "us-east-1",
+		"AWS_ACCESS_KEY_ID":           "who",
+		"AWS_SECRET_ACCESS_KEY":       secretKey,
 		"AWS_SHARED_CREDENTIALS_FILE": os.DevNull,
 	} {
 		t.Setenv(name, value)
@@ -133,7 +138,8 @@ func TestAStoreThatTakesNothingEndsTheBackupAndSaysWhich(t *testing.T) {
 	c, o := source(t)
 	o.To = open(t, "s3://kept")
 	start(t, c)
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "s3://kept/") || !strings.Contains(err.Error(), "Access Denied") {
+	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "s3://kept/") ||
+		!strings.Contains(err.Error(), "Access Denied") {
 		t.Errorf("%v", err)
 	}
 	if _, err := o.To.Open(context.Background(), "nothing"); !errors.Is(err, os.ErrNotExist) {

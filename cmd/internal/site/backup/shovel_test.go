@@ -21,7 +21,8 @@ func TestShovelsOfTwoRestoresOfOneBackupLoseNothing(t *testing.T) {
 		nodetest.Call(t, n, "PUT", "/api/queues/%2F/"+kind, `{"durable":true,"arguments":{"x-queue-type":"`+kind+`"}}`, 201)
 		nodetest.Call(t, there, "PUT", "/api/queues/%2F/"+kind, `{"durable":true}`, 201)
 		nodetest.Call(t, n, "PUT", "/api/parameters/shovel/%2F/"+kind,
-			fmt.Sprintf(`{"value":{"src-uri":"amqp://","dest-uri":"amqp://guest:guest@%s","reconnect-delay":1,%s}}`, nodetest.Address(there, "amqp"), ends), 201)
+			fmt.Sprintf(`{"value":{"src-uri":"amqp://","dest-uri":"amqp://guest:guest@%s","reconnect-delay":1,%s}}`,
+				nodetest.Address(there, "amqp"), ends), 201)
 	}
 	take(t, o)
 	arrived, err := nodetest.Dial(t, there).Channel()
@@ -33,7 +34,8 @@ func TestShovelsOfTwoRestoresOfOneBackupLoseNothing(t *testing.T) {
 		c, _ := restoreTo(t, o.To, time.Time{})
 		n = start(t, c)
 		for _, kind := range []string{"classic", "stream", "quorum"} {
-			nodetest.Call(t, n, "POST", "/api/exchanges/%2F/amq.default/publish", `{"routing_key":"`+kind+`","payload":"same","payload_encoding":"string","properties":{}}`, 200)
+			nodetest.Call(t, n, "POST", "/api/exchanges/%2F/amq.default/publish",
+				`{"routing_key":"`+kind+`","payload":"same","payload_encoding":"string","properties":{}}`, 200)
 			nodetest.Eventually(t, fmt.Sprintf("the message of restore %d has come from %s", life, kind), func() bool {
 				q, err := arrived.QueueDeclarePassive(kind, true, false, false, false, nil)
 				return err == nil && q.Messages == life

@@ -16,7 +16,8 @@ func TestNoConfirmWaitsForABackup(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)
 	n := start(t, c)
-	nodetest.Call(t, n, "PUT", "/api/policies/%2F/safe", `{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`, 201)
+	nodetest.Call(t, n, "PUT", "/api/policies/%2F/safe",
+		`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`, 201)
 	o.Pace.Mark = 50 * time.Millisecond
 	end := follow(t, o)
 	for range 3 { // a standby would have come to hold the gate within a second
@@ -36,7 +37,9 @@ func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
 	s := nodetest.Settings(t, 1)
 	s.Data += "-standby"
 	s.Link, s.LinkServeTokenFile = loopback.Addresses(t, 1)[0], c.LinkServeTokenFile
-	s.LinkSource, s.LinkTokenFile, s.Standby = c.Link, c.LinkServeTokenFile, true
+	s.LinkSource = c.Link
+	s.LinkTokenFile = c.LinkServeTokenFile
+	s.Standby = true
 	n, m := start(t, c), start(t, s)
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
 	o.Sources = append(o.Sources, s.Link)

@@ -28,7 +28,8 @@ func (g stallGuard) RoundTrip(r *http.Request) (*http.Response, error) {
 	t := g.watch(r)
 	r = r.WithContext(t.ctx)
 	if r.Body != nil && r.Body != http.NoBody {
-		r.Body, r.GetBody = requestBody{r.Body, t}, nil
+		r.Body = requestBody{r.Body, t}
+		r.GetBody = nil
 	}
 	response, err := g.next.RoundTrip(r)
 	if err != nil {
@@ -66,7 +67,8 @@ func (g stallGuard) watch(r *http.Request) *transfer {
 	t.ctx, t.cancel = context.WithCancelCause(r.Context())
 	t.timer = time.AfterFunc(g.timeout, func() {
 		if t.ctx.Err() == nil {
-			g.log.Warn("an S3 transfer has stalled and is aborted for a retry", "method", r.Method, "path", r.URL.Path, "timeout", g.timeout)
+			g.log.Warn("an S3 transfer has stalled and is aborted for a retry",
+				"method", r.Method, "path", r.URL.Path, "timeout", g.timeout)
 			t.cancel(fmt.Errorf("%w: no byte moved for %v (--s3-stall-timeout)", errStalled, g.timeout))
 		}
 	})

@@ -41,8 +41,8 @@ type taking struct {
 	piece  piece
 	number int   // of the last piece
 	newest int64 // stamp of the newest entry that is on disk
-	// until is a moment up to which everything is on disk, by the source's clocks: when nothing more was committed, or the newest entry's,
-	// whichever is later.
+	// until is a moment up to which everything is on disk, by the source's clocks: when nothing more
+	// was committed, or the newest entry's, whichever is later.
 	until    time.Time
 	unproven bool      // the source has no majority that could say what is committed
 	written  time.Time // when the last piece was
@@ -58,7 +58,8 @@ var (
 	errHistory  = errors.New("the cluster's history differs from the backup's: its data was restored, or it is another cluster")
 )
 
-// begin takes the snapshots, and what the source has come to since. With the manifest it is a backup.
+// begin takes the snapshots, and what the source has come to since. With the manifest it is a
+// backup.
 func (t *taking) begin(ctx context.Context) error {
 	source, err := t.watch.await(ctx, t.o.Pace.Timeout)
 	if err != nil {
@@ -66,7 +67,8 @@ func (t *taking) begin(ctx context.Context) error {
 	}
 	t.m = manifest{Format: formatPlain, Version: t.o.Version, Began: time.Now().UnixMilli(), Former: source.Former}
 	if names := t.o.EncryptTo.names; len(names) > 0 {
-		t.m.Format, t.m.Encryption = formatEncrypted, &encryption{Recipients: names}
+		t.m.Format = formatEncrypted
+		t.m.Encryption = &encryption{Recipients: names}
 	}
 	at, _ := t.watch.serving(source.Cluster)
 	for i, a := range at {
@@ -110,7 +112,9 @@ func (t *taking) begin(ctx context.Context) error {
 
 // begins has the log read from these places on.
 func (t *taking) begins(at []wire.Position) {
-	t.at, t.node, t.lost = at, make([]int, len(at)), make([]time.Time, len(at))
+	t.at = at
+	t.node = make([]int, len(at))
+	t.lost = make([]time.Time, len(at))
 	t.watch.keep(t.m.Seed.Cluster, at)
 }
 
@@ -161,8 +165,8 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 	return <-came
 }
 
-// catchUp reads until everything is there that was committed at some moment since the snapshots. A source that has no majority proves
-// nothing: it gives what it has.
+// catchUp reads until everything is there that was committed at some moment since the snapshots. A
+// source that has no majority proves nothing: it gives what it has.
 func (t *taking) catchUp(ctx context.Context) error {
 	end := time.Now().Add(t.o.Pace.Timeout)
 	for {
@@ -189,7 +193,8 @@ func (t *taking) catchUp(ctx context.Context) error {
 	}
 }
 
-// look reads what there is in every group, and writes a piece where one is full; more says that there may be more at once.
+// look reads what there is in every group, and writes a piece where one is full; more says that
+// there may be more at once.
 func (t *taking) look(ctx context.Context) (more bool, err error) {
 	t.grow()
 	for n := range t.at {
@@ -209,11 +214,14 @@ func (t *taking) look(ctx context.Context) (more bool, err error) {
 // retained and read from the start.
 func (t *taking) grow() {
 	for _, at := range t.watch.grow() {
-		t.at, t.node, t.lost = append(t.at, at), append(t.node, 0), append(t.lost, time.Time{})
+		t.at = append(t.at, at)
+		t.node = append(t.node, 0)
+		t.lost = append(t.lost, time.Time{})
 	}
 }
 
-// read reads what there is in a group, up to a piece's size. Trouble that may pass is none: it shows by how far the backup is.
+// read reads what there is in a group, up to a piece's size. Trouble that may pass is none: it
+// shows by how far the backup is.
 func (t *taking) read(ctx context.Context, i int) error {
 	nodes := t.watch.furthest(t.m.Seed.Cluster, t.at[i], t.node[i])
 	tally := map[wire.Status]int{}
@@ -224,7 +232,8 @@ func (t *taking) read(ctx context.Context, i int) error {
 			return nil
 		})
 		if head.Status == wire.Entries {
-			t.node[i], t.lost[i] = n, time.Time{}
+			t.node[i] = n
+			t.lost[i] = time.Time{}
 			return nil
 		}
 		if err != nil {
@@ -265,7 +274,8 @@ func (t *taking) write(ctx context.Context) error {
 		return err
 	}
 	t.number++
-	t.piece, t.written = piece{}, time.Now()
+	t.piece = piece{}
+	t.written = time.Now()
 	t.watch.keep(t.m.Seed.Cluster, t.at)
 	if t.whole {
 		t.watch.restorable(t.until)

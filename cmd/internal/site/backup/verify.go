@@ -15,8 +15,8 @@ type Fault struct {
 	What   string `json:"what"`
 }
 
-// Verify reads all that a backup has, and compares it with what was written; it answers the faults. Errors: the place cannot be read.
-// Of a locked backup it checks the ciphertext.
+// Verify reads all that a backup has, and compares it with what was written; it answers the faults.
+// Errors: the place cannot be read. Of a locked backup it checks the ciphertext.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
 		var d damaged

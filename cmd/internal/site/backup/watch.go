@@ -52,7 +52,14 @@ type proof struct {
 }
 
 func newWatch(tap *link.Tap, addresses []string) *watch {
-	return &watch{tap: tap, addresses: addresses, now: time.Now, nodes: make([]sight, len(addresses)), proofs: map[uint64]proof{}, changed: make(chan struct{})}
+	return &watch{
+		tap:       tap,
+		addresses: addresses,
+		now:       time.Now,
+		nodes:     make([]sight, len(addresses)),
+		proofs:    map[uint64]proof{},
+		changed:   make(chan struct{}),
+	}
 }
 
 // run beats until ctx ends.
@@ -73,7 +80,9 @@ func (w *watch) beat(ctx context.Context, i int) {
 	b := wire.Beat{Encrypted: w.encrypted}
 	w.mu.Lock()
 	if n := w.nodes[i]; n.Backups && n.Cluster == w.cluster && len(w.kept) > 0 {
-		b.Cluster, b.Positions, b.Restorable = w.cluster, w.kept, w.until
+		b.Cluster = w.cluster
+		b.Positions = w.kept
+		b.Restorable = w.until
 		for _, p := range w.kept {
 			b.Prove = append(b.Prove, p.Group)
 		}
@@ -101,7 +110,8 @@ func (w *watch) done(ctx context.Context) {
 	var wait sync.WaitGroup
 	for i, a := range w.addresses {
 		w.mu.Lock()
-		knows, last := w.nodes[i].Backups, wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until}
+		knows := w.nodes[i].Backups
+		last := wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until}
 		w.mu.Unlock()
 		if knows {
 			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, last) }) // who does not hear of it keeps the log for as long as its hold says
@@ -114,7 +124,8 @@ func (w *watch) done(ctx context.Context) {
 func (w *watch) keep(cluster string, at []wire.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.cluster, w.kept = cluster, slices.Clone(at)
+	w.cluster = cluster
+	w.kept = slices.Clone(at)
 }
 
 // grow returns the first positions of the groups that the nodes have and that keep has not named,
@@ -153,7 +164,8 @@ func (s *sight) unfit() string {
 	return ""
 }
 
-// serving are the addresses of the nodes that are of a cluster, "" for the one of the newest generation that serves.
+// serving are the addresses of the nodes that are of a cluster, "" for the one of the newest
+// generation that serves.
 func (w *watch) serving(cluster string) (list []int, answer wire.BeatAnswer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -190,7 +202,8 @@ func (w *watch) why() (err error, passes bool) {
 	return fmt.Errorf("%w: %s", errNobody, strings.Join(all, "; ")), passes
 }
 
-// await waits until a node can be backed up from; for no longer than patience, and not where nothing of what is wrong may pass.
+// await waits until a node can be backed up from; for no longer than patience, and not where
+// nothing of what is wrong may pass.
 func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -211,8 +224,9 @@ func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnsw
 	}
 }
 
-// furthest are the nodes of a cluster, the one first that is to be asked what follows a place: the one at address last, as long as it has
-// something, or who has most. A replica with new entries precedes the nodes that relay.
+// furthest are the nodes of a cluster, the one first that is to be asked what follows a place: the
+// one at address last, as long as it has something, or who has most. A replica with new entries
+// precedes the nodes that relay.
 func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	list, _ := w.serving(cluster)
 	w.mu.Lock()
@@ -234,7 +248,8 @@ func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	return list
 }
 
-// complete is the newest moment, by the source's clocks, at which nothing was committed beyond these places; zero if none is known.
+// complete is the newest moment, by the source's clocks, at which nothing was committed beyond
+// these places; zero if none is known.
 func (w *watch) complete(at []wire.Position) (moment time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

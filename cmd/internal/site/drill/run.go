@@ -48,7 +48,9 @@ func newRun(s *Service, r request) *run {
 		ID: r.id, Result: api.DrillFailed, By: r.by, Started: time.Now().UnixMilli(), Node: set.Self(), Cluster: set.ClusterID(),
 		Primary: set.Link(groups.System).Source, Version: s.o.Version, Level: set.Level(groups.System),
 		Groups: []api.DrillGroup{}, Vhosts: []api.DrillVhost{},
-		NotTested: []string{"the detection of an outage", "the routing of clients to this site", "shovels and federation", "the other nodes' disks"},
+		NotTested: []string{
+			"the detection of an outage", "the routing of clients to this site", "shovels and federation", "the other nodes' disks",
+		},
 	}}
 }
 
@@ -72,11 +74,13 @@ func (d *run) run(ctx context.Context) {
 		return Check(d.note, name, func() (string, error) { return run(ctx) })
 	}
 	// The first two failures do not prevent the test of the copy, which matters most during an outage.
-	following, witnessed := check("replication", d.replication), check("witness", d.witness)
+	following := check("replication", d.replication)
+	witnessed := check("witness", d.witness)
 	if !check("snapshot", d.snapshot) || !d.rehearse(ctx) {
 		return
 	}
-	d.report.CopyVersion, d.report.Vhosts = d.outcome.Version, d.outcome.Vhosts
+	d.report.CopyVersion = d.outcome.Version
+	d.report.Vhosts = d.outcome.Vhosts
 	if following && check("replication afterwards", d.replication) && witnessed {
 		d.report.Result = api.DrillPassed
 	}
@@ -219,7 +223,9 @@ func (d *run) spawn(log io.Writer) (events io.Reader, err error) {
 		return nil, err
 	}
 	cmd := exec.Command(program, d.s.o.Child...)
-	cmd.Env, cmd.Stderr = []string{"GOMAXPROCS=1"}, log // the other processors stay with the standby
+	// the other processors stay with the standby
+	cmd.Env = []string{"GOMAXPROCS=1"}
+	cmd.Stderr = log
 	in, inErr := cmd.StdinPipe()
 	events, outErr := cmd.StdoutPipe()
 	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {

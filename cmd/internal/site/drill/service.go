@@ -102,7 +102,9 @@ func (s *Service) BeginDrill(ctx context.Context, by string, n api.NewDrill) (ap
 	case s.o.Child == nil:
 		return api.Drill{}, api.Conflict{Err: errors.New("a node that is embedded in another program cannot run a drill")}
 	case s.status.Running:
-		return api.Drill{}, api.Conflict{Err: errors.New("a drill is running on this node: wait for its end, then run `understudy link drill --last`")}
+		return api.Drill{}, api.Conflict{
+			Err: errors.New("a drill is running on this node: wait for its end, then run `understudy link drill --last`"),
+		}
 	}
 	s.status = api.Drill{ID: uuid.NewString(), Running: true, Step: "start"}
 	s.copied.Store(0)
@@ -160,10 +162,12 @@ func (s *Service) finish(d *run, principal string) {
 	r.Seconds = time.Since(time.UnixMilli(r.Started)).Round(time.Millisecond).Seconds()
 	text, _ := json.MarshalIndent(r, "", "  ") // it cannot fail
 	text = append(text, '\n')
-	err, level := s.o.Dir.Replace(reportFile, text), slog.LevelError
+	err := s.o.Dir.Replace(reportFile, text)
+	level := slog.LevelError
 	if r.Result == api.DrillPassed {
 		s.passed.Store(time.Now().Unix())
-		err, level = errors.Join(err, s.o.Dir.Replace(successFile, strconv.AppendInt(nil, s.passed.Load(), 10))), slog.LevelInfo
+		err = errors.Join(err, s.o.Dir.Replace(successFile, strconv.AppendInt(nil, s.passed.Load(), 10)))
+		level = slog.LevelInfo
 	}
 	if err != nil {
 		s.o.Logger.Warn("cannot save the report of a drill; it is kept until the node stops", "error", err)
@@ -173,5 +177,7 @@ func (s *Service) finish(d *run, principal string) {
 	s.o.Logger.Log(context.Background(), level, "a drill has finished", "result", r.Result, "id", r.ID)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.report, s.status.Running, s.status.Step = text, false, ""
+	s.report = text
+	s.status.Running = false
+	s.status.Step = ""
 }

@@ -57,7 +57,10 @@ func leaseSteps(r leaseRules) []func(w *leaseWorld, p, s *Site) {
 			}
 			w.answer, w.standby.Heard = 0, 0
 		},
-		func(w *leaseWorld, _, _ *Site) { w.primary.Extend(w.ack); w.ack = 0 },
+		func(w *leaseWorld, _, _ *Site) {
+			w.primary.Extend(w.ack)
+			w.ack = 0
+		},
 		func(w *leaseWorld, p, _ *Site) {
 			if a := r.decide(p, &w.primary, w.now); a.Kind == Write && w.renewed == 0 && a.Record.Seq <= leaseRecord.Seq+1 {
 				w.renewal, w.renewed = a.Record, w.now
@@ -67,7 +70,9 @@ func leaseSteps(r leaseRules) []func(w *leaseWorld, p, s *Site) {
 			switch {
 			case w.landed:
 				r.wrote(&w.primary, p, w.renewal, w.renewed, w.now)
-				w.renewal, w.renewed, w.landed = Record{}, 0, false
+				w.renewal = Record{}
+				w.renewed = 0
+				w.landed = false
 			case w.renewal.Seq == w.record.Seq+1:
 				w.record, w.landed = w.renewal, true
 			}
@@ -81,7 +86,9 @@ func leaseSteps(r leaseRules) []func(w *leaseWorld, p, s *Site) {
 		(*leaseWorld).land,
 		func(w *leaseWorld, _, s *Site) {
 			if w.term == 1 {
-				w.term, s.Term, w.standby = 2, 2, Node{}
+				w.term = 2
+				s.Term = 2
+				w.standby = Node{}
 				w.standby.Observe(s, w.now)
 			}
 		},
@@ -108,7 +115,9 @@ func checkLease(r leaseRules, length time.Duration) (promoted int, overlap bool)
 	p, s := first.sites()
 	first.primary.Observe(&p, first.now)
 	first.standby.Observe(&s, first.now)
-	seed, seen, steps := maphash.MakeSeed(), map[uint64]bool{}, leaseSteps(r)
+	seed := maphash.MakeSeed()
+	seen := map[uint64]bool{}
+	steps := leaseSteps(r)
 	var w, next leaseWorld
 	for stack := []leaseWorld{first}; len(stack) > 0; {
 		w, stack = stack[len(stack)-1], stack[:len(stack)-1]

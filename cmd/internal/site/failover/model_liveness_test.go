@@ -25,7 +25,9 @@ func (m *model) stuck(w world) string {
 		return ""
 	}
 	m.revived[w] = true
-	standby, primary, r := m.site(&w, p+1), m.site(&w, p), m.records.last(w.records)
+	standby := m.site(&w, p+1)
+	primary := m.site(&w, p)
+	r := m.records.last(w.records)
 	won := standby.owns(r)
 	untouched := standby.State.Settings.Revision == 1 && primary.State.Settings.Revision == 1
 	protected := r.Protected() && r.Active == primary.Cluster && standby.State.Waiver < r.Guard && untouched

@@ -42,7 +42,9 @@ func (t *table[T]) add(h history, v T) history {
 		if t.ids == nil {
 			t.ids = map[T]int{}
 		}
-		id, t.ids[v], t.values = len(t.values), len(t.values), append(t.values, v)
+		id = len(t.values)
+		t.ids[v] = len(t.values)
+		t.values = append(t.values, v)
 	}
 	return h + history([]byte{byte(id >> 8), byte(id)})
 }
@@ -241,7 +243,10 @@ func (m *model) decideAll(list []Action, s *Site, records []Record, notes []Note
 		for i := range notes {
 			for t := range timers {
 				n = timers[t]
-				n.Known, n.Peer, n.PeerAt, n.Offered = r, notes[i], modelNow, notes[i].Settings
+				n.Known = r
+				n.Peer = notes[i]
+				n.PeerAt = modelNow
+				n.Offered = notes[i].Settings
 				if n.Peer.Cluster != "" {
 					n.Steady = 1
 				}
@@ -328,7 +333,9 @@ func (m *model) nextOfStandby(w world, i int, visit func(world, int, any)) {
 	if m.switchover && caughtUp {
 		w.clusters[i].standby = false
 		p := &w.clusters[i-1]
-		p.stopped, p.fenced, p.handedOver = true, true, true
+		p.stopped = true
+		p.fenced = true
+		p.handedOver = true
 		visit(w, i, "takes over by a switchover")
 	}
 }
@@ -342,7 +349,10 @@ func (m *model) nextOfOperator(w world, i int, visit func(world, int, any)) {
 		func(set *Settings) { set.Paused = !set.Paused },
 		func(set *Settings) { set.Enabled = !set.Enabled },
 	} {
-		a := save(&s, func(st *State) { st.Settings.Revision++; change(&st.Settings) })
+		a := save(&s, func(st *State) {
+			st.Settings.Revision++
+			change(&st.Settings)
+		})
 		visit(m.apply(w, i, a, 0), i, a)
 	}
 }

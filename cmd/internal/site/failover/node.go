@@ -64,7 +64,8 @@ type Node struct {
 func (n *Node) Observe(s *Site, now Time) {
 	n.Learn(s, s.State.Seen, now)
 	if s.Term != n.Term {
-		n.Term, n.Leads = s.Term, 0
+		n.Term = s.Term
+		n.Leads = 0
 		if s.Term != 0 {
 			n.Leads = now
 		}
@@ -73,7 +74,8 @@ func (n *Node) Observe(s *Site, now Time) {
 		return
 	}
 	if n.Peer.Cluster != "" && n.Peer.Cluster == s.Source { // the former primary is not a standby
-		n.Peer, n.PeerAt = Note{}, 0
+		n.Peer = Note{}
+		n.PeerAt = 0
 	}
 	if !within(n.Exposed, exposureMemory, now) {
 		n.Exposure = 0
@@ -121,7 +123,8 @@ func (n *Node) Learn(s *Site, r Record, now Time) {
 		return
 	}
 	if r.Seq > n.Known.Seq || r.Pair != n.Known.Pair {
-		n.Known, n.Changed = r, now
+		n.Known = r
+		n.Changed = now
 	}
 }
 
@@ -134,7 +137,8 @@ func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
 	case r.Seq == 0, r.Seq < floor.Seq, r.Seq == floor.Seq && r != floor:
 		n.Fault = Rewound
 	default:
-		n.Fault, n.Contact = NoFault, max(n.Contact, asked)
+		n.Fault = NoFault
+		n.Contact = max(n.Contact, asked)
 		n.Learn(s, r, now)
 	}
 }
@@ -173,8 +177,11 @@ func (n *Node) Note(s *Site, now Time) Note {
 	note := Note{Cluster: s.Cluster, Record: n.Known, Settings: s.State.Settings, Sound: s.sound(now)}
 	if n.Leads != 0 {
 		note.Leads, note.Witness, note.Stranded = true, n.reaches(s, now), n.stranded(now)
-		note.Complete, note.Hosts = s.Complete && !s.Diverged, s.Hosts
-		note.Replayed, note.Bid, note.Waiver = s.common().Number, s.State.Bid, s.State.Waiver
+		note.Complete = s.Complete && !s.Diverged
+		note.Hosts = s.Hosts
+		note.Replayed = s.common().Number
+		note.Bid = s.State.Bid
+		note.Waiver = s.State.Waiver
 	}
 	return note
 }
@@ -193,7 +200,9 @@ func (n *Node) HearStandby(s *Site, note Note, at Time) (counts bool) {
 		if !guarded && n.Steady != 0 { // of several standbys, stay with one that is fit
 			return false
 		}
-		n.Peer, n.PeerAt, n.Steady = Note{Cluster: note.Cluster}, 0, 0
+		n.Peer = Note{Cluster: note.Cluster}
+		n.PeerAt = 0
+		n.Steady = 0
 	}
 	n.hear(note, at)
 	return true
@@ -221,7 +230,8 @@ func (n *Node) HearPrimary(s *Site, note Note, now Time) (grant bool) {
 func (n *Node) hear(note Note, at Time) {
 	n.Heard = max(n.Heard, at)
 	if note.Leads && at >= n.PeerAt {
-		n.Peer, n.PeerAt = note, at
+		n.Peer = note
+		n.PeerAt = at
 	}
 }
 

@@ -108,7 +108,9 @@ func release(s *Site, r Record) (even entry.Guard, ok bool) {
 
 // decideHeld decides for a primary whose highest guard is odd.
 func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
-	r, set, waived := n.Known, s.State.Settings, s.State.Waived >= top.Number
+	r := n.Known
+	set := s.State.Settings
+	waived := s.State.Waived >= top.Number
 	paired := n.Peer.Cluster == top.Standby
 	lost := !set.Enabled || now-max(n.Heard, n.Leads) >= s.OnLoss || s.Lag >= s.OnLoss || torn(s, top)
 	even := entry.Guard{Number: top.Number + 1, Off: !set.Enabled}
@@ -153,13 +155,19 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 	case n.Offered.Revision > set.Revision:
 		return save(s, func(st *State) { st.Settings = n.Offered })
 	case st.Bid != 0 && r.Seq > st.Bid:
-		return save(s, func(st *State) { st.Bid, st.Seen = 0, r })
+		return save(s, func(st *State) {
+			st.Bid = 0
+			st.Seen = r
+		})
 	case st.Bid != 0 && r.Seq == st.Bid && silent: // Fail over
 		return write(s, n, r.Generation+1, entry.Guard{})
 	case st.Bid != 0:
 		return Action{}
 	case silent && n.reaches(s, now) && obstacle(s, r) == "":
-		return save(s, func(st *State) { st.Bid, st.Seen = r.Seq, r })
+		return save(s, func(st *State) {
+			st.Bid = r.Seq
+			st.Seen = r
+		})
 	case top.Holds() && top.Standby == s.Cluster && st.Waiver < top.Number &&
 		(set.Paused || !set.Enabled || n.Peer.Stranded && within(n.PeerAt, set.lease(), now)):
 		return save(s, func(st *State) { st.Waiver = top.Number }) // Waive
@@ -193,5 +201,6 @@ func obstacle(s *Site, r Record) string {
 // Resume ends a pause.
 func (s *Settings) Resume() {
 	s.Revision++
-	s.Paused, s.PausedUntil = false, 0
+	s.Paused = false
+	s.PausedUntil = 0
 }

@@ -9,7 +9,8 @@ import (
 
 func TestAForcedDisableIsWrittenToTheWitnessOnceItAnswers(t *testing.T) {
 	s, _ := (&leaseWorld{now: modelNow}).sites()
-	s.State.Settings.Enabled, s.Guards = false, []entry.Guard{{Number: 2, Off: true}}
+	s.State.Settings.Enabled = false
+	s.Guards = []entry.Guard{{Number: 2, Off: true}}
 	n := Node{Known: leaseRecord, Leads: 1}
 	if a := Decide(&s, &n, modelNow); a.Kind != Wait || !s.Retracts(n.Known) {
 		t.Fatalf("without the witness, the primary decides %+v", a)

@@ -88,7 +88,9 @@ func (x *simulation) newCluster(primary *simCluster) *simCluster {
 		Complete: true, Term: 1, OnLoss: 4 * time.Second,
 	}}
 	if primary != nil {
-		c.site.Standby, c.site.Source, c.site.Generation = true, primary.site.Cluster, primary.site.Generation
+		c.site.Standby = true
+		c.site.Source = primary.site.Cluster
+		c.site.Generation = primary.site.Generation
 	}
 	x.restart(c)
 	x.clusters = append(x.clusters, c)
@@ -192,7 +194,8 @@ func (x *simulation) replicate(place int) {
 
 // work has clients publish or consume on a node that serves.
 func (x *simulation) work(c *simCluster) {
-	g, kind := x.random.IntN(modelGroups), [...]string{"a confirmed message", "a delivery"}[x.random.IntN(2)]
+	g := x.random.IntN(modelGroups)
+	kind := [...]string{"a confirmed message", "a delivery"}[x.random.IntN(2)]
 	c.logs[g] = append(c.logs[g], simEntry{kind: kind})
 	if !c.site.Guards[g].Holds() {
 		c.released[g] = len(c.logs[g])
@@ -249,7 +252,9 @@ func (x *simulation) send(from int, to *simNode, deliver func(now Time)) {
 
 func (x *simulation) beat(place int, n *simNode, i int) {
 	p := &x.places[1-place].nodes[i]
-	note, echo, epoch := n.Note(&n.site, x.now+n.epoch), n.echo[i], p.epoch
+	note := n.Note(&n.site, x.now+n.epoch)
+	echo := n.echo[i]
+	epoch := p.epoch
 	x.send(place, p, func(stamp Time) {
 		if p.HearStandby(&p.site, note, stamp) && echo != 0 {
 			p.Extend(echo + epoch)
@@ -268,7 +273,9 @@ func (x *simulation) callWitness(place int, n *simNode, write Record) {
 	if x.fault(witnessFrom, place) {
 		return
 	}
-	epoch, asked, floor := n.epoch, x.now+n.epoch, n.Known
+	epoch := n.epoch
+	asked := x.now + n.epoch
+	floor := n.Known
 	x.later(func() {
 		wrote := write.Seq == x.record.Seq+1
 		if wrote {

@@ -59,7 +59,8 @@ func Dependent(s *Site, n *Node, now Time) bool {
 	if !s.Standby {
 		return !s.Stopped && !s.Disarmed() && !n.reaches(s, now)
 	}
-	top, timeout := s.top(), s.State.Settings.Timeout()
+	top := s.top()
+	timeout := s.State.Settings.Timeout()
 	hasWitness := within(n.PeerAt, timeout, now) && n.Peer.Witness
 	return top.Holds() && top.Standby == s.Cluster && s.State.Waiver < top.Number && within(n.Heard, timeout, now) && !hasWitness
 }

@@ -19,7 +19,14 @@ func TestAPrimaryIsProtectedOnlyWhileItKnowsThatItsStandbyCanTakeOver(t *testing
 		"no standby is reachable": func(s *Site, n *Node) { s.State.Waived, n.PeerAt = 1, 0 },
 	} {
 		s, _ := (&leaseWorld{now: modelNow}).sites()
-		n := Node{Known: leaseRecord, Lease: modelNow, Heard: modelNow, PeerAt: modelNow, Contact: modelNow, Peer: Note{Witness: true, Sound: true}}
+		n := Node{
+			Known:   leaseRecord,
+			Lease:   modelNow,
+			Heard:   modelNow,
+			PeerAt:  modelNow,
+			Contact: modelNow,
+			Peer:    Note{Witness: true, Sound: true},
+		}
 		change(&s, &n)
 		if got := Unprotected(&s, &n, modelNow); !strings.Contains(got, want) || (got == "") != (want == "") {
 			t.Errorf("the reason is %q, want %q", got, want)

@@ -46,7 +46,8 @@ func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reas
 		log.Info("paired with the primary", "primary", v.Cluster, "addresses", strings.Join(k.Sources(), ","))
 	}
 	if members, _ := cfg.Members(); slices.Min(slices.Collect(maps.Keys(members))) == cfg.NodeID {
-		cfg.Cluster, cfg.LinkSeed = alone(cfg), cfg.NodeID
+		cfg.Cluster = alone(cfg)
+		cfg.LinkSeed = cfg.NodeID
 		return nil, nil
 	}
 	cfg.Cluster = ""
@@ -96,7 +97,13 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 		return err
 	}
 	members, _ := cfg.Members()
-	q := redemption{Secret: v.Secret, Node: cfg.NodeID, Address: address, Members: slices.Sorted(maps.Keys(members)), Cluster: k.StandbyID()}
+	q := redemption{
+		Secret:  v.Secret,
+		Node:    cfg.NodeID,
+		Address: address,
+		Members: slices.Sorted(maps.Keys(members)),
+		Cluster: k.StandbyID(),
+	}
 	var reason string
 	var logged time.Time
 	for {
@@ -139,13 +146,16 @@ func ask(ctx context.Context, port *Port, v invitation, q redemption) (w welcome
 		reasons = append(reasons, address+": "+err.Error())
 	}
 	if foreign == len(all) {
-		return w, refuse("the invitation is from cluster %s, but another cluster answers at %s: %s", v.Cluster, strings.Join(all, ", "), inviteAgain)
+		return w, refuse("the invitation is from cluster %s, but another cluster answers at %s: %s",
+			v.Cluster, strings.Join(all, ", "), inviteAgain)
 	}
 	return w, errors.New(strings.Join(reasons, "; "))
 }
 
 func (s *stored) welcomed(w welcome, v invitation, q redemption, members map[uint64]string) {
-	s.Cluster, s.Groups, s.Pending = w.Cluster, w.Groups, nil
+	s.Cluster = w.Cluster
+	s.Groups = w.Groups
+	s.Pending = nil
 	s.Pair = api.Pair{Nodes: w.Standby, Other: api.PairSite{Epoch: 1, Invitation: v.id(), Nodes: w.Primary}, Follows: true}
 	if q.Node == q.Members[0] {
 		s.Pending = maps.Clone(members)

@@ -11,6 +11,6 @@
 // Not guaranteed: that a removed node is refused before the sites have been in contact again.
 // See DESIGN.md.
 //
-// Concurrency: Open, Port.Share, Accept and Service.Guard are called before the node serves. Everything else
-// may be called from any goroutine.
+// Concurrency: Open, Port.Share, Accept and Service.Guard are called before the node serves.
+// Everything else may be called from any goroutine.
 package pairing

@@ -63,8 +63,8 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 }
 
 // issue records an invitation, and is idempotent. To make room it forgets an invitation that admits
-// no further node, and voids the oldest only if there is none. Of the former, the paired site's goes
-// last, because a node whose answer was lost may repeat its redemption.
+// no further node, and voids the oldest only if there is none. Of the former, the paired site's
+// goes last, because a node whose answer was lost may repeat its redemption.
 func (r *register) issue(n issued, now time.Time) {
 	if slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == n.ID }) {
 		return
@@ -108,7 +108,8 @@ func (s *Service) unlisted() []uint64 {
 func (s *Service) warnings(v invitation) []string {
 	list := []string{}
 	for _, id := range s.unlisted() {
-		list = append(list, fmt.Sprintf("node %d is not in the invitation: it is not running, or its log says why its link port is closed", id))
+		list = append(list, fmt.Sprintf(
+			"node %d is not in the invitation: it is not running, or its log says why its link port is closed", id))
 	}
 	if slices.ContainsFunc(addresses(v.Nodes), isLoopback) {
 		list = append(list, "a loopback address works only for a standby on the same host: for another host, set --link to an address that it can reach")
@@ -146,7 +147,8 @@ func (s *Service) redeem(w http.ResponseWriter, r *http.Request) {
 		answer.Groups = len(s.set.Data())
 		text := fmt.Sprintf("node %d of standby %s, key %s", q.Node, answer.Cluster, peerKey(r.TLS))
 		s.o.Audit(audit.Event{Event: "invitation_redeemed", Peer: r.RemoteAddr, Text: text})
-		s.o.Logger.Info("a node of the standby has redeemed the invitation", "node", q.Node, "standby", answer.Cluster, "from", r.RemoteAddr)
+		s.o.Logger.Info("a node of the standby has redeemed the invitation",
+			"node", q.Node, "standby", answer.Cluster, "from", r.RemoteAddr)
 	} else if errors.As(err, new(refusal)) {
 		s.o.Audit(audit.Event{Event: "invitation_refused", Peer: r.RemoteAddr, Text: err.Error()})
 	}
@@ -162,7 +164,8 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 			invitationsMax, inviteAgain)
 	}
 	i, other := &r.Invitations[at], &r.Pair.Other
-	used, was := i.Cluster != "", find(other.Nodes, q.Node)
+	used := i.Cluster != ""
+	was := find(other.Nodes, q.Node)
 	switch {
 	case used && other.Invitation == id && was.Key == key: // the answer was lost
 	case used && (other.Invitation != id || !slices.Equal(i.Members, q.Members)):
@@ -178,7 +181,8 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 	case !used && q.Node != q.Members[0]:
 		return welcome{}, fmt.Errorf("node %d of this site has to use the invitation first", q.Members[0])
 	case !used:
-		i.Cluster, i.Members = q.Cluster, q.Members
+		i.Cluster = q.Cluster
+		i.Members = q.Members
 		*other = api.PairSite{Epoch: other.Epoch + 1, Invitation: id}
 	}
 	other.Nodes = with(other.Nodes, api.PairNode{ID: q.Node, Key: key, Address: q.Address})

@@ -141,11 +141,12 @@ func (k *Keyring) Sources() []string { return addresses(k.Pair().Other.Nodes) }
 // settings have a token or a CA for a --link-source that is not the paired site.
 func (k *Keyring) Applies(cfg *config.Config) bool {
 	other := func(a string) bool { return slices.Contains(k.Sources(), a) }
-	return k.Paired() && (cfg.LinkSource == "" || cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "" || slices.ContainsFunc(cfg.LinkSources(), other))
+	return k.Paired() && (cfg.LinkSource == "" || cfg.LinkTokenFile == "" && cfg.LinkTLSCA == "" ||
+		slices.ContainsFunc(cfg.LinkSources(), other))
 }
 
-// StandbyID returns the id that was chosen for this cluster when it accepted an invitation. It is ""
-// once the cluster has formed.
+// StandbyID returns the id that was chosen for this cluster when it accepted an invitation. It is
+// "" once the cluster has formed.
 func (k *Keyring) StandbyID() string {
 	if k == nil {
 		return ""

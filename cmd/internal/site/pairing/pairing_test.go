@@ -55,7 +55,9 @@ func TestViewsOfAPairConvergeInAnyOrder(t *testing.T) {
 		return api.Pair{Nodes: nodes(), Other: api.PairSite{Epoch: random.Uint64N(3), Nodes: nodes()}, Follows: random.IntN(2) == 0}
 	}
 	for range 2000 {
-		a, b, c := view(), view(), view()
+		a := view()
+		b := view()
+		c := view()
 		x, y := merge(merge(a, b), c), merge(b, merge(c, merge(a, a)))
 		if !bytes.Equal(encode(x), encode(y)) {
 			t.Fatalf("%s\n%s", encode(x), encode(y))
@@ -104,8 +106,14 @@ func TestAnInvitationAdmitsEachNodeOfOneClusterOnce(t *testing.T) {
 		{"t", "y", 1, 200, "", false},
 		{"s", "a", 1, 0, "used by another cluster", true},
 	} {
-		_, err := r.redeem(redemption{Secret: step.secret, Node: step.node, Members: []uint64{1, 2, 3}, Cluster: "c"}, step.key, time.UnixMilli(step.at))
-		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) || errors.As(err, new(refusal)) != step.final {
+		_, err := r.redeem(redemption{
+			Secret:  step.secret,
+			Node:    step.node,
+			Members: []uint64{1, 2, 3},
+			Cluster: "c",
+		}, step.key, time.UnixMilli(step.at))
+		if (err == nil) != (step.want == "") || err != nil && !strings.Contains(err.Error(), step.want) ||
+			errors.As(err, new(refusal)) != step.final {
 			t.Fatalf("%+v: %v", step, err)
 		}
 		if pinned(r.Pair.Other.Nodes, step.key) != (err == nil) {
@@ -151,11 +159,15 @@ func TestTheKeyIsKeptInADirectoryOfItsOwner(t *testing.T) {
 // The link's handler lets everybody in here, as it does behind a CA.
 func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
-		server, friend, stranger, certificate := keyring(t), keyring(t), keyring(t), keyring(t)
+		server := keyring(t)
+		friend := keyring(t)
+		stranger := keyring(t)
+		certificate := keyring(t)
 		server.pin(t, 1, friend)
 		friend.pin(t, 1, server)
 		stranger.pin(t, 1, server)
-		cfg, configured := config.Default(), certificate.clientTLS(func(key string) bool { return key == certificate.key() })
+		cfg := config.Default()
+		configured := certificate.clientTLS(func(key string) bool { return key == certificate.key() })
 		configured.ServerName = ""
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -168,7 +180,10 @@ func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *t
 			l = tls.NewListener(l, server.ShareTLS(certificate.serverTLS()))
 		}
 		s := New(Options{Keys: server, Groups: groups.New(1, 1, nil), Logger: slog.New(slog.DiscardHandler)})
-		web := &http.Server{Handler: s.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})), ErrorLog: log.New(io.Discard, "", 0)}
+		web := &http.Server{
+			Handler:  s.Guard(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})),
+			ErrorLog: log.New(io.Discard, "", 0),
+		}
 		go web.Serve(l)
 		defer web.Close()
 		status := func(c *http.Client, scheme string) int {
@@ -210,7 +225,8 @@ func TestTheLinkAddressFollowsFromTheSettings(t *testing.T) {
 
 func TestSpentInvitationsVoidNoValidOne(t *testing.T) {
 	const now, later = 100, 200
-	valid, paired := issued{ID: "valid", Expires: later}, issued{ID: "paired", Expires: later, Cluster: "c", Members: []uint64{1}}
+	valid := issued{ID: "valid", Expires: later}
+	paired := issued{ID: "paired", Expires: later, Cluster: "c", Members: []uint64{1}}
 	former := issued{ID: "former", Expires: later, Cluster: "b", Members: []uint64{7}}
 	pairing := paired
 	pairing.Members = []uint64{1, 2}

@@ -21,7 +21,8 @@ func merge(a, b api.Pair) api.Pair {
 	if a.Other.Epoch == b.Other.Epoch {
 		a.Other.Nodes = mergeNodes(a.Other.Nodes, b.Other.Nodes)
 	}
-	a.Nodes, a.Follows = mergeNodes(a.Nodes, b.Nodes), a.Follows || b.Follows
+	a.Nodes = mergeNodes(a.Nodes, b.Nodes)
+	a.Follows = a.Follows || b.Follows
 	return a
 }
 

@@ -247,7 +247,11 @@ func (s *Service) addMembers(ctx context.Context) error {
 			return fmt.Errorf("add node %d: %w", id, err)
 		}
 	}
-	return s.keys.update(func(s *stored) { s.Cluster, s.Groups, s.Pending = "", 0, nil })
+	return s.keys.update(func(s *stored) {
+		s.Cluster = ""
+		s.Groups = 0
+		s.Pending = nil
+	})
 }
 
 // Exchange sends this site's committed list of nodes to the other site and merges the answer,

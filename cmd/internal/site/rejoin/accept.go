@@ -50,7 +50,9 @@ func (s *Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (s *Service) describe(a *reply) {
 	system := s.groups.Status(groups.System)
-	a.Fenced, a.Members, a.Voters = s.superseded(), map[uint64]string{}, len(system.Voters)
+	a.Fenced = s.superseded()
+	a.Members = map[uint64]string{}
+	a.Voters = len(system.Voters)
 	a.Balance = s.o.Members.Balancing()
 	for _, id := range s.groups.Members() {
 		if a.Members[id] = system.Addresses[id]; s.o.Members.IsProxy(id) {
@@ -89,7 +91,8 @@ func (s *Service) superseded() bool { return s.groups.Link(groups.System).Fence.
 // mayLeave reports whether the offer is about this node's cluster, and that cluster cannot serve
 // clients through this node.
 func (s *Service) mayLeave(o *offer) bool {
-	own, system := s.o.Dir.Identity().ClusterID, s.groups.Status(groups.System)
+	own := s.o.Dir.Identity().ClusterID
+	system := s.groups.Status(groups.System)
 	if o.Former == "" || o.Primary == own {
 		return false
 	}
@@ -131,7 +134,8 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 		}
 	}
 	if id.ClusterID != o.Former { // it leaves the standby of a replaced plan
-		r.FormerGroups, r.Quorums = s.joined.FormerGroups, s.joined.Quorums
+		r.FormerGroups = s.joined.FormerGroups
+		r.Quorums = s.joined.Quorums
 	}
 	r.Configured = slices.Equal(o.Sources, s.o.Config.LinkSources()) && (s.joined == nil || s.joined.Configured)
 	if err := r.check(); err != nil {
@@ -140,8 +144,12 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 	if err := r.write(s.o.Dir); err != nil {
 		return fmt.Errorf("cannot save the plan: %w", err)
 	}
-	s.log.Warn("this node of the former primary rejoins as a standby", "primary", o.Primary, "standby", o.Plan.Standby, "first_node", o.Plan.First)
-	s.o.Audit(audit.Event{Event: "rejoin", Text: fmt.Sprintf("cluster %s becomes standby %s of cluster %s", o.Former, o.Plan.Standby, o.Primary)})
+	s.log.Warn("this node of the former primary rejoins as a standby", "primary", o.Primary,
+		"standby", o.Plan.Standby, "first_node", o.Plan.First)
+	s.o.Audit(audit.Event{
+		Event: "rejoin",
+		Text:  fmt.Sprintf("cluster %s becomes standby %s of cluster %s", o.Former, o.Plan.Standby, o.Primary),
+	})
 	close(s.accepted)
 	return nil
 }

@@ -120,7 +120,8 @@ func unexamined(answers []answer) (ids []uint64) {
 	byNode, count := map[uint64]map[uint64]int{}, 0
 	for _, a := range answers {
 		if a.err == nil && a.FormerGroups > 0 {
-			byNode[a.Node], count = a.Examined, max(count, a.FormerGroups)
+			byNode[a.Node] = a.Examined
+			count = max(count, a.FormerGroups)
 		}
 	}
 	for g := uint64(1); g <= uint64(min(count, placement.GroupsMax)); g++ {
@@ -166,7 +167,8 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 	}
 	answers := s.send(ctx, union(s.otherSite(), p.Links), o)
 	if h := s.heartbeat.Swap(nil); h != nil && h.Standby == d.standby {
-		d.alive, d.step = time.Now(), h.Step
+		d.alive = time.Now()
+		d.step = h.Step
 	}
 	p.advance(answers, d, time.Now(), s.o.RepickAfter)
 	if p.State == api.RejoinDone && !o.Lossless && s.groups.Link(groups.System).SwitchState != core.SwitchAccepted {
@@ -213,7 +215,9 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 		*d = driver{standby: p.Plan.Standby, alive: now}
 	}
 	var best *answer
-	complete, blocked, silent := false, "", ""
+	complete := false
+	blocked := ""
+	silent := ""
 	for i := range answers {
 		switch a := &answers[i]; {
 		case a.err != nil:
@@ -222,12 +226,15 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 			blocked = cmp.Or(blocked, fmt.Sprintf("node %d of the former primary %s", a.Node, a.Blocked))
 		case p.Plan != nil && a.Cluster == p.Plan.Standby:
 			if a.Voters > 0 {
-				d.alive, p.Started = now, true
+				d.alive = now
+				p.Started = true
 			}
-			p.Final, complete = p.Final || a.Voters > 1, complete || a.Complete
+			p.Final = p.Final || a.Voters > 1
+			complete = complete || a.Complete
 		case a.Cluster == p.Former:
 			p.Links = union(p.Links, a.Links)
-			if a.Willing && !slices.Contains(a.Proxies, a.Node) && (a.Fenced || p.Plan != nil) && (best == nil || a.Applied > best.Applied) {
+			if a.Willing && !slices.Contains(a.Proxies, a.Node) && (a.Fenced || p.Plan != nil) &&
+				(best == nil || a.Applied > best.Applied) {
 				best = a
 			}
 		}
@@ -238,8 +245,12 @@ func (p *progress) advance(answers []answer, d *driver, now time.Time, repickAft
 		p.Plan = &plan{Standby: uuid.NewString(), First: best.Node, Members: best.Members, Proxies: best.Proxies, Balance: best.Balance}
 	case now.Sub(d.alive) > repickAfter<<min(p.Plan.Attempt, 10) && best.Node != p.Plan.First:
 		next := *p.Plan
-		next.Standby, next.First, next.Attempt = uuid.NewString(), best.Node, next.Attempt+1
-		p.Plan, p.Started, d.step = &next, false, ""
+		next.Standby = uuid.NewString()
+		next.First = best.Node
+		next.Attempt++
+		p.Plan = &next
+		p.Started = false
+		d.step = ""
 	}
 	p.State, p.Reason = p.summary(complete, blocked, silent, d.step)
 }
@@ -252,7 +263,8 @@ func (p *progress) summary(complete bool, blocked, silent, step string) (state, 
 	case blocked != "":
 		return api.RejoinBlocked, blocked
 	case p.Plan == nil && silent != "":
-		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent + " is unreachable, refuses this cluster or runs an older version"
+		return api.RejoinWaiting, "the former primary is not fenced yet, and " + silent +
+			" is unreachable, refuses this cluster or runs an older version"
 	case p.Plan == nil:
 		return api.RejoinWaiting, "no fenced node of the former primary answers yet"
 	case !p.Started:

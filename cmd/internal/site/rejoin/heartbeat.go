@@ -26,7 +26,9 @@ type heartbeat struct {
 // ReportProgress tells the primary whenever the work of the returned context has advanced, until
 // stop is called. The first node of a plan needs that, because it answers no offer while it starts.
 // Other nodes send nothing.
-func ReportProgress(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, log *slog.Logger) (_ context.Context, stop func()) {
+func ReportProgress(
+	ctx context.Context, host platform.Host, dir *datadir.Dir, cfg config.Config, log *slog.Logger,
+) (_ context.Context, stop func()) {
 	r, _ := readRecord(dir) // Prepare returns the error
 	if r == nil || r.Node != r.Plan.First {
 		return ctx, func() {}

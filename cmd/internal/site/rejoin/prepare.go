@@ -73,7 +73,9 @@ func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *con
 		return nil
 	}
 	cfg.NodeID, cfg.Groups, cfg.Cluster, cfg.Join = r.Node, r.Groups, fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node]), ""
-	cfg.LinkTokenFile, cfg.LinkSeed, cfg.Standby = tokenFile(cfg), r.Plan.First, false
+	cfg.LinkTokenFile = tokenFile(cfg)
+	cfg.LinkSeed = r.Plan.First
+	cfg.Standby = false
 	if !r.Configured || cfg.LinkSource == "" {
 		cfg.LinkSource = strings.Join(r.Sources, ",")
 	}
@@ -106,7 +108,13 @@ func (p *preparation) run(ctx context.Context) error {
 	if err := p.dir.FS().RemoveAll(p.dir.Path(nextDir)); err != nil {
 		return err
 	}
-	return p.dir.Claim(datadir.Identity{NodeID: p.Node, Groups: p.Groups, ClusterID: p.Plan.Standby, Joined: !first, Balance: first && p.Plan.Balance})
+	return p.dir.Claim(datadir.Identity{
+		NodeID:    p.Node,
+		Groups:    p.Groups,
+		ClusterID: p.Plan.Standby,
+		Joined:    !first,
+		Balance:   first && p.Plan.Balance,
+	})
 }
 
 // useFormer exports from the former primary's data, and rewinds from there on the first node.
@@ -123,7 +131,8 @@ func (p *preparation) useFormer(ctx context.Context, first bool) error {
 	}
 	defer former.Close()
 	if err := p.exportTail(ctx, former); err != nil {
-		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it", "directory", former.Path(), "error", err)
+		p.log.Error("cannot export the unreplicated messages: the old data is kept until you remove it",
+			"directory", former.Path(), "error", err)
 	}
 	if !first {
 		return nil
@@ -137,7 +146,8 @@ func (p *preparation) exportTail(ctx context.Context, former *datadir.Dir) error
 	if _, err := fs.Stat(former.Path(exportedFile)); err == nil || p.export == nil {
 		return nil
 	}
-	part, name := p.dir.Path("rejoin-export"), p.dir.Path(tailFile(p.Former))
+	part := p.dir.Path("rejoin-export")
+	name := p.dir.Path(tailFile(p.Former))
 	f, err := fs.Create(part, vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return err

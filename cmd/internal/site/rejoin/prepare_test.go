@@ -39,7 +39,8 @@ func accepted(t *testing.T, path string) (*vfs.MemFS, *record) {
 	dir, err := datadir.Open(mem, path, program)
 	check(t, err)
 	defer dir.Close()
-	check(t, errors.Join(dir.Claim(datadir.Identity{NodeID: 2, Groups: 1, ClusterID: former}), r.write(dir), dir.Replace("token", []byte("mine"))))
+	check(t, errors.Join(dir.Claim(datadir.Identity{NodeID: 2, Groups: 1, ClusterID: former}),
+		r.write(dir), dir.Replace("token", []byte("mine"))))
 	for _, name := range []string{"streams/1/a", "streams/1/b", "images/c"} {
 		check(t, errors.Join(durable.MakeDir(mem, dir.Path(filepath.Dir(name)), 0o700), dir.Replace(name, []byte(name))))
 	}
@@ -94,7 +95,8 @@ func TestAPowerCutAtAnyStepOfAPreparationLosesNothing(t *testing.T) {
 				t.Errorf("after a cut at write %d, %s has %q, want %q", cutAt, name, got, want)
 			}
 		}
-		if id := dir.Identity(); id.ClusterID != r.Plan.Standby || !id.Joined || cfg.LinkSource != "primary:7500" || cfg.LinkTokenFile != "fence" || cfg.Join != "" {
+		if id := dir.Identity(); id.ClusterID != r.Plan.Standby || !id.Joined || cfg.LinkSource != "primary:7500" ||
+			cfg.LinkTokenFile != "fence" || cfg.Join != "" {
 			t.Fatalf("after a cut at write %d: %+v, %+v", cutAt, id, cfg)
 		}
 	}
@@ -104,7 +106,9 @@ func TestOldDataIsRemovedOnlyIfItsExportSucceeded(t *testing.T) {
 	for _, failure := range []error{nil, errors.New("damaged")} {
 		path := t.TempDir()
 		mem, r := accepted(t, path)
-		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) { return nil, failure })
+		dir, _, err := prepare(t, mem, path, r, func(*datadir.Dir, map[uint64]uint64, io.Writer, func()) ([]uint64, error) {
+			return nil, failure
+		})
 		check(t, err)
 		removeFormer(dir, slog.New(slog.DiscardHandler), func(string, time.Time) bool { return true })
 		if _, err := mem.Stat(dir.Path(formerDir, r.Former)); (err == nil) != (failure != nil) {

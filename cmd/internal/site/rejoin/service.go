@@ -204,5 +204,8 @@ func (s *Service) links(ctx context.Context) []string {
 			list[i] = string(b)
 		}
 	})
-	return slices.DeleteFunc(list, func(a string) bool { _, _, err := net.SplitHostPort(a); return err != nil })
+	return slices.DeleteFunc(list, func(a string) bool {
+		_, _, err := net.SplitHostPort(a)
+		return err != nil
+	})
 }

@@ -80,7 +80,10 @@ func (s *Site) concernsRemote(group uint64, holds func(id uint64) bool) bool {
 	if group == groups.System {
 		ids = s.groups.Data()
 	}
-	return slices.ContainsFunc(ids, func(id uint64) bool { _, local := s.groups.Local(id); return !local && holds(id) })
+	return slices.ContainsFunc(ids, func(id uint64) bool {
+		_, local := s.groups.Local(id)
+		return !local && holds(id)
+	})
 }
 
 // waitsElsewhere reports whether confirms of a remote group wait for the position in group.

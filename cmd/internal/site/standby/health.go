@@ -31,8 +31,10 @@ func (s *Site) Facts() health.Link {
 	}
 	if s.source != nil {
 		contacts := s.source.Contacts()
-		l.Refused, l.Alerts = contacts.Refused, contacts.Alerts
-		l.PlainReaders, l.EncryptingReaders = contacts.Plain, contacts.Encrypting
+		l.Refused = contacts.Refused
+		l.Alerts = contacts.Alerts
+		l.PlainReaders = contacts.Plain
+		l.EncryptingReaders = contacts.Encrypting
 	}
 	if p, promoted := s.Promotion(); promoted && !p.NothingCanMissing && p.At != 0 {
 		l.Failover = &p
@@ -106,7 +108,9 @@ type progress struct {
 func (p *progress) lags(statuses []replication.Status, standbys []replication.Hold) map[string]health.Lag {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	now, lags, sampled := time.Now(), map[string]health.Lag{}, map[uint64]health.Progress{}
+	now := time.Now()
+	lags := map[string]health.Lag{}
+	sampled := map[uint64]health.Progress{}
 	for _, g := range statuses {
 		reached := g.Applied
 		for _, h := range standbys {

@@ -20,7 +20,8 @@ func (d *degradation) changed(group uint64, degraded bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.since == nil {
-		d.since, d.total = map[uint64]time.Time{}, map[uint64]time.Duration{}
+		d.since = map[uint64]time.Time{}
+		d.total = map[uint64]time.Duration{}
 	}
 	at, was := d.since[group]
 	switch {

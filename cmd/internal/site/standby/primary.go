@@ -25,7 +25,8 @@ func (s *Site) serveLink() error {
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
 		return err
 	}
-	o.Seeds.Room, o.Seeds.Groups = s.o.RoomForSeed, s.exporters
+	o.Seeds.Room = s.o.RoomForSeed
+	o.Seeds.Groups = s.exporters
 	for _, t := range []struct {
 		file string
 		to   **source.Tokens
@@ -48,7 +49,13 @@ func (s *Site) serveLink() error {
 // Identity returns what this node reports about its cluster to standbys.
 func (s *Site) Identity() source.Identity {
 	state := s.groups.Link(groups.System)
-	id := source.Identity{Cluster: s.o.ClusterID(), Generation: state.Generation, Former: state.Source, Role: state.Role.String(), Fenced: s.groups.Fenced()}
+	id := source.Identity{
+		Cluster:    s.o.ClusterID(),
+		Generation: state.Generation,
+		Former:     state.Source,
+		Role:       state.Role.String(),
+		Fenced:     s.groups.Fenced(),
+	}
 	if s.groups.IsStandby() { // also while it is waiting to become one
 		id.Role = source.RoleStandby
 	}

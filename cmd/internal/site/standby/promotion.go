@@ -122,13 +122,15 @@ func (s *Site) LiveSessions() map[uint64]int {
 
 // report builds and saves the promotion report.
 func (s *Site) report(live map[uint64]int) {
-	first, now := s.groups.Link(groups.System), time.Now()
+	first := s.groups.Link(groups.System)
+	now := time.Now()
 	p := api.Promotion{
 		Kind: "forced", Cluster: s.o.ClusterID(), Source: first.Source, Generation: first.Generation.Number, At: now.UnixMilli(),
 		FencesDelivered: s.reports.get().FencesDelivered,
 	}
 	if first.SwitchState == core.SwitchAccepted {
-		p.Kind, p.NothingCanMissing = "planned", true
+		p.Kind = "planned"
+		p.NothingCanMissing = true
 	} else if s.failover.Automatic() {
 		p.Kind, p.NothingCanMissing = "automatic", s.failover.Lossless()
 	}

@@ -61,7 +61,11 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 	for _, f := range record.Seed.Files {
 		g := f.Position.Group
 		attach := entry.LinkAttach{
-			Cluster: own, Source: record.Seed.Cluster, Generation: record.Seed.Generation, Position: f.Position.Position, Fingerprint: f.Fingerprint,
+			Cluster:     own,
+			Source:      record.Seed.Cluster,
+			Generation:  record.Seed.Generation,
+			Position:    f.Position.Position,
+			Fingerprint: f.Fingerprint,
 		}
 		if err := carryOut(ctx, set, g, &attach, func() bool { return set.Link(g).Role == core.RoleStandby }); err != nil {
 			return r, fmt.Errorf("%w: the snapshot may not match the backup's manifest", err)
@@ -85,7 +89,12 @@ func Relive(ctx context.Context, set *groups.Set, level uint64, peer string, rec
 			return r, err
 		}
 		l := set.Link(g)
-		r.Groups = append(r.Groups, RestoredGroup{Group: g, Index: l.Position.Index, Stamp: l.Stamp, Fingerprint: fmt.Sprintf("%016x", l.Print)})
+		r.Groups = append(r.Groups, RestoredGroup{
+			Group:       g,
+			Index:       l.Position.Index,
+			Stamp:       l.Stamp,
+			Fingerprint: fmt.Sprintf("%016x", l.Print),
+		})
 	}
 	return r, nil
 }
@@ -139,11 +148,18 @@ func (x *replaying) hold(ctx context.Context, group uint64, item wire.Item) erro
 		return err
 	}
 	if err := entry.Readable(item.Data, x.level); err != nil {
-		return fmt.Errorf("entry %d of group %d needs a newer version: %w; restore with the version that the cluster ran", item.Index, group, err)
+		return fmt.Errorf("entry %d of group %d needs a newer version: %w; restore with the version that the cluster ran",
+			item.Index, group, err)
 	}
-	x.group, x.bytes = group, x.bytes+len(item.Data)
+	x.group = group
+	x.bytes += len(item.Data)
 	x.held = append(x.held, entry.Replay{
-		Source: x.seed.Cluster, Generation: x.seed.Generation, Group: group, Position: item.Position, Fingerprint: item.Fingerprint, Inner: item.Data,
+		Source:      x.seed.Cluster,
+		Generation:  x.seed.Generation,
+		Group:       group,
+		Position:    item.Position,
+		Fingerprint: item.Fingerprint,
+		Inner:       item.Data,
 	})
 	return nil
 }
@@ -158,7 +174,11 @@ func (x *replaying) grow(ctx context.Context, highest uint64) error {
 			return err
 		}
 		attach := entry.LinkAttach{
-			Cluster: x.own, Source: x.seed.Cluster, Generation: x.seed.Generation, Position: entry.Origin(), Fingerprint: core.EmptyFingerprint(),
+			Cluster:     x.own,
+			Source:      x.seed.Cluster,
+			Generation:  x.seed.Generation,
+			Position:    entry.Origin(),
+			Fingerprint: core.EmptyFingerprint(),
 		}
 		if err := carryOut(ctx, x.set, id, &attach, func() bool { return x.set.Link(id).Role == core.RoleStandby }); err != nil {
 			return err
@@ -173,8 +193,10 @@ func (x *replaying) flush(ctx context.Context) error {
 		return nil
 	}
 	held := x.held
-	x.held, x.bytes = nil, 0
-	r, last := replica{x.set, x.group}, held[len(held)-1].Position.Index
+	x.held = nil
+	x.bytes = 0
+	r := replica{x.set, x.group}
+	last := held[len(held)-1].Position.Index
 	for began, at := time.Now(), uint64(0); ; {
 		if err := r.Replay(held); err != nil && !errors.Is(err, replication.ErrNoLeader) {
 			return err

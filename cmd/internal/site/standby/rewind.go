@@ -88,7 +88,11 @@ func Rewind(ctx context.Context, o RewindOptions) (*Rewound, error) {
 // for the standby with the given id. Errors other than ErrNoRewind are temporary.
 func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, error) {
 	secure, err := linkClientTLS(&config.Config{
-		LinkSource: strings.Join(o.Sources, ","), LinkTokenFile: o.Token, LinkTLSCert: o.TLS.Cert, LinkTLSKey: o.TLS.Key, LinkTLSCA: o.TLS.CA,
+		LinkSource:    strings.Join(o.Sources, ","),
+		LinkTokenFile: o.Token,
+		LinkTLSCert:   o.TLS.Cert,
+		LinkTLSKey:    o.TLS.Key,
+		LinkTLSCA:     o.TLS.CA,
 	}, o.Keys, o.Logger)
 	if err != nil {
 		return link.Cuts{}, err
@@ -105,7 +109,8 @@ func AskCuts(ctx context.Context, o RewindOptions, standby string) (link.Cuts, e
 // RewindTo is Rewind with the promoted cluster's answer at hand. standby is the new cluster id.
 func RewindTo(ctx context.Context, o RewindOptions, standby string, told link.Cuts) (*Rewound, error) {
 	r := &rewind{o: o, fs: o.Dir.FS(), part: o.To + ".part"}
-	r.cuts, r.out.LinkBytes = told.Cuts, told.Bytes
+	r.cuts = told.Cuts
+	r.out.LinkBytes = told.Bytes
 	if err := errors.Join(r.fs.RemoveAll(o.To), r.fs.RemoveAll(r.part), r.fs.MkdirAll(filepath.Join(r.part, SeedDir), 0o700)); err != nil {
 		return nil, fmt.Errorf("rewind: %w", err)
 	}
@@ -133,7 +138,8 @@ type rewind struct {
 
 // finish writes the seed record and renames the directory.
 func (r *rewind) finish(s *Seed) error {
-	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, RewindDir)), durable.SyncDir(r.fs, filepath.Join(r.part, SeedDir))); err != nil {
+	if err := errors.Join(r.fs.RemoveAll(filepath.Join(r.part, RewindDir)),
+		durable.SyncDir(r.fs, filepath.Join(r.part, SeedDir))); err != nil {
 		return fmt.Errorf("rewind: %w", err)
 	}
 	if err := writeSeed(r.o.Dir.At(r.part), s); err != nil {
@@ -148,7 +154,12 @@ func (r *rewind) finish(s *Seed) error {
 // files writes each group's snapshot at its cut.
 func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	failed := make(chan error, 1)
-	r.log, err = log.Open(log.Options{Dir: r.o.Dir.Path(datadir.LogDir), FS: r.fs, Logger: r.o.Logger, Fatal: func(err error) { failed <- err }})
+	r.log, err = log.Open(log.Options{
+		Dir:    r.o.Dir.Path(datadir.LogDir),
+		FS:     r.fs,
+		Logger: r.o.Logger,
+		Fatal:  func(err error) { failed <- err },
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}
@@ -204,7 +215,8 @@ func (r *rewind) choose() (from map[string][]wire.Cut, err error) {
 	if absent, _ := store.Absent(r.fs, r.o.Dir.Path(datadir.StoreDir), ids); len(absent) > 0 { // damage is reported below
 		return nil, fmt.Errorf("%w: it has no replica of the groups %v", ErrNoRewind, absent)
 	}
-	states, damage := map[string]map[uint64]uint64{}, []error(nil)
+	states := map[string]map[uint64]uint64{}
+	damage := []error(nil)
 	for _, dir := range r.o.Dir.Stores() {
 		at, err := store.Checkpointed(r.fs, dir, ids)
 		if err = cmp.Or(r.spoiled[dir], err); err != nil {
@@ -264,7 +276,12 @@ func (r *rewind) replay(ctx context.Context, dir, copied string, cuts []wire.Cut
 		return nil, fmt.Errorf("%w: the files of its streams: %w", ErrNoRewind, err)
 	}
 	failed := make(chan error, 1)
-	db, err := store.Open(r.fs, copied, store.Options{Logger: r.o.Logger, Streams: copied + streamsOf, Linked: true, Fatal: func(err error) { failed <- err }})
+	db, err := store.Open(r.fs, copied, store.Options{
+		Logger:  r.o.Logger,
+		Streams: copied + streamsOf,
+		Linked:  true,
+		Fatal:   func(err error) { failed <- err },
+	})
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRewind, err)
 	}

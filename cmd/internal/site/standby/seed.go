@@ -129,7 +129,10 @@ func FetchSeed(
 				logger.Info("downloading the initial snapshot", "bytes", done, "of", total)
 			}
 		},
-	}, r.Seed, func(s link.Fetched) error { r.Seed = s; return writeSeed(dir, r) })
+	}, r.Seed, func(s link.Fetched) error {
+		r.Seed = s
+		return writeSeed(dir, r)
+	})
 	if err != nil {
 		return nil, err
 	}

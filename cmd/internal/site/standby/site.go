@@ -153,11 +153,23 @@ func (s *Site) Start(work context.Context) error {
 		replicas[id] = &replica{s.groups, id}
 	}
 	s.follow = link.New(link.Options{
-		Host: s.o.Host, Addresses: s.cfg.LinkSources(), TokenFile: s.cfg.LinkTokenFile, TLS: secure,
-		Name: func() string { return ReaderName(s.o.ClusterID()) }, Cluster: s.o.ClusterID,
-		Groups: ids, Replicas: replicas, Active: s.groups.IsStandby,
-		Failover: s.failover.Note, Heard: s.failover.Heard,
-		Readable: s.o.Readable, Level: s.o.MembersLevel, Logger: s.log, Alert: s.o.Alert, Compress: s.cfg.LinkCompress, Encrypts: s.o.Encrypts,
+		Host:      s.o.Host,
+		Addresses: s.cfg.LinkSources(),
+		TokenFile: s.cfg.LinkTokenFile,
+		TLS:       secure,
+		Name:      func() string { return ReaderName(s.o.ClusterID()) },
+		Cluster:   s.o.ClusterID,
+		Groups:    ids,
+		Replicas:  replicas,
+		Active:    s.groups.IsStandby,
+		Failover:  s.failover.Note,
+		Heard:     s.failover.Heard,
+		Readable:  s.o.Readable,
+		Level:     s.o.MembersLevel,
+		Logger:    s.log,
+		Alert:     s.o.Alert,
+		Compress:  s.cfg.LinkCompress,
+		Encrypts:  s.o.Encrypts,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID}) })
 	for _, id := range s.groups.Data() { // any that came in between

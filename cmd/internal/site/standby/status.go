@@ -44,13 +44,24 @@ func (s *Site) role() string {
 }
 
 func linkHold(h replication.Hold) api.LinkHold {
-	return api.LinkHold{Name: h.Name, State: string(h.State), Holding: h.Holding, Reason: h.Reason, Silent: h.Silent, Held: h.Held, Left: h.Left, Level: h.Level}
+	return api.LinkHold{
+		Name:    h.Name,
+		State:   string(h.State),
+		Holding: h.Holding,
+		Reason:  h.Reason,
+		Silent:  h.Silent,
+		Held:    h.Held,
+		Left:    h.Left,
+		Level:   h.Level,
+	}
 }
 
 // planned returns the current or last switchover. A primary derives it from its fences, a standby
 // from the replayed fences and its own decision.
 func (s *Site) planned() *api.LinkSwitch {
-	first, now, fenced := s.groups.Link(groups.System), api.LinkSwitch{}, 0
+	first := s.groups.Link(groups.System)
+	now := api.LinkSwitch{}
+	fenced := 0
 	for _, g := range s.groups.All() {
 		l := s.groups.Link(g)
 		fence := l.Fence
@@ -127,15 +138,23 @@ func (s *Site) linkGroups() []api.LinkGroup {
 	follows := s.groups.IsStandby()
 	for _, f := range s.follow.Followers() {
 		row := api.LinkGroup{
-			Group: f.Group, Role: s.groups.Link(f.Group).Role.String(), State: string(f.State), SourceNode: f.Source, Mismatches: f.Mismatches,
+			Group:      f.Group,
+			Role:       s.groups.Link(f.Group).Role.String(),
+			State:      string(f.State),
+			SourceNode: f.Source,
+			Mismatches: f.Mismatches,
 			Position:   linkPosition(f),
-			LagEntries: f.Lag.Entries, LagSeconds: f.Lag.Seconds, ContactAge: age(f.Lag.ContactAge),
+			LagEntries: f.Lag.Entries,
+			LagSeconds: f.Lag.Seconds,
+			ContactAge: age(f.Lag.ContactAge),
 		}
 		if f.Error != "" {
 			row.Error = &f.Error
 		}
 		if !follows { // there is no primary to lag behind
-			row.LagEntries, row.LagSeconds, row.ContactAge = 0, 0, nil
+			row.LagEntries = 0
+			row.LagSeconds = 0
+			row.ContactAge = nil
 		} else if at := f.Lag.CaughtUp; !at.IsZero() {
 			row.CompleteAge = age(time.Since(at).Seconds())
 		}
@@ -165,7 +184,8 @@ func (s *Site) linkSources() []api.LinkSource {
 	fences := s.conductor.Fences()
 	for _, node := range s.follow.Sources() {
 		if d, told := fences[node.Address]; told { // since the promotion it only receives fences
-			node.Fenced, node.Error = d.Fenced, d.Error
+			node.Fenced = d.Fenced
+			node.Error = d.Error
 		}
 		row := api.LinkSource{Address: node.Address, Role: node.Role, Fenced: node.Fenced, Error: node.Error}
 		if !node.Answered.IsZero() {
@@ -173,7 +193,13 @@ func (s *Site) linkSources() []api.LinkSource {
 		}
 		if h := node.Hold; h != nil {
 			row.Hold = &api.LinkHold{
-				Name: ReaderName(s.o.ClusterID()), State: h.State, Holding: h.Holding, Reason: h.Reason, Held: h.Held, Left: h.Left, Level: s.o.MembersLevel(),
+				Name:    ReaderName(s.o.ClusterID()),
+				State:   h.State,
+				Holding: h.Holding,
+				Reason:  h.Reason,
+				Held:    h.Held,
+				Left:    h.Left,
+				Level:   s.o.MembersLevel(),
 			}
 		}
 		rows = append(rows, row)

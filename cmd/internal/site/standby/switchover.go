@@ -143,7 +143,9 @@ func (h *switchover) everywhere(ctx context.Context, command func(group uint64) 
 }
 
 // carriedOut proposes a command in each group where done is false, and waits until it is true.
-func (h *switchover) carriedOut(ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool) error {
+func (h *switchover) carriedOut(
+	ctx context.Context, ids []uint64, command func(group uint64) entry.Command, done func(core.Link) bool,
+) error {
 	for _, id := range ids[1:] { // so that the groups work at the same time
 		if !done(h.s.groups.Link(id)) {
 			_ = h.s.groups.ProposeLocal(id, command(id)) // CommitLocal reports the error
@@ -182,7 +184,8 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 	if err := h.verify(ctx, f, cuts); err != nil {
 		text := err.Error()
 		h.suspected.Store(&text)
-		h.s.log.Error("rejected the fence of a cluster that claims to have been promoted in place of this one", "cluster", f.Generation.Cluster, "reason", err)
+		h.s.log.Error("rejected the fence of a cluster that claims to have been promoted in place of this one",
+			"cluster", f.Generation.Cluster, "reason", err)
 		return wire.FenceAnswer{}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, switchoverStep)

@@ -33,13 +33,15 @@ func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) erro
 		return api.Conflict{Err: errors.New("a promotion or switchover is already in progress")}
 	}
 	ctx, stop := context.WithCancel(t.work)
-	t.stop, t.err = stop, nil
+	t.stop = stop
+	t.err = nil
 	go func() {
 		defer stop()
 		err := panics.Try(log, panics.Link, func() error { return run(ctx) })
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		t.stop, t.err = nil, err
+		t.stop = nil
+		t.err = err
 	}()
 	return nil
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// A site's part of a race is raceRounds rounds, in each of which racers writers replace one version.
+// A site's part of a race is raceRounds rounds, in each of which racers writers replace one
+// version.
 const (
 	racers     = 4
 	raceRounds = 12

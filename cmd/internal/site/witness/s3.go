@@ -33,7 +33,8 @@ func (s *s3) call(ctx context.Context, method string, header http.Header, body [
 	if err != nil {
 		return answer{}, err
 	}
-	r, sum := s.request(ctx, method, s.path, nil, body), sha256.Sum256(body)
+	r := s.request(ctx, method, s.path, nil, body)
+	sum := sha256.Sum256(body)
 	r.Header = header
 	r.Header.Set("X-Amz-Content-Sha256", hex.EncodeToString(sum[:]))
 	return s.do(signer.SignV4(*r, access, secret, "", s.region))

@@ -113,7 +113,9 @@ func TestCredentialsComeFromFilesThatMayBeReplaced(t *testing.T) {
 	if err := open(t, o).Record.Swap(t.Context(), "", nil); err == nil || !strings.Contains(err.Error(), "--witness-tls-ca") {
 		t.Errorf("with an unknown CA: %v", err)
 	}
-	o.CA, o.Cert, o.Key = files.CA, files.Cert, files.Key
+	o.CA = files.CA
+	o.Cert = files.Cert
+	o.Key = files.Key
 	s := open(t, o).Record
 	if err := s.Swap(t.Context(), "", nil); err == nil || !strings.Contains(err.Error(), "--witness-token-file") {
 		t.Errorf("with the old token: %v", err)

@@ -37,7 +37,8 @@ var LoginMethods = List{
 // Require fails a test unless the keys of covered are exactly the names of a list.
 func Require[T any](t testing.TB, list List, covered map[string]T) {
 	t.Helper()
-	want, got := slices.Sorted(maps.Keys(list)), slices.Sorted(maps.Keys(covered))
+	want := slices.Sorted(maps.Keys(list))
+	got := slices.Sorted(maps.Keys(covered))
 	if !slices.Equal(got, want) {
 		t.Fatalf("the test covers %q, but package entrances lists %q", got, want)
 	}

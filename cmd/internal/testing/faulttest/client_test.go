@@ -101,7 +101,8 @@ func (c *client) Ending() bool {
 	return c.closed != nil
 }
 
-// attach opens a session and a confirming channel. What was asked for before in another session is committed then.
+// attach opens a session and a confirming channel. What was asked for before in another session is
+// committed then.
 func (c *client) attach() error {
 	s, err := c.broker.Attach(c.ctx, session.Attach{Vhost: c.vhost, User: "guest", Connection: c.owner}, c)
 	if err != nil {
@@ -226,5 +227,7 @@ func (c *client) leave() {
 	c.session.End()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.publishes, c.calls, c.events = nil, nil, nil
+	c.publishes = nil
+	c.calls = nil
+	c.events = nil
 }

@@ -28,7 +28,8 @@ type cluster struct {
 	addresses map[uint64]string // where each listens now
 }
 
-// newCluster makes a cluster of size nodes over disks, or new disks where that is nil. Nothing runs yet.
+// newCluster makes a cluster of size nodes over disks, or new disks where that is nil. Nothing runs
+// yet.
 func newCluster(t testing.TB, size int, disks map[uint64]*vfs.MemFS) *cluster {
 	c := &cluster{t: t, id: uuid.NewString(), power: &power{}, disks: map[uint64]*disk{}, nodes: map[uint64]*node{}, size: uint64(size),
 		addresses: map[uint64]string{}}

@@ -16,7 +16,8 @@ import (
 // keeps are the shares of unsynced bytes, in percent, that survive a cut.
 var keeps = []int{0, 50, 100}
 
-// syncHold is how long a sync that is cut at takes: long enough for a promise that does not wait for the disk to be seen.
+// syncHold is how long a sync that is cut at takes: long enough for a promise that does not wait
+// for the disk to be seen.
 const syncHold = 2 * time.Millisecond
 
 var errDisk = errors.New("input/output error")
@@ -55,7 +56,8 @@ func (d *disk) fs() vfs.FS {
 	}))}
 }
 
-// fileSystem sees to it that a sync either ends before a cut or has not begun: what it makes durable is noticed outside.
+// fileSystem sees to it that a sync either ends before a cut or has not begun: what it makes
+// durable is noticed outside.
 type fileSystem struct {
 	vfs.FS
 	d *disk
@@ -80,7 +82,8 @@ func (f *fileSystem) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 	}
 }
 
-// Rename implements vfs.FS. A handle goes with its file: the log makes a segment of a spare file that it has open.
+// Rename implements vfs.FS. A handle goes with its file: the log makes a segment of a spare file
+// that it has open.
 func (f *fileSystem) Rename(from, to string) error {
 	if err := f.FS.Rename(from, to); err != nil {
 		return err
@@ -94,7 +97,8 @@ func (f *fileSystem) Rename(from, to string) error {
 	return nil
 }
 
-// GetDiskUsage implements vfs.FS: a full disk has no room, and any other has enough. A store asks before it writes again what did not fit.
+// GetDiskUsage implements vfs.FS: a full disk has no room, and any other has enough. A store asks
+// before it writes again what did not fit.
 func (f *fileSystem) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	const size = 1 << 40
 	if f.d.full() {
@@ -208,8 +212,9 @@ func (d *disk) die() {
 	})
 }
 
-// freeze is called when a node's process would be gone. If its disk is broken it answers true, and whatever of the store
-// still tries to write ends there: a store that has called Fatal is not made to be closed, and would try for ever.
+// freeze is called when a node's process would be gone. If its disk is broken it answers true, and
+// whatever of the store still tries to write ends there: a store that has called Fatal is not made
+// to be closed, and would try for ever.
 func (d *disk) freeze() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -48,7 +48,10 @@ func (r *rotation) run(ctx context.Context) (errs error) {
 		for _, dir := range []string{logDir, storeDir} {
 			names, _ := fs.List(dir) // it may not exist yet
 			for _, name := range slices.DeleteFunc(names, func(name string) bool { return name == "LOCK" }) {
-				err := fs.Rewrite(dir+"/"+name, func(int64) error { r.rewritten.Add(1); return nil })
+				err := fs.Rewrite(dir+"/"+name, func(int64) error {
+					r.rewritten.Add(1)
+					return nil
+				})
 				if !errors.Is(err, atrest.ErrBusy) && !errors.Is(err, os.ErrNotExist) {
 					errs = errors.Join(errs, err)
 				}

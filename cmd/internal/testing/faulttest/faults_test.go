@@ -41,7 +41,8 @@ func TestFailedSyncEndsTheProcessAndNothingIsConfirmedAfterIt(t *testing.T) {
 			c, ctx := running(t, 1)
 			k := watch(c, 1, pace{1 << 30, 1 << 30}, 1)
 			n, d := c.nodes[1], c.disks[1]
-			// From some sync on all of this part's fail; what the disk holds is then what it has synced, and no more.
+			// From some sync on all of this part's fail; what the disk holds is then what it has synced, and
+			// no more.
 			var syncs atomic.Int64
 			d.breakWith(func(op errorfs.Op) error {
 				if isSync(op.Kind) && (part == "log") == ofLog(op.Path) && syncs.Add(1) > 20 {
@@ -74,14 +75,20 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	c, ctx := running(t, 3)
 	k := &cutter{}
 	var leader *node
-	eventually(t, "group 1 has a leader", func() bool { leader = c.nodes[c.leader(1)]; return leader != nil })
+	eventually(t, "group 1 has a leader", func() bool {
+		leader = c.nodes[c.leader(1)]
+		return leader != nil
+	})
 	var rounds atomic.Int64
 	if err := crew(ctx, c, k, 1, 0, func() bool { return rounds.Add(1) > 60 }); err != nil {
 		t.Fatal(err)
 	}
 	before := c.files(t, leader.id)
 	c.disks[leader.id].breakWith(noRoom)
-	full := func() bool { is, _ := leader.raft.ReadOnly(); return is }
+	full := func() bool {
+		is, _ := leader.raft.ReadOnly()
+		return is
+	}
 	var over atomic.Bool
 	wait := secondCrew(ctx, c, k, 2, 100, over.Load) // the full node's own clients are stuck until there is room
 	eventually(t, "the node is read-only", full)
@@ -273,7 +280,8 @@ func TestTornTailOfTheLogIsCut(t *testing.T) {
 	}
 }
 
-// tearTails cuts a load at syncs of the log, all unsynced bytes kept but for the last, which is torn. It answers how often.
+// tearTails cuts a load at syncs of the log, all unsynced bytes kept but for the last, which is
+// torn. It answers how often.
 func tearTails(ctx context.Context, t *testing.T, seed uint64) (torn int) {
 	c := newCluster(t, 1, nil)
 	defer c.crash()

@@ -26,8 +26,8 @@ type change struct {
 	ids    []uint64
 }
 
-// contents are the messages of each queue that exists, ready or in flight, in the order of their places.
-// Exchanges and bindings are among them, empty.
+// contents are the messages of each queue that exists, ready or in flight, in the order of their
+// places. Exchanges and bindings are among them, empty.
 type contents map[string][]uint64
 
 func (c contents) apply(x change) {
@@ -65,8 +65,9 @@ func (c contents) equal(o contents) bool {
 	return maps.EqualFunc(c, o, func(a, b []uint64) bool { return slices.Equal(a, b) })
 }
 
-// ledger is what a client has asked for and been promised. All commands of a client are applied in order or, from some
-// point on, not at all, so that its queues are always as after the first n of its changes, promised <= n <= asked.
+// ledger is what a client has asked for and been promised. All commands of a client are applied in
+// order or, from some point on, not at all, so that its queues are always as after the first n of
+// its changes, promised <= n <= asked.
 type ledger struct {
 	owner string // names the client in failures
 	vhost string

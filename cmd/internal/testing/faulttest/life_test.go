@@ -19,24 +19,28 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A whole life takes some ten seconds and 150 MB that stay: disks that die keep whoever waits for them.
+// A whole life takes some ten seconds and 150 MB that stay: disks that die keep whoever waits for
+// them.
 var livesFlag = flag.Uint64("lives", 0, "how many whole lives of a cluster to run; 0 is for a few short ones, the usual test")
 
 const (
-	// roundsOfALife is how often all is held against what was promised, faultsPerRound what happens in between.
+	// roundsOfALife is how often all is held against what was promised, faultsPerRound what happens in
+	// between.
 	roundsOfALife, faultsPerRound = 3, 3
 	// shortLives are the usual test: of the first seeds' lives the first rounds.
 	shortLives, roundsOfAShortLife = 2, 2
 	// stepsOfACrew is how many steps clients take before others take their places.
 	stepsOfACrew = 400
-	// segmentsLeft is how many segments a log may have that nothing is in: the one that is written, one that waits for a checkpoint, which
-	// comes with the next bytes, and what is kept for a follower, followerLagBytes in segments that may be half empty, since large entries are
-	// not cut in two. A log that is not given back has hundreds.
+	// segmentsLeft is how many segments a log may have that nothing is in: the one that is written,
+	// one that waits for a checkpoint, which comes with the next bytes, and what is kept for a
+	// follower, followerLagBytes in segments that may be half empty, since large entries are not cut
+	// in two. A log that is not given back has hundreds.
 	segmentsLeft = 2 + 2*followerLagBytes/segmentBytes
 )
 
-// TestClusterLivesThroughEverythingAtOnce has clients at work, and a standby read along, while power goes, leaders and members change, disks
-// fill up, and followers fall so far behind that they get snapshots.
+// TestClusterLivesThroughEverythingAtOnce has clients at work, and a standby read along, while
+// power goes, leaders and members change, disks fill up, and followers fall so far behind that they
+// get snapshots.
 func TestClusterLivesThroughEverythingAtOnce(t *testing.T) {
 	met := make(map[string]*atomic.Int64)
 	for _, name := range append(slices.Collect(maps.Keys(faults)), "snapshots", "contents moved") {
@@ -109,7 +113,8 @@ func (l *life) end() {
 	l.crash()
 }
 
-// round lets troubles come while clients are at work, and then holds everything against what was promised.
+// round lets troubles come while clients are at work, and then holds everything against what was
+// promised.
 func (l *life) round(n int) error {
 	l.standby.hold(l.running())
 	stop := l.load()
@@ -179,7 +184,8 @@ func (l *life) someRegistered() error {
 	})
 }
 
-// takeBounds takes note of what the clients since the last time have been promised and have asked for.
+// takeBounds takes note of what the clients since the last time have been promised and have asked
+// for.
 func (l *life) takeBounds() {
 	k := l.cutter
 	k.mu.Lock()
@@ -280,11 +286,14 @@ func (l *life) cutOne(victim uint64) (*vfs.MemFS, error) {
 	return img.disks[victim], nil
 }
 
-// arm readies a cutter for one more cut, of a node or (0) of all, and answers how many there have been.
+// arm readies a cutter for one more cut, of a node or (0) of all, and answers how many there have
+// been.
 func (k *cutter) arm(victim uint64, p pace) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.victim, k.pace, k.limit = victim, p, len(k.images)+1
+	k.victim = victim
+	k.pace = p
+	k.limit = len(k.images) + 1
 	return len(k.images)
 }
 
@@ -344,7 +353,8 @@ func (l *life) blackout() error {
 	}
 	l.crash()
 	l.prints.forget()
-	// What clients are promised by nodes whose disks are gone counts for nothing, and who begins after the cut has asked for nothing.
+	// What clients are promised by nodes whose disks are gone counts for nothing, and who begins after
+	// the cut has asked for nothing.
 	l.cutter.mu.Lock()
 	l.clients = append(l.clients, img.clients[l.checked:]...)
 	l.checked = len(l.cutter.ledgers)
@@ -363,7 +373,8 @@ func (l *life) blackout() error {
 	return nil
 }
 
-// transfer asks for a group's leadership to be moved; where that is not possible at the moment it is well.
+// transfer asks for a group's leadership to be moved; where that is not possible at the moment it
+// is well.
 func (l *life) transfer() error {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()
@@ -403,12 +414,15 @@ func (l *life) changeMembers() error {
 	return l.nodes[id].awaitRegistered(groups...)
 }
 
-// fillDisk fills a node's disk, asks it to lead all the same, and makes room again. Then the node restarts: that ends the sessions of its
-// clients that were refused.
+// fillDisk fills a node's disk, asks it to lead all the same, and makes room again. Then the node
+// restarts: that ends the sessions of its clients that were refused.
 func (l *life) fillDisk() error {
 	n := l.someNode(0)
 	l.disks[n.id].breakWith(noRoom)
-	if err := waitFor("the node is read-only", func() bool { is, _ := n.raft.ReadOnly(); return is }); err != nil {
+	if err := waitFor("the node is read-only", func() bool {
+		is, _ := n.raft.ReadOnly()
+		return is
+	}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(l.ctx, time.Second)
@@ -423,7 +437,10 @@ func (l *life) fillDisk() error {
 		}
 	}
 	l.disks[n.id].breakWith(nil)
-	if err := waitFor("the node has room again", func() bool { is, _ := n.raft.ReadOnly(); return !is }); err != nil {
+	if err := waitFor("the node has room again", func() bool {
+		is, _ := n.raft.ReadOnly()
+		return !is
+	}); err != nil {
 		return err
 	}
 	l.standby.lost(n.id)

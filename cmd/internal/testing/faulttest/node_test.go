@@ -135,7 +135,8 @@ func (n *node) openStore() error {
 		return err
 	}
 	n.db = db
-	submit, contents := map[uint64]session.Submitter{}, map[uint64]session.Contents{}
+	submit := map[uint64]session.Submitter{}
+	contents := map[uint64]session.Contents{}
 	for _, id := range groups {
 		h := &handle{}
 		n.handle[id] = h
@@ -272,8 +273,8 @@ func (n *node) hasVhost(name string) (has bool) {
 	return has
 }
 
-// crash ends the node's goroutines with no more ado than a power cut makes: its disk is to have been cloned before, and
-// whatever it still writes is lost. Its clients lose their sessions.
+// crash ends the node's goroutines with no more ado than a power cut makes: its disk is to have
+// been cloned before, and whatever it still writes is lost. Its clients lose their sessions.
 func (n *node) crash() {
 	n.crashed.Do(func() {
 		if <-n.up; n.raft == nil {
@@ -289,7 +290,8 @@ func (n *node) crash() {
 			_ = n.db.Close()
 			return
 		}
-		// Whatever waits for the disk (a snapshot that is received, a membership that is written) waits for ever, and so would a stop for it.
+		// Whatever waits for the disk (a snapshot that is received, a membership that is written) waits
+		// for ever, and so would a stop for it.
 		go func() { _ = n.raft.Stop(now) }()
 		n.awaitSilence()
 	})

@@ -12,7 +12,8 @@ import (
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the one run of each test of power loss; 0 runs the usual ones")
 
-// eachSeed runs a test with the usual seeds, or the one that the command line names, and says how to replay a failure.
+// eachSeed runs a test with the usual seeds, or the one that the command line names, and says how
+// to replay a failure.
 func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context, seed uint64) error) {
 	first, last := uint64(1), n
 	if *seedFlag != 0 {
@@ -24,14 +25,15 @@ func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context
 			ctx, cancel := context.WithTimeout(t.Context(), 4*timeout)
 			defer cancel()
 			if err := run(t, ctx, seed); err != nil {
-				t.Fatalf("%v\nreplay: go test ./cmd/internal/testing/faulttest -run %s -seed %d", err, t.Name()[:len(t.Name())-len(fmt.Sprintf("/seed=%d", seed))], seed)
+				t.Fatalf("%v\nreplay: go test ./cmd/internal/testing/faulttest -run %s -seed %d",
+					err, t.Name()[:len(t.Name())-len(fmt.Sprintf("/seed=%d", seed))], seed)
 			}
 		})
 	}
 }
 
-// crew makes two clients at each node, followed by k, and runs their scripts until enough says so. What ends with the
-// loss of a session is no failure.
+// crew makes two clients at each node, followed by k, and runs their scripts until enough says so.
+// What ends with the loss of a session is no failure.
 func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) error {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
@@ -106,7 +108,8 @@ func expectMoved(t *testing.T) *atomic.Int64 {
 	return moved
 }
 
-// survives boots a cluster from an image and judges what it holds. With again, power is lost once more during the boot.
+// survives boots a cluster from an image and judges what it holds. With again, power is lost once
+// more during the boot.
 func survives(t *testing.T, ctx context.Context, img image, again uint64) error {
 	c := newCluster(t, len(img.disks), img.disks)
 	c.wrap = img.wrap
@@ -128,7 +131,8 @@ func survives(t *testing.T, ctx context.Context, img image, again uint64) error 
 	return nil
 }
 
-// whole waits until all nodes are up and judges what they hold, ends k's cuts, and has every node work.
+// whole waits until all nodes are up and judges what they hold, ends k's cuts, and has every node
+// work.
 func (c *cluster) whole(ctx context.Context, clients []bounds, k *cutter) error {
 	for _, n := range c.nodes {
 		if err := n.awaitRegistered(groups...); err != nil {
@@ -149,7 +153,8 @@ func (c *cluster) whole(ctx context.Context, clients []bounds, k *cutter) error 
 	return errors.Join(append(c.failures(), c.agree())...)
 }
 
-// patiently does something again that failed because a session ended: a node that gets no time to run is taken for dead by the others.
+// patiently does something again that failed because a session ended: a node that gets no time to
+// run is taken for dead by the others.
 func patiently(do func() error) error {
 	err := do()
 	for range 9 {
@@ -215,8 +220,8 @@ func TestNodeThatLosesPowerRejoinsAndAllAgree(t *testing.T) {
 // stepsAfter is how many steps of scripts are taken beside a node that has lost its power.
 const stepsAfter = 40
 
-// loseOne cuts a node's power under load, boots it from what the cut left while the others went on, and answers what the
-// clients have been promised and have asked for.
+// loseOne cuts a node's power under load, boots it from what the cut left while the others went on,
+// and answers what the clients have been promised and have asked for.
 func (c *cluster) loseOne(ctx context.Context, seed, victim, first uint64) ([]bounds, error) {
 	k := watchOne(c, seed, victim, pace{60, 30})
 	var after atomic.Int64

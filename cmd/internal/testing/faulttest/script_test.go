@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// script drives a client through a random but repeatable life. Its queues are its own, so that what they hold follows
-// from what it has asked for.
+// script drives a client through a random but repeatable life. Its queues are its own, so that what
+// they hold follows from what it has asked for.
 type script struct {
 	*client
 	rng    *rand.Rand
@@ -101,9 +101,13 @@ func (s *script) step() error {
 // burst publishes some messages, to a queue or to the exchange, without waiting for their confirms.
 func (s *script) burst(q string) error {
 	for range 1 + s.rng.IntN(12) {
-		exchange, key, queues := "", q, []string{q}
+		exchange := ""
+		key := q
+		queues := []string{q}
 		if s.rng.IntN(4) == 0 {
-			exchange, key, queues = s.fanout, "", s.queues[:2]
+			exchange = s.fanout
+			key = ""
+			queues = s.queues[:2]
 		}
 		s.sent++
 		id := s.number<<32 | s.sent
@@ -130,7 +134,8 @@ func (s *script) publish(exchange, key string, body []byte, fragments int) {
 	s.session.Publish(channel, false, fragments > 0, &r)
 }
 
-// consume takes messages from a queue through a consumer, settles some of them this way and that, and returns the rest.
+// consume takes messages from a queue through a consumer, settles some of them this way and that,
+// and returns the rest.
 func (s *script) consume(q string) error {
 	prefetch := 1 + s.rng.IntN(20)
 	s.tags++

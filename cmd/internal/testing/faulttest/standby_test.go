@@ -19,12 +19,14 @@ const (
 // place is where in a group's log a standby is.
 type place struct{ index, term, hash uint64 }
 
-// standby reads a cluster's log along, as another cluster would, from any node. It belongs to one goroutine.
+// standby reads a cluster's log along, as another cluster would, from any node. It belongs to one
+// goroutine.
 type standby struct {
 	absent bool // nothing is held, and it does not read
 	prints *prints
 	at     map[uint64]place
-	// steady are the nodes that know how far it is and have kept their logs since: how many snapshots each had installed by then.
+	// steady are the nodes that know how far it is and have kept their logs since: how many snapshots
+	// each had installed by then.
 	steady map[uint64]int64
 }
 
@@ -69,7 +71,8 @@ func (s *standby) seed(n *node, group uint64) error {
 	})
 }
 
-// catchUp reads all that there is, from any node, and has it held from there on. What was held all the time must be there.
+// catchUp reads all that there is, from any node, and has it held from there on. What was held all
+// the time must be there.
 func (s *standby) catchUp(nodes map[uint64]*node, rng *rand.Rand) error {
 	if s.absent {
 		return nil
@@ -95,7 +98,8 @@ func (s *standby) catchUp(nodes map[uint64]*node, rng *rand.Rand) error {
 	return nil
 }
 
-// read reads a group's log from a node, to its end; false where the node has not what comes next, and need not have it.
+// read reads a group's log from a node, to its end; false where the node has not what comes next,
+// and need not have it.
 func (s *standby) read(n *node, group uint64) (ok bool, err error) {
 	for {
 		at := s.at[group]
@@ -137,7 +141,8 @@ type prints struct {
 
 type print struct{ node, print uint64 }
 
-// note takes a fingerprint down, which must be what others had after the same entry. One of an earlier life counts for nothing.
+// note takes a fingerprint down, which must be what others had after the same entry. One of an
+// earlier life counts for nothing.
 func (p *prints) note(life int, node, group, index, value uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -146,7 +151,8 @@ func (p *prints) note(life int, node, group, index, value uint64) {
 	}
 	key := [2]uint64{group, index}
 	if other, ok := p.seen[key]; ok && other.print != value && p.err == nil {
-		p.err = fmt.Errorf("group %d: after entry %d node %d has fingerprint %x, node %d had %x", group, index, node, value, other.node, other.print)
+		p.err = fmt.Errorf("group %d: after entry %d node %d has fingerprint %x, node %d had %x",
+			group, index, node, value, other.node, other.print)
 	}
 	p.seen[key] = print{node, value}
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// validate looks at what a cluster holds, through node n: each client's queues must be in a state that they may be in.
+// validate looks at what a cluster holds, through node n: each client's queues must be in a state
+// that they may be in.
 func (c *cluster) validate(ctx context.Context, n *node, clients []bounds) error {
 	var errs []error
 	for vhost := range vhosts {
@@ -48,8 +49,9 @@ func (b bounds) owns(name string) bool {
 	return slices.ContainsFunc(b.asked, func(x change) bool { return x.what == declare && x.queues[0] == name })
 }
 
-// inventory reads all queues, exchanges and bindings of a vhost, and every message's body. It attaches before it looks: what anybody was
-// promised before is applied here then, also where the node follows.
+// inventory reads all queues, exchanges and bindings of a vhost, and every message's body. It
+// attaches before it looks: what anybody was promised before is applied here then, also where the
+// node follows.
 func (n *node) inventory(ctx context.Context, vhost string) (contents, error) {
 	if !n.hasVhost(vhost) {
 		return nil, nil

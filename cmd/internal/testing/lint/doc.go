@@ -1,10 +1,10 @@
-// Command lint is staticcheck with the analyzers of go vet added. Each of the two spends most of its
-// time on reading the dependencies, which one program does once.
+// Command lint is staticcheck with the analyzers of go vet added. Each of the two spends most of
+// its time on reading the dependencies, which one program does once.
 //
 // Guarantees: it takes the flags and arguments of staticcheck, and exits with 1 after a finding.
 //
-// Not guaranteed: that its vet analyzers are those of the installed Go. They are from the version of
-// golang.org/x/tools in go.mod.
+// Not guaranteed: that its vet analyzers are those of the installed Go. They are from the version
+// of golang.org/x/tools in go.mod.
 //
 // Concurrency: several runs may share a cache.
 package main

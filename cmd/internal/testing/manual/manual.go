@@ -34,7 +34,8 @@ func Check(t testing.TB, page, part, text string) {
 		return
 	}
 	if !*write {
-		t.Fatalf("%s is not what the code says (make reference writes it). It begins to differ here:\n%s", page, difference(string(before), after))
+		t.Fatalf("%s is not what the code says (make reference writes it). It begins to differ here:\n%s",
+			page, difference(string(before), after))
 	}
 	if err := os.WriteFile(path, []byte(after), 0o644); err != nil {
 		t.Fatal(err)
@@ -43,7 +44,8 @@ func Check(t testing.TB, page, part, text string) {
 
 // with answers page with text as its part.
 func with(page, part, text string) (string, error) {
-	begin, end := "<!-- "+part+" -->\n", "<!-- end of "+part+" -->"
+	begin := "<!-- " + part + " -->\n"
+	end := "<!-- end of " + part + " -->"
 	head, rest, ok := strings.Cut(page, begin)
 	_, tail, closed := strings.Cut(rest, end)
 	if !ok || !closed {

@@ -42,8 +42,9 @@ func Request(t *testing.T, n Node, who, method, path, body string) (status int, 
 	return answer.StatusCode, string(b)
 }
 
-// Exchange is a request and what is wanted of its answer: its status, and what the answer says among other things. (An alias of a
-// struct without a name, which go vet lets other packages write without the names of its fields.)
+// Exchange is a request and what is wanted of its answer: its status, and what the answer says
+// among other things. (An alias of a struct without a name, which go vet lets other packages write
+// without the names of its fields.)
 type Exchange = struct {
 	Method, Path, Body string
 	Status             int

@@ -30,18 +30,24 @@ const Timeout = 2 * time.Minute
 func Settings(t *testing.T, id uint64) config.Config {
 	t.Helper()
 	c := config.Default()
-	c.NodeID, c.Groups = id, 2
+	c.NodeID = id
+	c.Groups = 2
 	c.Data = filepath.Join(t.TempDir(), fmt.Sprintf("n%d", id))
-	c.AMQP, c.Admin, c.Link = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
+	c.AMQP = "127.0.0.1:0"
+	c.Admin = "127.0.0.1:0"
+	c.Link = "127.0.0.1:0"
 	c.Peer = loopback.Addresses(t, 1)[0]
-	c.DiskFreeMin, c.LinkHoldDiskPercent = "0", 100 // whatever else fills the disk that the tests run on
+	// whatever else fills the disk that the tests run on
+	c.DiskFreeMin = "0"
+	c.LinkHoldDiskPercent = 100
 	return c
 }
 
 // Together are Settings of nodes that begin as one cluster.
 func Together(t *testing.T, nodes int) []config.Config {
 	t.Helper()
-	list, members := make([]config.Config, nodes), make([]string, nodes)
+	list := make([]config.Config, nodes)
+	members := make([]string, nodes)
 	for i, peer := range loopback.Addresses(t, nodes) {
 		list[i] = Settings(t, uint64(i+1))
 		list[i].Peer, members[i] = peer, fmt.Sprintf("%d=%s", i+1, peer)

@@ -39,7 +39,8 @@ func (r report) String() string {
 		for line := range strings.Lines(s.Error) {
 			fmt.Fprintf(&problems, "%s: %s\n", s.Suite, strings.TrimSpace(line))
 		}
-		rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%v\t%v\t%s", s.Suite, s.Status, s.Passed, rounded(s.Seconds), rounded(s.CPUSeconds), s.Log))
+		rows = append(rows, fmt.Sprintf("%s\t%s\t%d\t%v\t%v\t%s",
+			s.Suite, s.Status, s.Passed, rounded(s.Seconds), rounded(s.CPUSeconds), s.Log))
 	}
 	rows = append(rows, fmt.Sprintf("total\t\t\t%v", rounded(r.Seconds)))
 	return problems.String() + aligned(rows)

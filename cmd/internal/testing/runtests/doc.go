@@ -1,4 +1,5 @@
-// Command runtests runs `go test` with its arguments, prints what failed, and counts a skipped test as a failure.
+// Command runtests runs `go test` with its arguments, prints what failed, and counts a skipped test
+// as a failure.
 //
 // Guarantees: it exits with 0 only if every test ran and passed.
 //

@@ -63,7 +63,8 @@ func Settled(w *World) error {
 	for _, n := range w.Nodes() {
 		var status api.Status
 		var placement api.Placement
-		if err := errors.Join(w.Operator.Get(n, "/api/status", &status), w.Operator.Get(n, "/api/cluster/placement", &placement)); err != nil {
+		if err := errors.Join(w.Operator.Get(n, "/api/status", &status),
+			w.Operator.Get(n, "/api/cluster/placement", &placement)); err != nil {
 			return err
 		}
 		for _, p := range status.Problems {

@@ -39,7 +39,9 @@ func awaitGroup(w *World, id uint64) (g api.Group) {
 // reshuffleGroup gives a group another leader, and moves a replica if some node has none.
 func reshuffleGroup(w *World, random *rand.Rand, id uint64) {
 	g := awaitGroup(w, id)
-	commands := []command{once(request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: id, ID: Pick(random, g.Voters)}))}
+	commands := []command{
+		once(request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: id, ID: Pick(random, g.Voters)})),
+	}
 	if move, possible := anyMove(w, random, g); possible {
 		commands = append(commands, once(request(http.MethodPost, "/api/cluster/moves", move)))
 	}

@@ -225,7 +225,8 @@ func RotateKey(w *World, random *rand.Rand) (end func()) {
 			for _, n := range state.Nodes {
 				if n.Key != next.ID.String() || slices.ContainsFunc(n.Keys, needed) {
 					time.Sleep(time.Second)
-					return errors.Join(fmt.Errorf("the old key is in use: %+v", n), request(http.MethodPost, "/api/encryption/rewrite", nil)(at))
+					return errors.Join(fmt.Errorf("the old key is in use: %+v", n),
+						request(http.MethodPost, "/api/encryption/rewrite", nil)(at))
 				}
 			}
 			return nil

@@ -108,7 +108,8 @@ func TestALaggingFollowerCountsAndGetsAnotherFragmentsConfirmedMessage(t *testin
 		for _, group := range groups[1:] {
 			makeLeader(follower, group)
 		}
-		publisher, reader := leader.openInFragment(jobsName, 0), follower.openInFragment(jobsName, 1)
+		publisher := leader.openInFragment(jobsName, 0)
+		reader := follower.openInFragment(jobsName, 1)
 		publisher.declare("classic", jobsName)
 		w.Network.SetDelay(leader.Name, follower.Name, 200*time.Millisecond)
 		publisher.store(jobsName, "first")
@@ -135,7 +136,8 @@ func TestAFullDiskBlocksOnlyTheVhostsThatHaveAFragmentOnIt(t *testing.T) {
 		voters := groups[0].Voters
 		own := slices.IndexFunc(voters, func(id uint64) bool { return !slices.Contains(groups[spared].Voters, id) })
 		node := func(i int) *Node { return s.Nodes[voters[(own+i)%len(voters)]-1] }
-		ordinary, fragmented := node(2).openClient(plain[spared]), node(2).openInFragment(jobsName, spared)
+		ordinary := node(2).openClient(plain[spared])
+		fragmented := node(2).openInFragment(jobsName, spared)
 		ordinary.declare("classic", "work")
 		fragmented.declare("classic", "work")
 		blocked := fragmented.conn.NotifyBlocked(make(chan amqp.Blocking, 4))

@@ -99,7 +99,9 @@ func replaceEveryReplica(s *Site) {
 // restoreOnlyBackup restores the backup that backUp has written. A second one would mean that the
 // first could not continue.
 func restoreOnlyBackup(disk *pagecache.Disk, target *Node) standby.Restored {
-	w, ctx, quiet := target.world, context.Background(), slog.New(slog.DiscardHandler)
+	w := target.world
+	ctx := context.Background()
+	quiet := slog.New(slog.DiscardHandler)
 	place, err := backup.PlaceOptions{Host: platform.Host{FS: disk}, Logger: quiet}.Open(ctx, "/backups")
 	w.Must("open the directory", err)
 	list, err := backup.List(ctx, place)

@@ -40,7 +40,8 @@ func TestHealthKnowsEachGroupsQuorumProxiesRulesAndDrains(t *testing.T) {
 		proxy.mustSubmit(http.MethodPut, "/api/global-parameters/placement", `{"value":{}}`)
 
 		// Two voters of group 2 are not in group 1, which has the default vhost.
-		ofSecond, ofFirst := onlyIn(groups[1].Voters, groups[0].Voters), onlyIn(groups[0].Voters, groups[1].Voters)
+		ofSecond := onlyIn(groups[1].Voters, groups[0].Voters)
+		ofFirst := onlyIn(groups[0].Voters, groups[1].Voters)
 		lost, needed := s.Nodes[ofSecond[0]-1], s.Nodes[ofSecond[1]-1]
 		lost.Kill()
 		proxy.awaitOnlyProblems(api.ProblemNodeSilent)

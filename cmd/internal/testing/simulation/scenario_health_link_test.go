@@ -41,7 +41,11 @@ func TestASiteShowsThatTheOtherIsRefusedDeadOrGone(t *testing.T) {
 		w.showsUntil(p.bySite(refused, refused), p.withoutSwitchover(func() { p.presentToken(LinkToken) }))
 
 		p.primary.killNodes()
-		dead := shown{problem: api.ProblemPrimaryUnreachable, says: "understudy@1, understudy@2 and understudy@3", alert: "PrimaryUnreachable"}
+		dead := shown{
+			problem: api.ProblemPrimaryUnreachable,
+			says:    "understudy@1, understudy@2 and understudy@3",
+			alert:   "PrimaryUnreachable",
+		}
 		w.showsUntil(p.bySite(shown{}, dead), p.withoutSwitchover(p.primary.Start))
 
 		p.standby.killNodes()

@@ -53,7 +53,8 @@ func TestBothSitesShowALostLearner(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, oneOrThree(w), 1, 1).startHealthy()
 		p.primary.contact().mustSubmit(http.MethodPut, "/api/cluster/balance", `{"on":false}`) // so that it gets no vote
-		p.primary.contact().mustSubmit(http.MethodPut, "/api/global-parameters/accepted-warnings", `{"value":["port-without-tls","node-not-promoted"]}`)
+		p.primary.contact().mustSubmit(http.MethodPut, "/api/global-parameters/accepted-warnings",
+			`{"value":["port-without-tls","node-not-promoted"]}`)
 		learner := p.primary.AddJoiner()
 		learner.Start()
 		w.awaitShown(allWell)
@@ -68,7 +69,12 @@ func TestBothSitesShowAPartialPartitionAWrongClockAndAFullDisk(t *testing.T) {
 		inPrimary := func(state shown) shownBy { return p.relayed(p.primary, state, state.says) }
 
 		// Whether the two nodes still serve depends on the leaders.
-		split := shown{problem: api.ProblemPartition, says: "between understudy@2 and understudy@3", alert: "NodeUnreachable", anyDown: true}
+		split := shown{
+			problem: api.ProblemPartition,
+			says:    "between understudy@2 and understudy@3",
+			alert:   "NodeUnreachable",
+			anyDown: true,
+		}
 		w.showsUntil(inPrimary(split), partition(w, []string{"a2"}, []string{"a3"}))
 
 		n.clockOffset.Store(int64(time.Hour))
@@ -102,7 +108,12 @@ func TestBothSitesShowAStaleOrEmptyDataDirectory(t *testing.T) {
 
 		for _, wrong := range []*pagecache.Disk{stale, empty} {
 			current := restartOn(wrong)
-			state := shown{problem: api.ProblemNodeExcluded, says: "its own current data directory", alert: "NodeNotServing", down: []*Node{n}}
+			state := shown{
+				problem: api.ProblemNodeExcluded,
+				says:    "its own current data directory",
+				alert:   "NodeNotServing",
+				down:    []*Node{n},
+			}
 			own := state
 			own.noUsers = wrong == empty
 			w.showsUntil(p.relayed(p.primary, state, memberName(n)).except(n, own), func() { restartOn(current) })

@@ -38,7 +38,8 @@ func TestOnlyThePrimaryShowsAShovelThatIsStuckOrDown(t *testing.T) {
 
 // backUp runs a backup, which knows one node of the primary, to the disk of the machine "backup".
 func (p linkedSites) backUp(ctx context.Context, disk *pagecache.Disk, follow bool) error {
-	host, quiet := platform.Host{Network: p.Network.Host("backup"), FS: disk}, slog.New(slog.DiscardHandler)
+	host := platform.Host{Network: p.Network.Host("backup"), FS: disk}
+	quiet := slog.New(slog.DiscardHandler)
 	if err := errors.Join(durable.Replace(disk, "/token", []byte(LinkToken)), disk.MkdirAll("/backups", 0o700)); err != nil {
 		return err
 	}
@@ -58,7 +59,8 @@ func (p linkedSites) backUp(ctx context.Context, disk *pagecache.Disk, follow bo
 
 func TestOnlyThePrimaryShowsABackupThatHasStopped(t *testing.T) {
 	Run(t, 1, func(w *World) {
-		p, disk := addLinkedSites(w, oneOrThree(w), 1, 1).startHealthy(), pagecache.New(1)
+		p := addLinkedSites(w, oneOrThree(w), 1, 1).startHealthy()
+		disk := pagecache.New(1)
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		w.running.Go(func() { w.Eventf("the backup exits: %v", p.backUp(ctx, disk, true)) })

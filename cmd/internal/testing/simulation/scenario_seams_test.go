@@ -47,7 +47,8 @@ func TestAShovelMovesAMessageToAnotherSite(t *testing.T) {
 		message := map[string]any{"routing_key": "orders", "payload": "order", "payload_encoding": "string", "properties": struct{}{}}
 		w.Must("publish", w.Operator.Call(from, http.MethodPost, "/api/exchanges/%2F/amq.default/publish", message, nil))
 		shovel := map[string]string{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": to.AMQPURL(), "dest-queue": "orders"}
-		w.Must("add the shovel", w.Operator.Call(from, http.MethodPut, "/api/parameters/shovel/%2F/s", map[string]any{"value": shovel}, nil))
+		w.Must("add the shovel", w.Operator.Call(from, http.MethodPut, "/api/parameters/shovel/%2F/s",
+			map[string]any{"value": shovel}, nil))
 		w.Await("the message arrives", func() error {
 			var q api.Queue
 			if err := w.Operator.Get(to, queue, &q); err != nil || q.Messages != 1 {

@@ -109,7 +109,9 @@ func TestAVhostsMoveSurvivesAFaultAtEveryStep(t *testing.T) {
 		move, clients := toSecondGroup, Clients(nil)
 		if random.IntN(2) == 0 {
 			traffic := p.startClients()
-			move, clients, traffic.vhost.Fragments = intoFragments, traffic, 2
+			move = intoFragments
+			clients = traffic
+			traffic.vhost.Fragments = 2
 		} else {
 			clients = startSessions(w, api.Vhost{}, w.Nodes())
 		}
@@ -150,7 +152,9 @@ func TestAPromotionDuringAVhostsMoveLeavesOneCopy(t *testing.T) {
 		n.PowerOff()
 		standby.awaitSubmit(http.MethodPost, "/api/link/promote", "")
 		w.Check(vhostMovesEnded)
-		if again := slices.ContainsFunc(p.standby.Nodes, func(n *Node) bool { return n.timesLogged("step=switching") > 0 }); again == (behind == 1) {
+		if again := slices.ContainsFunc(p.standby.Nodes, func(n *Node) bool {
+			return n.timesLogged("step=switching") > 0
+		}); again == (behind == 1) {
 			w.Errorf("the standby has copied the vhost again: %v", again)
 		}
 		standby.checkBacklog()
@@ -253,7 +257,8 @@ func TestAVhostThatIsDeletedDuringItsMoveCanBeCreatedAgain(t *testing.T) {
 		n.storeBacklog()
 		n.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
 		n.awaitMoveStep(step)
-		w.Must("replace the vhost", errors.Join(n.submit(http.MethodDelete, "/api/vhosts/%2F", ""), n.submit(http.MethodPut, "/api/vhosts/%2F", "{}")))
+		w.Must("replace the vhost",
+			errors.Join(n.submit(http.MethodDelete, "/api/vhosts/%2F", ""), n.submit(http.MethodPut, "/api/vhosts/%2F", "{}")))
 		if queues := mustGet[[]api.Queue](n, "/api/queues/%2F"); len(queues) > 0 {
 			w.Errorf("the new vhost has the queues %+v", queues)
 		}

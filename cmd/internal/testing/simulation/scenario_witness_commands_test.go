@@ -30,7 +30,9 @@ func TestAPrimaryThatDiesWhileExposedIsReplacedOnlyByForce(t *testing.T) {
 func TestAPauseAllowsNoFailoverAndASwitchoverNeedsNoWitness(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := startWitnessedSites(w, oneOrThree(w))
-		clients, old, next := p.startClients(), p.primary.contact(), p.standby.contact()
+		clients := p.startClients()
+		old := p.primary.contact()
+		next := p.standby.contact()
 		old.mustSubmit(http.MethodPost, failoverPath+"pause", "{}")
 		old.awaitText("/api/problems", `"failover-paused"`)
 		p.primary.killNodes()

@@ -35,7 +35,8 @@ func TestNoCommandMakesAnIsolatedPrimaryConfirmAlone(t *testing.T) {
 		"pause":   change("pause", "{}"),
 		"enable":  change("enable", `{"after_seconds":60}`),
 		"forget": func(p linkedSites) {
-			p.askIsolatedPrimary(http.MethodDelete, "/api/link/readers/standby-"+mustGet[api.Link](p.standby.contact(), "/api/link").Cluster, "")
+			p.askIsolatedPrimary(http.MethodDelete,
+				"/api/link/readers/standby-"+mustGet[api.Link](p.standby.contact(), "/api/link").Cluster, "")
 		},
 		"restart": restart,
 		"restart without witness and link port": func(p linkedSites) {

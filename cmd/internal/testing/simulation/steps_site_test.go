@@ -96,7 +96,8 @@ func (p linkedSites) awaitCaughtUp() {
 	for _, n := range p.standby.Running() {
 		p.Await(n.Name+" has caught up", func() error {
 			var l api.Link
-			if err := p.Operator.Get(n, "/api/link", &l); err != nil || len(l.Groups) != len(applied) || slices.ContainsFunc(l.Groups, behind) {
+			if err := p.Operator.Get(n, "/api/link", &l); err != nil ||
+				len(l.Groups) != len(applied) || slices.ContainsFunc(l.Groups, behind) {
 				return fmt.Errorf("it is at %+v, and the primary at %v (error: %v)", l.Groups, applied, err)
 			}
 			return nil

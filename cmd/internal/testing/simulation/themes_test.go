@@ -67,10 +67,15 @@ var rejoinsTheme = Catalog{
 }
 
 var vhostsTheme = Catalog{
-	Shapes:    []Shape{movesTheme.Shapes[0], unequalPair(3, 1)},
-	Workloads: []Part[Workload]{{PlainQueues, anyWorld}, {NamedSessions, anyWorld}, {DeadLettersAndTransactions, anyWorld}, {Shovel, anyWorld}},
-	Faults:    []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
-	Checks:    everything.Checks,
+	Shapes: []Shape{movesTheme.Shapes[0], unequalPair(3, 1)},
+	Workloads: []Part[Workload]{
+		{PlainQueues, anyWorld},
+		{NamedSessions, anyWorld},
+		{DeadLettersAndTransactions, anyWorld},
+		{Shovel, anyWorld},
+	},
+	Faults: []Part[Fault]{{SlowlyMoveVhost, severalNodes}},
+	Checks: everything.Checks,
 }
 
 var witnessTheme = Catalog{

@@ -105,7 +105,8 @@ func (b *backedUp) checkRestore(saved *backup.Backup) {
 			return err
 		}
 		if got.Messages != want.Messages || got.MessageBytes != want.MessageBytes {
-			return fmt.Errorf("it has %d of %d messages, and %d of %d bytes", got.Messages, want.Messages, got.MessageBytes, want.MessageBytes)
+			return fmt.Errorf("it has %d of %d messages, and %d of %d bytes",
+				got.Messages, want.Messages, got.MessageBytes, want.MessageBytes)
 		}
 		return nil
 	})

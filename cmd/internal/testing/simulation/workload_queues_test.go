@@ -74,7 +74,8 @@ func (t *Traffic) AwaitProgress() { t.awaitProgress(t.History.Delivered) }
 func (t *Traffic) awaitProgress(countDeliveries func() int64) {
 	confirmed, delivered := t.History.Confirmed(), countDeliveries()
 	t.world.Await("the clients of /"+t.vhost.Name+" make progress", func() error {
-		confirms, deliveries := t.History.Confirmed()-confirmed, countDeliveries()-delivered
+		confirms := t.History.Confirmed() - confirmed
+		deliveries := countDeliveries() - delivered
 		if min(confirms, deliveries) < int64(min(progressMessages, t.Rate)) {
 			return fmt.Errorf("they got %d confirms and %d deliveries", confirms, deliveries)
 		}

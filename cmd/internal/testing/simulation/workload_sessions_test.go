@@ -169,7 +169,8 @@ func (r *resumed) publish(ctx context.Context, p *resume.Publisher, random *rand
 func (r *resumed) consume(c *resume.Consumer) {
 	for d := range c.Deliveries() {
 		if want := r.received.Load(); !bytes.Equal(d.Body, numberedBody(want)) {
-			r.world.Errorf("the consumer in /%s expects message %d, and gets message %s with %d bytes", r.vhost.Name, want, d.MessageId, len(d.Body))
+			r.world.Errorf("the consumer in /%s expects message %d, and gets message %s with %d bytes",
+				r.vhost.Name, want, d.MessageId, len(d.Body))
 			return
 		}
 		_ = d.Ack(false) // it fails only once the session is over

@@ -45,7 +45,8 @@ var viewedKinds = []string{"EffectAttached", "EffectNode", "EffectReading"}
 // reusedFields are the fields of core.Effect that mean something else in those kinds.
 var reusedFields = []string{"Request", "Incarnation", "Tag", "Number", "Record", "Count", "Messages", "Name"}
 
-// A handler of such an effect is a case or an if that names the kind, or a function that calls a view.
+// A handler of such an effect is a case or an if that names the kind, or a function that calls a
+// view.
 func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 	var dirs []string
 	for _, f := range allSources(t) {

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// pastVFS are the folders whose code, tests apart, changes files by package os, where no test can take the power away, and why
-// that is well.
+// pastVFS are the folders whose code, tests apart, changes files by package os, where no test can
+// take the power away, and why that is well.
 var pastVFS = map[string]string{
 	"amqp/v091/wire/internal/gen":  "a generator: what it writes is committed",
 	"cmd/golden":                   "tests",
@@ -26,7 +26,8 @@ var pastVFS = map[string]string{
 	"link/simtest":                 "tests",
 }
 
-// plain are the folders whose code renames, or syncs a folder, without replication/durable, and why.
+// plain are the folders whose code renames, or syncs a folder, without replication/durable, and
+// why.
 var plain = map[string]string{
 	"replication/durable":         "it is the place for it",
 	"core/store":                  "it only syncs the folder that Pebble writes in",

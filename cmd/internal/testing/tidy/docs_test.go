@@ -31,7 +31,8 @@ func TestPathsInDocumentsExist(t *testing.T) {
 	})
 }
 
-// declared reports whether text is DIRECTORY.NAME, and the package in that directory mentions the name.
+// declared reports whether text is DIRECTORY.NAME, and the package in that directory mentions the
+// name.
 func declared(t *testing.T, text string) bool {
 	dir, name, _ := strings.Cut(text, ".")
 	return name != "" && slices.ContainsFunc(allSources(t), func(f file) bool {

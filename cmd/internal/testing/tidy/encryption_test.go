@@ -41,17 +41,23 @@ var pastEncryption = map[string]string{
 var notShipped = []string{"amqp/v091/wire/internal/gen", "cmd/internal/testing", "deploy", "interop"}
 
 func shipped(f file) bool {
-	return !f.test && !strings.HasSuffix(f.dir, "test") && !slices.ContainsFunc(slices.Concat(notShipped, forTests), func(dir string) bool { return within(f.dir, dir) })
+	return !f.test && !strings.HasSuffix(f.dir, "test") && !slices.ContainsFunc(slices.Concat(notShipped, forTests), func(dir string) bool {
+		return within(f.dir, dir)
+	})
 }
 
 func TestNoCodeWritesPastTheEncryption(t *testing.T) {
-	direct := []string{"os.Create", "os.CreateTemp", "os.OpenFile", "os.WriteFile", "os.CopyFS", "os.OpenRoot", "syscall.Open", "unix.Open", "unix.Openat", "vfs.Default"}
+	direct := []string{
+		"os.Create", "os.CreateTemp", "os.OpenFile", "os.WriteFile", "os.CopyFS", "os.OpenRoot",
+		"syscall.Open", "unix.Open", "unix.Openat", "vfs.Default",
+	}
 	used := map[string]bool{}
 	for _, f := range allSources(t) {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			if pkg, name := selected(n); shipped(f) && slices.Contains(direct, pkg+"."+name) {
 				if used[f.path] = true; pastEncryption[f.path] == "" {
-					t.Errorf("%s: %s.%s bypasses encryption at rest: use datadir.Dir.FS, or say in pastEncryption why not", where(n), pkg, name)
+					t.Errorf("%s: %s.%s bypasses encryption at rest: use datadir.Dir.FS, or say in pastEncryption why not",
+						where(n), pkg, name)
 				}
 			}
 			return true
@@ -86,7 +92,9 @@ func TestDatadirKnowsEveryNameInADataDirectory(t *testing.T) {
 				return true
 			}
 			callee := strings.ToLower(types.ExprString(call.Fun))
-			if !slices.ContainsFunc([]string{"dir.path", "dir.replace", "dir.readfile"}, func(method string) bool { return strings.HasSuffix(callee, method) }) {
+			if !slices.ContainsFunc([]string{"dir.path", "dir.replace", "dir.readfile"}, func(method string) bool {
+				return strings.HasSuffix(callee, method)
+			}) {
 				return true
 			}
 			if name, _, _ := strings.Cut(sampleOf(values, f.ast.Name.Name, call.Args[0]), "/"); name != "x" {

@@ -49,7 +49,8 @@ func TestEveryEntranceAndLoginMethodIsListed(t *testing.T) {
 	}
 }
 
-// entranceMarks returns the marks of entrances and login methods that a node of the syntax tree has.
+// entranceMarks returns the marks of entrances and login methods that a node of the syntax tree
+// has.
 func entranceMarks(dir string, n ast.Node) (marks []string) {
 	switch n := n.(type) {
 	case *ast.CompositeLit:
@@ -83,7 +84,8 @@ func loginMarks(dir string, f *ast.FuncDecl) []string {
 	if f.Recv == nil || !f.Name.IsExported() || f.Type.Results == nil {
 		return nil
 	}
-	receiver, result := types.ExprString(f.Recv.List[0].Type), types.ExprString(f.Type.Results.List[0].Type)
+	receiver := types.ExprString(f.Recv.List[0].Type)
+	result := types.ExprString(f.Type.Results.List[0].Type)
 	identifies := result == "*auth.Identity" || result == "api.Whoami"
 	switch {
 	case dir == "cmd/internal/access/login" && (identifies || f.Name.Name == "Certificate"):

@@ -13,7 +13,9 @@ import (
 var guardedDirs = []string{
 	"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
 	"replication", "replication/transport", "cmd/internal/admin", "cmd/internal/access/audit", "cmd/internal/admin/management",
-	"cmd/internal/bridge", "cmd/internal/access/identity/ldap", "cmd/internal/site/failover/driver", "cmd/internal/site/witness", "cmd/internal/node", "cmd/internal/site/rejoin", "cmd/internal/site/standby", "cmd/internal/monitor/telemetry", "cmd/internal/monitor/tracing",
+	"cmd/internal/bridge", "cmd/internal/access/identity/ldap", "cmd/internal/site/failover/driver",
+	"cmd/internal/site/witness", "cmd/internal/node", "cmd/internal/site/rejoin", "cmd/internal/site/standby",
+	"cmd/internal/monitor/telemetry", "cmd/internal/monitor/tracing",
 }
 
 // unguarded are the functions that may start goroutines without a guard, each with its reason.

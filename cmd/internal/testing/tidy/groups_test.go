@@ -54,7 +54,8 @@ var mayReadTheState = map[string]string{
 func TestOnlyPackageGroupsReadsTheMachineOfAReplica(t *testing.T) {
 	find := func(f *ast.File) (found []*ast.SelectorExpr) {
 		for n := range ast.Preorder(f) {
-			if e, ok := n.(*ast.SelectorExpr); ok && readsTheState.MatchString(types.ExprString(e)) && mayReadTheState[types.ExprString(e)] == "" {
+			if e, ok := n.(*ast.SelectorExpr); ok && readsTheState.MatchString(types.ExprString(e)) &&
+				mayReadTheState[types.ExprString(e)] == "" {
 				found = append(found, e)
 			}
 		}

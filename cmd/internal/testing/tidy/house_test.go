@@ -165,7 +165,8 @@ func TestNothingIsLeftForLaterOrSkipped(t *testing.T) {
 	})
 }
 
-// eachText visits the Go and Markdown files of the tree but for this package's own, which name what they look for.
+// eachText visits the Go and Markdown files of the tree but for this package's own, which name what
+// they look for.
 func eachText(t *testing.T, visit func(path, text string)) {
 	t.Helper()
 	root := os.DirFS(rootDir)

@@ -13,7 +13,9 @@ import (
 
 // jsonPackages declare the JSON that other programs read: the HTTP API, the audit log, the output
 // of --json and the files of a backup. Golden files pin the JSON that only nodes read.
-var jsonPackages = []string{"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/tools/migrate", "./cmd/understudy"}
+var jsonPackages = []string{
+	"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/tools/migrate", "./cmd/understudy",
+}
 
 func TestSurfaceOfJSON(t *testing.T) {
 	allSources(t) // so that the test cache notices changes
@@ -37,7 +39,8 @@ func TestSurfaceOfJSON(t *testing.T) {
 	surface.Check(t, "json.txt", lines)
 }
 
-// jsonFields returns a line for each tagged field, including those of embedded and anonymous structs.
+// jsonFields returns a line for each tagged field, including those of embedded and anonymous
+// structs.
 func jsonFields(prefix string, s *types.Struct) (lines []string) {
 	for i := range s.NumFields() {
 		f := s.Field(i)

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// layer says which packages of ours a folder's packages may import, and why. The first row that fits a package counts;
-// a package may always import what lies below its own row's folder.
+// layer says which packages of ours a folder's packages may import, and why. The first row that
+// fits a package counts; a package may always import what lies below its own row's folder.
 type layer struct {
 	folder string
 	may    []string // folders, each with all below it
@@ -37,8 +37,9 @@ var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powe
 
 // exceptions are imports beyond a row, each with its reason.
 var exceptions = map[[2]string]string{
-	{"interop/faults/sessions", "session/resume"}:          "it is a client library, made for applications",
-	{"interop/faults/sessions", "amqp/v10/wire"}:           "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
+	{"interop/faults/sessions", "session/resume"}: "it is a client library, made for applications",
+	{"interop/faults/sessions",
+		"amqp/v10/wire"}: "frames that hardly any client library writes are written with the codec of the endpoint, which the others have tried",
 	{"interop/faults/sessions", "core/message/amqp10"}:     "it is the values of that codec",
 	{"interop/bench", "internal/loadgen"}:                  "it is a client, which `understudy bench` uses too",
 	{"cmd/internal/testing/simulation", "interop/load"}:    "its clients are those of the black-box tests",
@@ -46,7 +47,8 @@ var exceptions = map[[2]string]string{
 	{"core/store", "internal/panics"}:                      "it runs the machine, and reports a panic of it",
 	{"core/store/streams", "internal/atrest"}:              "it starts a new file where encryption cannot continue one",
 	{"core/store/streams", "internal/atrest/atresttest"}:   "its tests look for a reused keystream",
-	{"core/store", "replication/durable"}:                  "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
+	{"core/store",
+		"replication/durable"}: "what a disk's errors mean is said in one place; it knows files, and nothing of raft",
 }
 
 func TestImportsPointDownwards(t *testing.T) {
@@ -62,7 +64,8 @@ func TestImportsPointDownwards(t *testing.T) {
 				t.Fatal(err)
 			}
 			ours, ok := strings.CutPrefix(path, modulePath+"/")
-			if !ok || mayImport(l, ours) || slices.Contains(forTests, ours) && (f.test || l.folder == "interop") || exceptions[[2]string{f.dir, ours}] != "" {
+			if !ok || mayImport(l, ours) || slices.Contains(forTests, ours) && (f.test || l.folder == "interop") ||
+				exceptions[[2]string{f.dir, ours}] != "" {
 				continue
 			}
 			t.Errorf("%s: %s may not import %s: %s", where(imp), l.folder, ours, l.reason)
@@ -71,7 +74,10 @@ func TestImportsPointDownwards(t *testing.T) {
 }
 
 // behind says which libraries one package alone may import, so that nobody else has to know them.
-var behind = map[string][]string{"go.opentelemetry.io/otel": {"cmd/internal/monitor/tracing"}, "go.opentelemetry.io/proto": {"cmd/spans", "cmd/internal/monitor/tracing"}}
+var behind = map[string][]string{
+	"go.opentelemetry.io/otel":  {"cmd/internal/monitor/tracing"},
+	"go.opentelemetry.io/proto": {"cmd/spans", "cmd/internal/monitor/tracing"},
+}
 
 func TestSomeLibrariesAreBehindOnePackage(t *testing.T) {
 	for _, f := range allSources(t) {

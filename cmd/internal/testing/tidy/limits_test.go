@@ -29,8 +29,8 @@ type number struct {
 	duration bool
 }
 
-// A new limit needs a row in docs/limits.md, or a place in testdata/internal-limits.txt. Timeouts and
-// pauses need neither, but are checked if they have a row.
+// A new limit needs a row in docs/limits.md, or a place in testdata/internal-limits.txt. Timeouts
+// and pauses need neither, but are checked if they have a row.
 func TestEveryLimitIsInTheManualWithItsValue(t *testing.T) {
 	numbers := brokerNumbers(t)
 	said := map[string]bool{}
@@ -93,13 +93,14 @@ func states(text string, n number) bool {
 	}
 }
 
-// brokerNumbers returns the package-level integer constants of the binary's packages, and the constant
-// fields of their package-level struct variables, by name.
+// brokerNumbers returns the package-level integer constants of the binary's packages, and the
+// constant fields of their package-level struct variables, by name.
 func brokerNumbers(t *testing.T) map[string]number {
 	t.Helper()
 	var paths []string
 	for _, f := range allSources(t) {
-		tooling := within(f.dir, "interop") || within(f.dir, "deploy") || strings.HasSuffix(f.dir, "test") || slices.Contains(forTests, f.dir)
+		tooling := within(f.dir, "interop") || within(f.dir, "deploy") ||
+			strings.HasSuffix(f.dir, "test") || slices.Contains(forTests, f.dir)
 		if !f.test && !tooling && !slices.Contains(paths, "./"+f.dir) {
 			paths = append(paths, "./"+f.dir)
 		}

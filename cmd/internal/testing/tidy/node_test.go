@@ -8,7 +8,10 @@ import (
 )
 
 // partsOfNode are the packages that were split from cmd/internal/node.
-var partsOfNode = []string{"cmd/internal/host/datadir", "cmd/internal/cluster/groups", "cmd/internal/access/login", "cmd/internal/site/rejoin", "cmd/internal/site/standby"}
+var partsOfNode = []string{
+	"cmd/internal/host/datadir", "cmd/internal/cluster/groups", "cmd/internal/access/login",
+	"cmd/internal/site/rejoin", "cmd/internal/site/standby",
+}
 
 func TestLogicImportsNeitherTheNodeNorItsHTTP(t *testing.T) {
 	for _, f := range allSources(t) {
@@ -16,7 +19,8 @@ func TestLogicImportsNeitherTheNodeNorItsHTTP(t *testing.T) {
 			continue
 		}
 		for _, imp := range f.ast.Imports {
-			if path, _ := strconv.Unquote(imp.Path.Value); path == modulePath+"/cmd/internal/node" || path == modulePath+"/cmd/internal/admin" {
+			if path, _ := strconv.Unquote(imp.Path.Value); path == modulePath+"/cmd/internal/node" ||
+				path == modulePath+"/cmd/internal/admin" {
 				t.Errorf("%s: %s must not import %s: shared names are in cmd/internal/api", where(imp), f.dir, path)
 			}
 		}

@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Decode renders a field table for JSON; empty for none. The machine holds only tables that it could read.
+// Decode renders a field table for JSON; empty for none. The machine holds only tables that it
+// could read.
 func Decode(b []byte) map[string]any {
 	t, err := message.ParseTable(b)
 	if err != nil {
@@ -100,8 +101,8 @@ func withFractions(v any) any {
 	return v
 }
 
-// Encode makes a field table of a JSON object, its keys in order: whole numbers become 64-bit integers, others doubles.
-// Errors name the key that no table holds, or the limit that is exceeded.
+// Encode makes a field table of a JSON object, its keys in order: whole numbers become 64-bit
+// integers, others doubles. Errors name the key that no table holds, or the limit that is exceeded.
 func Encode(object map[string]json.RawMessage) ([]byte, error) {
 	values := make(map[string]any, len(object))
 	for key, raw := range object {

@@ -27,7 +27,8 @@ func TestJSONBecomesAFieldTable(t *testing.T) {
 		t.Errorf("%q, want %q", b, want)
 	}
 	back, err := json.Marshal(DecodeRaw(b))
-	if want := `{"b":false,"f":1000.0,"i":9223372036854775807,"l":[1,"a",[]],"n":null,"s":"x","t":{"k":-1}}`; err != nil || string(back) != want {
+	if want := `{"b":false,"f":1000.0,"i":9223372036854775807,"l":[1,"a",[]],"n":null,"s":"x","t":{"k":-1}}`; err != nil ||
+		string(back) != want {
 		t.Errorf("back: %s, %v, want %s", back, err, want)
 	}
 	for name, value := range map[string]string{

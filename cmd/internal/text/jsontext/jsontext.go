@@ -229,7 +229,8 @@ func (s *scanner) escape() {
 	}
 	sequence := s.text[s.at:min(len(s.text), s.at+n)]
 	if !json.Valid(slices.Concat([]byte{'"'}, sequence, []byte{'"'})) {
-		s.fail(s.at, "%s is not an escape sequence: write a backslash as \\\\", strings.ToValidUTF8(string(sequence[:min(2, len(sequence))]), "?"))
+		s.fail(s.at, "%s is not an escape sequence: write a backslash as \\\\",
+			strings.ToValidUTF8(string(sequence[:min(2, len(sequence))]), "?"))
 		return
 	}
 	s.at += n

@@ -29,10 +29,14 @@ func turned(text string) string {
 func TestWhatPeopleWriteIsRead(t *testing.T) {
 	const want = `{"a":[1,{"ä":"b // # ,]"}],"c":null}`
 	for name, text := range map[string]string{
-		"plain": want, "byte-order mark": "\ufeff" + want, "UTF-16": wide("\ufeff" + want), "big endian": turned(wide("\ufeff" + want)), "without a mark": wide(want),
-		"commas":   `{"a":[1,{"ä":"b // # ,]",},],"c":null,}`,
-		"comments": "// first\n{\"a\":/* x\n */[1,# y\n{\"ä\":\"b // # ,]\"}], // z\n\"c\":null}/**/",
-		"spaces":   "{\u00a0\"a\": [1,\u200b{\"ä\"\u2003:\"b // # ,]\"}],\r\n\t\"c\":null}\u2028",
+		"plain":           want,
+		"byte-order mark": "\ufeff" + want,
+		"UTF-16":          wide("\ufeff" + want),
+		"big endian":      turned(wide("\ufeff" + want)),
+		"without a mark":  wide(want),
+		"commas":          `{"a":[1,{"ä":"b // # ,]",},],"c":null,}`,
+		"comments":        "// first\n{\"a\":/* x\n */[1,# y\n{\"ä\":\"b // # ,]\"}], // z\n\"c\":null}/**/",
+		"spaces":          "{\u00a0\"a\": [1,\u200b{\"ä\"\u2003:\"b // # ,]\"}],\r\n\t\"c\":null}\u2028",
 	} {
 		b, err := Read([]byte(text))
 		if err != nil {

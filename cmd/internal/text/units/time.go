@@ -20,8 +20,8 @@ var (
 )
 
 // Time parses a point in time: RFC 3339, "2027-03-01 11:59", "11:59", "yesterday 11:59", "10m ago",
-// "now", Unix seconds or milliseconds, or the output of date(1). A time without a zone is in the zone
-// of now. The error quotes the text and says what to write instead.
+// "now", Unix seconds or milliseconds, or the output of date(1). A time without a zone is in the
+// zone of now. The error quotes the text and says what to write instead.
 func Time(text string, now time.Time) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, text); err == nil {
 		return t, nil

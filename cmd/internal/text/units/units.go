@@ -84,8 +84,9 @@ var durationUnits = map[string]time.Duration{
 
 var durationPart = regexp.MustCompile(`^(\d+\.?\d*|\.\d+)\s*(\pL+)\s*`)
 
-// Duration parses a duration such as 90s, 1h30m, 2 days or "1 hour 30 min". A bare number is seconds.
-// Negative durations, months and years are rejected; so is 1M, which RabbitMQ reads as a month.
+// Duration parses a duration such as 90s, 1h30m, 2 days or "1 hour 30 min". A bare number is
+// seconds. Negative durations, months and years are rejected; so is 1M, which RabbitMQ reads as a
+// month.
 func Duration(text string) (time.Duration, bool) {
 	text = strings.TrimSpace(text)
 	nanos, bare := Number(text)

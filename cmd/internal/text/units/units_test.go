@@ -72,9 +72,16 @@ func TestTimes(t *testing.T) {
 		}
 	}
 	for text, want := range map[string]string{
-		"noon": "is not a time", "01/02/2027": "is not a time", "2026-02-30": "is not a time", "10m": "is not a time", "5 ago": "is not a time",
-		"": "is not a time", "2026-12-25 21:35 CST": "zone CST", "2026-12-25 21:35+99": "zone +99",
-		"2026-10-25 02:30": "daylight saving", "2026-03-29 02:30": "daylight saving",
+		"noon":                 "is not a time",
+		"01/02/2027":           "is not a time",
+		"2026-02-30":           "is not a time",
+		"10m":                  "is not a time",
+		"5 ago":                "is not a time",
+		"":                     "is not a time",
+		"2026-12-25 21:35 CST": "zone CST",
+		"2026-12-25 21:35+99":  "zone +99",
+		"2026-10-25 02:30":     "daylight saving",
+		"2026-03-29 02:30":     "daylight saving",
 	} {
 		if got, err := Time(text, now); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v; want an error with %q", text, got, err, want)

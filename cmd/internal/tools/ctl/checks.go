@@ -26,7 +26,10 @@ const (
 var checkCommands = needing(needsProcess, []command{
 	{
 		usage: "ping", banner: "Will ping {node}. This only checks if the OS process is running and registered with epmd. Timeout: {seconds}000 ms.",
-		run: func(c *call) error { c.say("Ping succeeded"); return nil }, // connect has had a response
+		run: func(c *call) error {
+			c.say("Ping succeeded")
+			return nil
+		}, // connect has had a response
 	},
 	{usage: "check_running", banner: "Checking if RabbitMQ is running on node {node} ...", run: checkRunning},
 	{usage: "is_running", banner: "Asking node {node} for its status ...", run: isRunning},
@@ -53,14 +56,19 @@ var checkCommands = needing(needsProcess, []command{
 		run: check("virtual-hosts", "Node {node} reported all vhosts as running"),
 	},
 	{
-		usage: "check_certificate_expiration [--within N] [--unit UNIT]", banner: "Checking certificate expiration for all certificates on node {node} ...",
+		usage:  "check_certificate_expiration [--within N] [--unit UNIT]",
+		banner: "Checking certificate expiration for all certificates on node {node} ...",
 		run: func(c *call) error {
 			period := c.flag("within", "4") + " " + strings.ToLower(c.flag("unit", "weeks"))
 			return check("certificate-expiration "+period, "No certificates are expiring within "+period+".")(c)
 		},
 	},
 	{usage: "check_if_metadata_store_is_initialized", banner: storeBanner, run: check("metadata-store initialized", storeText)},
-	{usage: "check_if_metadata_store_is_initialized_with_data", banner: storeBanner, run: check("metadata-store initialized with-data", storeText)},
+	{
+		usage:  "check_if_metadata_store_is_initialized_with_data",
+		banner: storeBanner,
+		run:    check("metadata-store initialized with-data", storeText),
+	},
 	{
 		usage: "check_if_node_is_quorum_critical", banner: "Checking if node {node} is critical for quorum of any queues/streams ...",
 		run: check("node-is-quorum-critical", "Node {node} reported no queues/streams with minimum quorum"),
@@ -157,7 +165,12 @@ func listAlarms(c *call) error {
 		for _, a := range list {
 			at[a.Node == c.node] = append(at[a.Node == c.node], alarmText(a))
 		}
-		c.report(list.Error(), object{"local": at[true], "global": at[false], "message": c.expand("Node {node} reported alarms"), "result": "ok"})
+		c.report(list.Error(), object{
+			"local":   at[true],
+			"global":  at[false],
+			"message": c.expand("Node {node} reported alarms"),
+			"result":  "ok",
+		})
 	default:
 		return err
 	}

@@ -50,7 +50,9 @@ var listings = map[string]listing{
 		adapt: func(r object) { r["arguments"] = fieldTable(r["arguments"]) },
 	},
 	"list_bindings": {
-		route: "bindings {vhost}", standard: "source_name source_kind destination_name destination_kind routing_key arguments", streamed: true,
+		route:    "bindings {vhost}",
+		standard: "source_name source_kind destination_name destination_kind routing_key arguments",
+		streamed: true,
 		adapt: func(r object) {
 			r["source_name"], r["source_kind"], r["arguments"] = r["source"], "exchange", fieldTable(r["arguments"])
 			r["destination_name"], r["destination_kind"] = r["destination"], r["destination_type"]

@@ -79,7 +79,8 @@ func (c *call) dataDirectory() (string, error) {
 	if dir := cmp.Or(c.flags["data"], c.Getenv("UNDERSTUDY_DATA")); dir != "" {
 		return dir, nil
 	}
-	file, here := c.Getenv("UNDERSTUDY_CONFIG"), config.Default().Data
+	file := c.Getenv("UNDERSTUDY_CONFIG")
+	here := config.Default().Data
 	if file == "" {
 		// Another user's socket in the working directory must not receive root's passwords.
 		info, err := os.Lstat(filepath.Join(here, datadir.SocketFile))
@@ -183,6 +184,7 @@ func sameHost(a, b string) bool {
 	if net.ParseIP(a) != nil || net.ParseIP(b) != nil {
 		return a == b
 	}
-	a, b = strings.ToLower(a)+".", strings.ToLower(b)+"."
+	a = strings.ToLower(a) + "."
+	b = strings.ToLower(b) + "."
 	return strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
 }

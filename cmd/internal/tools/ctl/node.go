@@ -31,8 +31,11 @@ var nodeCommands = []command{
 	{usage: "await_startup", needs: needsNothing, timeout: startupTimeout, run: awaitStartup},
 	{usage: "wait [PIDFILE] [-P/--pid N]", needs: needsNothing, timeout: 10 * time.Second, run: wait},
 	{
-		usage: "await_online_nodes COUNT", banner: "Will wait for at least {0} nodes to join the cluster of {node}. Timeout: {seconds} seconds.",
-		needs: needsProcess, timeout: startupTimeout, run: awaitNodes,
+		usage:   "await_online_nodes COUNT",
+		banner:  "Will wait for at least {0} nodes to join the cluster of {node}. Timeout: {seconds} seconds.",
+		needs:   needsProcess,
+		timeout: startupTimeout,
+		run:     awaitNodes,
 	},
 	{
 		usage: "set_cluster_name NAME", banner: "Setting cluster name to {0} ...",

@@ -23,7 +23,12 @@ var objectCommands = []command{
 	},
 	{usage: "delete_queue QUEUE [-e/--if-empty] [-u/--if-unused] [--force]", announce: announceDeletion, run: deleteQueue},
 	{usage: "close_connection PID REASON", banner: "Closing connection {0}, reason: {1}...", run: closeConnection},
-	{usage: "close_all_connections REASON [--global] [--limit N] [--per-connection-delay N]", announce: announceClosing, timeout: time.Hour, run: closeAll},
+	{
+		usage:    "close_all_connections REASON [--global] [--limit N] [--per-connection-delay N]",
+		announce: announceClosing,
+		timeout:  time.Hour,
+		run:      closeAll,
+	},
 	{
 		usage: "close_all_user_connections USER REASON", banner: "Closing connections of user {0}, reason: {1}...",
 		run: func(c *call) error { return c.close(path("connections", "username", c.args[0])) },

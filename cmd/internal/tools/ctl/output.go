@@ -81,7 +81,9 @@ func (c *call) jsonTable(columns []string, rows []object) {
 	c.println("[")
 	separator := ""
 	for _, row := range rows {
-		c.println(separator + "{" + join(columns, ",", func(name string) string { return jsonText(name) + ":" + jsonText(cellValue(row[name])) }) + "}")
+		c.println(separator + "{" + join(columns, ",", func(name string) string {
+			return jsonText(name) + ":" + jsonText(cellValue(row[name]))
+		}) + "}")
 		separator = ","
 	}
 	c.println("]")
@@ -169,9 +171,15 @@ func typed(v any) (kind string, value any) {
 		}
 		return "long", v
 	case []any: // RabbitMQ makes an object of these pairs, which loses elements of the same type
-		return "array", convert(v, func(x any) []any { kind, value := typed(x); return []any{kind, value} })
+		return "array", convert(v, func(x any) []any {
+			kind, value := typed(x)
+			return []any{kind, value}
+		})
 	case object:
-		return "table", convert(keys(v), func(k string) []any { kind, value := typed(v[k]); return []any{k, kind, value} })
+		return "table", convert(keys(v), func(k string) []any {
+			kind, value := typed(v[k])
+			return []any{k, kind, value}
+		})
 	}
 	return "void", "undefined"
 }

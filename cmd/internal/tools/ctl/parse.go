@@ -78,7 +78,8 @@ func (c *call) parse(args []string) error {
 	switch {
 	case name != "":
 	case slices.Contains(args, "--version"):
-		name, args = "version", append([]string{"version"}, args...)
+		name = "version"
+		args = append([]string{"version"}, args...)
 	case slices.Contains(args, "--help") || slices.Contains(args, "-?") || slices.Contains(args, "-h"):
 		name, args = "help", []string{"help"}
 	default:

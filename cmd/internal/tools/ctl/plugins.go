@@ -18,7 +18,9 @@ const pluginFlags = " [PLUGIN...] [--all] [--online] [--offline]"
 
 var pluginCommands = []command{
 	{
-		usage: "list [PATTERN] [-m/--minimal] [-v/--verbose] [-E/--enabled] [-e/--implicitly-enabled]", needs: needsNothing, run: listPlugins,
+		usage: "list [PATTERN] [-m/--minimal] [-v/--verbose] [-E/--enabled] [-e/--implicitly-enabled]",
+		needs: needsNothing,
+		run:   listPlugins,
 		announce: func(c *call) string {
 			return `Listing plugins with pattern "` + cmp.Or(when(len(c.args) > 0, "{0}"), ".*") + `" ...`
 		},
@@ -55,18 +57,25 @@ func listPlugins(c *call) error {
 	names := slices.DeleteFunc(slices.Clone(api.BuiltInPlugins), func(name string) bool {
 		return !pattern.MatchString(name) || c.on("enabled") && !c.on("implicitly-enabled") && name != explicitPlugin
 	})
-	running, width := c.pluginNode(), slices.Max(append(convert(names, func(name string) int { return len(name) }), 0))
+	running := c.pluginNode()
+	width := slices.Max(append(convert(names, func(name string) int { return len(name) }), 0))
 	lines := names
 	if !c.on("minimal") {
 		c.inform(" Configured: E = explicitly enabled; e = implicitly enabled\n | Status: " +
 			cmp.Or(when(running, "* = running on "+c.node), "[failed to contact "+c.node+" - status not shown]") + "\n |/")
 		lines = convert(names, func(name string) string {
-			return fmt.Sprintf("[%s%s] %-*s %s", cmp.Or(when(name == explicitPlugin, "E"), "e"), cmp.Or(when(running, "*"), " "), width, name, api.CompatibleVersion)
+			return fmt.Sprintf("[%s%s] %-*s %s",
+				cmp.Or(when(name == explicitPlugin, "E"), "e"), cmp.Or(when(running, "*"), " "), width, name, api.CompatibleVersion)
 		})
 	}
 	c.report(strings.Join(lines, "\n"), object{
 		"status": cmp.Or(when(running, "running"), "node_down"), "format": "normal", "plugins": convert(names, func(name string) object {
-			return object{"name": name, "enabled": cmp.Or(when(name == explicitPlugin, "enabled"), "implicit"), "running": running, "version": api.CompatibleVersion}
+			return object{
+				"name":    name,
+				"enabled": cmp.Or(when(name == explicitPlugin, "enabled"), "implicit"),
+				"running": running,
+				"version": api.CompatibleVersion,
+			}
 		}),
 	})
 	return nil

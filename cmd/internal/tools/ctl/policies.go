@@ -28,8 +28,10 @@ var policyCommands = []command{
 	},
 	{usage: "list_operator_policies", banner: `Listing operator policy overrides for vhost "{vhost}" ...`, noVhost: exitData, run: list},
 	{
-		usage: "set_parameter COMPONENT NAME JSON", banner: `Setting runtime parameter "{1}" for component "{0}" to "{2}" in vhost "{vhost}" ...`,
-		noVhost: exitData, run: setParameter("parameters {0} {vhost} {1}"),
+		usage:   "set_parameter COMPONENT NAME JSON",
+		banner:  `Setting runtime parameter "{1}" for component "{0}" to "{2}" in vhost "{vhost}" ...`,
+		noVhost: exitData,
+		run:     setParameter("parameters {0} {vhost} {1}"),
 	},
 	{
 		usage: "clear_parameter COMPONENT NAME", banner: `Clearing runtime parameter "{1}" for component "{0}" on vhost "{vhost}" ...`,
@@ -39,8 +41,16 @@ var policyCommands = []command{
 		usage: "list_parameters", banner: `Listing runtime parameters for vhost "{vhost}" ...`, noVhost: exitData,
 		run: func(c *call) error { return c.list("", func(r object) bool { return r["vhost"] == c.vhost() }) },
 	},
-	{usage: "set_global_parameter NAME JSON", banner: `Setting global runtime parameter "{0}" to "{1}" ...`, run: setParameter("global-parameters {0}")},
-	{usage: "clear_global_parameter NAME", banner: `Clearing global runtime parameter "{0}" ...`, run: clearParameter("global-parameters {0}")},
+	{
+		usage:  "set_global_parameter NAME JSON",
+		banner: `Setting global runtime parameter "{0}" to "{1}" ...`,
+		run:    setParameter("global-parameters {0}"),
+	},
+	{
+		usage:  "clear_global_parameter NAME",
+		banner: `Clearing global runtime parameter "{0}" ...`,
+		run:    clearParameter("global-parameters {0}"),
+	},
 	{usage: "list_global_parameters", banner: "Listing global runtime parameters ...", run: list},
 }
 
@@ -51,7 +61,12 @@ var limitCommands = []command{
 	},
 	{usage: "clear_vhost_limits", banner: `Clearing vhost "{vhost}" limits ...`, run: clearParameter(vhostLimits)},
 	{usage: "list_vhost_limits [--global]", announce: announceLimits("vhost"), run: listVhostLimits},
-	{usage: "set_user_limits USER JSON", banner: `Setting user limits to "{1}" for user "{0}" ...`, noUser: exitUnavailable, run: setUserLimits},
+	{
+		usage:  "set_user_limits USER JSON",
+		banner: `Setting user limits to "{1}" for user "{0}" ...`,
+		noUser: exitUnavailable,
+		run:    setUserLimits,
+	},
 	{
 		usage: "clear_user_limits USER LIMIT", noUser: exitUnavailable, run: clearUserLimits, announce: func(c *call) string {
 			if c.args[1] == "all" {

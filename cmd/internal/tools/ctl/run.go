@@ -62,7 +62,8 @@ type call struct {
 
 // Run carries out a command line, and returns its exit code.
 func Run(ctx context.Context, p Process, args []string) int {
-	p.Stdout, p.Stderr = safetext.Writer{Raw: p.Stdout}, safetext.Writer{Raw: p.Stderr}
+	p.Stdout = safetext.Writer{Raw: p.Stdout}
+	p.Stderr = safetext.Writer{Raw: p.Stderr}
 	c := &call{Process: p, ctx: ctx, flags: map[string]string{}}
 	err := c.parse(args)
 	if err == nil {

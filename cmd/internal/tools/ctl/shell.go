@@ -66,7 +66,8 @@ func Shell(p Process, args []string) (code int) {
 func parseShell(script string) []step {
 	steps := []step{{after: ";"}}
 	for script = strings.TrimRight(script, " \t\n;"); script != ""; {
-		m, last := shellToken.FindStringSubmatch(script), &steps[len(steps)-1]
+		m := shellToken.FindStringSubmatch(script)
+		last := &steps[len(steps)-1]
 		switch {
 		case m == nil:
 			return nil
@@ -92,7 +93,9 @@ func (s step) run(p Process) int {
 		return 0
 	}
 	cmd := exec.Command(s.words[0], s.words[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = p.Stdin, p.Stdout, p.Stderr
+	cmd.Stdin = p.Stdin
+	cmd.Stdout = p.Stdout
+	cmd.Stderr = p.Stderr
 	for _, r := range s.redirections {
 		switch {
 		case r == "2>&1":
@@ -100,7 +103,8 @@ func (s step) run(p Process) int {
 		case r[0] == '2':
 			cmd.Stderr = io.Discard
 		case r[0] == '&':
-			cmd.Stdout, cmd.Stderr = io.Discard, io.Discard
+			cmd.Stdout = io.Discard
+			cmd.Stderr = io.Discard
 		default:
 			cmd.Stdout = io.Discard
 		}

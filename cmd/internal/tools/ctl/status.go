@@ -26,8 +26,13 @@ func (l listener) String() string {
 }
 
 var purposes = map[string]string{
-	"amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS", "http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
-	"http/prometheus": "Prometheus exporter API over HTTP", "clustering": "inter-node communication", "link": "replication",
+	"amqp":            "AMQP 0-9-1 and AMQP 1.0",
+	"amqp/ssl":        "AMQP 0-9-1 and AMQP 1.0 over TLS",
+	"http":            "HTTP API",
+	"https":           "HTTP API over TLS (HTTPS)",
+	"http/prometheus": "Prometheus exporter API over HTTP",
+	"clustering":      "inter-node communication",
+	"link":            "replication",
 }
 
 // survey is the cluster as the reports need it.
@@ -140,10 +145,12 @@ func status(c *call) error {
 		section("Plugins", "Enabled plugins:\n", join(api.BuiltInPlugins, "\n", func(name string) string { return " * " + name })),
 		section("Data directory", "Node data directory: "+n.DBDir),
 		section("Alarms", convert(alarmsOf(n), alarmText)...),
-		section("Memory", "Total memory used: "+size(n.MemUsed), "Memory high watermark setting: "+size(n.MemLimit)+", computed to: "+size(n.MemLimit)),
+		section("Memory", "Total memory used: "+size(n.MemUsed),
+			"Memory high watermark setting: "+size(n.MemLimit)+", computed to: "+size(n.MemLimit)),
 		section("File Descriptors", fmt.Sprintf("Total: %d, limit: %d", n.FDUsed, n.FDTotal)),
 		section("Free Disk Space", "Low free disk space watermark: "+size(n.DiskFreeLimit), "Free disk space: "+size(n.DiskFree)),
-		section("Totals", fmt.Sprint("Connection count: ", len(clients)), fmt.Sprint("Queue count: ", totals.Queues), fmt.Sprint("Virtual host count: ", len(vhosts))),
+		section("Totals", fmt.Sprint("Connection count: ", len(clients)), fmt.Sprint("Queue count: ", totals.Queues),
+			fmt.Sprint("Virtual host count: ", len(vhosts))),
 		section("Listeners", listenerLines(listeners)...),
 	}, "\n\n"), object{
 		"pid": process, "os": system, "uptime": n.Uptime / 1000, "is_under_maintenance": n.BeingDrained,
@@ -151,8 +158,13 @@ func status(c *call) error {
 		"active_plugins": api.BuiltInPlugins, "data_directory": n.DBDir, "alarms": convert(alarmsOf(n), alarmValue),
 		"memory": object{"total": object{"rss": n.MemUsed}}, "vm_memory_high_watermark_limit": n.MemLimit,
 		"processes": object{"used": n.ProcUsed, "limit": n.ProcTotal}, "run_queue": n.RunQueue,
-		"file_descriptors": object{"total_used": n.FDUsed, "total_limit": n.FDTotal, "sockets_used": n.SocketsUsed, "sockets_limit": n.SocketsTotal},
-		"disk_free":        n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "listeners": listeners,
+		"file_descriptors": object{
+			"total_used":    n.FDUsed,
+			"total_limit":   n.FDTotal,
+			"sockets_used":  n.SocketsUsed,
+			"sockets_limit": n.SocketsTotal,
+		},
+		"disk_free": n.DiskFree, "disk_free_limit": n.DiskFreeLimit, "listeners": listeners,
 		"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": totals.Queues},
 	})
 	return nil
@@ -175,10 +187,17 @@ func clusterStatus(c *call) error {
 	}
 	name := func(n api.Node) string { return n.Name }
 	running := slices.DeleteFunc(slices.Clone(s.nodes), func(n api.Node) bool { return !n.Running })
-	versions, cores, maintenance, listeners := object{}, object{}, object{}, object{}
+	versions := object{}
+	cores := object{}
+	maintenance := object{}
+	listeners := object{}
 	var ports []listener
 	for _, n := range running {
-		versions[n.Name] = object{"rabbitmq_name": "Understudy", "rabbitmq_version": n.RabbitMQVersion, "product_version": productVersion(n)}
+		versions[n.Name] = object{
+			"rabbitmq_name":    "Understudy",
+			"rabbitmq_version": n.RabbitMQVersion,
+			"product_version":  productVersion(n),
+		}
 		cores[n.Name], maintenance[n.Name] = n.Processors, when(!n.BeingDrained, "not ")+"under maintenance"
 		listeners[n.Name], ports = s.listeners(n.Name), append(ports, s.listeners(n.Name)...)
 	}
@@ -189,17 +208,29 @@ func clusterStatus(c *call) error {
 		section("Basics", "Cluster name: "+s.overview.ClusterName),
 		section("Disk Nodes", convert(s.nodes, name)...),
 		section("Running Nodes", convert(running, name)...),
-		section("Versions", each("%s: RabbitMQ %s", func(n api.Node) any { return n.RabbitMQVersion + " on Understudy " + productVersion(n) })...),
+		section("Versions", each("%s: RabbitMQ %s", func(n api.Node) any {
+			return n.RabbitMQVersion + " on Understudy " + productVersion(n)
+		})...),
 		section("CPU Cores", each("Node: %s, available CPU cores: %d", func(n api.Node) any { return n.Processors })...),
 		section("Maintenance status", each("Node: %s, status: %s", func(n api.Node) any { return maintenance[n.Name] })...),
 		section("Alarms", convert(alarmsOf(s.nodes...), alarmText)...),
 		section("Network Partitions"),
 		section("Listeners", convert(ports, func(l listener) string { return "Node: " + l.Node + ", interface: " + l.String() })...),
-		section("Feature flags", convert(flags, func(f object) string { return fmt.Sprintf("Flag: %s, state: %s", f["name"], f["state"]) })...),
+		section("Feature flags", convert(flags, func(f object) string {
+			return fmt.Sprintf("Flag: %s, state: %s", f["name"], f["state"])
+		})...),
 	}, "\n\n"), object{
-		"cluster_name": s.overview.ClusterName, "disk_nodes": convert(s.nodes, name), "ram_nodes": []string{}, "running_nodes": convert(running, name),
-		"versions": versions, "cpu_cores": cores, "maintenance_status": maintenance, "alarms": convert(alarmsOf(s.nodes...), alarmValue),
-		"partitions": object{}, "listeners": listeners, "feature_flags": flags,
+		"cluster_name":       s.overview.ClusterName,
+		"disk_nodes":         convert(s.nodes, name),
+		"ram_nodes":          []string{},
+		"running_nodes":      convert(running, name),
+		"versions":           versions,
+		"cpu_cores":          cores,
+		"maintenance_status": maintenance,
+		"alarms":             convert(alarmsOf(s.nodes...), alarmValue),
+		"partitions":         object{},
+		"listeners":          listeners,
+		"feature_flags":      flags,
 	})
 	return nil
 }

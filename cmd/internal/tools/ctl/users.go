@@ -13,9 +13,19 @@ var userCommands = []command{
 	{usage: "add_user USER [PASSWORD] [--pre-hashed-password]", banner: `Adding user "{0}" ...`, run: addUser},
 	{usage: "delete_user USER", banner: `Deleting user "{0}" ...`, noUser: succeed, run: remove("users {0}")},
 	{usage: "change_password USER [PASSWORD]", banner: `Changing password for user "{0}" ...`, noUser: exitNoUser, run: changePassword},
-	{usage: "clear_password USER", banner: `Clearing password for user "{0}" ...`, noUser: exitUnavailable, run: func(c *call) error { return c.setPassword("") }},
+	{
+		usage:  "clear_password USER",
+		banner: `Clearing password for user "{0}" ...`,
+		noUser: exitUnavailable,
+		run:    func(c *call) error { return c.setPassword("") },
+	},
 	{usage: "authenticate_user USER [PASSWORD]", banner: `Authenticating user "{0}" ...`, run: authenticate},
-	{usage: "set_user_tags USER [TAG...]", banner: `Setting tags for user "{0}" to [{rest}] ...`, noUser: exitNoUser, run: setTags("users")},
+	{
+		usage:  "set_user_tags USER [TAG...]",
+		banner: `Setting tags for user "{0}" to [{rest}] ...`,
+		noUser: exitNoUser,
+		run:    setTags("users"),
+	},
 	{usage: "list_users", banner: "Listing users ...", run: list},
 	{usage: "hash_password [PASSWORD]", announce: announceHash, needs: needsNothing, run: hashPassword},
 }
@@ -36,9 +46,16 @@ var permissionCommands = []command{
 	{usage: "list_permissions", banner: `Listing permissions for vhost "{vhost}" ...`, noVhost: exitData, run: list},
 	{usage: "list_user_permissions USER", banner: `Listing permissions for user "{0}" ...`, noUser: exitUnavailable, run: list},
 	{
-		usage: "set_topic_permissions USER EXCHANGE WRITE READ", banner: `Setting topic permissions on "{1}" for user "{0}" in vhost "{vhost}" ...`,
-		noUser: exitNoUser, noVhost: exitUnavailable, run: func(c *call) error {
-			return c.put(path("topic-permissions", c.vhost(), c.args[0]), object{"exchange": c.args[1], "write": c.args[2], "read": c.args[3]})
+		usage:   "set_topic_permissions USER EXCHANGE WRITE READ",
+		banner:  `Setting topic permissions on "{1}" for user "{0}" in vhost "{vhost}" ...`,
+		noUser:  exitNoUser,
+		noVhost: exitUnavailable,
+		run: func(c *call) error {
+			return c.put(path("topic-permissions", c.vhost(), c.args[0]), object{
+				"exchange": c.args[1],
+				"write":    c.args[2],
+				"read":     c.args[3],
+			})
 		},
 	},
 	{
@@ -52,7 +69,10 @@ var permissionCommands = []command{
 	{usage: "list_topic_permissions", banner: `Listing topic permissions for vhost "{vhost}" ...`, noVhost: exitData, run: list},
 	{
 		usage: "list_user_topic_permissions USER", banner: `Listing topic permissions for user "{0}" ...`, noUser: exitUnavailable,
-		run: func(c *call) error { c.flags["table-headers"] = c.flag("table-headers", "false"); return list(c) },
+		run: func(c *call) error {
+			c.flags["table-headers"] = c.flag("table-headers", "false")
+			return list(c)
+		},
 	},
 }
 

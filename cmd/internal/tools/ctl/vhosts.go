@@ -14,19 +14,36 @@ var vhostCommands = []command{
 		usage: "update_vhost_metadata VHOST" + vhostFlags + " [--protected-from-deletion]", banner: `Updating metadata of vhost "{0}" ...`,
 		noVhost: exitData, run: putVhost,
 	},
-	{usage: "set_vhost_tags VHOST [TAG...]", banner: `Setting tags for virtual host "{0}" to [{rest}] ...`, noVhost: exitData, run: setTags("vhosts")},
+	{
+		usage:   "set_vhost_tags VHOST [TAG...]",
+		banner:  `Setting tags for virtual host "{0}" to [{rest}] ...`,
+		noVhost: exitData,
+		run:     setTags("vhosts"),
+	},
 	{usage: "delete_vhost VHOST", banner: `Deleting vhost "{0}" ...`, noVhost: exitData, run: deleteVhost},
 	{
 		usage: "enable_vhost_deletion_protection VHOST", banner: `Protecting virtual host "{0}" from removal by updating its metadata...`,
 		noVhost: exitData, run: protect(http.MethodPost),
 	},
 	{
-		usage: "disable_vhost_deletion_protection VHOST", banner: `Removing deletion protection from virtual host "{0}" by updating its metadata...`,
-		noVhost: exitData, run: protect(http.MethodDelete),
+		usage:   "disable_vhost_deletion_protection VHOST",
+		banner:  `Removing deletion protection from virtual host "{0}" by updating its metadata...`,
+		noVhost: exitData,
+		run:     protect(http.MethodDelete),
 	},
 	{usage: "list_vhosts [COLUMN...]", banner: "Listing vhosts ...", run: list},
-	{usage: "trace_on", banner: `Starting tracing for vhost "{vhost}" ...`, noVhost: exitData, run: trace(true, "Trace enabled for vhost {vhost}")},
-	{usage: "trace_off", banner: `Stopping tracing for vhost "{vhost}" ...`, noVhost: exitData, run: trace(false, "Trace disabled for vhost {vhost}")},
+	{
+		usage:   "trace_on",
+		banner:  `Starting tracing for vhost "{vhost}" ...`,
+		noVhost: exitData,
+		run:     trace(true, "Trace enabled for vhost {vhost}"),
+	},
+	{
+		usage:   "trace_off",
+		banner:  `Stopping tracing for vhost "{vhost}" ...`,
+		noVhost: exitData,
+		run:     trace(false, "Trace disabled for vhost {vhost}"),
+	},
 }
 
 // putVhost creates a vhost, or changes the fields that the flags name.

@@ -63,7 +63,8 @@ func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*R
 	var vhosts []vhost
 	text, err := get("/api/definitions")
 	err = errors.Join(err, into(get, "/api/overview", &about), into(get, "/api/nodes", &nodes), into(get, "/api/connections", &connections),
-		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues), into(get, "/api/vhosts?columns=name,tracing", &vhosts))
+		into(get, "/api/queues?columns=name,vhost,type,messages,message_bytes", &queues),
+		into(get, "/api/vhosts?columns=name,tracing", &vhosts))
 	if err != nil {
 		return nil, err
 	}
@@ -84,8 +85,9 @@ func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*R
 		r.Messages += q.Messages
 		r.Bytes += q.Bytes
 		if q.Type == "stream" && q.Messages > 0 {
-			r.InTheWay = append(r.InTheWay, Finding{fmt.Sprintf("queue '%s' in vhost '%s' is a stream with %s", q.Name, q.Vhost, plural(q.Messages, "message")),
-				"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
+			r.InTheWay = append(r.InTheWay,
+				Finding{fmt.Sprintf("queue '%s' in vhost '%s' is a stream with %s", q.Name, q.Vhost, plural(q.Messages, "message")),
+					"a stream's messages are not migrated: switch its publishers first, and its readers once they have read everything"})
 		}
 	}
 	r.Seconds = max(float64(r.Messages)/messagesPerSecond, float64(r.Bytes)/bytesPerSecond)
@@ -99,7 +101,8 @@ func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*R
 			r.InTheWay = append(r.InTheWay, Finding{"plugin " + p.name + " is enabled: " + p.does, p.remedy})
 		}
 	}
-	r.Differs = append(r.Differs, slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
+	r.Differs = append(r.Differs,
+		slices.Concat(differencesOf(&d.Definitions), bridgeFindings(d.Parameters), firehoses(vhosts), otherPlugins(enabled))...)
 	r.addLogins(enabled, logins)
 	return r, nil
 }
@@ -130,7 +133,8 @@ type plugin struct{ name, does, remedy string }
 
 // plugins do something for clients that nobody does here.
 var plugins = []plugin{
-	{"rabbitmq_auth_backend_http", "authentication by an external server", "give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
+	{"rabbitmq_auth_backend_http", "authentication by an external server",
+		"give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
 }
 
 // foreign are the clients that speak what is not spoken here, by protocol.
@@ -142,7 +146,8 @@ func foreign(all []connection) (list []Finding) {
 		}
 	}
 	for protocol, names := range by {
-		list = append(list, Finding{fmt.Sprintf("%s over %s", some(len(names), "client", names[0]), cmp.Or(protocol, "an unknown protocol")),
+		list = append(list, Finding{fmt.Sprintf("%s over %s",
+			some(len(names), "client", names[0]), cmp.Or(protocol, "an unknown protocol")),
 			"switch these clients to AMQP 0-9-1 or 1.0"})
 	}
 	slices.SortFunc(list, func(a, b Finding) int { return strings.Compare(a.What, b.What) })

@@ -25,7 +25,11 @@ func (a answers) get(path string) ([]byte, error) {
 // with is an API of a RabbitMQ that has nothing but what is changed.
 func with(change answers) answers {
 	a := answers{
-		"/api/overview": `{"rabbitmq_version":"3.10.8"}`, "/api/nodes": `[{"enabled_plugins":["rabbitmq_management"]}]`, "/api/connections": `[]`, "/api/queues": `[]`, "/api/vhosts": `[{"name":"/"}]`,
+		"/api/overview":    `{"rabbitmq_version":"3.10.8"}`,
+		"/api/nodes":       `[{"enabled_plugins":["rabbitmq_management"]}]`,
+		"/api/connections": `[]`,
+		"/api/queues":      `[]`,
+		"/api/vhosts":      `[{"name":"/"}]`,
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[{"name":"good","vhost":"/","durable":true,"arguments":{}}]}`,
 	}
 	for path, text := range change {
@@ -55,7 +59,9 @@ func TestWhatIsInTheWayIsNamed(t *testing.T) {
 		"queue 's' in vhost '/' is a stream with 7 messages": {"/api/queues": `[{"name":"s","vhost":"/","type":"stream","messages":7}]`},
 		"'ahead'": {
 			"/api/definitions": `{"vhosts":[{"name":"/"}],"policies":[{"vhost":"/","name":"ahead","pattern":"^(a(?1)?b)$","apply-to":"queues","definition":{"max-length":1}}]}`},
-		"unknown exchange type 'x-recent-history'": {"/api/definitions": `{"vhosts":[{"name":"/"}],"exchanges":[{"vhost":"/","name":"x","type":"x-recent-history","durable":true,"arguments":{}}]}`},
+		"unknown exchange type 'x-recent-history'": {
+			"/api/definitions": `{"vhosts":[{"name":"/"}],"exchanges":[{"vhost":"/","name":"x","type":"x-recent-history","durable":true,"arguments":{}}]}`,
+		},
 		"2 clients (such as m1) over MQTT 3.1.1": {
 			"/api/connections": `[{"name":"m1","protocol":"MQTT 3.1.1"},{"name":"m2","protocol":"MQTT 3.1.1"}]`},
 		"LDAP authentication": {"/api/nodes": `[{"enabled_plugins":[]},{"enabled_plugins":["rabbitmq_auth_backend_ldap"]}]`},
@@ -75,12 +81,16 @@ func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
 		{"name":"e","vhost":"/","durable":true,"arguments":{"x-max-priority":3,"x-max-length":5}}`
 	const exchanges = `{"name":"f","vhost":"/","type":"x-delayed-message","arguments":{"x-delayed-type":"fanout"}},{"name":"g","vhost":"/","type":"x-local-random"}`
 	const policies = `{"name":"h","vhost":"/","pattern":"(?<!a)b","apply-to":"all","definition":{"max-length":1}},{"name":"i","vhost":"/","pattern":".","apply-to":"all","definition":{"ha-mode":"all"}}`
-	r := check(t, with(answers{"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[` + queues + `],"exchanges":[` + exchanges + `],"policies":[` + policies + `]}`}))
+	r := check(t, with(answers{
+		"/api/definitions": `{"vhosts":[{"name":"/"}],"queues":[` + queues +
+			`],"exchanges":[` + exchanges + `],"policies":[` + policies + `]}`,
+	}))
 	if len(r.InTheWay) > 0 || len(r.Differs) != len(differences) {
 		t.Fatalf("%+v", r)
 	}
 	for i, f := range r.Differs {
-		if name := "('" + string(rune('a'+i)) + "' in vhost '/')"; !strings.Contains(f.What, "1 "+differences[i].what) || !strings.Contains(f.What, name) {
+		if name := "('" + string(rune('a'+i)) + "' in vhost '/')"; !strings.Contains(f.What, "1 "+differences[i].what) ||
+			!strings.Contains(f.What, name) {
 			t.Errorf("%q, want %s", f.What, name)
 		}
 	}
@@ -88,7 +98,8 @@ func TestEachDifferenceIsFoundWhereItMatters(t *testing.T) {
 
 func TestBridgesTheFirehoseAndUnknownPluginsAreNamed(t *testing.T) {
 	r := check(t, with(answers{
-		"/api/vhosts": `[{"name":"/","tracing":true}]`, "/api/nodes": `[{"enabled_plugins":["rabbitmq_shovel","rabbitmq_event_exchange","acme_stamp"]}]`,
+		"/api/vhosts": `[{"name":"/","tracing":true}]`,
+		"/api/nodes":  `[{"enabled_plugins":["rabbitmq_shovel","rabbitmq_event_exchange","acme_stamp"]}]`,
 		"/api/definitions": `{"vhosts":[{"name":"/"}],"parameters":[
 			{"component":"shovel","vhost":"/","name":"s","value":{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://localhost","dest-queue":"b"}},
 			{"component":"federation-upstream","vhost":"/","name":"u","value":{"uri":"amqp://far","trust-user-id":true}}]}`,
@@ -135,7 +146,8 @@ func TestLoginPluginsAreBlockersUntilTheirSettingsAreTranslated(t *testing.T) {
 	}
 	const oauth = "auth_oauth2.resource_server_id = mq\nauth_oauth2.issuer = https://sso.example.org\n"
 	r, err := Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth))
-	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 3 || !strings.Contains(r.Differs[0].What, "LDAP") || r.Logins.Parameters["oauth2"] == nil {
+	if err != nil || len(r.InTheWay) > 0 || len(r.Differs) != 3 || !strings.Contains(r.Differs[0].What, "LDAP") ||
+		r.Logins.Parameters["oauth2"] == nil {
 		t.Errorf("with OAuth 2 alone: %+v, %v", r, err)
 	}
 	r, err = Check(a.get, management.DefinitionRules(), rabbitconf.Translate(oauth+"auth_ldap.queries.tags = []\n"))

@@ -26,8 +26,8 @@ type Client struct {
 	Tested      string `json:"tested"` // with which client this broker is tested, "" for none of the kind
 }
 
-// tested are the clients that the broker is tested with, as interop/README.md lists them, by how their libraries call themselves: product,
-// and how the platform begins.
+// tested are the clients that the broker is tested with, as interop/README.md lists them, by how
+// their libraries call themselves: product, and how the platform begins.
 var tested = []struct{ product, platform, client, version string }{
 	{"AMQP 0.9.1 Client", "", "amqp091-go", "1.16.0"},
 	{"https://github.com/streadway/amqp", "", "amqp091-go", "1.16.0"},
@@ -46,7 +46,9 @@ var tested = []struct{ product, platform, client, version string }{
 func clientsOf(all []connection) []Client {
 	list := []Client{}
 	for _, c := range all {
-		product, platform, version := text(c.Properties.Product), text(c.Properties.Platform), text(c.Properties.Version)
+		product := text(c.Properties.Product)
+		platform := text(c.Properties.Platform)
+		version := text(c.Properties.Version)
 		x := Client{Library: cmp.Or(product, "does not say"), Version: version}
 		for _, t := range tested {
 			if t.product == product && strings.HasPrefix(platform, t.platform) {
@@ -70,4 +72,7 @@ func clientsOf(all []connection) []Client {
 }
 
 // text is a client's property: it may be anything.
-func text(x any) string { s, _ := x.(string); return s }
+func text(x any) string {
+	s, _ := x.(string)
+	return s
+}

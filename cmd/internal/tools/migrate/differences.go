@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// difference is a kind of thing that works here, and not as in RabbitMQ. docs/rabbitmq.md has all, with their reasons.
+// difference is a kind of thing that works here, and not as in RabbitMQ. docs/rabbitmq.md has all,
+// with their reasons.
 type difference struct {
 	what, here string
 	find       func(*api.Definitions) (n int, such string)
@@ -18,7 +19,8 @@ var differences = []difference{
 		queues(func(q *api.DefinedQueue) bool { return !bool(q.Durable) })},
 	{"queue that rejects publishes when full", "if one of a message's queues rejects it, none of them receives it",
 		queues(func(q *api.DefinedQueue) bool { return argument(q, "x-overflow") == `"reject-publish"` })},
-	{"queue that is durable and auto-delete", "it survives the failure of its consumer's node, until another consumer subscribes and cancels",
+	{"queue that is durable and auto-delete",
+		"it survives the failure of its consumer's node, until another consumer subscribes and cancels",
 		queues(func(q *api.DefinedQueue) bool { return bool(q.Durable) && bool(q.AutoDelete) })},
 	{"queue of the type quorum with priorities", "it has the number of priorities that it declares",
 		queues(func(q *api.DefinedQueue) bool {

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// otherPlugins names each enabled plugin that this broker lacks and that is not known to be in the way.
+// otherPlugins names each enabled plugin that this broker lacks and that is not known to be in the
+// way.
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
 		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })
@@ -30,7 +31,10 @@ type vhost struct {
 func firehoses(vhosts []vhost) (list []Finding) {
 	for _, v := range vhosts {
 		if v.Tracing {
-			list = append(list, Finding{"vhost '" + v.Name + "' has the firehose on", `RabbitMQ does not export that: turn it on here with PUT /api/vhosts/NAME {"tracing": true}`})
+			list = append(list, Finding{
+				"vhost '" + v.Name + "' has the firehose on",
+				`RabbitMQ does not export that: turn it on here with PUT /api/vhosts/NAME {"tracing": true}`,
+			})
 		}
 	}
 	return list
@@ -53,8 +57,11 @@ func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 		if value["trust-user-id"] == true {
 			list = append(list, Finding{what + " has trust-user-id", "the user-id of another user is removed from its messages"})
 		}
-		if uris := fmt.Sprint(value["src-uri"], value["dest-uri"], value["uri"]); strings.Contains(uris, "localhost") || strings.Contains(uris, "127.0.0.1") {
-			list = append(list, Finding{what + " connects to localhost", "localhost will be an Understudy node's host: use amqp:///VHOST for this cluster"})
+		if uris := fmt.Sprint(value["src-uri"], value["dest-uri"], value["uri"]); strings.Contains(uris, "localhost") ||
+			strings.Contains(uris, "127.0.0.1") {
+			list = append(list, Finding{
+				what + " connects to localhost", "localhost will be an Understudy node's host: use amqp:///VHOST for this cluster",
+			})
 		}
 	}
 	return list

@@ -17,7 +17,8 @@ import (
 const (
 	// backlogEnough is the number of ready messages here above which a queue's consumers need no more.
 	backlogEnough = 1000
-	// pollsPerReport is the number of polls between two progress lines, and between retries of a queue.
+	// pollsPerReport is the number of polls between two progress lines, and between retries of a
+	// queue.
 	pollsPerReport = 5
 )
 
@@ -58,10 +59,12 @@ type localQueue struct {
 // Moved returns the number of messages that this cluster has confirmed.
 func (f *Follow) Moved() int64 { return f.moved.Load() }
 
-// Run moves messages until ctx ends. With Finish, it returns nil only when RabbitMQ is empty and has
-// no clients, and Remains when messages are left that it cannot move.
+// Run moves messages until ctx ends. With Finish, it returns nil only when RabbitMQ is empty and
+// has no clients, and Remains when messages are left that it cannot move.
 func (f *Follow) Run(ctx context.Context) error {
-	f.followers, f.drawing, f.resting = map[string]*bridge.Follower{}, map[queueID]bool{}, map[queueID]time.Time{}
+	f.followers = map[string]*bridge.Follower{}
+	f.drawing = map[queueID]bool{}
+	f.resting = map[queueID]time.Time{}
 	defer func() {
 		for _, follower := range f.followers {
 			follower.Close()
@@ -243,7 +246,11 @@ func (f *Follow) prepare(q *remoteQueue, vhost string) error {
 		}
 		f.vhosts[vhost] = true
 	}
-	body := map[string]any{"durable": q.Durable, "auto_delete": q.AutoDelete, "arguments": json.RawMessage(cmp.Or(string(q.Arguments), "{}"))}
+	body := map[string]any{
+		"durable":     q.Durable,
+		"auto_delete": q.AutoDelete,
+		"arguments":   json.RawMessage(cmp.Or(string(q.Arguments), "{}")),
+	}
 	if err := f.Put("/api/queues/"+url.PathEscape(vhost)+"/"+url.PathEscape(q.Name), body); err != nil {
 		return fmt.Errorf("it cannot be declared here: %w", err)
 	}

@@ -30,7 +30,8 @@ func (r *Report) addLogins(enabled []string, logins *rabbitconf.Translation) {
 		case logins == nil:
 			r.InTheWay = append(r.InTheWay, Finding{what, "RabbitMQ's API does not show its settings: pass the file with --rabbitmq-conf"})
 		case logins.Parameters[p.parameter] == nil:
-			r.Differs = append(r.Differs, Finding{what, "the file does not use it, so it is not carried over: check that advanced.config does not either"})
+			r.Differs = append(r.Differs,
+				Finding{what, "the file does not use it, so it is not carried over: check that advanced.config does not either"})
 		}
 	}
 	if r.Logins = logins; logins == nil {

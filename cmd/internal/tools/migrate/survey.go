@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
-// Leftovers lists the messages that are still at RabbitMQ and cannot be moved, each with its remedy.
+// Leftovers lists the messages that are still at RabbitMQ and cannot be moved, each with its
+// remedy.
 type Leftovers []string
 
 func (r Leftovers) Error() string {
@@ -88,7 +89,8 @@ func (f *Follow) survey(ctx context.Context) *survey {
 	}
 	for _, x := range exchanges {
 		if x.Delayed > 0 {
-			s.pending = append(s.pending, fmt.Sprintf("exchange %s still delays %s", called(x.Name, x.Vhost), plural(uint64(x.Delayed), "message")))
+			s.pending = append(s.pending,
+				fmt.Sprintf("exchange %s still delays %s", called(x.Name, x.Vhost), plural(uint64(x.Delayed), "message")))
 		}
 	}
 	for i := range queues {
@@ -127,7 +129,8 @@ func (f *Follow) surveyQueue(ctx context.Context, s *survey, q *remoteQueue) {
 			s.stuck = append(s.stuck, fmt.Sprintf("%s, and %v", has, err))
 			return
 		}
-		s.pending, s.movable = append(s.pending, has), append(s.movable, q.queueID)
+		s.pending = append(s.pending, has)
+		s.movable = append(s.movable, q.queueID)
 	}
 }
 

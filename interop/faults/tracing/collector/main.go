@@ -53,7 +53,9 @@ func run(ctx context.Context, grpc, web, to string) error {
 		return err
 	}
 	r, err := factory.CreateTraces(ctx, receiver.Settings{
-		ID: component.NewID(factory.Type()), TelemetrySettings: componenttest.NewNopTelemetrySettings(), BuildInfo: component.NewDefaultBuildInfo(),
+		ID:                component.NewID(factory.Type()),
+		TelemetrySettings: componenttest.NewNopTelemetrySettings(),
+		BuildInfo:         component.NewDefaultBuildInfo(),
 	}, config, next)
 	if err != nil {
 		return err

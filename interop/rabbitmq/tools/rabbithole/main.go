@@ -30,7 +30,10 @@ func main() {
 	}
 	c.SetTimeout(20 * time.Second)
 	r := &run{Client: c}
-	for _, step := range []func(){r.cluster, r.vhosts, r.users, r.exchangesAndQueues, r.policies, r.limits, r.clients, r.health, r.olderHealth, r.definitions, r.leave} {
+	for _, step := range []func(){
+		r.cluster, r.vhosts, r.users, r.exchangesAndQueues, r.policies, r.limits,
+		r.clients, r.health, r.olderHealth, r.definitions, r.leave,
+	} {
 		step()
 	}
 	if r.faults > 0 {
@@ -59,9 +62,11 @@ func (r *run) done(what string) func(*http.Response, error) {
 
 func (r *run) cluster() {
 	o, err := r.Overview()
-	r.want(err == nil && o.RabbitMQVersion != "" && o.Node != "" && o.ObjectTotals.Exchanges >= 7 && len(o.Listeners) > 0 && len(o.ExchangeTypes) >= 4, "overview", o, err)
+	r.want(err == nil && o.RabbitMQVersion != "" && o.Node != "" && o.ObjectTotals.Exchanges >= 7 &&
+		len(o.Listeners) > 0 && len(o.ExchangeTypes) >= 4, "overview", o, err)
 	nodes, err := r.ListNodes()
-	r.want(err == nil && len(nodes) > 0 && nodes[0].IsRunning && nodes[0].OsPid != "" && nodes[0].FdTotal > 0 && nodes[0].MemUsed > 0 && nodes[0].DiskFree > 0 && nodes[0].Uptime > 0, "nodes", nodes, err)
+	r.want(err == nil && len(nodes) > 0 && nodes[0].IsRunning && nodes[0].OsPid != "" && nodes[0].FdTotal > 0 &&
+		nodes[0].MemUsed > 0 && nodes[0].DiskFree > 0 && nodes[0].Uptime > 0, "nodes", nodes, err)
 	if len(nodes) > 0 {
 		node, err := r.GetNode(nodes[0].Name)
 		r.want(err == nil && node.Name == nodes[0].Name, "node", node, err)
@@ -89,7 +94,10 @@ func (r *run) users() {
 	u, err := r.GetUser("rh")
 	r.want(err == nil && u.Name == "rh" && u.PasswordHash != "" && len(u.Tags) == 1 && u.Tags[0] == "management", "user", u, err)
 	r.done("put user with a hash")(r.PutUser("rh2", rabbithole.UserSettings{
-		PasswordHash: "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", HashingAlgorithm: rabbithole.HashingAlgorithmSHA256, Tags: rabbithole.UserTags{"administrator"}}))
+		PasswordHash:     "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR",
+		HashingAlgorithm: rabbithole.HashingAlgorithmSHA256,
+		Tags:             rabbithole.UserTags{"administrator"},
+	}))
 	other, err := rabbithole.NewClient(r.Endpoint, "rh2", "test12")
 	r.want(err == nil, "client", err)
 	_, err = other.Whoami()
@@ -97,8 +105,16 @@ func (r *run) users() {
 	r.done("permissions")(r.UpdatePermissionsIn(vhost, "rh", rabbithole.Permissions{Configure: "^a", Write: ".*", Read: ""}))
 	p, err := r.GetPermissionsIn(vhost, "rh")
 	r.want(err == nil && p.Configure == "^a" && p.Write == ".*" && p.Read == "", "permission", p, err)
-	r.done("permissions of ourselves")(r.UpdatePermissionsIn(vhost, "guest", rabbithole.Permissions{Configure: ".*", Write: ".*", Read: ".*"}))
-	r.done("topic permissions")(r.UpdateTopicPermissionsIn(vhost, "rh", rabbithole.TopicPermissions{Exchange: "amq.topic", Write: "^a", Read: ".*"}))
+	r.done("permissions of ourselves")(r.UpdatePermissionsIn(vhost, "guest", rabbithole.Permissions{
+		Configure: ".*",
+		Write:     ".*",
+		Read:      ".*",
+	}))
+	r.done("topic permissions")(r.UpdateTopicPermissionsIn(vhost, "rh", rabbithole.TopicPermissions{
+		Exchange: "amq.topic",
+		Write:    "^a",
+		Read:     ".*",
+	}))
 	tp, err := r.GetTopicPermissionsIn(vhost, "rh")
 	r.want(err == nil && len(tp) == 1 && tp[0].Exchange == "amq.topic", "topic permissions", tp, err)
 	r.done("clear topic permissions")(r.ClearTopicPermissionsIn(vhost, "rh"))
@@ -112,13 +128,25 @@ func (r *run) users() {
 
 func (r *run) exchangesAndQueues() {
 	const q, x = "q <b>'1'</b>/ü", "x/1"
-	r.done("declare exchange")(r.DeclareExchange(vhost, x, rabbithole.ExchangeSettings{Type: "topic", Durable: true, Arguments: map[string]any{"alternate-exchange": "amq.fanout"}}))
+	r.done("declare exchange")(r.DeclareExchange(vhost, x, rabbithole.ExchangeSettings{
+		Type:      "topic",
+		Durable:   true,
+		Arguments: map[string]any{"alternate-exchange": "amq.fanout"},
+	}))
 	exchange, err := r.GetExchange(vhost, x)
-	r.want(err == nil && exchange.Name == x && exchange.Type == "topic" && exchange.Durable && exchange.Arguments["alternate-exchange"] == "amq.fanout", "exchange", exchange, err)
+	r.want(err == nil && exchange.Name == x && exchange.Type == "topic" && exchange.Durable &&
+		exchange.Arguments["alternate-exchange"] == "amq.fanout", "exchange", exchange, err)
 	r.done("declare queue")(r.DeclareQueue(vhost, q, rabbithole.QueueSettings{Durable: true, Arguments: map[string]any{"x-max-length": 9}}))
 	queue, err := r.GetQueue(vhost, q)
-	r.want(err == nil && queue.Name == q && queue.Durable && queue.Arguments["x-max-length"] == 9.0 && queue.Type == "classic", "queue", queue, err)
-	res, err := r.DeclareBinding(vhost, rabbithole.BindingInfo{Source: x, Destination: q, DestinationType: "queue", RoutingKey: "a.#", Arguments: map[string]any{}})
+	r.want(err == nil && queue.Name == q && queue.Durable && queue.Arguments["x-max-length"] == 9.0 &&
+		queue.Type == "classic", "queue", queue, err)
+	res, err := r.DeclareBinding(vhost, rabbithole.BindingInfo{
+		Source:          x,
+		Destination:     q,
+		DestinationType: "queue",
+		RoutingKey:      "a.#",
+		Arguments:       map[string]any{},
+	})
 	r.want(err == nil && res.StatusCode == 201 && res.Header.Get("Location") != "", "bind", res, err)
 	for what, list := range map[string]func() ([]rabbithole.BindingInfo, error){
 		"bindings of the queue":      func() ([]rabbithole.BindingInfo, error) { return r.ListQueueBindings(vhost, q) },
@@ -137,9 +165,19 @@ func (r *run) exchangesAndQueues() {
 	r.done("purge")(r.PurgeQueue(vhost, q))
 	queues, err := r.ListQueuesIn(vhost)
 	r.want(err == nil && len(queues) == 1, "queues", queues, err)
-	page, err := r.PagedListQueuesWithParametersIn(vhost, map[string][]string{"page": {"1"}, "page_size": {"10"}, "name": {"^q"}, "use_regex": {"true"}})
+	page, err := r.PagedListQueuesWithParametersIn(vhost, map[string][]string{
+		"page":      {"1"},
+		"page_size": {"10"},
+		"name":      {"^q"},
+		"use_regex": {"true"},
+	})
 	r.want(err == nil && page.FilteredCount == 1 && page.PageCount == 1 && len(page.Items) == 1, "page", page, err)
-	r.done("unbind")(r.DeleteBinding(vhost, rabbithole.BindingInfo{Source: x, Destination: q, DestinationType: "queue", PropertiesKey: "a.%23"}))
+	r.done("unbind")(r.DeleteBinding(vhost, rabbithole.BindingInfo{
+		Source:          x,
+		Destination:     q,
+		DestinationType: "queue",
+		PropertiesKey:   "a.%23",
+	}))
 	rows, err := r.ListQueueBindingsBetween(vhost, x, q)
 	r.want(err == nil && len(rows) == 0, "bindings between, when unbound", rows, err)
 	r.done("delete queue")(r.DeleteQueue(vhost, q))
@@ -149,13 +187,23 @@ func (r *run) exchangesAndQueues() {
 }
 
 func (r *run) policies() {
-	r.done("policy")(r.PutPolicy(vhost, "p", rabbithole.Policy{Pattern: "^q", ApplyTo: "queues", Priority: 3, Definition: rabbithole.PolicyDefinition{"max-length": 5}}))
+	r.done("policy")(r.PutPolicy(vhost, "p", rabbithole.Policy{
+		Pattern:    "^q",
+		ApplyTo:    "queues",
+		Priority:   3,
+		Definition: rabbithole.PolicyDefinition{"max-length": 5},
+	}))
 	p, err := r.GetPolicy(vhost, "p")
-	r.want(err == nil && p.Pattern == "^q" && p.ApplyTo == "queues" && p.Priority == 3 && p.Definition["max-length"] == 5.0, "policy", p, err)
+	r.want(err == nil && p.Pattern == "^q" && p.ApplyTo == "queues" && p.Priority == 3 &&
+		p.Definition["max-length"] == 5.0, "policy", p, err)
 	list, err := r.ListPoliciesIn(vhost)
 	r.want(err == nil && len(list) == 1, "policies", list, err)
 	r.done("delete policy")(r.DeletePolicy(vhost, "p"))
-	r.done("operator policy")(r.PutOperatorPolicy(vhost, "op", rabbithole.OperatorPolicy{Pattern: "^q", ApplyTo: "queues", Definition: rabbithole.PolicyDefinition{"max-length": 5}}))
+	r.done("operator policy")(r.PutOperatorPolicy(vhost, "op", rabbithole.OperatorPolicy{
+		Pattern:    "^q",
+		ApplyTo:    "queues",
+		Definition: rabbithole.PolicyDefinition{"max-length": 5},
+	}))
 	o, err := r.GetOperatorPolicy(vhost, "op")
 	r.want(err == nil && o.Pattern == "^q" && o.Definition["max-length"] == 5.0, "operator policy", o, err)
 	r.done("delete operator policy")(r.DeleteOperatorPolicy(vhost, "op"))
@@ -216,7 +264,8 @@ func (r *run) olderHealth() {
 
 func (r *run) definitions() {
 	d, err := r.ListDefinitions()
-	r.want(err == nil && d.RabbitVersion != "" && len(*d.Users) >= 3 && len(*d.Vhosts) >= 2 && len(*d.Permissions) >= 2, "definitions", d, err)
+	r.want(err == nil && d.RabbitVersion != "" && len(*d.Users) >= 3 && len(*d.Vhosts) >= 2 &&
+		len(*d.Permissions) >= 2, "definitions", d, err)
 	of, err := r.ListVhostDefinitions(vhost)
 	r.want(err == nil && of.Queues != nil, "definitions of a vhost", of, err)
 }

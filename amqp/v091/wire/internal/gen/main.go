@@ -45,7 +45,8 @@ var coders = map[string]coder{
 	"table":     {"[]byte", "longstr", "appendLong(dst, %s)", "nil"},
 }
 
-// view is how the names of a message are carried: their methods come once per message, and a string would allocate.
+// view is how the names of a message are carried: their methods come once per message, and a string
+// would allocate.
 var view = coder{"[]byte", "shortview", "appendShort(dst, %s)", "[]byte(nil)"}
 
 func (m method) coder(f field) coder {

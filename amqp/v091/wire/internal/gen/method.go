@@ -87,8 +87,8 @@ func usesReceiver(m method) bool {
 	return false
 }
 
-// appendBits writes one octet for the run of bits that fields begins with and answers how many bits that were. No
-// method has a run of more than eight.
+// appendBits writes one octet for the run of bits that fields begins with and answers how many bits
+// that were. No method has a run of more than eight.
 func appendBits(b *bytes.Buffer, fields []field) int {
 	b.WriteString("\tdst = append(dst, ")
 	n := 0

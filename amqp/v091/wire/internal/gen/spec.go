@@ -64,7 +64,8 @@ func readSpec(paths ...string) (*spec, error) {
 	return s, s.resolve()
 }
 
-// kept are reserved fields that are of use all the same, with the names that they had in earlier specifications.
+// kept are reserved fields that are of use all the same, with the names that they had in earlier
+// specifications.
 var kept = map[string]string{"connection.open-ok.reserved-1": "known-hosts"}
 
 func (s *spec) resolve() error {
@@ -77,7 +78,8 @@ func (s *spec) resolve() error {
 			for i := range m.Fields {
 				f := &m.Fields[i]
 				if name, ok := kept[c.Name+"."+m.Name+"."+f.Name]; ok {
-					f.Name, f.Reserved = name, 0
+					f.Name = name
+					f.Reserved = 0
 				}
 				if f.Type == "" {
 					f.Type = types[f.Domain]

@@ -143,7 +143,8 @@ func stateOf(e *goldap.Entry) (s accountState) {
 	if ticks := number("accountExpires"); ticks > 0 {
 		s.expires = time.Unix(ticks/ticksPerSecond-secondsUntilUnix, 0)
 	}
-	sid, group := e.GetEqualFoldRawAttributeValue("objectSid"), number("primaryGroupID")
+	sid := e.GetEqualFoldRawAttributeValue("objectSid")
+	group := number("primaryGroupID")
 	if len(sid) >= sidHeaderBytes+ridBytes && group > 0 {
 		s.primaryGroup = string(binary.LittleEndian.AppendUint32(slices.Clone(sid[:len(sid)-ridBytes]), uint32(group)))
 	}

@@ -73,7 +73,8 @@ func TestEverySpellingOfAnAccountIsOneUser(t *testing.T) {
 
 func TestTheSpellingsOfAnAccountShareTheLimitOfFailedLogins(t *testing.T) {
 	inForest(t, byAccount, func(t *testing.T, w *world) {
-		s, logins := identity.New(identity.Options{Host: w.host, Directory: w.Directory}), 0
+		s := identity.New(identity.Options{Host: w.host, Directory: w.Directory})
+		logins := 0
 		login := func(name, password string) string {
 			logins++ // each from another address, so that only the account's limit counts
 			peer := &net.TCPAddr{IP: net.IPv4(192, 0, 2, byte(logins))}

@@ -86,7 +86,12 @@ func New(host identity.Host, s Settings) (*Directory, error) {
 		host: host, now: time.Now, salt: []byte(rand.Text()), wake: make(chan struct{}, 1),
 		members: map[string]*member{}, logins: map[string]cachedLogin{}, accounts: map[string]string{},
 	}
-	d.servers = &servers{dialer: dial, slots: make(chan struct{}, connectionsMax), now: func() time.Time { return d.now() }, log: host.Logger}
+	d.servers = &servers{
+		dialer: dial,
+		slots:  make(chan struct{}, connectionsMax),
+		now:    func() time.Time { return d.now() },
+		log:    host.Logger,
+	}
 	for _, url := range s.Servers {
 		at, err := parseServer(url)
 		if err != nil {
@@ -115,7 +120,8 @@ func (d *Directory) Configure(text []byte) {
 		return
 	}
 	old := d.rules
-	d.text, d.rules = bytes.Clone(text), nil
+	d.text = bytes.Clone(text)
+	d.rules = nil
 	if text != nil {
 		var err error
 		if d.rules, err = ParseRules(text); err != nil {
@@ -133,7 +139,8 @@ func (d *Directory) Configure(text []byte) {
 			continue
 		}
 		if m.grant(d.rules); !sameLookup {
-			m.readAt, m.retryAt = time.Time{}, time.Time{}
+			m.readAt = time.Time{}
+			m.retryAt = time.Time{}
 		}
 	}
 	d.signal()
@@ -276,7 +283,8 @@ func (d *Directory) localIdentity(r *Rules, m *member, name string) (*auth.Ident
 func (d *Directory) verify(r *Rules, name, password string) (*member, error) {
 	mac := hmac.New(sha256.New, d.salt)
 	mac.Write([]byte(name + "\x00" + password))
-	digest, key := string(mac.Sum(nil)), strings.ToLower(name)
+	digest := string(mac.Sum(nil))
+	key := strings.ToLower(name)
 	if m := d.cached(key, digest, r.cacheTime()); m != nil {
 		return m, nil
 	}

@@ -62,7 +62,8 @@ func TestConnectedUsersFollowTheDirectoryWithinFiveMinutes(t *testing.T) {
 	simulated(t, standard, func(t *testing.T, w *world) {
 		alice, bob := w.attach("alice"), w.attach("bob")
 		for i := range 20 { // at every phase of the rounds
-			group, tag := []string{"cn=admins,dc=x", "cn=ops,dc=x"}[i%2], []string{"administrator", "monitoring"}[i%2]
+			group := []string{"cn=admins,dc=x", "cn=ops,dc=x"}[i%2]
+			tag := []string{"administrator", "monitoring"}[i%2]
 			before := 0
 			w.with(func() { w.groups, before = map[string][]string{group: {person("alice")}}, w.changes })
 			time.Sleep(5 * time.Minute)
@@ -168,16 +169,17 @@ func TestGroupsNestToDepthEightAndMayFormCycles(t *testing.T) {
 	for depth := 1; depth <= depthMax+1; depth++ {
 		groups = append(groups, fmt.Sprintf(`"CN=G%d, DC=X":["tag:%[1]d"]`, depth))
 	}
-	simulated(t, `"user_dn_pattern":"uid=${username},ou=people,dc=x","group_lookup_base":"dc=x","groups":{`+strings.Join(groups, ",")+"}", func(t *testing.T, w *world) {
-		w.groups = map[string][]string{"cn=g1,dc=x": {person("alice"), "cn=g3,dc=x"}}
-		for depth := 2; depth <= depthMax+1; depth++ {
-			w.groups[fmt.Sprintf("cn=g%d,dc=x", depth)] = []string{fmt.Sprintf("cn=g%d,dc=x", depth-1)}
-		}
-		w.expect("alice", "alice-secret", "alice [1 2 3 4 5 6 7 8]")
-		if searches := w.taken("member="); len(searches) != depthMax {
-			t.Errorf("want one search for each depth: %q", searches)
-		}
-	})
+	simulated(t, `"user_dn_pattern":"uid=${username},ou=people,dc=x","group_lookup_base":"dc=x","groups":{`+strings.Join(groups, ",")+"}",
+		func(t *testing.T, w *world) {
+			w.groups = map[string][]string{"cn=g1,dc=x": {person("alice"), "cn=g3,dc=x"}}
+			for depth := 2; depth <= depthMax+1; depth++ {
+				w.groups[fmt.Sprintf("cn=g%d,dc=x", depth)] = []string{fmt.Sprintf("cn=g%d,dc=x", depth-1)}
+			}
+			w.expect("alice", "alice-secret", "alice [1 2 3 4 5 6 7 8]")
+			if searches := w.taken("member="); len(searches) != depthMax {
+				t.Errorf("want one search for each depth: %q", searches)
+			}
+		})
 }
 
 func TestTheGroupsOfAUserAreBounded(t *testing.T) {
@@ -194,7 +196,8 @@ func TestTheGroupsOfAUserAreBounded(t *testing.T) {
 func TestLocalAuthorizationChecksOnlyThePasswordsOfLocalUsersWithoutOne(t *testing.T) {
 	simulated(t, `"user_dn_pattern":"uid=${username},ou=people,dc=x","authorization":"local"`, func(t *testing.T, w *world) {
 		w.local["alice"] = auth.User{Name: "alice", Tags: []string{"policymaker"}}
-		if who, err := w.Login(t.Context(), "alice", "alice-secret", nil); describe(who, err) != "alice [policymaker]" || who.Grants != nil || who.Owner != "" {
+		if who, err := w.Login(t.Context(), "alice", "alice-secret", nil); describe(who, err) != "alice [policymaker]" ||
+			who.Grants != nil || who.Owner != "" {
 			t.Errorf("%+v, %v", who, err)
 		}
 		w.expect("bob", "bob-secret", "refused", "local user")
@@ -218,7 +221,14 @@ func TestAUserHasOneNameHoweverItIsTyped(t *testing.T) {
 
 func TestUnusableCredentialsReachNoServer(t *testing.T) {
 	simulated(t, standard, func(t *testing.T, w *world) {
-		for _, c := range [][2]string{{"alice", ""}, {"", "x"}, {"alice\x00", "x"}, {"alice\n", "x"}, {"\xff", "x"}, {"alice", strings.Repeat("x", passwordBytesMax+1)}} {
+		for _, c := range [][2]string{
+			{"alice", ""},
+			{"", "x"},
+			{"alice\x00", "x"},
+			{"alice\n", "x"},
+			{"\xff", "x"},
+			{"alice", strings.Repeat("x", passwordBytesMax+1)},
+		} {
 			w.expect(c[0], c[1], "refused")
 		}
 		w.setRules(`"user_dn_pattern":"${username}@x","authorization":"local"`)

@@ -47,7 +47,8 @@ func (a attributes) match(filter *ber.Packet) bool {
 	case goldap.FilterPresent:
 		return len(a[strings.ToLower(text(filter))]) > 0
 	}
-	values, want := a[strings.ToLower(text(filter.Children[0]))], text(filter.Children[1])
+	values := a[strings.ToLower(text(filter.Children[0]))]
+	want := text(filter.Children[1])
 	return slices.ContainsFunc(values, func(value string) bool { return strings.EqualFold(value, want) })
 }
 
@@ -106,7 +107,8 @@ func page(id int64, message *ber.Packet, found []string, size int) ([]string, *b
 func (a attributes) encode(names []*ber.Packet) *ber.Packet {
 	list := ber.NewSequence("")
 	for _, name := range names {
-		attribute, values := ber.NewSequence(""), ber.Encode(ber.ClassUniversal, ber.TypeConstructed, ber.TagSet, nil, "")
+		attribute := ber.NewSequence("")
+		values := ber.Encode(ber.ClassUniversal, ber.TypeConstructed, ber.TagSet, nil, "")
 		for _, value := range a[strings.ToLower(text(name))] {
 			values.AppendChild(octets(value))
 		}

@@ -76,10 +76,16 @@ func newWorld(t *testing.T, rules string, change ...func(*Settings)) *world {
 	}
 	var err error
 	w.Directory, err = New(identity.Host{
-		Local:     func(name string) (u auth.User, ok bool) { w.with(func() { u, ok = w.local[name] }); return u, ok },
-		Connected: func() (list []*auth.Identity) { w.with(func() { list = slices.Clone(w.connected) }); return list },
-		Changed:   func() { w.with(func() { w.changes++ }) },
-		Logger:    slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})),
+		Local: func(name string) (u auth.User, ok bool) {
+			w.with(func() { u, ok = w.local[name] })
+			return u, ok
+		},
+		Connected: func() (list []*auth.Identity) {
+			w.with(func() { list = slices.Clone(w.connected) })
+			return list
+		},
+		Changed: func() { w.with(func() { w.changes++ }) },
+		Logger:  slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelDebug})),
 	}, s)
 	if err != nil {
 		t.Fatal(err)
@@ -228,7 +234,8 @@ func (w *world) serve(host string, c net.Conn) {
 		switch {
 		case s != nil && s(c, id, request):
 		case request.Tag == goldap.ApplicationBindRequest:
-			dn, password := strings.Map(lower, text(request.Children[1])), text(request.Children[2])
+			dn := strings.Map(lower, text(request.Children[1]))
+			password := text(request.Children[2])
 			code, data := goldap.LDAPResultInvalidCredentials, "52e"
 			w.with(func() {
 				if w.passwords[dn] == password && w.entries[dn]["userAccountControl"] == "514" {
@@ -272,7 +279,8 @@ func send(c net.Conn, id int64, tag ber.Tag, fields ...*ber.Packet) bool {
 }
 
 func messageOf(id int64, tag ber.Tag, fields ...*ber.Packet) *ber.Packet {
-	message, body := ber.NewSequence(""), ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
+	message := ber.NewSequence("")
+	body := ber.Encode(ber.ClassApplication, ber.TypeConstructed, tag, nil, "")
 	for _, f := range fields {
 		body.AppendChild(f)
 	}

@@ -140,7 +140,8 @@ func lookupValues(e *goldap.Entry) (values []string) {
 }
 
 func (l *Lookup) findByDN(c *conn, name string) (entry, error) {
-	dn, filter := l.fill(goldap.EscapeDN(name)), cmp.Or(l.UserFilter, anyEntry)
+	dn := l.fill(goldap.EscapeDN(name))
+	filter := cmp.Or(l.UserFilter, anyEntry)
 	found, err := c.search(dn, goldap.ScopeBaseObject, filter, 1, stateAttributes...)
 	switch {
 	case errors.Is(err, errNoBase):
@@ -225,7 +226,8 @@ func (l *Lookup) groupsOf(c *conn, e entry, t *identity.Trace) (groups []string,
 	if l.GroupLookupBase == "" {
 		return nil, nil
 	}
-	member, byName := e.dn, strings.EqualFold(l.GroupMemberAttribute, "memberUid")
+	member := e.dn
+	byName := strings.EqualFold(l.GroupMemberAttribute, "memberUid")
 	if byName {
 		member = e.name
 	}
@@ -242,7 +244,8 @@ func (l *Lookup) groupsOf(c *conn, e entry, t *identity.Trace) (groups []string,
 			}
 			for _, g := range found {
 				if dn, ok := normalize(g.DN); ok && !slices.Contains(groups, dn) {
-					groups, next = append(groups, dn), append(next, g.DN)
+					groups = append(groups, dn)
+					next = append(next, g.DN)
 				}
 			}
 			if len(groups) > groupsMax {

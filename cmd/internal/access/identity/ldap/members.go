@@ -120,7 +120,8 @@ func (d *Directory) update(r *Rules, e entry, began time.Time) (*member, error) 
 		d.members[e.name] = m
 	}
 	if !began.Before(m.readAt) { // a slow reading does not undo a later one
-		m.groups, m.readAt = e.groups, began
+		m.groups = e.groups
+		m.readAt = began
 		if m.grant(d.rules) {
 			d.signal()
 		}

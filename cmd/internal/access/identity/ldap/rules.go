@@ -67,7 +67,8 @@ func ParseRules(text []byte) (*Rules, error) {
 	d.DisallowUnknownFields()
 	if err := d.Decode(r); err != nil {
 		if key, unknown := strings.CutPrefix(err.Error(), "json: unknown field "); unknown {
-			return nil, fmt.Errorf("unknown key %.100s: the keys are %s; servers and the bind account are the node's --ldap settings", key, ruleKeys)
+			return nil, fmt.Errorf("unknown key %.100s: the keys are %s; servers and the bind account are the node's --ldap settings",
+				key, ruleKeys)
 		}
 		return nil, errors.New(strings.TrimPrefix(jsontext.Explain(err).Error(), "Lookup."))
 	}

@@ -80,7 +80,10 @@ func withCode(code int) script {
 
 func TestAServerThatMisbehavesIsLeftForTheNextInTime(t *testing.T) {
 	raw := func(b string) script {
-		return func(c net.Conn, _ int64, _ *ber.Packet) bool { _, _ = c.Write([]byte(b)); return true }
+		return func(c net.Conn, _ int64, _ *ber.Packet) bool {
+			_, _ = c.Write([]byte(b))
+			return true
+		}
 	}
 	for name, s := range map[string]script{
 		"no answer":        unresponsive,
@@ -195,7 +198,9 @@ func TestServerURLsAreChecked(t *testing.T) {
 			t.Errorf("%s: %+v, %v", url, s, err)
 		}
 	}
-	for _, url := range []string{"", "a", "a:389", "http://a", "ldapi:///", "ldap://", "ldap://a:0", "ldap://a:70000", "ldap://a/dc=x", "ldap://u:p-secret@a"} {
+	for _, url := range []string{
+		"", "a", "a:389", "http://a", "ldapi:///", "ldap://", "ldap://a:0", "ldap://a:70000", "ldap://a/dc=x", "ldap://u:p-secret@a",
+	} {
 		if err := CheckURL(url); err == nil || strings.Contains(err.Error(), "-secret") {
 			t.Errorf("%s: %v", url, err)
 		}

@@ -38,24 +38,28 @@ func (t *Translation) pair(key string) (authn, authz string) {
 
 func (t *Translation) backends() (b backends) {
 	defer t.dismiss("auth_cache.", nothingToSet+": LDAP logins are always cached")
-	entries, internal := t.names("auth_backends."), false
+	entries := t.names("auth_backends.")
+	internal := false
 	if len(entries) == 0 {
 		return b
 	}
-	b.ldap, b.oauth2 = unused, unused
+	b.ldap = unused
+	b.oauth2 = unused
 	for _, entry := range entries {
 		key := "auth_backends." + entry
 		authn, authz := t.pair(key)
 		cachedN, cachedZ := t.pair("auth_cache.cached_backend")
 		if authn == "cache" {
-			authn, b.cached = cmp.Or(cachedN, "internal"), b.cached || cachedN == "ldap"
+			authn = cmp.Or(cachedN, "internal")
+			b.cached = b.cached || cachedN == "ldap"
 		}
 		if authz == "cache" {
 			authz = cmp.Or(cachedZ, "internal")
 		}
 		var keys []string
 		for _, k := range []string{key, key + ".authn", key + ".authz"} {
-			if _, set := t.take(k, nothingToSet+": a token goes to OAuth 2, a local user's password is checked locally, and others go to LDAP"); set {
+			if _, set := t.take(k,
+				nothingToSet+": a token goes to OAuth 2, a local user's password is checked locally, and others go to LDAP"); set {
 				keys = append(keys, k)
 			}
 		}
@@ -64,7 +68,11 @@ func (t *Translation) backends() (b backends) {
 		}
 	}
 	if !internal {
-		t.Differences = append(t.Differences, Finding{"auth_backends does not accept local passwords", "local users with a password can always log in: delete them, or clear their passwords"})
+		t.Differences = append(t.Differences,
+			Finding{
+				"auth_backends does not accept local passwords",
+				"local users with a password can always log in: delete them, or clear their passwords",
+			})
 	}
 	return b
 }

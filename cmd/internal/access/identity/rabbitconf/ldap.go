@@ -37,7 +37,8 @@ func (t *Translation) ldap(use backends) object {
 		t.ldapForPermissions(rules)
 	}
 	if ms, err := strconv.Atoi(t.values["auth_cache.cache_ttl"]); err == nil && use.cached {
-		rules["cache_seconds"], t.Lines["auth_cache.cache_ttl"] = ms/1000, "cache_seconds "+inLDAP
+		rules["cache_seconds"] = ms / 1000
+		t.Lines["auth_cache.cache_ttl"] = "cache_seconds " + inLDAP
 	}
 	for _, name := range []string{"timeout", "idle_timeout", "connection_pool_size"} {
 		t.take("auth_ldap."+name, nothingToSet+": each lookup has its own connection, and waits 2 s for an answer")
@@ -90,7 +91,8 @@ func (t *Translation) ldapForPermissions(rules object) {
 	t.take(bindPattern, nothingToSet+": the user binds with the DN of the entry")
 	t.ldapDomainNames(rules, dnPattern)
 	for _, key := range t.keys("auth_ldap.queries.") {
-		t.block(key, `queries are not run: map groups to scopes `+inLDAP+`, such as "groups": {"cn=ops,dc=example,dc=org": ["tag:monitoring", "read:*/*"]}`)
+		t.block(key, `queries are not run: map groups to scopes `+inLDAP+
+			`, such as "groups": {"cn=ops,dc=example,dc=org": ["tag:monitoring", "read:*/*"]}`)
 	}
 	const noAccount = "auth_ldap names no account for searches"
 	switch {
@@ -122,7 +124,10 @@ func (t *Translation) ldapServers() {
 	if len(urls) == 0 {
 		t.Blockers = append(t.Blockers, Finding{"auth_ldap.servers is not set", "set ldap-servers on every node"})
 	} else if t.Settings["ldap-servers"] = strings.Join(urls, ","); ssl != "true" && startTLS != "true" {
-		t.Differences = append(t.Differences, Finding{"auth_ldap connects without TLS", "StartTLS or ldaps:// is required, except on loopback: check that the servers offer one"})
+		t.Differences = append(t.Differences,
+			Finding{
+				"auth_ldap connects without TLS", "StartTLS or ldaps:// is required, except on loopback: check that the servers offer one",
+			})
 	}
 	for theirs, ours := range map[string]string{"cacertfile": "ldap-tls-ca", "certfile": "ldap-tls-cert", "keyfile": "ldap-tls-key"} {
 		if path, set := t.take("auth_ldap.ssl_options."+theirs, "the setting "+ours); set {
@@ -161,7 +166,8 @@ func (t *Translation) ldapAccount() {
 		t.take(prefix+".password", "the content of ldap-bind-password-file")
 		if first := t.Settings["ldap-bind-dn"]; set && first == "" {
 			t.Settings["ldap-bind-dn"], t.Settings["ldap-bind-password-file"] = dn, "/etc/understudy/ldap-password"
-			t.Differences = append(t.Differences, Finding{prefix + ".password", "write it to the file of ldap-bind-password-file on every node"})
+			t.Differences = append(t.Differences,
+				Finding{prefix + ".password", "write it to the file of ldap-bind-password-file on every node"})
 		} else if set && first != dn {
 			t.differ(prefix+".user_dn", "ldap-bind-dn is the only account: let it read users and groups")
 		}

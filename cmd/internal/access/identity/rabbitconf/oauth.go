@@ -34,7 +34,8 @@ func (t *Translation) oauth2() object {
 		providers[unescaped(name)] = p
 	}
 	for _, name := range t.names(root + "resource_servers.") {
-		s, prefix := object{"id": unescaped(name)}, root+"resource_servers."+name+"."
+		s := object{"id": unescaped(name)}
+		prefix := root + "resource_servers." + name + "."
 		t.texts(s, prefix, "id", "oauth_provider_id")
 		t.resourceServer(s, prefix)
 		servers[s["id"].(string)] = s
@@ -90,7 +91,8 @@ func (t *Translation) provider(to object, prefix string) {
 	if url, set := t.take(prefix+"jwks_url", "jwks_uri "+inOAuth); set {
 		to["jwks_uri"] = url
 	}
-	t.texts(to, prefix, "issuer", "jwks_uri", "default_key", "discovery_endpoint_path", "token_endpoint", "authorization_endpoint", "end_session_endpoint")
+	t.texts(to, prefix, "issuer", "jwks_uri", "default_key", "discovery_endpoint_path",
+		"token_endpoint", "authorization_endpoint", "end_session_endpoint")
 	put(to, "algorithms", t.list(prefix, "algorithms"))
 	put(to, "discovery_endpoint_params", t.table(prefix, "discovery_endpoint_params"))
 	keys := object{}
@@ -145,7 +147,8 @@ func (t *Translation) resourceServer(to object, prefix string) {
 		}
 	}
 	put(to, "preferred_username_claims", t.list(prefix, "preferred_username_claims"))
-	aliases, where := object{}, "scope_aliases "+inOAuth
+	aliases := object{}
+	where := "scope_aliases " + inOAuth
 	for _, name := range t.names(prefix + "scope_aliases.") {
 		key := prefix + "scope_aliases." + name
 		if scopes, set := t.take(key, where); set {
@@ -212,12 +215,15 @@ func (t *Translation) client(to, rules object, prefix string) {
 	}
 	issuer, _ := rules["issuer"].(string)
 	if url, set := t.values[prefix+"oauth_provider_url"]; set && issuer == "" && rules["oauth_providers"] == nil {
-		rules["issuer"], issuer, t.Lines[prefix+"oauth_provider_url"] = url, url, "issuer "+inOAuth
+		rules["issuer"] = url
+		issuer = url
+		t.Lines[prefix+"oauth_provider_url"] = "issuer " + inOAuth
 	}
 	issuer = strings.TrimSuffix(issuer, "/")
 	for _, x := range []struct{ name, supported, here string }{
 		{"oauth_provider_url", issuer, "the web UI signs in at the issuer of the resource server"},
-		{"oauth_metadata_url", issuer + "/.well-known/openid-configuration", "the web UI uses the issuer's discovery_endpoint_path and discovery_endpoint_params"},
+		{"oauth_metadata_url", issuer + "/.well-known/openid-configuration",
+			"the web UI uses the issuer's discovery_endpoint_path and discovery_endpoint_params"},
 		{"oauth_response_type", "code", "the web UI always uses the authorization code flow"},
 		{"oauth_initiated_logon_type", "sp_initiated", "a sign-in cannot start at the provider: link to the web UI instead"},
 	} {

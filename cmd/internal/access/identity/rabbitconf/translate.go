@@ -59,7 +59,10 @@ func TranslateAsking(text string, ask AskIssuer) *Translation {
 	}
 	use := t.backends()
 	if t.wanted(use.ldap, "auth_ldap.") {
-		t.parameter(ldap.Parameter, t.ldap(use), func(text []byte) error { _, err := ldap.ParseRules(text); return err })
+		t.parameter(ldap.Parameter, t.ldap(use), func(text []byte) error {
+			_, err := ldap.ParseRules(text)
+			return err
+		})
 	}
 	if t.wanted(use.oauth2, "auth_oauth2.") {
 		t.parameter("oauth2", t.oauth2(), identity.CheckOAuth)
@@ -68,7 +71,8 @@ func TranslateAsking(text string, ask AskIssuer) *Translation {
 	}
 	for _, key := range t.keys("management.") {
 		if strings.HasSuffix(key, "disable_basic_auth") {
-			t.onlyIf(key, t.values[key] == "true", "passwords always work for the web UI and the API: delete the local users that must not log in")
+			t.onlyIf(key, t.values[key] == "true",
+				"passwords always work for the web UI and the API: delete the local users that must not log in")
 		}
 	}
 	for _, key := range t.keys("") {
@@ -179,7 +183,11 @@ func (t *Translation) wanted(use usage, prefix string) bool {
 	case len(t.keys(prefix)) > 0:
 		return true
 	case use == used:
-		t.Blockers = append(t.Blockers, Finding{"auth_backends needs " + prefix + "*, and the file has none", "they may be in advanced.config: write them as in rabbitmq.conf"})
+		t.Blockers = append(t.Blockers,
+			Finding{
+				"auth_backends needs " + prefix + "*, and the file has none",
+				"they may be in advanced.config: write them as in rabbitmq.conf",
+			})
 	}
 	return false
 }

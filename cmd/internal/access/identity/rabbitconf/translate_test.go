@@ -22,7 +22,10 @@ func keyFiles(t testing.TB) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, block := range map[string]*pem.Block{"public.pem": {Type: "PUBLIC KEY", Bytes: public}, "private.pem": {Type: "PRIVATE KEY", Bytes: key}} {
+	for name, block := range map[string]*pem.Block{
+		"public.pem":  {Type: "PUBLIC KEY", Bytes: public},
+		"private.pem": {Type: "PRIVATE KEY", Bytes: key},
+	} {
 		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(block), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +77,9 @@ func TestNoKeyOfRabbitMQIsDroppedWithoutAnAnswer(t *testing.T) {
 		x := Translate(base + key + " = other\n")
 		answer := x.Lines[key]
 		changed := shown(x)+string(x.Definitions()) != shown(before)+string(before.Definitions())
-		needsPartner := slices.ContainsFunc([]string{"_bind.password", "use_ssl", "use_starttls", ".disabled"}, func(s string) bool { return strings.HasSuffix(key, s) })
+		needsPartner := slices.ContainsFunc([]string{"_bind.password", "use_ssl", "use_starttls", ".disabled"}, func(s string) bool {
+			return strings.HasSuffix(key, s)
+		})
 		if answer == "" || !changed && !needsPartner && !strings.HasPrefix(answer, nothingToSet) {
 			t.Errorf("%s: %q", key, answer)
 		}

@@ -118,7 +118,8 @@ func (f *Flow) client(ctx context.Context, server string) (*client, error) {
 			return nil, fmt.Errorf("%w: %w", ErrUnavailable, err)
 		}
 		if !identity.IsEndpoint(d.AuthorizationEndpoint) || !identity.IsEndpoint(d.TokenEndpoint) {
-			return nil, fmt.Errorf("%w: the provider has no authorization_endpoint and token_endpoint with HTTPS: check the issuer", ErrRefused)
+			return nil, fmt.Errorf(
+				"%w: the provider has no authorization_endpoint and token_endpoint with HTTPS: check the issuer", ErrRefused)
 		}
 		return &client{c, d, web}, nil
 	}
@@ -157,7 +158,10 @@ func (f *Flow) enter(ctx context.Context) (_ context.Context, leave func(), err 
 		return nil, nil, fmt.Errorf("%w: %d sign-ins are waiting for a provider already", ErrUnavailable, requestsMax)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
-	return ctx, func() { cancel(); <-f.slots }, nil
+	return ctx, func() {
+		cancel()
+		<-f.slots
+	}, nil
 }
 
 // pageURL matches the URL of the web UI as a browser has it: a directory, and the place in the UI.
@@ -221,7 +225,8 @@ func (f *Flow) Finish(ctx context.Context, cookie string, query url.Values, peer
 	if err != nil {
 		return r, err
 	}
-	if iss := query.Get("iss"); iss != "" && c.Issuer != "" && strings.TrimSuffix(iss, "/") != strings.TrimSuffix(c.Issuer, "/") { // RFC 9207
+	// RFC 9207
+	if iss := query.Get("iss"); iss != "" && c.Issuer != "" && strings.TrimSuffix(iss, "/") != strings.TrimSuffix(c.Issuer, "/") {
 		return r, fmt.Errorf("%w: the code is from %.200q, not from %s", ErrRefused, iss, c.Issuer)
 	}
 	if f.failuresByAddress.Check("", peer) != nil || f.failuresOfNode.Check("", nil) != nil {
@@ -246,7 +251,8 @@ func checkToken(token *oauth2.Token, err error) error {
 	var answer *oauth2.RetrieveError
 	switch {
 	case errors.As(err, &answer):
-		status, cause := answer.Response.StatusCode, ErrDenied
+		status := answer.Response.StatusCode
+		cause := ErrDenied
 		if status >= 500 || status == http.StatusTooManyRequests {
 			cause = ErrUnavailable
 		}
@@ -285,7 +291,8 @@ func (f *Flow) Renew(ctx context.Context, text []byte) (who *auth.Identity, next
 	if err != nil {
 		return nil, nil, err
 	}
-	token, err := c.config(g.Page).TokenSource(context.WithValue(ctx, oauth2.HTTPClient, c.http), &oauth2.Token{RefreshToken: g.Refresh}).Token()
+	token, err := c.config(g.Page).TokenSource(context.WithValue(ctx, oauth2.HTTPClient, c.http),
+		&oauth2.Token{RefreshToken: g.Refresh}).Token()
 	if err = checkToken(token, err); err != nil {
 		return nil, nil, err
 	}

@@ -56,12 +56,16 @@ func begin(t *testing.T, f *Flow) (sent url.Values, cookie string, back url.Valu
 }
 
 func TestACodeIsSentOnceWithTheClientsSettings(t *testing.T) {
-	for method, want := range map[string]string{identity.SecretInHeader: "header hunter2, body ", identity.SecretInBody: "header , body hunter2"} {
+	for method, want := range map[string]string{
+		identity.SecretInHeader: "header hunter2, body ",
+		identity.SecretInBody:   "header , body hunter2",
+	} {
 		requests := make(chan string, 2)
 		f := start(t, "https://sso.test/in", `,"client_secret":"hunter2","token_endpoint_auth_method":"`+method+`","end_session":false,
 			"authorization_endpoint_params":{"audience":"a"},"token_endpoint_params":{"resource":"b"}`, func(w http.ResponseWriter, r *http.Request) {
 			_, secret, _ := r.BasicAuth()
-			requests <- fmt.Sprintf("header %s, body %s; %s %s", secret, r.FormValue("client_secret"), r.FormValue("resource"), r.FormValue("redirect_uri"))
+			requests <- fmt.Sprintf("header %s, body %s; %s %s",
+				secret, r.FormValue("client_secret"), r.FormValue("resource"), r.FormValue("redirect_uri"))
 			w.WriteHeader(http.StatusUnauthorized)
 		})
 		sent, cookie, back := begin(t, f)
@@ -69,7 +73,8 @@ func TestACodeIsSentOnceWithTheClientsSettings(t *testing.T) {
 			t.Errorf("%v", sent)
 		}
 		r, err := f.Finish(t.Context(), cookie, back, nil)
-		if got := <-requests; !errors.Is(err, ErrDenied) || r.Place != "#/queues" || !r.HTTPS || got != want+"; b "+page+CallbackPath || len(requests) > 0 {
+		if got := <-requests; !errors.Is(err, ErrDenied) || r.Place != "#/queues" || !r.HTTPS ||
+			got != want+"; b "+page+CallbackPath || len(requests) > 0 {
 			t.Errorf("%s: %+v, %v after %q", method, r, err, got)
 		}
 		if to := f.LogoutURL(t.Context(), encode(grant{Server: "mq", Page: page})); to != "" {
@@ -93,7 +98,10 @@ func TestAProvidersBadAnswerIsClassifiedAndNotRepeated(t *testing.T) {
 		{200, `{"access_token":"` + strings.Repeat("hunter2", 200_000) + `"}`, ErrUnavailable},
 		{200, `{"access_token":"opaque hunter2"}`, ErrRefused},
 	} {
-		f := start(t, "https://sso.test/in", "", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(c.status); fmt.Fprint(w, c.body) })
+		f := start(t, "https://sso.test/in", "", func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(c.status)
+			fmt.Fprint(w, c.body)
+		})
 		_, cookie, back := begin(t, f)
 		_, finished := f.Finish(t.Context(), cookie, back, nil)
 		_, _, renewed := f.Renew(t.Context(), encode(grant{"mq", page, "hunter2"}))

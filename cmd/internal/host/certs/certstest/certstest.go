@@ -53,7 +53,8 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-// Issue writes a new certificate with its key, over a former one of that name, and answers its serial number.
+// Issue writes a new certificate with its key, over a former one of that name, and answers its
+// serial number.
 func (a *Authority) Issue(name string) (f certs.Files, serial int64) {
 	return a.IssueFor(name, "localhost")
 }

@@ -50,7 +50,8 @@ func (d *Driver) carryOut(ctx context.Context, s *failover.Site, a failover.Acti
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
 	defer cancel()
-	ids, generation := d.o.Groups.All(), entry.Generation{Number: a.Record.Generation, Cluster: a.Record.Active}
+	ids := d.o.Groups.All()
+	generation := entry.Generation{Number: a.Record.Generation, Cluster: a.Record.Active}
 	switch a.Kind {
 	case failover.Save:
 		return d.save(ctx, s, a.State)

@@ -123,7 +123,8 @@ func (d *Driver) mayEnable(ctx context.Context) error {
 
 // testWitness races writers of both sites on the scratch key.
 func (d *Driver) testWitness(ctx context.Context) error {
-	store, name := d.witness.Scratch, uuid.NewString()
+	store := d.witness.Scratch
+	name := uuid.NewString()
 	if err := witness.Check(ctx, store, name); err != nil {
 		return err
 	}
@@ -226,7 +227,9 @@ func (d *Driver) Pause(ctx context.Context, length time.Duration) error {
 			}
 		})
 		if err == nil && !d.await(ctx, func(s *failover.Site, _ *failover.Node) bool { return s.Disarmed() || !s.State.Settings.Paused }) {
-			return api.Unavailable{Err: errors.New("the pause begins when the standby or the witness answers; until then the standby may take over")}
+			return api.Unavailable{
+				Err: errors.New("the pause begins when the standby or the witness answers; until then the standby may take over"),
+			}
 		}
 		return err
 	})
@@ -258,7 +261,8 @@ func (d *Driver) MayPromote(ctx context.Context) error {
 	timeout := s.State.Settings.Timeout()
 	ctx, cancel := context.WithTimeout(ctx, 3*timeout)
 	defer cancel()
-	begun, reason := d.now(), "the primary still renews its role at the witness"
+	begun := d.now()
+	reason := "the primary still renews its role at the witness"
 	d.await(ctx, func(s *failover.Site, n *failover.Node) bool {
 		switch why := failover.Unprotected(s, n, d.now()); {
 		case !s.Standby, n.Known.Active == s.Cluster:

@@ -182,10 +182,16 @@ func (d *Driver) refresh() failover.Site {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	set, s := d.o.Groups, d.site
-	system, status := set.Link(groups.System), set.Status(groups.System)
-	s.Cluster, s.Source, s.Stopped = d.o.ClusterID(), system.Source, system.Fence.Fenced
+	system := set.Link(groups.System)
+	status := set.Status(groups.System)
+	s.Cluster = d.o.ClusterID()
+	s.Source = system.Source
+	s.Stopped = system.Fence.Fenced
 	s.Standby = system.Role == core.RoleStandby || system.Role == core.RolePrimary && status.Standby
-	s.Generation, s.Guards, s.Fenced, s.Diverged = system.Generation.Number, nil, true, false
+	s.Generation = system.Generation.Number
+	s.Guards = nil
+	s.Fenced = true
+	s.Diverged = false
 	ids, current := set.Listed() // after the system group's guard, so that no earlier group is missing
 	if s.Standby && !current {
 		ids = append(slices.Clip(ids), uint64(len(ids))) // there may be another, which has no guard
@@ -196,10 +202,12 @@ func (d *Driver) refresh() failover.Site {
 			l = set.Link(id)
 		}
 		if s.Standby {
-			l.Guard, s.Generation = l.SourceGuard, system.SourceGeneration.Number
+			l.Guard = l.SourceGuard
+			s.Generation = system.SourceGeneration.Number
 		}
 		s.Guards = append(s.Guards, l.Guard)
-		s.Fenced, s.Diverged = s.Fenced && l.Fence.By.Number > 0, s.Diverged || l.Diverged != 0
+		s.Fenced = s.Fenced && l.Fence.By.Number > 0
+		s.Diverged = s.Diverged || l.Diverged != 0
 	}
 	d.readState(&s.State)
 	if s.Term, s.Led = 0, 0; status.Leader == set.Self() {
@@ -210,7 +218,9 @@ func (d *Driver) refresh() failover.Site {
 	}
 	now := d.now()
 	s.Proven, s.Wall = d.proof.proven, set.Now(groups.System).UnixMilli()
-	s.Complete = complete(set.Statuses(), func(id uint64) bool { return id == set.Self() || now-d.members[id] < s.State.Settings.Timeout() })
+	s.Complete = complete(set.Statuses(), func(id uint64) bool {
+		return id == set.Self() || now-d.members[id] < s.State.Settings.Timeout()
+	})
 	if s.OnLoss = d.policies.onLoss; s.OnLoss == 0 {
 		s.OnLoss = s.State.Settings.DefaultOnLoss()
 	}
@@ -233,9 +243,11 @@ func (d *Driver) readState(st *failover.State) {
 
 func (d *Driver) observe(_ context.Context, was *failover.Site) {
 	if was.On() {
-		lag, hosts := d.measureLag(was), strings.Join(d.o.Hosts(), ",")
+		lag := d.measureLag(was)
+		hosts := strings.Join(d.o.Hosts(), ",")
 		d.mu.Lock()
-		d.site.Lag, d.site.Hosts = lag, hosts
+		d.site.Lag = lag
+		d.site.Hosts = hosts
 		d.mu.Unlock()
 	}
 	d.refresh()

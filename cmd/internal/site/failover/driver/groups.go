@@ -28,7 +28,8 @@ type groupPolicies struct {
 
 var policiesQuery = groups.NewQuery("failover.policies", func(m *core.Machine, _ struct{}) (p groupPolicies) {
 	for _, c := range m.GuardedConfirms() {
-		p.OnLoss, p.Default = shorter(p.OnLoss, time.Duration(c.Degrade)*time.Millisecond), p.Default || c.Degrade == 0
+		p.OnLoss = shorter(p.OnLoss, time.Duration(c.Degrade)*time.Millisecond)
+		p.Default = p.Default || c.Degrade == 0
 		if c.Mode != core.ConfirmSync {
 			p.Lossy = append(p.Lossy, c.Vhost)
 		}
@@ -104,7 +105,8 @@ var progressQuery = groups.NewServedQuery[struct{}, groupProgress]("failover.pro
 func progressOf(r *groups.Replica, _ struct{}) (p groupProgress, err error) {
 	p.Applied, _ = r.State.Applied()
 	l, _ := r.State.Link()
-	p.Guard, p.Reader = l.Guard, l.ConfirmsFor
+	p.Guard = l.Guard
+	p.Reader = l.ConfirmsFor
 	return p, nil
 }
 

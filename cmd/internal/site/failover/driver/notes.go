@@ -108,7 +108,8 @@ func (d *Driver) Answer() []byte {
 	return d.encode(stamp{d.process, d.now()})
 }
 
-// digestPrefix begins the question of a follower. The other questions between nodes begin otherwise.
+// digestPrefix begins the question of a follower. The other questions between nodes begin
+// otherwise.
 const digestPrefix = "\x00failover"
 
 // digest is what two nodes of a site tell each other, usually a follower and the leader.
@@ -182,7 +183,9 @@ func (d *Driver) share(ctx context.Context, s *failover.Site) {
 	if g, asked, ok := d.exchange(ctx, leader, answers); ok {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.node.Contact, d.node.Fault, d.witnessErr = max(d.node.Contact, before(asked, g.ContactAge)), g.Fault, g.Error
+		d.node.Contact = max(d.node.Contact, before(asked, g.ContactAge))
+		d.node.Fault = g.Fault
+		d.witnessErr = g.Error
 		d.path.needed = !g.PathWorks
 		d.detour.wanted = g.Detour
 		if len(g.Carried) > 0 {
@@ -228,7 +231,8 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 // question, so a shared lease never ends later than the other node's.
 func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g digest, asked failover.Time, ok bool) {
 	d.mu.Lock()
-	question, asked := append([]byte(digestPrefix), d.digest(carried)...), d.now()
+	question := append([]byte(digestPrefix), d.digest(carried)...)
+	asked = d.now()
 	d.mu.Unlock()
 	if answer, err := d.o.Groups.Node().Ask(ctx, node, question); err != nil || json.Unmarshal(answer, &g) != nil {
 		return g, asked, false

@@ -55,7 +55,8 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 		return
 	}
 	// A write of the record has the timeout for its two requests.
-	test, timeout := witness.ProbeAdmission, s.State.Settings.Timeout()/2
+	test := witness.ProbeAdmission
+	timeout := s.State.Settings.Timeout() / 2
 	if !p.works() || inUse && now-p.stored >= storeInterval {
 		test, timeout = witness.ProbeWrite, s.State.Settings.Timeout()
 		p.stored = now

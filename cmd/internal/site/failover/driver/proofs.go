@@ -27,7 +27,8 @@ func (d *Driver) prove(ctx context.Context, s *failover.Site) {
 		d.proof.proven = asked
 	}
 	if status.Leader == set.Self() && status.Term == s.Term {
-		d.proof.term, d.proof.led = s.Term, asked
+		d.proof.term = s.Term
+		d.proof.led = asked
 	}
 }
 

@@ -103,7 +103,8 @@ func (d *Driver) refusal() error {
 
 // witnessStatus describes the witness. d.mu is held.
 func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
-	n, w := &d.node, api.FailoverWitness{URL: d.o.Witness.URL, State: api.WitnessOK, Error: d.witnessErr}
+	n := &d.node
+	w := api.FailoverWitness{URL: d.o.Witness.URL, State: api.WitnessOK, Error: d.witnessErr}
 	w.NodeError = d.path.fault
 	if n.Contact != 0 {
 		w.ContactAge = new((now - n.Contact).Seconds())
@@ -112,13 +113,16 @@ func (d *Driver) witnessStatus(now failover.Time) api.FailoverWitness {
 	case d.witness == nil:
 		w.State, w.Error = api.WitnessUnreachable, errNoWitness.Error()
 	case n.Fault == failover.Rewound:
-		w.State, w.Error = api.WitnessRewound, "the record is missing, or older than one that it returned before"
+		w.State = api.WitnessRewound
+		w.Error = "the record is missing, or older than one that it returned before"
 	case n.Fault == failover.Foreign:
-		w.State, w.Error = api.WitnessForeign, "the record belongs to another pair of sites"
+		w.State = api.WitnessForeign
+		w.Error = "the record belongs to another pair of sites"
 	case w.Error != "":
 		w.State = api.WitnessUnreachable
 	case now-n.Contact >= d.site.State.Settings.Timeout():
-		w.State, w.Error = api.WitnessUnreachable, "no answer yet"
+		w.State = api.WitnessUnreachable
+		w.Error = "no answer yet"
 	}
 	return w
 }
@@ -168,7 +172,10 @@ func (d *Driver) report() {
 	f := d.Status()
 	d.mu.Lock()
 	was, now, h, refusal := d.history, d.now(), &d.history, d.refusal()
-	h.at, h.standby, h.protected, h.witness = now, d.site.Standby, f != nil && f.Protected, ""
+	h.at = now
+	h.standby = d.site.Standby
+	h.protected = f != nil && f.Protected
+	h.witness = ""
 	if h.protected != was.protected || was.witness == "" {
 		h.since = time.Now()
 	}
@@ -181,7 +188,8 @@ func (d *Driver) report() {
 		h.counts.Failovers++
 	}
 	if refusal == nil {
-		h.closed, h.leased = 0, h.leased || d.node.Lease != 0
+		h.closed = 0
+		h.leased = h.leased || d.node.Lease != 0
 	} else if now-h.closed >= closeInterval && !d.node.Keeps(&d.site, now) {
 		h.closed = now
 	}

@@ -1,5 +1,5 @@
-// Command closes opens and closes 1,000 connections to AMQP_URL, and prints how many of them reported an
-// error or hung. Tests build it with several releases of amqp091-go.
+// Command closes opens and closes 1,000 connections to AMQP_URL, and prints how many of them
+// reported an error or hung. Tests build it with several releases of amqp091-go.
 //
 // Guarantees: it ends.
 //

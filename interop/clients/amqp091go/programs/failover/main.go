@@ -22,7 +22,8 @@ type progress struct {
 
 func main() {
 	count, _ := strconv.Atoi(os.Args[1])
-	p, addresses := &progress{count: count, received: map[string]bool{}}, strings.Split(os.Getenv("AMQP_URLS"), ",")
+	p := &progress{count: count, received: map[string]bool{}}
+	addresses := strings.Split(os.Getenv("AMQP_URLS"), ",")
 	for try, connected := 0, false; ; try++ {
 		conn, err := amqp.Dial(addresses[try%len(addresses)])
 		if err != nil {

@@ -88,7 +88,8 @@ func (w *worker) prepare(conn *amqp.Connection) (*amqp.Channel, <-chan amqp.Deli
 	return publisher, in, err
 }
 
-// recovery leaves everything to the library: channels, prefetch, queues and the consumer, whose Go channel goes on.
+// recovery leaves everything to the library: channels, prefetch, queues and the consumer, whose Go
+// channel goes on.
 func (w *worker) recovery() error {
 	c := config()
 	c.Recovery = &amqp.Recovery{ReconnectionConfig: &amqp.ReconnectionConfig{MaxRetryCount: 100, RetryInterval: 100 * time.Millisecond}}
@@ -138,7 +139,8 @@ func dialAny(addresses []string) func(network, address string) (net.Conn, error)
 	}
 }
 
-// publish says what the exclusive queue holds, or fills it, and publishes everything, again with the same ids.
+// publish says what the exclusive queue holds, or fills it, and publishes everything, again with
+// the same ids.
 func (w *worker) publish(ch *amqp.Channel) error {
 	if err := w.own(ch); err != nil {
 		return err

@@ -12,7 +12,9 @@ import (
 )
 
 func main() {
-	name, seconds, confirmed := os.Args[1], os.Args[2], 0
+	name := os.Args[1]
+	seconds := os.Args[2]
+	confirmed := 0
 	addresses := strings.Split(os.Getenv("AMQP_URLS"), ",")
 	for try := 0; ; try++ {
 		url := addresses[try%len(addresses)] + "?heartbeat=" + seconds + "&connection_timeout=" + seconds + "000"

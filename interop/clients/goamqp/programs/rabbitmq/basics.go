@@ -10,7 +10,8 @@ import (
 	rmq "github.com/rabbitmq/rabbitmq-amqp-go-client/pkg/rabbitmqamqp"
 )
 
-// basics is one conversation through every part of the protocol; the package programs says what each line shows.
+// basics is one conversation through every part of the protocol; the package programs says what
+// each line shows.
 func basics(c *rmq.AmqpConnection) {
 	declare(c, "basics.q")
 	declare(c, "basics.dead")
@@ -90,7 +91,16 @@ func full() *amqp.Message {
 		MessageID: "msg", UserID: []byte("guest"), Subject: new("news"), ReplyTo: new("/queues/reply"), CorrelationID: "corr",
 		ContentType: new("text/plain"), ContentEncoding: new("utf-8"), CreationTime: &created, GroupID: new("team"),
 	}
-	m.ApplicationProperties = map[string]any{"s": "text", "i": int32(-7), "l": int64(1 << 40), "b": true, "d": 1.5, "t": created, "x": []byte{0, 255}, "v": nil}
+	m.ApplicationProperties = map[string]any{
+		"s": "text",
+		"i": int32(-7),
+		"l": int64(1 << 40),
+		"b": true,
+		"d": 1.5,
+		"t": created,
+		"x": []byte{0, 255},
+		"v": nil,
+	}
 	return m
 }
 
@@ -107,7 +117,8 @@ func show(title string, m *amqp.Message) {
 	if a["v"] != nil {
 		null = "changed"
 	}
-	say("application: s=%v i=%v l=%v b=%v d=%v t=%d x=%x v=%s", a["s"], a["i"], a["l"], a["b"], a["d"], a["t"].(time.Time).Unix(), a["x"], null)
+	say("application: s=%v i=%v l=%v b=%v d=%v t=%d x=%x v=%s",
+		a["s"], a["i"], a["l"], a["b"], a["d"], a["t"].(time.Time).Unix(), a["x"], null)
 }
 
 // condition is the one with which the broker ended a link, or refused it.

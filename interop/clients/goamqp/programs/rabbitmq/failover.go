@@ -11,12 +11,17 @@ import (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// failover sends and receives numbered messages while a node dies. The library knows one address, a balancer's; it connects there anew and opens
-// publisher and consumer again. What had no outcome the application sends again.
+// failover sends and receives numbered messages while a node dies. The library knows one address, a
+// balancer's; it connects there anew and opens publisher and consumer again. What had no outcome
+// the application sends again.
 func failover(count int) {
 	c := connect(os.Getenv("AMQP_BALANCED"), &rmq.AmqpConnOptions{
-		Properties:            map[string]any{"x-session-id": os.Getenv("AMQP_SESSION")},
-		RecoveryConfiguration: &rmq.RecoveryConfiguration{ActiveRecovery: true, BackOffReconnectInterval: 1100 * time.Millisecond, MaxReconnectAttempts: 10},
+		Properties: map[string]any{"x-session-id": os.Getenv("AMQP_SESSION")},
+		RecoveryConfiguration: &rmq.RecoveryConfiguration{
+			ActiveRecovery:           true,
+			BackOffReconnectInterval: 1100 * time.Millisecond,
+			MaxReconnectAttempts:     10,
+		},
 	})
 	changes := make(chan *rmq.StateChanged, 10)
 	c.NotifyStatusChange(changes)
