@@ -21,7 +21,7 @@ type answer struct {
 	address int       // index of the primary's node; set by the follower
 
 	in     *bufio.Reader
-	wait   time.Duration // the long poll that was asked for
+	wait   time.Duration // the requested duration of the long poll
 	ctx    context.Context
 	timer  *time.Timer
 	cancel context.CancelFunc // safe from any goroutine
@@ -77,7 +77,7 @@ func (a *answer) next() (wire.Item, error) {
 	item, err := a.Next()
 	switch {
 	case errors.Is(err, io.EOF) && a.acks == nil:
-		_, _ = a.in.Peek(1) // reaching the body's end keeps the connection
+		_, _ = a.in.Peek(1) // reading the body to its end lets HTTP reuse the connection
 	case err != nil && !errors.Is(err, io.EOF):
 		err = caused(a.ctx, err)
 	}

@@ -21,11 +21,11 @@ import (
 
 const (
 	dialTimeout   = 2 * time.Second
-	answerTimeout = 3 * time.Second // beyond the wait that was asked for, until an answer begins or goes on
-	idleTimeout   = time.Minute     // a connection that is not used
+	answerTimeout = 3 * time.Second // the longest pause before or within an answer, on top of the long poll
+	idleTimeout   = time.Minute     // until an unused connection is closed
 )
 
-// refusal is an answer that is no success.
+// refusal is an HTTP error response from the primary.
 type refusal struct {
 	status int
 	reason string
@@ -38,19 +38,19 @@ func (r *refusal) Error() string {
 	case http.StatusNotFound:
 		return "the primary does not serve replication: set --link-serve-token-file there"
 	case http.StatusBadRequest:
-		if r.reason == "" { // none of a source's own
+		if r.reason == "" { // the primary's handlers always give a reason, so this came from its TLS listener
 			return "the primary's link port uses TLS: set --link-tls-ca here"
 		}
 	}
 	return fmt.Sprintf("the primary refuses: %s (%d)", r.reason, r.status)
 }
 
-// client speaks to source nodes.
+// client sends HTTP requests to the link ports of the primary's nodes.
 type client struct {
 	http   *http.Client
 	scheme string
 	host   platform.Host
-	token  string // the file
+	token  string // path of the token file
 
 	compress bool // ask for compressed streams and snapshots
 }
@@ -83,7 +83,8 @@ func newClient(host platform.Host, tokenFile string, secure *tls.Config, dial di
 	return c
 }
 
-// bearer is the first token of the file, read each time: it may be replaced while the node runs.
+// bearer returns the first token of the token file. It reads the file each time, because the file
+// may be replaced while the node runs.
 func (c *client) bearer() (string, error) {
 	if c.token == "" {
 		return "", nil
@@ -98,8 +99,8 @@ func (c *client) bearer() (string, error) {
 	return "", fmt.Errorf("link token: %s holds no token", c.token)
 }
 
-// post sends a request and answers the response of a success; its body is the caller's to close.
-// Errors: *refusal, or why there was no answer.
+// post sends a JSON request and returns the response if it is successful. The caller must close its
+// body. The error is a *refusal if the node responded with an error status.
 func (c *client) post(ctx context.Context, address, path string, body any, header http.Header) (*http.Response, error) {
 	b, err := json.Marshal(body)
 	if err != nil {
@@ -137,8 +138,8 @@ func (c *client) do(ctx context.Context, method, address, path string, body io.R
 	return nil, &refusal{answer.StatusCode, why.Reason}
 }
 
-// remedy names the flags where TLS is the trouble; "" where it is not. Alerts of the other side
-// have no type of their own.
+// remedy returns advice on the flags to correct for a TLS error, and "" for other errors. It
+// matches the error's text, because the peer's TLS alerts have no exported type.
 func remedy(err error) string {
 	text := err.Error()
 	switch {
@@ -154,7 +155,7 @@ func remedy(err error) string {
 	return ""
 }
 
-// bare is an HTTP client's error without the address, which is named already.
+// bare unwraps an HTTP client's error to remove the URL. The caller names the address itself.
 func bare(err error) error {
 	type wrapper interface{ Unwrap() error }
 	if w, ok := err.(wrapper); ok && w.Unwrap() != nil {
@@ -189,7 +190,7 @@ func decoded(r *http.Response) (io.Reader, error) {
 	return r.Body, nil
 }
 
-// caused prefers the reason for which a context was ended.
+// caused returns the cause of the context's cancellation if there is one, and otherwise err.
 func caused(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil {
 		return cause

@@ -17,66 +17,66 @@ import (
 )
 
 const (
-	maintenanceInterval = 50 * time.Millisecond  // between looks at what a standby's leaders have to do
-	proposePause        = 500 * time.Millisecond // before a command whose effect does not show is proposed again
-	drainPause          = 100 * time.Millisecond // between questions to a source that drains
-	fencePause          = time.Second            // between tries to fence a former source
-	fenceAgain          = 30 * time.Second       // and once it is fenced: it may come back from a backup
-	exchangeLimit       = 10 * time.Second       // of one exchange with a source node about a switch
-	nobodyLimit         = 15 * time.Second       // for a source to say anything at all to a switch, or to a standby that is new
+	maintenanceInterval = 50 * time.Millisecond  // between the conductor's polls of the groups' state
+	proposePause        = 500 * time.Millisecond // before a command that has had no effect is proposed again
+	drainPause          = 100 * time.Millisecond // between drain requests to the primary
+	fencePause          = time.Second            // between attempts to fence a former primary
+	fenceAgain          = 30 * time.Second       // between repeats of an accepted fence: the node may be restored from a backup
+	exchangeLimit       = 10 * time.Second       // timeout of one drain or fence request
+	firstContactLimit   = 15 * time.Second       // timeout for the primary's first response to a switchover or a new standby
 )
 
 // Errors of a promotion.
 var (
-	// ErrNoStandby: the cluster never was a standby.
+	// ErrNoStandby means that the cluster never was a standby.
 	ErrNoStandby = errors.New("this cluster is not a standby: there is nothing to promote")
-	// ErrCancelled: the switchover was cancelled; this cluster stays a standby.
+	// ErrCancelled means that the switchover was cancelled, and this cluster stays a standby.
 	ErrCancelled = errors.New("the switchover was cancelled")
 	errNotYet    = errors.New("not carried out yet")
 	errNoSource  = errors.New("no node of the primary answers; if it is lost, promote this standby (understudy link promote)")
-	// Why a switch is not cancelled.
+	// These errors explain why a switchover could not be cancelled.
 	errNoMajority = errors.New("the switchover could not be cancelled, and the primary may stay fenced: start a majority of the standby's nodes")
 	errUntold     = errors.New("this switchover can be cancelled once the primary has undone the previous one")
 )
 
 // Cluster is this node's cluster as the conductor sees and changes it.
 type Cluster interface {
-	ID() string // its UUID, "" while it forms
-	// Groups has every group that the system group lists, itself first, even if this node has not
-	// opened it yet.
+	ID() string // returns the cluster's UUID, or "" while the cluster is forming
+	// Groups returns the system group and then every group that it lists, including those that this
+	// node has not opened yet.
 	Groups() []uint64
 	Standing(group uint64) Standing
-	// Propose hands a local fact to a group's leader; no promise is made.
+	// Propose sends one of this cluster's own commands to a group's leader. The command may be lost.
 	Propose(group uint64, cmd entry.Command) error
-	// Waits says whether the cluster waits to be attached to its source.
+	// Waits reports whether the cluster is waiting to be attached to its primary.
 	Waits() bool
-	// Serves is nil once clients are served.
+	// Serves returns nil once this node serves clients.
 	Serves() error
-	// Hosts are where this cluster's clients connect.
+	// Hosts returns the addresses at which clients connect to this cluster.
 	Hosts() []string
-	// FenceTaken notes for good that the former source's node at the address has confirmed that its
+	// FenceTaken records durably that the former primary's node at address has confirmed that its
 	// cluster is fenced.
 	FenceTaken(address string)
-	// Begins is what a group is attached with.
+	// Begins returns the position and fingerprint at which a group is to be attached to the primary.
 	Begins(group uint64) Beginning
 }
 
-// Beginning is where a standby's group begins to replay, and its state's fingerprint there: of an
-// empty machine at the log's origin, of a seed, or of a former source that was wound back
-// (entry.LinkAttach.Rewound).
+// Beginning is the position from which a standby's group replays, and the fingerprint of its state
+// there. That state is empty at the log's origin, or an initial snapshot, or a rewound former
+// primary (entry.LinkAttach.Rewound).
 type Beginning struct {
 	At          entry.Position
 	Fingerprint uint64
 	Rewound     bool
-	// Source is the cluster that the snapshot continues, with its generation. If it is empty, the
-	// node that has answered last names them.
+	// Source and Generation identify the primary that the snapshot came from. If Source is empty, both
+	// are taken from the latest answer to a heartbeat.
 	Source     string
 	Generation entry.Generation
 }
 
-// Conductor carries out what a standby's life consists of beside replaying: attaching to the
-// source, promotion, the planned switch, fencing the former source. It runs on every node; what one
-// began another completes, for each step is an entry.
+// Conductor performs a standby's tasks other than replay: attaching to the primary, promotion,
+// switchover, and fencing the former primary. It runs on every node. Each step is a log entry, so
+// any node can complete an operation that another has begun.
 type Conductor struct {
 	cluster Cluster
 	link    *Link
@@ -86,21 +86,21 @@ type Conductor struct {
 	lifetime context.Context // ends with the context of Run
 	stop     context.CancelFunc
 
-	mu     sync.Mutex
-	asked  map[string]time.Time // when a command was proposed last, by what and where
-	fenced map[string]Delivery  // by address
-	given  []string             // switches that were given up and are not on record as cancelled yet
+	mu        sync.Mutex
+	asked     map[string]time.Time // when a command was last proposed, by group and kind of command
+	fenced    map[string]Delivery  // the outcome of fencing, by address of the former primary's node
+	abandoned []string             // abandoned switchovers whose cancellation is not committed yet
 }
 
-// Delivery is how far the fence has come to a former source's node.
+// Delivery is the outcome of the last attempt to fence one node of the former primary.
 type Delivery struct {
 	Fenced   bool
-	Replaced bool // another cluster's node is at its address now
+	Replaced bool // the address now belongs to a node of another cluster
 	Error    string
 	At       time.Time
 }
 
-// NewConductor makes one.
+// NewConductor returns a Conductor, whose background work starts with Run.
 func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
 	lifetime, stop := context.WithCancel(context.Background())
 	return &Conductor{
@@ -109,7 +109,7 @@ func NewConductor(c Cluster, l *Link, logger *slog.Logger) *Conductor {
 	}
 }
 
-// Run does what is due until ctx ends.
+// Run performs the conductor's background work until ctx ends.
 func (c *Conductor) Run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { c.stop() })
 	var wait sync.WaitGroup
@@ -129,13 +129,13 @@ func (c *Conductor) Run(ctx context.Context) {
 	wait.Wait()
 }
 
-// duties proposes what this node's groups lack.
+// duties proposes the next step of attaching or promotion for the groups that this node leads.
 func (c *Conductor) duties() {
 	if c.cluster.ID() == "" {
 		return
 	}
 	first := c.cluster.Standing(c.cluster.Groups()[0])
-	groups := c.cluster.Groups() // afterwards, so that it has every group that precedes a fence
+	groups := c.cluster.Groups() // read after the system group's state, to include every group added before a fence
 	if c.cluster.Waits() {
 		c.attach(groups, first)
 	}
@@ -147,8 +147,9 @@ func (c *Conductor) duties() {
 	}
 }
 
-// attach makes standbys of the groups that this node leads, once a source node has told whose it
-// is. Later groups take that from the system group, since the primary may be gone by then.
+// attach turns the groups that this node leads into standbys, once a node of the primary has
+// reported its cluster id. After the system group is attached, other groups take the id from it,
+// because the primary may be gone by then.
 func (c *Conductor) attach(groups []uint64, first Standing) {
 	source := SourceNode{Cluster: first.Source, Generation: first.SourceGeneration}
 	ok := true
@@ -161,7 +162,7 @@ func (c *Conductor) attach(groups []uint64, first Standing) {
 	for _, g := range groups {
 		if s := c.cluster.Standing(g); s.Role == Primary && s.Leads && !s.Added {
 			b := c.cluster.Begins(g)
-			if b.Source != "" && first.Role == Primary { // a node of an earlier cluster may have answered
+			if b.Source != "" && first.Role == Primary { // prefer the snapshot's id: the answer may be from an earlier cluster
 				source = SourceNode{Cluster: b.Source, Generation: b.Generation}
 			}
 			c.propose(g, &entry.LinkAttach{
@@ -172,7 +173,7 @@ func (c *Conductor) attach(groups []uint64, first Standing) {
 	}
 }
 
-// follow accepts a switchover once the source has fenced every group for it, and then promotes the
+// follow accepts a switchover once the primary has fenced every group for it, and then promotes the
 // system group.
 func (c *Conductor) follow(groups []uint64, first Standing) {
 	id := first.Fence
@@ -191,7 +192,7 @@ func (c *Conductor) follow(groups []uint64, first Standing) {
 	c.propose(groups[0], c.promotion(first, id))
 }
 
-// complete promotes what is still a standby once the system group is promoted.
+// complete promotes the data groups that this node leads, after the system group's promotion.
 func (c *Conductor) complete(groups []uint64, generation entry.Generation) {
 	for _, g := range groups {
 		if s := c.cluster.Standing(g); s.Role == Standby && s.Leads {
@@ -200,7 +201,7 @@ func (c *Conductor) complete(groups []uint64, generation entry.Generation) {
 	}
 }
 
-// promotion is the command that promotes the system group.
+// promotion returns the command that promotes the system group.
 func (c *Conductor) promotion(first Standing, id string) *entry.LinkPromote {
 	return &entry.LinkPromote{
 		Cluster: c.cluster.ID(), Switch: id,
@@ -208,7 +209,7 @@ func (c *Conductor) promotion(first Standing, id string) *entry.LinkPromote {
 	}
 }
 
-// propose proposes a command, but not again at once.
+// propose proposes a command, at most once per proposePause for each group and kind of command.
 func (c *Conductor) propose(group uint64, cmd entry.Command) {
 	key := fmt.Sprintf("%d/%d", group, cmd.Kind())
 	c.mu.Lock()
@@ -225,24 +226,25 @@ func (c *Conductor) propose(group uint64, cmd entry.Command) {
 	}
 }
 
-// Promote makes the standby an ordinary cluster, and returns once it serves. It may be called
-// again, on any node, at any time. Errors: ErrNoStandby, ErrCancelled; ctx's, with what is still
-// missing.
+// Promote turns the standby into an ordinary cluster, and returns once it serves clients. It may be
+// repeated on any node at any time. It returns ErrNoStandby, ErrCancelled, or the error of ctx
+// together with the system group's role.
 func (c *Conductor) Promote(ctx context.Context) error {
 	return c.promote(ctx, func(Standing) error { return nil })
 }
 
-// promote promotes the system group unless step, called with its standing until it is promoted,
-// says why not (errNotYet: not at present), and waits until the cluster serves.
+// promote promotes the system group, and waits until the cluster serves clients. Before each
+// attempt it calls step with that group's state: errNotYet skips the attempt, and any other error
+// is returned.
 func (c *Conductor) promote(ctx context.Context, step func(Standing) error) error {
 	system, begun := c.cluster.Groups()[0], c.now()
 	for {
 		first := c.cluster.Standing(system)
-		switch err := c.towards(first, begun, step); {
+		switch err := c.tryPromotion(first, begun, step); {
 		case errors.Is(err, errNotYet):
 		case err != nil:
 			return err
-		case first.Role == Promoted && c.cluster.Serves() == nil && c.whole():
+		case first.Role == Promoted && c.cluster.Serves() == nil && c.allPromoted():
 			return nil
 		}
 		sleep(ctx, maintenanceInterval)
@@ -252,15 +254,15 @@ func (c *Conductor) promote(ctx context.Context, step func(Standing) error) erro
 	}
 }
 
-// towards is one look. A standby that is new becomes one when it first hears of its source: that is
-// waited for.
-func (c *Conductor) towards(first Standing, begun time.Time, step func(Standing) error) error {
+// tryPromotion makes one attempt for promote. A newly configured cluster becomes a standby only
+// when it first reaches its primary, so it is given firstContactLimit for that.
+func (c *Conductor) tryPromotion(first Standing, begun time.Time, step func(Standing) error) error {
 	switch first.Role {
 	case Primary:
 		switch {
 		case !c.cluster.Waits():
 			return ErrNoStandby
-		case c.now().Sub(begun) < nobodyLimit:
+		case c.now().Sub(begun) < firstContactLimit:
 			return errNotYet
 		}
 		return fmt.Errorf("%w: it is configured as one, but has never reached its primary", ErrNoStandby)
@@ -274,8 +276,8 @@ func (c *Conductor) towards(first Standing, begun time.Time, step func(Standing)
 	return nil
 }
 
-// whole says whether every group is promoted.
-func (c *Conductor) whole() bool {
+// allPromoted reports whether every group is promoted, or was added after the promotion.
+func (c *Conductor) allPromoted() bool {
 	for _, g := range c.cluster.Groups() {
 		if s := c.cluster.Standing(g); s.Role != Promoted && !s.Added {
 			return false
@@ -284,10 +286,10 @@ func (c *Conductor) whole() bool {
 	return true
 }
 
-// Switchover has the source drain, for at most drain, and fence itself; then this standby promotes
-// itself, having everything. It returns once that serves. Where the source does not answer, or it
-// cannot be completed before ctx ends, it is cancelled, if that is still possible. Errors:
-// ErrNoStandby; ErrCancelled, and why it did not come to it.
+// Switchover asks the primary to drain for at most drain, and then to fence itself. This standby
+// then has all entries and promotes itself, and Switchover returns once it serves clients. If the
+// primary does not answer or ctx ends first, the switchover is cancelled where that is still
+// possible. The errors include ErrNoStandby, and ErrCancelled with the reason.
 func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	id := uuid.NewString()
 	last := time.Time{}
@@ -305,10 +307,10 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 			})
 			heard = heard || lastErr == nil || errors.As(lastErr, new(*refusal))
 		}
-		if !heard && c.now().Sub(begun) >= nobodyLimit {
+		if !heard && c.now().Sub(begun) >= firstContactLimit {
 			return errNoSource
 		}
-		return errNotYet // follow promotes, having the fences
+		return errNotYet // Conductor.follow promotes once the primary's fences are replayed
 	})
 	switch {
 	case err == nil || errors.Is(err, ErrNoStandby) || errors.Is(err, ErrCancelled):
@@ -322,8 +324,9 @@ func (c *Conductor) Switchover(ctx context.Context, drain time.Duration) error {
 	return c.cancel(id, lastErr)
 }
 
-// Cancel ends a switchover that is under way, whichever node was asked for it: this standby will
-// not promote itself for it, and the source goes on. An error says that it may still come, or has.
+// Cancel cancels a switchover that was started on any node: this standby will not promote itself
+// for it, and the primary resumes service. An error means that the promotion has happened or may
+// still happen.
 func (c *Conductor) Cancel(id string) error {
 	err := c.cancel(id, errors.New("an operator cancelled it"))
 	switch {
@@ -335,7 +338,7 @@ func (c *Conductor) Cancel(id string) error {
 	return err
 }
 
-// drain asks the source nodes in turn until one answers.
+// drain sends a drain request to the primary's nodes in turn, until one accepts it.
 func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 	var errs []error
 	for _, a := range c.link.addresses() {
@@ -353,12 +356,12 @@ func (c *Conductor) drain(ctx context.Context, d wire.Drain) error {
 	return errors.Join(errs...)
 }
 
-// cancel records that this standby will not promote itself for the switch, and only then tells the
-// source. Answers ErrCancelled with the reason, or nil where the promotion came first.
+// cancel commits that this standby will not promote itself for the switchover, and only then
+// informs the primary. It returns ErrCancelled with the reason, or nil if the promotion came first.
 //
-// One switch is on record. That an earlier one is cancelled has to stay there until the source has
-// carried that out: its fence would stay, and if all of its fences came after all, this standby
-// would take it for one to accept.
+// The state records only one switchover, so an earlier cancellation must not be overwritten until
+// the primary has carried it out. Otherwise the primary would stay fenced, and if all the earlier
+// fences arrived late, this standby would accept that switchover.
 func (c *Conductor) cancel(id string, reason error) error {
 	ctx, stop := context.WithTimeout(c.lifetime, 2*exchangeLimit)
 	defer stop()
@@ -370,7 +373,7 @@ func (c *Conductor) cancel(id string, reason error) error {
 		case first.Role == Promoted:
 			return nil
 		case first.Cancelled && first.Switch == id:
-			err := c.takenBack(ctx, first)
+			err := c.sendCancellation(ctx, first)
 			switch {
 			case err == nil:
 				reason = fmt.Errorf("%w; the primary continues to serve", reason)
@@ -379,7 +382,7 @@ func (c *Conductor) cancel(id string, reason error) error {
 			}
 			return fmt.Errorf("%w: %w", ErrCancelled, reason)
 		case !c.replaceable(first):
-			if err := c.takenBack(ctx, first); err != nil {
+			if err := c.sendCancellation(ctx, first); err != nil {
 				last = fmt.Errorf("%w: %w", errUntold, err)
 				if errors.Is(reason, errNoSource) {
 					last = fmt.Errorf("%w; %w", reason, errUntold)
@@ -391,47 +394,47 @@ func (c *Conductor) cancel(id string, reason error) error {
 		c.propose(system, &entry.LinkCancel{Cluster: c.cluster.ID(), Switch: id})
 	}
 	c.mu.Lock()
-	c.given = append(c.given, id)
+	c.abandoned = append(c.abandoned, id)
 	c.mu.Unlock()
 	return last
 }
 
-// replaceable says whether another switch may take the place of the one on record: the source has
-// taken that back in every group, if it was cancelled.
+// replaceable reports whether another switchover may replace the recorded one. A cancelled one must
+// first have been undone by the primary in every group.
 func (c *Conductor) replaceable(first Standing) bool {
 	return !first.Cancelled ||
 		!slices.ContainsFunc(c.cluster.Groups(), func(g uint64) bool { return c.cluster.Standing(g).Undone != first.Switch })
 }
 
-// cancelGiven cancels a switch that was given up and could not be cancelled then.
-func (c *Conductor) cancelGiven(first Standing) {
+// cancelAbandoned retries the cancellation of the oldest switchover that cancel could not record.
+func (c *Conductor) cancelAbandoned(first Standing) {
 	c.mu.Lock()
-	if len(c.given) > 0 && (first.Role != Standby || first.Cancelled && first.Switch == c.given[0]) {
-		c.given = c.given[1:]
+	if len(c.abandoned) > 0 && (first.Role != Standby || first.Cancelled && first.Switch == c.abandoned[0]) {
+		c.abandoned = c.abandoned[1:]
 	}
-	given := slices.Clone(c.given)
+	abandoned := slices.Clone(c.abandoned)
 	c.mu.Unlock()
-	if len(given) > 0 && c.replaceable(first) {
-		c.propose(c.cluster.Groups()[0], &entry.LinkCancel{Cluster: c.cluster.ID(), Switch: given[0]})
+	if len(abandoned) > 0 && c.replaceable(first) {
+		c.propose(c.cluster.Groups()[0], &entry.LinkCancel{Cluster: c.cluster.ID(), Switch: abandoned[0]})
 	}
 }
 
-// takenBack has the source carry out that the switch on record is cancelled.
-func (c *Conductor) takenBack(ctx context.Context, first Standing) error {
+// sendCancellation asks the primary to undo the recorded switchover, which is cancelled.
+func (c *Conductor) sendCancellation(ctx context.Context, first Standing) error {
 	return c.drain(ctx, wire.Drain{Standby: c.cluster.ID(), Cluster: first.Source, Switch: first.Switch, Cancelled: true})
 }
 
-// takeBack cancels what could not be cancelled at once, and tells the source of a switch that was
-// cancelled, until that is carried out there: its fence would stay.
+// takeBack retries failed cancellations, and sends a recorded cancellation to the primary until it
+// is accepted. Otherwise the primary would stay fenced.
 func (c *Conductor) takeBack(ctx context.Context) {
 	told := ""
 	for ; ctx.Err() == nil; sleep(ctx, fencePause) {
 		first := c.cluster.Standing(c.cluster.Groups()[0])
-		c.cancelGiven(first)
+		c.cancelAbandoned(first)
 		if first.Role != Standby || !first.Leads || !first.Cancelled || first.Switch == told {
 			continue
 		}
-		if c.takenBack(ctx, first) == nil {
+		if c.sendCancellation(ctx, first) == nil {
 			told = first.Switch
 		}
 	}
@@ -454,7 +457,7 @@ func (c *Conductor) finishFencing(ctx context.Context) {
 	}
 }
 
-// deliver brings the fence to a node of the former source, for as long as this cluster lives.
+// deliver sends the fence to one node of the former primary, repeatedly, until ctx ends.
 func (c *Conductor) deliver(ctx context.Context, address string) {
 	for ctx.Err() == nil {
 		pause := fencePause
@@ -476,11 +479,12 @@ func (c *Conductor) deliver(ctx context.Context, address string) {
 	}
 }
 
-// fence is what the former source is told; false where this node is not the one to tell it.
+// fence returns the fence request for the former primary. It returns false unless all groups are
+// promoted and this node leads the system group.
 func (c *Conductor) fence() (wire.Fence, bool) {
 	groups := c.cluster.Groups()
 	first := c.cluster.Standing(groups[0])
-	if first.Role != Promoted || !first.Leads || !c.whole() {
+	if first.Role != Promoted || !first.Leads || !c.allPromoted() {
 		return wire.Fence{}, false
 	}
 	f := wire.Fence{Generation: first.Generation, Cluster: first.Source, Hosts: c.cluster.Hosts(), Planned: first.Accepted}
@@ -506,7 +510,8 @@ func (c *Conductor) deliverOnce(ctx context.Context, address string, f wire.Fenc
 	return Delivery{Fenced: true, At: c.now()}
 }
 
-// Fences are how far the fence has come to each of the former source's nodes, as this node knows.
+// Fences returns the outcome of this node's last attempt to fence each node of the former primary,
+// by address.
 func (c *Conductor) Fences() map[string]Delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()

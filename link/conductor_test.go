@@ -196,7 +196,7 @@ func TestAPromotionOfWhatNeverBecomesAStandbyIsRefused(t *testing.T) {
 		c := NewConductor(member{a, 1}, New(Options{Logger: discard()}), discard())
 		now := time.Now()
 		c.now = func() time.Time {
-			now = now.Add(nobodyLimit / 2)
+			now = now.Add(firstContactLimit / 2)
 			return now
 		}
 		if err := c.Promote(bounded(t)); !errors.Is(err, ErrNoStandby) || !strings.Contains(err.Error(), x.says) {

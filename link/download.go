@@ -26,11 +26,11 @@ const (
 
 // seedRange is a range of a file whose download has begun.
 type seedRange struct {
-	chunks chan []byte // has room for all of them; closed at the end
+	chunks chan []byte // buffered for the whole range; closed when the download ends
 	err    error       // valid once chunks is closed
 }
 
-// part downloads a file from the byte at have on, until the end or a failure. It returns the number
+// part downloads a file from the offset have to its end, or until a failure. It returns the number
 // of bytes written.
 func (f *fetch) part(
 	ctx context.Context, address string, x wire.SeedFile, to io.Writer, have int64, progress func(int64),
@@ -67,7 +67,7 @@ func (f *fetch) part(
 	return n, nil
 }
 
-// download sends a file's bytes from the offset from up to end.
+// download requests the byte range [from, end) of a file, and sends it to chunks.
 func (c *client) download(ctx context.Context, address, path string, from, end int64, chunks chan<- []byte) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -98,6 +98,6 @@ func (c *client) download(ctx context.Context, address, path string, from, end i
 	if err != nil {
 		return caused(ctx, err)
 	}
-	_, _ = io.CopyN(io.Discard, r.Body, seedChunk) // reaching the body's end keeps the connection
+	_, _ = io.CopyN(io.Discard, r.Body, seedChunk) // reading the body to its end lets HTTP reuse the connection
 	return nil
 }

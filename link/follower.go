@@ -27,7 +27,7 @@ const (
 
 const (
 	readBytes   = 8 << 20
-	waitMillis  = 1000 // a long poll
+	waitMillis  = 1000 // how long the primary may hold a read open while it has no new entry
 	backOffMin  = 100 * time.Millisecond
 	backOffMax  = 5 * time.Second
 	haltedPause = 10 * time.Second
@@ -39,8 +39,9 @@ const (
 	// silentBefore is how long a group may be behind the primary before a node other than its
 	// leader reads too.
 	silentBefore = 500 * time.Millisecond
-	// helpLasts is how long such a node continues after catching up, if it has had to help twice
-	// within that time. Otherwise each synchronous confirm would wait for silentBefore.
+	// helpLasts is how long a node other than the leader keeps reading after it has caught up, if it
+	// has had to step in twice within that time. Otherwise each synchronous confirm would wait for
+	// silentBefore.
 	helpLasts = 10 * time.Second
 	// nearerPause separates two attempts to read from a replica instead of through a relay. The
 	// replica may be slow, so that the relay is the better choice again.
@@ -71,11 +72,11 @@ type follower struct {
 	led    time.Time // when this node was last seen leading the group
 	neared time.Time // when a relay was last left for a node with a replica
 
-	position  uint64    // as last seen
-	moved     time.Time // when it was last seen to advance
-	helping   bool      // this node reads for a leader that does not
-	helped    time.Time // when it last did
-	helpUntil time.Time // see helpLasts
+	position  uint64    // the group's replay position at the last check
+	moved     time.Time // when the position was last seen to advance
+	helping   bool      // this node reads from the primary because the leader makes no progress
+	helped    time.Time // when helping was last true
+	helpUntil time.Time // helping continues until this time; see helpLasts
 
 	mu       sync.Mutex // guards the fields below
 	state    State
@@ -266,7 +267,7 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 		err = f.settle(ctx, a, p.last.Index)
 	}
 	if f.replica.Standing().Position.Index > p.last.Index {
-		f.helping = false // another node reads
+		f.helping = false // another node is reading this group too
 	}
 	return status, err
 }
@@ -274,7 +275,8 @@ func (f *follower) read(ctx context.Context, now Standing) (wire.Status, error) 
 // take forwards the entries of one answer to a request that was sent at asked.
 func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.Time) (wire.Status, error) {
 	if p.source != "" && a.Cluster != p.source && f.shared.reaches(p.source) {
-		// The node has missed its site's rejoin, which says nothing about the primary's history.
+		// This node missed its site's rejoin and still has the old cluster id. That does not mean that
+		// the primary's history differs, so do not halt.
 		return wire.Mismatch, fmt.Errorf("%s belongs to cluster %s", f.shared.addresses[a.address], a.Cluster)
 	}
 	f.shared.view.contact(f.group, a.address, a.Applied, asked)

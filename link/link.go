@@ -19,44 +19,44 @@ import (
 const (
 	beatInterval = 250 * time.Millisecond
 	beatTimeout  = 2 * time.Second
-	toldPause    = time.Minute // between complaints about one source node
+	warnPause    = time.Minute // minimum time between logged warnings about one node of the primary
 )
 
 // Options configure a Link.
 type Options struct {
-	Addresses []string // HOST:LINKPORT of the source's nodes
+	Addresses []string // HOST:LINKPORT of the primary's nodes
 	TokenFile string
-	TLS       *tls.Config // nil is plain
+	TLS       *tls.Config // nil disables TLS
 	Name      func() string
 	Cluster   func() string // the standby's own UUID
 	Groups    []uint64
 	Replicas  map[uint64]Replica
-	// Active says whether the cluster is a standby, or waits to become one.
+	// Active reports whether the cluster is a standby, or is waiting to become one.
 	Active func() bool
-	// Readable says why the standby's nodes, or some, cannot read an entry; nil is for entries that
-	// anybody can.
+	// Readable returns an error if some node of the standby cannot decode an entry. May be nil.
 	Readable func(entry []byte) error
-	// Level is the feature level that all members of the standby read; nil is for 0.
+	// Level returns the highest feature level that all members of the standby support. If the function
+	// is nil, the level is 0.
 	Level func() uint64
 	// Host has the network and the token file; the zero value is the operating system.
 	Host platform.Host
-	// Dial opens connections to source nodes; nil uses Host.
+	// Dial opens connections to the primary's nodes; nil uses Host.
 	Dial   func(ctx context.Context, network, address string) (net.Conn, error)
 	Logger *slog.Logger
 	// Alert returns this node's worst problem for the primary, or nil. May be nil.
 	Alert func() *wire.Alert
 	// Encrypts reports whether this node encrypts its files. May be nil.
 	Encrypts func() bool
-	// Failover returns the note of automatic failover for the next beat to an address, and Heard
-	// takes the note of an answer. Both may be nil.
+	// Failover returns the message of automatic failover to send with the next heartbeat to an
+	// address, and Heard receives the one in the answer. Both may be nil.
 	Failover func(address string) []byte
 	Heard    func(address string, note []byte)
 	// Compress asks the primary to compress the entries that it streams.
 	Compress bool
 }
 
-// Link is a standby node's side: it follows the source in every group that it is to read for, and
-// tells the source how far the standby is.
+// Link is one standby node's end of replication. It reads the primary's log for the groups that
+// this node is responsible for, and reports the standby's positions in heartbeats.
 type Link struct {
 	o         Options
 	shared    *shared
@@ -64,13 +64,13 @@ type Link struct {
 	wait      sync.WaitGroup
 
 	mu        sync.Mutex
-	wanted    []string // the newest addresses; o.Addresses follows while nothing runs
+	wanted    []string // the newest addresses; copied to o.Addresses while no follower runs
 	interrupt context.CancelFunc
 	sources   []SourceNode
-	told      []failure // by source node
+	told      []failure // the last error logged for each node of the primary
 }
 
-// shared is what the followers of a node have in common.
+// shared is the state that all followers of a node use.
 type shared struct {
 	addresses []string
 	client    *client
@@ -82,21 +82,21 @@ type shared struct {
 	reaches   func(cluster string) bool
 }
 
-// SourceNode is what is known of a node of the source.
+// SourceNode describes a node of the primary, as of the latest heartbeat.
 type SourceNode struct {
 	Address    string
-	Answered   time.Time // when the newest answer was asked for; zero if none came
+	Answered   time.Time // when the last answered heartbeat was sent; zero if there was none
 	Error      string
 	Cluster    string
 	Role       string
 	Fenced     bool
 	Generation entry.Generation
-	Hold       *wire.Hold  // what it keeps of its log for this standby, by its newest answer
+	Hold       *wire.Hold  // the node's log retention for this standby
 	Refused    bool        // Error is about credentials or identity, not about reaching the node
-	Alert      *wire.Alert // its worst problem, by its newest answer
+	Alert      *wire.Alert // the node's worst health problem
 }
 
-// New makes a Link; Run makes it move.
+// New returns a Link, which does nothing until Run is called.
 func New(o Options) *Link {
 	if o.Level == nil {
 		o.Level = func() uint64 { return 0 }
@@ -162,7 +162,7 @@ func (l *Link) follower(group uint64) *follower {
 	return nil
 }
 
-// Run follows and beats until ctx ends.
+// Run replicates and sends heartbeats until ctx ends.
 func (l *Link) Run(ctx context.Context) {
 	defer l.Close()
 	for ctx.Err() == nil {
@@ -182,11 +182,11 @@ func (l *Link) runUntilReaddressed(ctx context.Context) {
 	l.wait.Wait()
 }
 
-// Close ends the connections that no exchange uses.
+// Close closes the idle connections.
 func (l *Link) Close() { l.shared.client.http.CloseIdleConnections() }
 
-// beats tells one source node, again and again, how far the standby is, and learns how far the
-// source is.
+// beats sends heartbeats to one node of the primary until ctx ends. They exchange the positions of
+// the two clusters.
 func (l *Link) beats(ctx context.Context, i int) {
 	for ctx.Err() == nil {
 		pause := beatInterval
@@ -212,7 +212,8 @@ func (l *Link) positions() (local, remote []wire.Position) {
 	return local, remote
 }
 
-// identity is the source's, by the newest word of one of its nodes; false while none has answered.
+// identity returns the node of the primary that answered most recently, which gives the primary's
+// id and generation. It returns false if none has answered.
 func (l *Link) identity() (best SourceNode, ok bool) {
 	for _, n := range l.Sources() {
 		if n.Cluster != "" && n.Answered.After(best.Answered) {
@@ -248,7 +249,7 @@ func (l *Link) beat(outer context.Context, i int) error {
 	if err != nil {
 		if outer.Err() == nil {
 			n.Error, n.Refused = err.Error(), isRefusal(err)
-			l.tell(i)
+			l.logChange(i)
 		}
 		return err
 	}
@@ -259,29 +260,30 @@ func (l *Link) beat(outer context.Context, i int) error {
 	if first.Source != "" && a.Cluster != first.Source {
 		n.Error = "this node belongs to cluster " + a.Cluster
 		n.Refused = true
-		l.tell(i)
+		l.logChange(i)
 		return nil
 	}
-	l.tell(i)
-	l.sees(i, asked, a.Groups)
+	l.logChange(i)
+	l.recordProgress(i, asked, a.Groups)
 	return nil
 }
 
-// failure is what the log was told last of a source node.
+// failure is the last error that was logged about a node of the primary.
 type failure struct {
-	text string // "" for none
+	text string // "" if the node answers
 	at   time.Time
 }
 
-// tell logs what is wrong with a source node when that begins, changes and ends. l.mu is held.
-func (l *Link) tell(i int) {
+// logChange logs when the error of the primary's node i appears, changes or clears. The caller
+// holds l.mu.
+func (l *Link) logChange(i int) {
 	n, was := &l.sources[i], &l.told[i]
 	switch {
 	case n.Error == was.text:
 		return
 	case n.Error == "":
 		l.o.Logger.Info("a node of the primary answers", "address", n.Address)
-	case !was.at.IsZero() && time.Since(was.at) < toldPause:
+	case !was.at.IsZero() && time.Since(was.at) < warnPause:
 		return
 	default:
 		l.o.Logger.Warn("cannot replicate from a node of the primary", "address", n.Address, "reason", n.Error)
@@ -289,7 +291,8 @@ func (l *Link) tell(i int) {
 	*was = failure{n.Error, time.Now()}
 }
 
-// toProve are the groups of which the source node at address i is to prove what is committed.
+// toProve returns the groups for which the primary's node i is to be asked for a commit index that
+// a quorum has confirmed.
 func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 	for _, p := range positions {
 		if l.shared.view.toProve(p.Group, i) {
@@ -299,8 +302,8 @@ func (l *Link) toProve(i int, positions []wire.Position) (groups []uint64) {
 	return groups
 }
 
-// sees takes over what the source node at address i told of its groups.
-func (l *Link) sees(i int, asked time.Time, groups []wire.GroupBeat) {
+// recordProgress updates the view from the heartbeat answer of the primary's node i.
+func (l *Link) recordProgress(i int, asked time.Time, groups []wire.GroupBeat) {
 	v := l.shared.view
 	for _, g := range groups {
 		f := l.follower(g.Group)
@@ -319,19 +322,19 @@ func (l *Link) sees(i int, asked time.Time, groups []wire.GroupBeat) {
 	}
 }
 
-// Follower is a group's, as this node sees it.
+// Follower is the replication status of one group on this node.
 type Follower struct {
 	Group      uint64
 	State      State
 	Error      string
-	Source     string // the source node that is, or was last, read from
+	Source     string // address of the primary's node that was read from last
 	Position   entry.Position
 	Stamp      int64
 	Lag        Lag
 	Mismatches uint64
 }
 
-// Followers are the groups' followers, by group.
+// Followers returns the replication status of every group.
 func (l *Link) Followers() []Follower {
 	list := make([]Follower, 0, len(l.all()))
 	for _, f := range l.all() {
@@ -339,7 +342,9 @@ func (l *Link) Followers() []Follower {
 		f.mu.Lock()
 		x := Follower{Group: g, State: f.state, Error: f.err, Source: f.source, Mismatches: f.mismatch}
 		f.mu.Unlock()
-		x.Position, x.Stamp, x.Lag = now.Position, now.Stamp, l.shared.view.lag(g, now.Position.Index)
+		x.Position = now.Position
+		x.Stamp = now.Stamp
+		x.Lag = l.shared.view.lag(g, now.Position.Index)
 		if now.Role == Primary && l.o.Active() {
 			x.State, x.Error = Waiting, l.unattached(now.Leads)
 		}
@@ -348,8 +353,8 @@ func (l *Link) Followers() []Follower {
 	return list
 }
 
-// unattached says what a group waits for that does not know yet whose it is, as this node sees it.
-// Its leader attaches it, once a source node has told that who it is.
+// unattached explains why a group is not attached to the primary yet. The group's leader attaches
+// it once that node has learnt the primary's cluster id.
 func (l *Link) unattached(leads bool) string {
 	if l.o.Cluster() == "" {
 		return "this node does not know its own cluster's id yet"
@@ -367,7 +372,7 @@ func (l *Link) unattached(leads bool) string {
 	return "no node of the primary has answered this node yet"
 }
 
-// Sources are the source's nodes as the beats found them.
+// Sources returns the state of the primary's nodes, as of the latest heartbeats.
 func (l *Link) Sources() []SourceNode {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,14 +21,14 @@ const (
 type pipeline struct {
 	follower *follower
 	source   string         // the primary's UUID, "" if not known yet
-	last     entry.Position // of the last entry received
-	received atomic.Uint64  // its index, once forwarded; safe from any goroutine
+	last     entry.Position // the position of the last entry received
+	received atomic.Uint64  // the index of the last entry forwarded; safe from any goroutine
 
-	held      []entry.Replay // received and not yet forwarded
+	held      []entry.Replay // entries received and not yet forwarded
 	heldBytes int
 
-	unapplied []portion // forwarded, oldest first
-	bytes     int       // of unapplied
+	unapplied []portion // entries forwarded and perhaps not yet applied, oldest first
+	bytes     int       // total size of unapplied
 }
 
 // portion is a run of forwarded entries.

@@ -10,19 +10,20 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// ErrRefused is what an error wraps that does not pass: the cluster has not, or no longer, what it
-// is asked for.
+// ErrRefused is wrapped by errors that a retry cannot resolve: the other cluster does not have the
+// requested data, or no longer has it.
 var ErrRefused = errors.New("the primary refuses")
 
-// Cuts are where a former source was cut, and how many bytes came over the link to tell that.
+// Cuts has, for each group, the last entry of a former primary that the promoted cluster replayed.
+// Bytes is the size of the responses that reported them.
 type Cuts struct {
 	wire.Rewind
 	Bytes int64
 }
 
-// AskCuts asks each node of the cluster that was promoted in the place of the cluster former where
-// that was cut. Each that answers keeps its log from there on for the reader. Errors: no node told,
-// with why; ErrRefused where all that answered have refused.
+// AskCuts asks every node of a promoted cluster for the last entries that it replayed from the
+// cluster former. Each node that answers retains its log from the promotion on for o.Reader.
+// AskCuts fails if no node returns the cuts; the error wraps ErrRefused if any node refused.
 func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err error) {
 	c := newClient(o.Host, o.TokenFile, o.TLS, nil)
 	defer c.http.CloseIdleConnections()
@@ -47,7 +48,7 @@ func AskCuts(ctx context.Context, o SeedOptions, former string) (told Cuts, err 
 	return told, errors.Join(failed...)
 }
 
-// cuts asks one node. What comes is counted.
+// cuts requests the cuts from one node, and adds the size of the response to bytes.
 func (c *client) cuts(ctx context.Context, address string, q wire.RewindRequest, bytes *int64) (r wire.Rewind, err error) {
 	ctx, cancel := context.WithTimeout(ctx, seedCall)
 	defer cancel()
@@ -65,7 +66,7 @@ func (c *client) cuts(ctx context.Context, address string, q wire.RewindRequest,
 	return r, nil
 }
 
-// tally counts what is written to it.
+// tally is a writer that counts bytes.
 type tally int64
 
 func (t *tally) Write(b []byte) (int, error) {

@@ -22,46 +22,47 @@ import (
 )
 
 const (
-	seedCall   = 30 * time.Second // a request for a seed; its making may take longer, and is asked for again
-	seedStall  = 30 * time.Second // a download from which nothing comes
-	seedGroups = 4097             // the system group and the most data groups: a seed has no more files
+	seedCall   = 30 * time.Second // timeout of a snapshot request, which is repeated until the snapshot is ready
+	seedStall  = 30 * time.Second // a download fails after this long without data
+	seedGroups = 4097             // maximum files of a snapshot: the system group and 4096 data groups
 )
 
-// SeedOptions say where a seed comes from and goes to.
+// SeedOptions configure the download of an initial snapshot.
 type SeedOptions struct {
-	Addresses []string // HOST:LINKPORT of the source's nodes
+	Addresses []string // HOST:LINKPORT of the primary's nodes
 	TokenFile string
-	TLS       *tls.Config   // nil is plain
+	TLS       *tls.Config   // nil disables TLS
 	Host      platform.Host // has the network and the token file; the zero value is the operating system
-	// Reader is the name by which the standby will read; the source keeps its log under it from before
-	// the snapshot on.
+	// Reader is the name under which the standby will read. The primary starts log retention for that
+	// name before it takes the snapshot. Standby is the standby's cluster id.
 	Reader, Standby string
-	FS              vfs.FS // has Dir; nil is the system's
-	Dir             string // the files come here, one a group by its number
-	// Progress is told how many bytes of how many are there; may be nil.
+	FS              vfs.FS // the file system of Dir; nil is the operating system's
+	Dir             string // receives one file per group, named by the group's number
+	// Progress is called with the bytes downloaded so far and the total. May be nil.
 	Progress func(done, total int64)
 	Logger   *slog.Logger
 	Compress bool   // ask the primary to compress
 	Source   string // the only cluster whose snapshot is accepted, or "" for any
 }
 
-// Fetched is a seed and the source node that has it.
+// Fetched describes an initial snapshot, and the node of the primary that serves it.
 type Fetched struct {
 	wire.Seed
 	Address string `json:"address"`
 }
 
-// seedTries is how often in a row a node is asked to go on before another one is asked to begin
-// anew.
+// seedTries is the number of consecutive attempts to resume a download from one node, before it is
+// restarted from another.
 const seedTries = 5
 
-// errSeedGone says that the source has the seed no more: it is begun anew.
+// errSeedGone means that the primary has deleted the snapshot, so the download must start over.
 var errSeedGone = errors.New("the primary no longer has this initial snapshot")
 
-// FetchSeed downloads a snapshot of every group from one of the source's nodes, and answers what it
-// is once every file is there, on disk, and has the checksum that it was announced with. What
-// breaks off is gone on with where it stopped, as long as the source has the seed; known is the
-// seed that an earlier call was told of (saved by save), empty for none. It tries until ctx ends.
+// FetchSeed downloads a snapshot of every group from one node of the primary. It returns the
+// snapshot's description once every file is synced and has the announced checksum, and retries
+// until ctx ends. An interrupted download resumes while the primary still has the snapshot. To
+// resume across calls, pass as known the value that an earlier call gave to save; otherwise pass
+// the zero value.
 func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetched) error) (Fetched, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -91,7 +92,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 	}
 }
 
-// fetch is a download under way.
+// fetch is the state of a snapshot download.
 type fetch struct {
 	o      SeedOptions
 	client *client
@@ -99,8 +100,8 @@ type fetch struct {
 	save   func(Fetched) error
 }
 
-// from downloads from one node, which may be another than that of the seed that is known: then it
-// begins anew.
+// from downloads the snapshot from one node. It starts over if that node offers a snapshot other
+// than the known one.
 func (f *fetch) from(ctx context.Context, address string) error {
 	next, err := f.ask(ctx, address)
 	if err != nil {
@@ -151,7 +152,7 @@ func (f *fetch) ask(ctx context.Context, address string) (seed wire.Seed, err er
 	return seed, err
 }
 
-// begin forgets what there is of an earlier seed.
+// begin deletes the files of the previous snapshot, and saves the description of the next.
 func (f *fetch) begin(next Fetched) error {
 	for _, x := range f.seed.Files {
 		if err := f.o.FS.RemoveAll(f.path(x)); err != nil {
@@ -167,12 +168,12 @@ func (f *fetch) begin(next Fetched) error {
 
 func (f *fetch) path(x wire.SeedFile) string { return SeedPath(f.o.Dir, x.Position.Group) }
 
-// SeedPath is the file of a group's snapshot in a folder of FetchSeed's.
+// SeedPath returns the path of a group's snapshot in the directory that FetchSeed fills.
 func SeedPath(dir string, group uint64) string {
 	return filepath.Join(dir, strconv.FormatUint(group, 10))
 }
 
-// file downloads what is missing of a file, and checks it.
+// file downloads the missing part of a file, and verifies its checksum.
 func (f *fetch) file(ctx context.Context, address string, x wire.SeedFile, progress func(int64)) error {
 	out, err := f.o.FS.OpenReadWrite(f.path(x), vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -198,8 +199,8 @@ func (f *fetch) file(ctx context.Context, address string, x wire.SeedFile, progr
 	return f.sync(out, x)
 }
 
-// sync makes a file outlast a power cut. One that it fails for has to go: the rest of the download
-// would be added to what can be read, and yet is not on the disk.
+// sync syncs a file, and deletes it if that fails. Otherwise the download would resume after bytes
+// that can be read from the page cache but are not on disk.
 func (f *fetch) sync(out vfs.File, x wire.SeedFile) error {
 	if err := out.Sync(); err != nil {
 		return errors.Join(err, f.o.FS.Remove(f.path(x)))

@@ -75,7 +75,7 @@ func (f *follower) acknowledge(ctx context.Context, a *answer, received *atomic.
 		switch {
 		case s.Diverged != "":
 			return f.diverged(s)
-		case s.Role != Standby || s.Remote || at > last: // the latter: another node's reads are ahead of this one
+		case s.Role != Standby || s.Remote || at > last: // at > last: another node's reads are ahead of this stream
 			return errStreamDone
 		case now.Sub(movedAt) >= stallTimeout:
 			return errStalled

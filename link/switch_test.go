@@ -286,18 +286,18 @@ func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *test
 		t.Errorf("%+v", first)
 	}
 	for g := range uint64(3) { // it is cancelled once every group of the source has taken the other one back
-		c.cancelGiven((member{a, 1}).Standing(0))
+		c.cancelAbandoned((member{a, 1}).Standing(0))
 		if first := (member{a, 1}).Standing(0); first.Switch != "before" {
 			t.Errorf("with %d groups of 3: %+v", g, first)
 		}
 		a.change(g, func(s *Standing) { s.Undone = "before" })
 	}
-	c.cancelGiven((member{a, 1}).Standing(0))
+	c.cancelAbandoned((member{a, 1}).Standing(0))
 	if first := (member{a, 1}).Standing(0); first.Switch == "before" || !first.Cancelled {
 		t.Errorf("in the end: %+v", first)
 	}
-	if c.cancelGiven((member{a, 1}).Standing(0)); len(c.given) != 0 {
-		t.Errorf("still to be cancelled: %v", c.given)
+	if c.cancelAbandoned((member{a, 1}).Standing(0)); len(c.abandoned) != 0 {
+		t.Errorf("still to be cancelled: %v", c.abandoned)
 	}
 }
 

@@ -12,14 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Tap reads a source for one that is no standby: a backup. Each call asks one source node, once.
-// Safe from any goroutine.
+// Tap reads a primary's snapshots and log for a backup. Each call addresses a single node. It is
+// safe from any goroutine.
 type Tap struct {
 	client *client
 	reader string
 }
 
-// NewTap makes the tap of the backup called id; secure is nil for a plain link.
+// NewTap returns a Tap for the backup with the given id. secure is nil without TLS.
 func NewTap(id, tokenFile string, secure *tls.Config) *Tap {
 	return NewTapOn(platform.Host{}, id, tokenFile, secure)
 }
@@ -29,11 +29,11 @@ func NewTapOn(host platform.Host, id, tokenFile string, secure *tls.Config) *Tap
 	return &Tap{client: newClient(host, tokenFile, secure, nil), reader: wire.BackupName(id)}
 }
 
-// Close ends the connections that no exchange uses.
+// Close closes the idle connections.
 func (t *Tap) Close() { t.client.http.CloseIdleConnections() }
 
-// Beat tells a source node from where on the log is to be kept, and asks how far it is. A node that
-// does not say that it knows backups is to be told no positions.
+// Beat sends a heartbeat, which sets the positions from which the node retains its log, and returns
+// the node's own positions. Send no positions until the node has answered that it supports backups.
 func (t *Tap) Beat(ctx context.Context, address string, b wire.Beat) (a wire.BeatAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, beatTimeout)
 	defer cancel()
@@ -42,15 +42,15 @@ func (t *Tap) Beat(ctx context.Context, address string, b wire.Beat) (a wire.Bea
 	return a, t.client.call(ctx, address, wire.PathBeat, b, &a)
 }
 
-// Seed has a source node make a snapshot of every group, and answers what it has once they are
-// ready.
+// Seed asks a node of the primary for a snapshot of every group, and returns its description once
+// it is ready.
 func (t *Tap) Seed(ctx context.Context, address string) (wire.Seed, error) {
 	f := fetch{o: SeedOptions{Reader: t.reader}, client: t.client}
 	return f.ask(ctx, address)
 }
 
-// File downloads a file of a seed, in order. What breaks off is gone on with where it stopped, a
-// few times in a row. That the checksum is right is for the caller to see.
+// File downloads one file of a snapshot, and writes it in order. It resumes after an interruption,
+// and gives up after seedTries attempts without progress. The caller must verify the checksum.
 func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.SeedFile, to io.Writer, progress func(done int64)) error {
 	f := fetch{client: t.client, seed: Fetched{s, address}}
 	pause, tries := backOffMin, 0
@@ -71,9 +71,9 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 	return nil
 }
 
-// Read asks a source node for what follows a place of a cluster's log, and hands on each entry,
-// checked: it is the next one, and the rolling hash is the one that its bytes give. The answer's
-// head says what came of it where there is none.
+// Read requests the entries after a position from a node of the primary, and calls each for every
+// entry after checking its index and rolling hash. If there are no entries, the status in the
+// returned header gives the reason.
 func (t *Tap) Read(
 	ctx context.Context, address, cluster string, after wire.Position, bytesMax int, each func(wire.Item) error,
 ) (wire.Head, error) {
@@ -105,8 +105,8 @@ func (t *Tap) Read(
 	}
 }
 
-// Refused says whether an error is a source node's own word that does not pass by itself: a wrong
-// token, no link served.
+// Refused reports whether err is a refusal by the primary that a retry cannot resolve, such as a
+// wrong token or a node that does not serve replication.
 func Refused(err error) bool {
 	var r *refusal
 	return errors.As(err, &r) && (r.status == http.StatusUnauthorized ||

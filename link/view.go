@@ -30,7 +30,7 @@ type view struct {
 
 type groupView struct {
 	known     []sighting     // indexes beyond the position, and when each was first seen; ascending
-	proofs    []sighting     // indexes beyond it, and when each was the committed index; ascending
+	proofs    []sighting     // commit indexes beyond the position, and when each was current; ascending
 	limit     uint64         // the highest index seen
 	contact   time.Time      // when the newest answer was requested
 	proven    time.Time      // when the newest proof was requested

@@ -6,16 +6,15 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// lastAck is the newest acknowledgement of entries that this node has for a leader: it is sent once
-// they are on disk.
+// lastAck is this follower's newest acknowledgement of entries. It is sent to the leader once the
+// entries are on disk.
 //
-// raft answers every append, also those that only say how far to apply: the leader learns nothing
-// from such an answer, and at a few messages a second a tenth of all CPU goes into it.
+// Raft acknowledges every append, even one that only advances the commit index. The leader learns
+// nothing from those responses, and at low message rates they cost a tenth of the CPU time.
 type lastAck struct{ leader, term, index, tick uint64 }
 
-// withoutRepeats takes the acknowledgements out of responses that repeat one of this tick or the
-// last. After that one is sent again, for the first may have been lost: raft asks for it with each
-// heartbeat.
+// withoutRepeats removes the acknowledgements that repeat one from this tick or the previous one.
+// Later repeats are sent, because the original may have been lost; each heartbeat prompts one.
 func (a *lastAck) withoutRepeats(responses []*pb.Message, tick uint64) []*pb.Message {
 	return slices.DeleteFunc(responses, func(m *pb.Message) bool {
 		if m.GetType() != pb.MsgAppResp || m.GetReject() {

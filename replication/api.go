@@ -16,45 +16,46 @@ import (
 
 const heartbeatTicks = 2
 
-// ErrUnregistered is Submit's answer while the node may not speak in the group: its clients are to
-// be closed.
+// ErrUnregistered is returned by Submit while the node is not registered in the group. The caller
+// must then disconnect the group's clients.
 var ErrUnregistered = errors.New("node cannot write to the Raft group: it has no quorum, is starting, or is a standby")
 
-// ErrReadOnly is what Submit's error wraps while the disk is full or no file can be opened: nothing
-// is taken until the log goes on.
+// ErrReadOnly is wrapped by Submit's error while the disk is full or no file can be opened. No
+// commands are accepted until the log is writable again.
 var ErrReadOnly = errors.New("node is read-only")
 
 // Options configure a Node.
 type Options struct {
 	NodeID uint64
-	Dir    string // the log's folder
+	Dir    string // the log's directory
 	FS     vfs.FS
 	Listen string            // peer address to listen on; "" for a cluster of one that has no peers
-	Peers  map[uint64]string // first members, this node included; ignored once there is data
+	Peers  map[uint64]string // addresses of the founding members, including this node; ignored once there is data
 	Join   bool              // start without members, to be added to a running cluster
 
 	// Network carries the connections between peers; nil is the operating system's.
 	Network platform.Network
 
-	// Groups are the ids of the groups, 0 (the system group) first, and their machines.
+	// Groups lists the ids of the Raft groups, starting with 0, the system group. Machines has the
+	// state machine of each.
 	Groups   []uint64
 	Machines map[uint64]Machine
 	Codec    Codec
 	Observer Observer
 
-	// Standby: while nothing was ever applied here but local facts, the groups are standbys that wait
-	// to be attached to their source. Seeded: the machines hold a source's snapshot, and wait for the
-	// same; a log that is empty begins after it. Neither counts once a machine was attached or
+	// Standby makes groups that have applied only ControlLocal commands wait to be attached to a
+	// primary. Seeded does the same for state machines that hold a primary's snapshot, and makes an
+	// empty log start after that snapshot. Both are ignored once a group has been attached or
 	// promoted.
 	Standby, Seeded bool
 	// SeededGroups is how many of the groups the snapshot had, if others were added since; 0 is all.
 	SeededGroups int
-	// Known says whether a node has been part of this cluster's life before, beyond what registrations
-	// tell: a standby's nodes do not register. May be nil; safe from any goroutine.
+	// Known reports whether a node has taken part in this cluster before. It supplements the
+	// registrations, because a standby's nodes do not register. May be nil. Safe from any goroutine.
 	Known func(node uint64) bool
 
-	// ClusterID answers the cluster's UUID, "" while none is known (a cluster that is forming). Safe
-	// from any goroutine.
+	// ClusterID returns the cluster's UUID, or "" while the cluster is forming. Safe from any
+	// goroutine.
 	ClusterID func() string
 
 	// Memory reports whether a data group has the memory class: an entry counts once it is written,
@@ -67,48 +68,48 @@ type Options struct {
 	// them. May be nil. Safe from any goroutine.
 	Placed func() bool
 
-	// Image copies the machines' states, as of their newest checkpoints or newer, to a folder that is
-	// not there yet. For the time that a standby follows, images of states that it has reached are
-	// kept in ImageDir, with what of the log belongs to them: should it be promoted, this node can be
-	// wound back to where it was cut. nil: none are kept. Fenced says whether this cluster is behind a
-	// fence for good: then they are kept although the standby asks no more; nil is for never.
+	// Image copies the state machines, at their newest checkpoints or later, into a new directory.
+	// While the cluster has a standby, images of states that the standby has reached are kept in
+	// ImageDir, along with the log that they need, so that this node can be rewound after a failover.
+	// If Image is nil, none are kept. Fenced reports whether this cluster is permanently fenced; the
+	// images are then kept although the standby no longer reads. A nil Fenced means never.
 	Image    func(dir string) error
 	ImageDir string
 	Fenced   func() bool
 
-	PeerTLS *tls.Config // mutual TLS between peers; nil is plain
-	// PeerConnectionsMax bounds the connections that peers have open to this node; 1024.
+	PeerTLS *tls.Config // mutual TLS between peers; nil disables TLS
+	// PeerConnectionsMax limits the incoming connections from peers. The default is 1024.
 	PeerConnectionsMax int
 	// Detours reports whether all members can forward connections between two peers that do not reach
 	// each other. Nil means never. Safe from any goroutine.
 	Detours func() bool
 
-	// PeerAddr overrides the address of a peer where it answers one (tests put a proxy between); may
-	// be nil. Safe from any goroutine.
+	// PeerAddr overrides a peer's address unless it returns "". Tests use it to insert a proxy. May be
+	// nil. Safe from any goroutine.
 	PeerAddr func(id uint64) string
 
-	// Answer answers what other nodes Ask this one; nil leaves them without an answer. Called from
-	// goroutines of their own, some at once; question is Answer's to keep.
+	// Answer handles the requests that other nodes send with Ask. If it is nil, they get no response.
+	// It is called concurrently, and may keep question.
 	Answer func(peer uint64, question []byte) []byte
 	// Summary returns a few bytes about a group's state, which nodes without a replica get from
 	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
 	// goroutine after each run of entries, and must not change the bytes later. May be nil.
 	Summary func(group uint64) (summary []byte, changed bool)
 
-	TickInterval  time.Duration // 100 ms
-	ElectionTicks int           // 15
-	SegmentBytes  int64         // 64 MiB
-	LogBytesMax   int64         // over this, what little is live in the oldest segments is moved out of the log; 128 MiB
-	// log kept for a slow follower before it gets a snapshot; after that as much as it was sent and
-	// eight times this; 256 MiB
+	TickInterval  time.Duration // length of a Raft tick; default 100 ms
+	ElectionTicks int           // the election timeout in ticks; default 15
+	SegmentBytes  int64         // size of a log segment; default 64 MiB
+	LogBytesMax   int64         // log size above which live bodies are moved out of old, sparse segments; default 128 MiB
+	// FollowerLagBytes is how much log is kept for a slow follower before it needs a snapshot. After a
+	// snapshot, the limit is the snapshot's size plus eight times this. The default is 256 MiB.
 	FollowerLagBytes int64
-	HoldSilence      time.Duration // a standby that is silent for longer is no longer waited for by the log; 1 h
-	// nothing is held for a standby, and FollowerLagBytes for a follower, while the volume is as full;
-	// 80, and 100 for always
+	HoldSilence      time.Duration // log retention ends for a standby that is unreachable for longer; default 1 h
+	// HoldDiskPercent is the volume usage at which no log is retained for standbys, and only
+	// FollowerLagBytes for followers. The default is 80, and 100 disables the limit.
 	HoldDiskPercent int
-	CheckpointBytes int64         // log bytes between checkpoints; 64 MiB
-	ImageInterval   time.Duration // between images, unless much is written; 30 s
-	DiskSilence     time.Duration // a log's disk that neither answers nor fails for so long ends the process; 1 min
+	CheckpointBytes int64         // log bytes between checkpoints; default 64 MiB
+	ImageInterval   time.Duration // time between rewind images, shorter under heavy load; default 30 s
+	DiskSilence     time.Duration // the process ends if a write to the log hangs for this long; default 1 min
 
 	Logger *slog.Logger
 	// Fatal ends the process; it is called once for a failed fsync and the like.
@@ -136,18 +137,18 @@ type Status struct {
 	FirstIndex  uint64            `json:"first_index"`
 	LastIndex   uint64            `json:"last_index"`
 	Standby     bool              `json:"standby,omitempty"`  // the group originates nothing
-	Position    uint64            `json:"position,omitempty"` // of a standby: the source's entry replayed last
+	Position    uint64            `json:"position,omitempty"` // on a standby, the index of the primary's last replayed entry
 	Error       string            `json:"error,omitempty"`    // why the group stopped
 	// Remote is set if this node has no replica. The other fields are then as the leader last
 	// reported them, and empty before that.
 	Remote     bool       `json:"remote,omitempty"`
 	Durability Durability `json:"durability,omitzero"`
-	// CommitLatency is how long the newest of this node's batches took until it was applied here; 0
-	// where none was yet.
+	// CommitLatency is the time from sealing this node's latest batch to applying it here, or 0 before
+	// the first batch.
 	CommitLatency time.Duration `json:"commit_latency"`
 }
 
-// EnsureDefaults fills in what was left zero.
+// EnsureDefaults sets the options that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -179,7 +180,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate lists every fault of o.
+// Validate returns an error that lists every invalid option, or nil.
 func (o *Options) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf(format, args...)) }

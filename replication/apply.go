@@ -12,35 +12,36 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// work is one item for a group's apply goroutine; exactly one of its parts is set, responses apart.
+// work is one item for a group's apply goroutine. Exactly one of entries, install, held, feed and
+// task is set.
 type work struct {
 	entries   []*pb.Entry
 	confs     [][]byte // the membership after each change among entries, in order
 	install   *pb.SnapshotMetadata
-	conf      []byte // of install
+	conf      []byte // the membership in the snapshot to install
 	responses []*pb.Message
-	held      bool          // responses of the log that had to wait for an install
-	feed      func() error  // concerns the feed or the backlogs; an error stops the group
-	task      func(Machine) // gets nil once the group has stopped: its machine may be halfway through an entry
+	held      bool          // the responses come from the log, and must wait for an earlier snapshot installation
+	feed      func() error  // updates the feed or the backlogs; an error stops the group
+	task      func(Machine) // called with nil once the group has stopped, because an entry may be half applied
 }
 
-// registered is a node's registration as the machine has it.
+// registered is a node's registration as recorded in the state machine.
 type registered struct{ node, incarnation, nonce, seq uint64 }
 
-// report tells the group's goroutine what the apply goroutine has done in a run.
+// report carries the results of one run of the apply goroutine to the group's goroutine.
 type report struct {
 	index     uint64
 	leadTerm  uint64 // the newest term of which a non-empty entry was applied
-	entries   int    // non-empty entries of that term in this run, and their bytes
+	entries   int    // number of non-empty entries of leadTerm in this run; bytes is their size
 	bytes     int
 	nodes     []registered
 	stamp     int64
 	deadline  int64
 	print     uint64
-	term      uint64 // of the last entry applied
+	term      uint64 // the term of the last entry applied
 	standby   bool
-	position  uint64 // of a standby
-	since     uint64 // own index at which the group was promoted
+	position  uint64 // on a standby, the index of the primary's last replayed entry
+	since     uint64 // the index in this group's log at which it was promoted
 	installed *pb.SnapshotMetadata
 	conf      []byte
 	summary   []byte
@@ -62,7 +63,7 @@ type applier struct {
 	wake  chan struct{}
 
 	busy   atomic.Bool   // an item is being worked on
-	spent  atomic.Int64  // the time that it has been busy
+	spent  atomic.Int64  // total busy time in nanoseconds
 	steps  atomic.Uint64 // counts the entries and items done
 	logger *slog.Logger
 
@@ -94,15 +95,15 @@ func (a *applier) put(w work) {
 	}
 }
 
-// holding says whether responses of the log must pass through the queue, behind an install that is
-// under way.
+// holding reports whether the log's responses must pass through the apply queue, so that they do
+// not overtake a snapshot installation.
 func (a *applier) holding() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.held > 0
 }
 
-// step does everything that waits; false if there was nothing.
+// step processes all queued work, and reports whether there was any.
 func (a *applier) step() bool {
 	a.mu.Lock()
 	items := a.queue
@@ -129,7 +130,7 @@ func (a *applier) step() bool {
 			a.flush(&responses)
 			if w.install != nil && r.err == nil {
 				a.round()
-				a.finish(r) // ahead of the responses: what raft does next builds on the new membership
+				a.finish(r) // report before responding: Raft's next steps depend on the new membership
 				r, applied = &report{}, false
 			}
 			a.stored(w.responses)
@@ -165,8 +166,8 @@ func (a *applier) contained(f func()) {
 	a.steps.Add(1)
 }
 
-// round hands on the effects. A machine that has failed may be halfway through an entry, so neither
-// its effects nor its state go anywhere.
+// round delivers the effects of the applied entries. It does nothing after a failure, because the
+// state machine may be halfway through an entry.
 func (a *applier) round() {
 	a.feed.delivered = false
 	a.contained(func() {
@@ -216,7 +217,7 @@ func (a *applier) install(w *work, r *report) {
 	index := w.install.GetIndex()
 	term := w.install.GetTerm()
 	if a.feed.feeder != nil {
-		a.machine.Round() // Install drops the effects that wait
+		a.machine.Round() // deliver the pending effects, which Install would drop
 		a.feed.resume()
 	}
 	err := a.machine.Install(index, term)
@@ -275,7 +276,7 @@ func (a *applier) finish(r *report) {
 	a.report(r)
 }
 
-// survey fills in what the machine says of itself.
+// survey copies the state machine's position, registrations and deadline into the report.
 func (a *applier) survey(r *report) {
 	ids := a.watch()
 	r.nodes = make([]registered, 0, len(ids))
@@ -286,7 +287,9 @@ func (a *applier) survey(r *report) {
 	}
 	r.index, r.term = a.machine.Applied()
 	r.standby, r.position, r.since = a.machine.Standing()
-	r.stamp, r.deadline, r.print = a.machine.Stamp(), a.machine.NextDeadline(), a.machine.Fingerprint()
+	r.stamp = a.machine.Stamp()
+	r.deadline = a.machine.NextDeadline()
+	r.print = a.machine.Fingerprint()
 	if a.summary != nil {
 		r.summary, r.news = a.summary()
 	}

@@ -10,14 +10,14 @@ import (
 )
 
 const (
-	asksMax        = 64       // questions of peers that are answered at once; more wait
-	waitingAsksMax = 16 << 10 // questions that wait; more are not answered
-	answerBytesMax = 32 << 20 // of one answer; a longer one is not sent
+	asksMax        = 64       // maximum requests from peers that are handled concurrently
+	waitingAsksMax = 16 << 10 // maximum waiting requests; further ones are dropped
+	answerBytesMax = 32 << 20 // maximum size of a response; a larger one is dropped
 )
 
-// Ask puts a question to a peer's Options.Answer and waits for what it says. Questions and answers
-// mean nothing to replication, change nothing in any group and are lost with a connection. Errors:
-// the peer is not connected or hangs up, or ctx ended.
+// Ask sends a request to a peer's Options.Answer, and returns the response. Both are opaque to this
+// package, bypass Raft, and are lost if a connection breaks. Ask fails if the peer is not connected
+// or disconnects, or if ctx ends.
 func (n *Node) Ask(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
 	answers := make(chan []byte, 1)
 	n.mu.Lock()
@@ -51,10 +51,10 @@ func (n *Node) tellPeer(peer uint64, question []byte) {
 	n.net.Send(peer, transport.Frame{Kind: transport.Ask, Payload: numbered{0, question}.encode()})
 }
 
-// asking is a question under way.
+// asking is a call of Ask that waits for its response.
 type asking struct {
 	peer    uint64
-	answers chan []byte // holds one; closed if the peer hangs up
+	answers chan []byte // has capacity 1; closed if the peer disconnects
 }
 
 // abandonAsks ends the questions to a peer that has hung up.
@@ -71,7 +71,7 @@ func (n *Node) abandonAsks(peer uint64) {
 
 var errTooManyAsks = errors.New("a peer has too many concurrent requests")
 
-// takeAsk answers a peer's question, in a goroutine of its own: an answer may take its time.
+// takeAsk handles a peer's request in a new goroutine, because the handler may be slow.
 func (n *Node) takeAsk(from uint64, payload []byte) error {
 	q, err := decodeNumbered(payload)
 	if err != nil {
@@ -106,7 +106,7 @@ func (n *Node) takeAsk(from uint64, payload []byte) error {
 	return nil
 }
 
-// takeTell takes the answer to a question of ours.
+// takeTell passes a peer's response to the waiting call of Ask.
 func (n *Node) takeTell(from uint64, payload []byte) error {
 	x, err := decodeNumbered(payload)
 	if err != nil {

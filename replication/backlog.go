@@ -20,20 +20,20 @@ type fedEntry struct {
 
 // backlog is the effects that a node has not acknowledged.
 type backlog struct {
-	since   uint64 // it has the effects of all later entries
+	since   uint64 // the backlog is complete for all entries after this index
 	entries []fedEntry
 	bytes   int
 
 	subscribed bool
 	sent       uint64     // the last index that was sent
-	told       registered // in the last frame
+	told       registered // the node's registration as sent in the last frame
 }
 
-// backlogs keeps the effects for the nodes that are no voters. Every replica does so, so a new
-// leader continues each feed at the next entry. It belongs to the apply goroutine.
+// backlogs keeps the client effects of the nodes that are not voters. Every replica does so, so a
+// new leader continues each feed at the next entry. It belongs to the apply goroutine.
 type backlogs struct {
 	machine Machine
-	feeder  Feeder // nil if the machine is none
+	feeder  Feeder // nil if the state machine does not implement Feeder
 	send    func(to uint64, payload []byte, rest [][]byte) bool
 
 	voters []uint64
@@ -49,11 +49,13 @@ func (s *backlogs) reset() error {
 		return nil
 	}
 	s.since, _ = s.machine.Applied()
-	s.voters, s.left, s.nodes = nil, map[uint64]uint64{}, map[uint64]*backlog{}
+	s.voters = nil
+	s.left = map[uint64]uint64{}
+	s.nodes = map[uint64]*backlog{}
 	return s.configure(s.since, s.machine.Conf())
 }
 
-// configure takes over the membership as of an entry.
+// configure updates the list of voters to the membership as of an entry.
 func (s *backlogs) configure(index uint64, conf []byte) error {
 	m, err := decodeMembership(conf)
 	if err != nil || s.feeder == nil {
@@ -124,7 +126,7 @@ func (s *backlogs) serve(node uint64, q feedRequest) {
 		return
 	}
 	if slices.Contains(s.voters, node) {
-		return // this replica may be behind; if it is not, the node soon has the entries itself
+		return // voters need no feed; if this replica's membership is outdated, the node asks again
 	}
 	b := s.of(node)
 	if q.restart || !b.subscribed {

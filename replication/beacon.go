@@ -16,9 +16,9 @@ const (
 
 // beacon is what a node tells every peer about itself, when they connect and every beaconTicks.
 type beacon struct {
-	wall, vote int64 // its clock in Unix µs: see reading
+	wall, vote int64 // the sender's clock in Unix µs; see the type reading
 	fault      FaultKind
-	voters     []uint64 // of the system group; earlier releases neither send nor read them
+	voters     []uint64 // the system group's voters; earlier releases neither send nor read them
 }
 
 func (b beacon) encode() []byte {

@@ -8,7 +8,7 @@ import (
 const (
 	// bulkSubmitBytes is the size from which a submit counts as bulk.
 	bulkSubmitBytes = 32 << 10
-	// bulkFloorBytes of bulk may always be unapplied.
+	// bulkFloorBytes is the minimum size of the window for unapplied bulk submits.
 	bulkFloorBytes = 1 << 20
 	// bulkHorizon is about the longest time for which bulk delays the commands behind it.
 	bulkHorizon = 50 * time.Millisecond
@@ -21,7 +21,7 @@ const (
 type bulkWindow struct {
 	unapplied int
 	recent    float64   // applied bytes, decaying exponentially over bulkHorizon
-	at        time.Time // of recent
+	at        time.Time // when recent was last updated
 }
 
 // bulkOf returns the bulk in a submit of the given size: all of it, or none.

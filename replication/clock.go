@@ -28,7 +28,8 @@ func (c *stampClock) observe(stampMillis int64, mono time.Duration) {
 	}
 }
 
-// slew takes over an agreement, and slows the clock down if it is ahead of a majority's clocks.
+// slew stores the voters' agreed time, and slows the clock down if it is ahead of a majority's
+// clocks.
 func (c *stampClock) slew(a agreement, mono time.Duration) {
 	if a.known && c.offset > a.latest {
 		c.offset = max(a.latest, c.offset-(mono-c.at).Microseconds()/slewDivisor)

@@ -26,15 +26,15 @@ const (
 type reading struct {
 	wall      int64
 	vote      int64         // the wall clock without forward jumps that no other node confirms
-	at        time.Duration // when it was taken
-	estimated bool          // not sent by the peer itself
+	at        time.Duration // the monotonic time of the reading
+	estimated bool          // the reading comes from EstimateClock, not from the peer's beacon
 	votes     []int64       // a peer's last votes, of which vote is the least delayed
 }
 
 // agreement is the time according to a group's voters, as offsets. With the readings of all three
 // voters, earliest and latest are both the median.
 type agreement struct {
-	known    bool  // a majority's readings are there
+	known    bool  // clock readings of a majority are available
 	earliest int64 // a majority's clocks have reached this time
 	latest   int64 // a majority's clocks have not passed this time
 	own      int64 // this node's vote
@@ -140,8 +140,8 @@ func (c *clocks) agree(voters []uint64) agreement {
 
 // Clock is a node's wall clock as this node knows it.
 type Clock struct {
-	Ahead     time.Duration // of this node's wall clock; negative if it is behind
-	Estimated bool          // it comes from EstimateClock
+	Ahead     time.Duration // the difference from this node's wall clock; negative if the other clock is behind
+	Estimated bool          // the reading comes from EstimateClock
 }
 
 // Clocks returns the known wall clocks by node, including this node's.

@@ -12,8 +12,9 @@ import (
 )
 
 const (
-	balanceTicks = 300 // between two looks at who leads how much
-	// askAgain is the pause before a change is asked again of a group that is without a leader.
+	balanceTicks = 300 // ticks between checks of whether this node leads too many groups
+	// askAgain is the pause before a membership request is retried, for example while the group has no
+	// leader.
 	askAgain  = 50 * time.Millisecond
 	answerMax = 10 * time.Second
 )
@@ -29,7 +30,7 @@ func (n *Node) PromoteMember(ctx context.Context, id uint64) error {
 	return n.changeAll(ctx, request{verb: verbPromote, node: id})
 }
 
-// RemoveMember takes a node out of every group, voter or learner, but for the last voter.
+// RemoveMember removes a voter or learner from every group. It refuses to remove the last voter.
 func (n *Node) RemoveMember(ctx context.Context, id uint64) error {
 	return n.changeAll(ctx, request{verb: verbRemove, node: id})
 }
@@ -54,7 +55,8 @@ func (n *Node) changeAll(ctx context.Context, q request) error {
 	return nil
 }
 
-// ask asks the group's leader, wherever it is, until it answers yes or no.
+// ask sends a membership request to the group's leader, and retries until it succeeds or is refused
+// permanently.
 func (n *Node) ask(ctx context.Context, g *Group, q request) error {
 	var last error
 	for {
@@ -151,7 +153,8 @@ func (n *Node) answered(payload []byte) error {
 	return nil
 }
 
-// membersChanged connects to new members and lets go of removed ones, once no group has them.
+// membersChanged connects to new members, and disconnects from nodes that are no longer in any
+// group.
 func (n *Node) membersChanged(group uint64, m membership) {
 	if group == n.opts.Groups[0] {
 		n.cluster.Store(&clusterMembers{m, m.ids()})
@@ -205,7 +208,7 @@ func (n *Node) memberLocked(id uint64) bool {
 	return false
 }
 
-// fresh says whether this node has no data in any group.
+// fresh reports whether this node has no data in any group.
 func (n *Node) fresh() bool {
 	for _, id := range n.opts.Groups {
 		if last, err := n.log.Group(id).LastIndex(); err != nil || last > firstIndex {
@@ -215,11 +218,11 @@ func (n *Node) fresh() bool {
 	return true
 }
 
-// admit judges a peer by the membership. A voter that has registered before, or is known otherwise,
-// and comes back without data would vote against what it has promised; it has to come back as
-// another node.
+// admit decides whether to accept a peer's connection. It refuses non-members, and a voter that has
+// taken part before and now has no data. That voter has forgotten its votes and acknowledgements,
+// so it must rejoin under a new id.
 func (n *Node) admit(h transport.Hello) error {
-	select { // a node that starts would take whoever comes first for one that invites it
+	select { // wait for the membership to load, or this node would accept any peer as a joining node does
 	case <-n.opened:
 	case <-n.ctx.Done():
 		return errStopped
@@ -233,7 +236,7 @@ func (n *Node) admit(h transport.Hello) error {
 	member := n.memberLocked(h.From)
 	introduced := n.introduced[h.From]
 	n.mu.Unlock()
-	if !known || introduced { // a joiner answers whoever invites it
+	if !known || introduced { // a joining node knows no members yet, so it accepts any peer
 		n.net.SetPeer(h.From, h.Address)
 		return nil
 	}
@@ -243,8 +246,9 @@ func (n *Node) admit(h transport.Hello) error {
 	return n.admitData(h.From, h.Fresh && voter && (n.wasRegistered(h.From) || n.opts.Known != nil && n.opts.Known(h.From)))
 }
 
-// admitData keeps out a voter whose handshake says that it has no data. A first member may have got
-// its data since it sent that handshake, so the loss is reported only once it has lasted for T.
+// admitData refuses a voter whose handshake shows that it has no data. A founding member may have
+// received data since it sent that handshake, so the loss is reported only once it has lasted for
+// an election timeout.
 func (n *Node) admitData(peer uint64, emptied bool) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -270,8 +274,8 @@ func (n *Node) wasRegistered(id uint64) bool {
 	return false
 }
 
-// HandOver moves the leadership of every group that this node leads to the follower that is
-// furthest. It returns when others lead, or when two elections' time has passed.
+// HandOver transfers every group that this node leads to its most up-to-date follower. It returns
+// when other nodes lead, or after two election timeouts.
 func (n *Node) HandOver(ctx context.Context) {
 	ask := event{kind: eventCall, call: (*Group).giveWay}
 	for _, g := range n.all() {
@@ -316,9 +320,9 @@ func (n *Node) balance() {
 	quietest.in.put(event{kind: eventCall, call: func(g *Group) { g.handTo(loads) }})
 }
 
-// transferTargets are the followers that leadership can be handed to: voters that were heard of
-// three heartbeats ago at the latest. Until one that has died would have answered, an election's
-// time, the group takes no proposal.
+// transferTargets returns the followers that may take over the leadership: voters that were heard
+// from within three heartbeats. A transfer to a dead node would block proposals for an election
+// timeout.
 func (g *Group) transferTargets() []progress {
 	return slices.DeleteFunc(g.followers(), func(p progress) bool {
 		return !p.voter || g.env.silence(p.node) > 3*heartbeatTicks*g.env.opts.TickInterval
@@ -342,8 +346,8 @@ func (g *Group) giveWay() {
 	}
 }
 
-// handTo hands leadership to the transfer target that leads least and follows closely; not while a
-// follower is sent a snapshot, whose stream would end with the leadership.
+// handTo transfers the leadership to the up-to-date voter that leads the fewest groups. It does
+// nothing while a follower is receiving a snapshot, because the transfer would abort the stream.
 func (g *Group) handTo(loads map[uint64]int) {
 	if g.lead == nil || len(g.snapshots.retained) > 0 {
 		return

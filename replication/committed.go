@@ -9,32 +9,31 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// inquiryTicks is how long an answer may take before it is asked for again: the question, or the
-// answer, was lost.
+// inquiryTicks is the time after which an unanswered read-index request is presumed lost, and
+// repeated.
 const inquiryTicks = 3
 
-// inquiry is a question for what is committed.
+// inquiry is a call of Committed that waits for the commit index.
 type inquiry struct {
 	ctx    context.Context
-	round  uint64 // the first that answers it: it begins after the question came
+	round  uint64 // the first read-index round that starts after the call, and so may answer it
 	answer func(index uint64)
 }
 
-// inquiries are those that wait, and the rounds of messages that answer them.
+// inquiries tracks the waiting calls of Committed, and the read-index rounds that answer them.
 type inquiries struct {
-	life    uint64    // drawn by this process: an answer to an earlier one's question is none to its own
-	round   uint64    // the newest that began,
-	begun   uint64    // at this tick
-	due     bool      // another is to begin
-	waiting []inquiry // by round, ascending
+	life    uint64    // random id of this process, so that responses to an earlier process are ignored
+	round   uint64    // the number of the latest round
+	begun   uint64    // the tick at which the latest round began
+	due     bool      // another round must be started
+	waiting []inquiry // sorted by round
 }
 
-// Committed answers an entry beyond which nothing was committed, as far as any node could know,
-// when it was called: a majority has said since then that it has no newer leader than the one whose
-// word it is (raft's read index; any node may ask). What a client was told before is at or before
-// it, whatever a pause, a partition or a stalled connection has done to this node. It costs an
-// exchange of small messages, shared by those who ask at once; no entry, and nothing on a disk.
-// Error: ctx ended first, as it does without a majority. Safe from any goroutine.
+// Committed returns Raft's read index: at the time of the call, no node knew of a committed entry
+// beyond it. A majority has confirmed the leader since the call began, so the index covers
+// everything that was confirmed to clients before, even if this node was paused or partitioned. Any
+// node may call it. Concurrent calls share one exchange of small messages, and nothing is written
+// to disk. Without a majority it fails when ctx ends. Safe from any goroutine.
 func (g *Group) Committed(ctx context.Context) (uint64, error) {
 	answer := make(chan uint64, 1)
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.inquire(ctx, func(index uint64) { answer <- index }) }})
@@ -46,7 +45,8 @@ func (g *Group) Committed(ctx context.Context) (uint64, error) {
 	}
 }
 
-// inquire has a question answered, once, by a round that begins later.
+// inquire queues answer, to be called once with the result of a read-index round that has not begun
+// yet.
 func (g *Group) inquire(ctx context.Context, answer func(index uint64)) {
 	if g.err != nil {
 		return
@@ -56,9 +56,9 @@ func (g *Group) inquire(ctx context.Context, answer func(index uint64)) {
 	q.due = true
 }
 
-// beginRound asks raft where questions wait. A leader asks, and lets be asked, only once it knows
-// what was committed before its term: raft would answer for a leader that is its group's only voter
-// at once.
+// beginRound requests a read index from Raft if calls are waiting. A leader must first have applied
+// an entry of its own term. Raft does not check that for a sole voter, and would return an outdated
+// index.
 func (g *Group) beginRound() {
 	q := &g.inquiries
 	if !q.due || g.leader == 0 || !g.knowsCommitted() {
@@ -75,15 +75,15 @@ func (g *Group) beginRound() {
 
 func (g *Group) knowsCommitted() bool { return g.lead == nil || g.lead.ready }
 
-// tickInquiries forgets who waits no more, and has the others' questions asked again where an
-// answer is late. That of an earlier round is still good.
+// tickInquiries drops cancelled calls, and schedules another round if the response is overdue. A
+// late response to an earlier round is still valid.
 func (g *Group) tickInquiries() {
 	q := &g.inquiries
 	q.waiting = slices.DeleteFunc(q.waiting, func(x inquiry) bool { return x.ctx.Err() != nil })
 	q.due = len(q.waiting) > 0 && (q.due || g.ticks-q.begun >= inquiryTicks)
 }
 
-// roundEnded answers those who asked before the round began.
+// roundEnded passes a read index to the calls that were made before its round began.
 func (g *Group) roundEnded(s raft.ReadState) {
 	q := &g.inquiries
 	if len(s.RequestCtx) != 16 || binary.LittleEndian.Uint64(s.RequestCtx) != q.life {

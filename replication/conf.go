@@ -16,16 +16,17 @@ const confVersion = 1
 // confMax bounds each list of a blob read from a peer or from disk.
 const confMax = 1024
 
-// membership is a group's members: raft's own record, their peer addresses, and the ids that were
-// removed, so that a leader can end a removed node's registration. It is what the machine keeps,
-// opaque to it, as Conf.
+// membership is a group's members: Raft's configuration, the peer addresses, and the removed ids,
+// which let a leader end a removed node's registration. The state machine stores it as opaque bytes
+// (Machine.Conf).
 type membership struct {
 	raft      *pb.ConfState
 	addresses map[uint64]string
 	removed   []uint64
 }
 
-// firstMembership is the same on every first member: all are voters.
+// firstMembership returns a new group's membership, in which all peers are voters. Every founding
+// member computes the same value.
 func firstMembership(peers map[uint64]string) membership {
 	return membership{
 		raft:      &pb.ConfState{Voters: slices.Sorted(maps.Keys(peers)), AutoLeave: new(false)},
@@ -33,7 +34,7 @@ func firstMembership(peers map[uint64]string) membership {
 	}
 }
 
-// ids are all members, voters first.
+// ids returns the ids of all voters and learners, sorted.
 func (m membership) ids() []uint64 {
 	if m.raft == nil {
 		return nil
@@ -43,7 +44,7 @@ func (m membership) ids() []uint64 {
 	return slices.Compact(ids)
 }
 
-// alone says whether there is one member only, and no change is under way.
+// alone reports whether there is only one member, and no change is under way.
 func (m membership) alone() bool {
 	return len(m.raft.GetVoters())+len(m.raft.GetVotersOutgoing())+len(m.raft.GetLearners()) <= 1
 }
@@ -58,8 +59,8 @@ func (m membership) learner(id uint64) bool {
 }
 func (m membership) member(id uint64) bool { return slices.Contains(m.ids(), id) }
 
-// changed is the membership after a change that gave raft state cs; address is the added node's, or
-// empty.
+// changed returns the membership after a change that resulted in the Raft configuration cs. The
+// change's context carries an added node's address.
 func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membership {
 	next := membership{raft: cs, addresses: maps.Clone(m.addresses), removed: slices.Clone(m.removed)}
 	if next.addresses == nil {
@@ -85,7 +86,8 @@ func (m membership) changed(cs *pb.ConfState, change *pb.ConfChangeV2) membershi
 	return next
 }
 
-// encode writes the blob: version, five id lists of raft's, auto-leave, addresses, removed ids.
+// encode serializes the membership: the version, Raft's four id lists, the removed ids, the
+// auto-leave flag, and the addresses.
 func (m membership) encode() []byte {
 	b := []byte{confVersion}
 	for _, ids := range [][]uint64{
@@ -109,8 +111,8 @@ func (m membership) encode() []byte {
 	return b
 }
 
-// MembershipFormat answers the format of a membership as Machine.Conf has it, and the newest that
-// this code reads.
+// MembershipFormat returns the format version of a membership from Machine.Conf, and the newest
+// version that this code can read.
 func MembershipFormat(conf []byte) (written, reads uint64) {
 	if len(conf) > 0 {
 		written = uint64(conf[0])
@@ -118,7 +120,7 @@ func MembershipFormat(conf []byte) (written, reads uint64) {
 	return written, confVersion
 }
 
-// decodeMembership reads what encode wrote; nothing at all is no members.
+// decodeMembership is the inverse of encode. Empty input yields a membership without members.
 func decodeMembership(b []byte) (membership, error) {
 	m := membership{raft: &pb.ConfState{AutoLeave: new(false)}, addresses: map[uint64]string{}}
 	if len(b) == 0 {

@@ -15,7 +15,7 @@ import (
 type diskWatchdog struct {
 	asked, answered atomic.Uint64 // appends started and completed, of all groups
 	awaited         uint64        // the append that is being timed
-	ticks           atomic.Uint64 // how long it has been waiting
+	ticks           atomic.Uint64 // ticks for which the timed append has been waiting
 	fullTicks       atomic.Uint64 // how long the disk has been full
 }
 
@@ -52,9 +52,9 @@ func (n *Node) beat() {
 }
 
 // tickDisk takes the node out of service if a majority commits entries while its own disk hangs or
-// is full. A leader steps down after T. After 2T the node disconnects its clients, so that they
-// resume elsewhere. It then requests a new registration, which ends the old one on the other nodes
-// and completes when the disk takes writes again.
+// is full. A leader steps down after one election timeout. After two, the node disconnects its
+// clients, so that they resume elsewhere. It then requests a new registration, which ends the old
+// one on the other nodes and completes when the disk takes writes again.
 func (g *Group) tickDisk() {
 	waited := g.env.diskWatchdog.ticks.Load()
 	cause := "has not responded"

@@ -16,7 +16,7 @@ import (
 // has every committed entry that still exists. It votes only for a candidate that has reached the
 // floor, and the doubt ends when it has reached the floor itself.
 type doubt struct {
-	term  uint64 // the newest in which it may have acknowledged lost entries
+	term  uint64 // the newest term in which the replica may have acknowledged lost entries
 	ends  map[uint64]logEnd
 	floor *logEnd // nil while unknown
 }
@@ -30,10 +30,10 @@ func (e logEnd) before(o logEnd) bool {
 
 // The flags of a frameLogEnd.
 const (
-	endDoubtful = 1 << iota // the sender has a doubt
+	endDoubtful = 1 << iota // the sender may have lost acknowledged entries
 	endLeads
 	endVotes
-	endAsks // it wants the receiver's
+	endAsks // the sender requests the end of the receiver's log
 )
 
 func (g *Group) logEnd() logEnd {
@@ -82,7 +82,7 @@ func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
 		g.endTerm(from)
 	}
 	if flags&endVotes == 0 && g.members.learner(from) {
-		end = logEnd{} // no election can reach a learner's log
+		end = logEnd{} // ignore a learner's log, because a learner cannot be elected
 	}
 	if d := g.doubt; d != nil && d.floor == nil {
 		if d.ends[from] = end; flags&endLeads != 0 && term >= d.term {
@@ -91,8 +91,8 @@ func (g *Group) takeLogEnd(from, term uint64, end logEnd, flags uint64) {
 	}
 }
 
-// suspect notes a replica with a doubt. If a majority has had one since the last leader, committed
-// entries may be lost.
+// suspect records that a voter may have lost acknowledged entries. If that applies to a majority
+// since the last leader, committed entries may be lost.
 func (g *Group) suspect(node uint64) {
 	if g.lead != nil || !g.members.voter(node) || slices.Contains(g.suspects, node) {
 		return
@@ -110,8 +110,9 @@ func (g *Group) lostEntries() bool {
 	return len(g.suspects) > len(g.members.raft.GetVoters())/2
 }
 
-// clearSuspects forgets them once an entry of a later leader is applied. That leader first ends all
-// registrations, because their nodes may have seen results of lost entries.
+// clearSuspects resets the list of voters that may have lost entries, once an entry of a later
+// leader is applied. If they were a majority, that leader first ends all registrations, because
+// clients may have seen results of lost entries.
 func (g *Group) clearSuspects(r *report) {
 	if g.doubt != nil || len(g.suspects) == 0 || r.leadTerm != g.term {
 		return
@@ -129,7 +130,7 @@ func (g *Group) clearSuspects(r *report) {
 	g.suspects = nil
 }
 
-// beginDoubt is called before Raft's first message.
+// beginDoubt suspends this replica's vote. It must be called before Raft's first message.
 func (g *Group) beginDoubt() {
 	g.doubt = &doubt{term: g.term, ends: map[uint64]logEnd{}}
 	g.logger.Warn("the host has restarted without a clean stop: this replica has no vote until it has caught up")
@@ -176,22 +177,22 @@ func (g *Group) doubts(from uint64, m *pb.Message) bool {
 		return true
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		if g.ticks%bulletinTicks == 0 && m.GetType() == pb.MsgHeartbeat {
-			g.sendLogEnd(from, true) // it may be a voter that this replica does not know yet
+			g.sendLogEnd(from, true) // the leader may be a voter that this replica does not know yet
 		}
 		return m.GetTerm() <= d.term
 	}
 	return false
 }
 
-// endTerm makes way for another term, because Raft never resends entries that a node has
-// acknowledged to this leader.
+// endTerm forces a new term after node has lost entries, because Raft never resends entries that a
+// node has acknowledged to this leader.
 func (g *Group) endTerm(node uint64) {
 	targets := slices.DeleteFunc(g.transferTargets(), func(p progress) bool { return p.node == node })
 	switch {
 	case g.raw.BasicStatus().LeadTransferee != 0:
 	case len(targets) > 0:
 		g.raw.TransferLeader(targets[g.ticks%uint64(len(targets))].node)
-	default: // a higher term deposes it
+	default: // no voter can take over, so depose this leader with a message of a higher term
 		g.mustStep(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(node), To: new(g.env.self), Term: new(g.term + 1)})
 		g.stand(0)
 	}

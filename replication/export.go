@@ -10,9 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Export is a snapshot of a group for a standby that begins with it, and where in the group's log
-// it stands: entry Index of Term, the rolling hash up to it, and the state's stamp (Unix ms) and
-// fingerprint there.
+// Export is a group's snapshot from which a standby or backup starts. Hash is the log's rolling
+// hash at the snapshot's index. Stamp (Unix ms) and Fingerprint describe the state there.
 type Export struct {
 	Snapshot
 	Hash        uint64
@@ -22,10 +21,10 @@ type Export struct {
 	unpin       func()
 }
 
-// WriteTo streams it whole.
+// WriteTo writes the self-contained form of the snapshot; see Snapshot.WriteWhole.
 func (e Export) WriteTo(w io.Writer) (int64, error) { return e.WriteWhole(w) }
 
-// Close lets go of the snapshot and of the log that it reads.
+// Close releases the snapshot, and the log entries that were pinned for it.
 func (e *Export) Close() error {
 	if e.unpin != nil {
 		defer e.unpin()
@@ -33,9 +32,9 @@ func (e *Export) Close() error {
 	return e.Snapshot.Close()
 }
 
-// Export cuts a snapshot of what this node has applied. It must be closed: the log keeps all that
-// it has until then. The entries that follow are kept for longer by a Hold made before. Errors: the
-// group or the node has stopped, or ctx ended.
+// Export takes a snapshot of this node's applied state. The caller must close it, because the
+// group's log is not truncated until then. To keep the later entries for longer, call Hold first.
+// Export fails if the group or the node has stopped, or if ctx ends.
 func (g *Group) Export(ctx context.Context) (*Export, error) {
 	e := &Export{unpin: g.env.pin(g.id, 0)}
 	done := make(chan error, 1)
@@ -58,7 +57,7 @@ func (g *Group) Export(ctx context.Context) (*Export, error) {
 		e.unpin()
 		return nil, fmt.Errorf("group %d: take a snapshot: %w", g.id, errStopped)
 	case <-ctx.Done():
-		go func() { // it is cut all the same
+		go func() { // the queued task still takes the snapshot, which must then be closed
 			defer panics.Recover(g.logger, panics.Link, nil)
 			defer e.unpin()
 			select {
@@ -89,8 +88,8 @@ func (e *Export) cut(m Machine, snapshots *openSnapshots) (err error) {
 	return nil
 }
 
-// FirstMembership is the membership (a Machine's Conf) of a group that begins with one member,
-// which listens for its peers at address.
+// FirstMembership returns the encoded membership (Machine.Conf) of a new group with a single
+// member, whose peer address is address.
 func FirstMembership(id uint64, address string) []byte {
 	m := membership{
 		raft:      &pb.ConfState{Voters: []uint64{id}, AutoLeave: new(false)},

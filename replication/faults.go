@@ -18,10 +18,10 @@ type FaultKind uint8
 
 // The kinds of fault.
 const (
-	FaultOutdated FaultKind = iota + 1 // its log lacks entries that it had acknowledged
-	FaultDiverged                      // it has committed entries that the leader lacks
-	FaultEmptied                       // it is a voter and has no data
-	FaultRefused                       // it and this node refuse each other's connections
+	FaultOutdated FaultKind = iota + 1 // the node's log lacks entries that it had acknowledged
+	FaultDiverged                      // the node has committed entries that the leader lacks
+	FaultEmptied                       // the node is a voter and has no data
+	FaultRefused                       // the node and this one refuse each other's connections
 )
 
 // Fault describes a node that runs but cannot take part, usually because of its data directory.
@@ -52,7 +52,7 @@ func (f Fault) Cause() string {
 func (f Fault) Remedy() string {
 	replace := fmt.Sprintf("run \"understudy members remove %d\" and join the node under a new id with an empty data directory", f.Node)
 	switch f.Kind {
-	case FaultRefused: // either side may be the wrong one
+	case FaultRefused: // either of the two nodes may be misconfigured
 		return "Check --data and --node-id of both nodes, and stop any node that was removed from the cluster"
 	case FaultDiverged:
 		return "Keep a copy of this node's data directory. To continue with its history, stop all nodes and run " +
@@ -67,7 +67,7 @@ func (f Fault) Error() string { return f.Cause() + ". " + f.Remedy() }
 // vote could elect a leader that lacks confirmed messages. It holds the kind and the detail.
 const faultFile = "excluded"
 
-// lostData is part of the refusal of an emptied voter, in every release.
+// lostData is the text by which every release marks its refusal of a voter without data.
 const lostData = "is a voter but has lost its data"
 
 // faults are this node's fault and those that peers have reported. Safe from any goroutine.
@@ -83,7 +83,7 @@ func (f *faults) own() Fault {
 	return f.mine
 }
 
-// setOwn reports whether this is the node's first fault.
+// setOwn records this node's fault unless it already has one, and reports whether it did.
 func (f *faults) setOwn(x Fault) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

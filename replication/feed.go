@@ -27,8 +27,8 @@ type Feeder interface {
 	// Gathered returns the other nodes for which the last Apply has collected effects. It must be
 	// called after each Apply.
 	Gathered() []uint64
-	// Effects encodes those of one node. bodies has the message bodies that the entry carries; it
-	// is nil unless requested, and Deliver works without it. Both belong to the caller.
+	// Effects encodes the collected effects of one node. bodies has the message bodies that the entry
+	// carries; it is nil unless requested, and Deliver works without it. Both belong to the caller.
 	Effects(node uint64, withBodies bool) (effects, bodies []byte)
 	// Deliver adds another replica's Effects to those of the next Round. It may keep the slices.
 	Deliver(effects, bodies []byte) error
@@ -39,11 +39,12 @@ type Feeder interface {
 	Vacate(index, term uint64) error
 }
 
-// feed is the receiving end. It belongs to the apply goroutine, except for its atomic fields.
+// feed receives the effects for this node's clients from the leader. It belongs to the apply
+// goroutine, except for its atomic fields.
 type feed struct {
 	machine Machine
 	feeder  Feeder
-	took    func(f *feedFrame, gap bool) // tells the group's goroutine
+	took    func(f *feedFrame, gap bool) // reports a processed frame to the group's goroutine
 
 	active    atomic.Bool   // effects come from the feed
 	cursor    atomic.Uint64 // the feed has delivered the effects up to this entry
@@ -95,7 +96,7 @@ func (f *feed) take(frame *feedFrame) error {
 		return nil
 	}
 	gap := frame.from > cursor
-	if frame.lost && frame.from != cursor { // it answers an earlier request
+	if frame.lost && frame.from != cursor { // the frame answers an outdated request
 		frame.lost = false
 		gap = true
 	}

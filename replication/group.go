@@ -15,40 +15,40 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// standApartTicks is how far apart the voters stand for election when a leader has hung up, or none
-// is there yet.
+// standApartTicks staggers the voters' campaigns when the leader has disconnected, or there is no
+// leader yet.
 const standApartTicks = 3
 
-// inflightBytes of entries may be under way to a follower that does not answer.
+// inflightBytes limits the size of the unacknowledged entries sent to one follower.
 const inflightBytes = 64 << 20
 
-// Group is one raft group as this node takes part in it. Its fields belong to the group's goroutine
-// (turn), but for those that say otherwise.
+// Group is this node's part of one Raft group. Its fields belong to the group's goroutine (see
+// turn), unless their comments state otherwise.
 type Group struct {
 	id      uint64
 	env     *env
 	logger  *slog.Logger
 	log     GroupLog
-	machine Machine // called by the apply goroutine; elsewhere only what is safe
+	machine Machine // outside the apply goroutine, call only the methods marked as safe
 	in      *inbox
 	apply   *applier
 	submits *submitter
 
 	raw     *raft.RawNode
-	hard    *pb.HardState // term and vote as the log has them, or will before anything else
+	hard    *pb.HardState // the term and vote last handed to the log
 	events  []event
 	members membership
 	clock   stampClock
 	// clockOffset is the clock's offset for Now; safe from any goroutine.
 	clockOffset atomic.Int64
 
-	// What raft's last Ready said.
+	// Raft's state as of the last Ready.
 	term   uint64
 	commit uint64
 	leader uint64
 	role   raft.StateType
 
-	standAt uint64 // tick at which to stand for election because the leader has hung up, 0 for none
+	standAt uint64 // tick at which to campaign without waiting for the election timeout, or 0
 	contact int    // ticks since a leader was heard from
 	ticks   uint64
 	lead    *leadership // nil unless this node leads
@@ -57,13 +57,13 @@ type Group struct {
 	taken   []batch
 	// proposed is the data of entries that raft has taken since the last Ready.
 	proposed [][]byte
-	flight   []batch // sealed and unapplied, ascending and without gaps
-	last     report  // the newest
-	// blank: the group has nothing on this node's disk yet. It does not register then, for a peer that
-	// meets a voter that has registered and has no data takes it for one that has lost them (admit).
+	flight   []batch // this node's sealed, unapplied batches, in sequence and without gaps
+	last     report  // the latest report from the apply goroutine
+	// blank is set while the group has no entries on this node's disk. The node must not register yet,
+	// because peers refuse a registered voter without data (see admit).
 	blank   bool
 	err     error  // why the group stopped
-	standby bool   // the group originates nothing
+	standby bool   // the group is a standby, and proposes no commands of its own
 	hashes  hashes // safe from any goroutine
 
 	stall     stall
@@ -77,34 +77,34 @@ type Group struct {
 	statusLock    sync.Mutex // guards status and changed
 	status        Status
 	changed       chan struct{} // closed when status changes; nil if nobody waits for that
-	registrations []uint64      // every node that was ever registered, as far as applied; guarded too
+	registrations []uint64      // every node that has ever been seen registered; guarded by statusLock
 
 	changedAt  uint64      // no membership change follows this entry
-	bulletin   *bulletin   // the newest, while the group is remote; else nil
+	bulletin   *bulletin   // the leader's latest bulletin while this node has no replica, otherwise nil
 	wanted     bool        // this node registers even without a replica
 	rebuilding bool        // Raft is stopped: see rebuild
 	founding   atomic.Bool // Found is rebuilding the group
 	hasReplica atomic.Bool
-	newest     atomic.Pointer[bulletin] // it stays when a replica arrives
+	newest     atomic.Pointer[bulletin] // the latest bulletin, kept even after this node gains a replica
 
 	syncing  syncing
 	doubt    *doubt   // nil unless this replica may have lost entries
-	suspects []uint64 // the voters that have had a doubt since the last leader
+	suspects []uint64 // the voters that have reported possibly lost entries since the last leader
 	lostAt   time.Time
-	lostTerm uint64 // the term at that time
+	lostTerm uint64 // the term at the time lostAt
 
 	appended appended
 	acked    lastAck
 }
 
-// target is where the node's batches go: the leader that named the sequence it expects.
+// target is the leader to which this node sends its batches, as announced by an Expect frame.
 type target struct {
 	leader, term, incarnation uint64
 	next                      uint64 // seq of the next batch to send
 }
 
-// newGroup opens a group over its log and machine. Its goroutines are the caller's to run. With
-// founding, a group without data begins with Options.Peers.
+// newGroup opens a group on its log and state machine. The caller must start its goroutines. If
+// founding is set, a group without data starts with Options.Peers as its members.
 func newGroup(id uint64, e *env, l GroupLog, m Machine, founding bool) (*Group, error) {
 	g := &Group{
 		id: id, env: e, log: l, machine: m,
@@ -200,7 +200,7 @@ func (g *Group) config(applied uint64) *raft.Config {
 		MaxSizePerMsg:             1 << 20,
 		MaxCommittedSizePerReady:  16 << 20,
 		MaxUncommittedEntriesSize: 64 << 20,
-		MaxInflightMsgs:           inflightBytes / entryBytesMax, // raft sees no bytes of what is new: propose
+		MaxInflightMsgs:           inflightBytes / entryBytesMax, // Raft's byte limit does not count new entries; see propose
 		MaxInflightBytes:          inflightBytes,
 		CheckQuorum:               true,
 		PreVote:                   true,
@@ -211,10 +211,10 @@ func (g *Group) config(applied uint64) *raft.Config {
 	}
 }
 
-// Submit hands n encoded commands to the group. They are copied, and applied exactly once and in
-// the order of Submit calls while the node stays registered. It blocks while too much of the node
-// is under way. Errors: ErrUnregistered, or why the group takes nothing (it stopped, the disk is
-// full). Safe from any goroutine.
+// Submit copies n encoded commands and queues them for the group. They are applied exactly once and
+// in call order while the node stays registered. Submit blocks while too many of the node's
+// commands are unapplied. It returns ErrUnregistered, ErrReadOnly, or the error that stopped the
+// group. Safe from any goroutine.
 func (g *Group) Submit(commands []byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -222,9 +222,9 @@ func (g *Group) Submit(commands []byte, n int) error {
 	return g.submits.submit(commands, n, false)
 }
 
-// SubmitLater is Submit for commands that nobody waits for (acknowledgements): they may be held
-// back for some milliseconds, to share an entry with what comes. Their place in the order of Submit
-// calls is theirs all the same.
+// SubmitLater is Submit for commands that no client waits for, such as acknowledgements. They may
+// be delayed by a few milliseconds to share an entry with later commands, and keep their place in
+// the order of calls.
 func (g *Group) SubmitLater(commands []byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -232,8 +232,8 @@ func (g *Group) SubmitLater(commands []byte, n int) error {
 	return g.submits.submit(commands, n, true)
 }
 
-// SubmitJoined is SubmitLater for long commands that are all pieces, one behind the other. They are
-// a batch of their own, and where this node leads they are copied only once.
+// SubmitJoined is SubmitLater for large commands whose encoding is the concatenation of pieces.
+// They form a separate batch, and are copied only once if this node is the leader.
 func (g *Group) SubmitJoined(pieces [][]byte, n int) error {
 	if err := g.env.readOnly(); err != nil {
 		return err
@@ -241,10 +241,9 @@ func (g *Group) SubmitJoined(pieces [][]byte, n int) error {
 	return g.submits.submitJoined(pieces, n)
 }
 
-// Control sends idempotent commands to the group's leader, as this node knows it, to be proposed
-// once. No promise is made: without a leader they are dropped, as they are by one that has just
-// lost its office. Whoever needs them repeats them until the machine shows their effect (Insist).
-// Safe from any goroutine.
+// Control sends idempotent commands to the group's leader, to be proposed once. They are dropped if
+// there is no leader, or if it has just been deposed. The caller must repeat them until the state
+// machine shows their effect; see Insist. Safe from any goroutine.
 func (g *Group) Control(commands []byte) error {
 	commands = slices.Clone(commands)
 	g.in.put(event{kind: eventCall, call: func(g *Group) { g.sendControl(commands) }})
@@ -264,13 +263,14 @@ func (g *Group) sendForward(f forward) {
 	}
 }
 
-// ReadEntry is size bytes at offset of an entry's data, from memory or the log's file, checked. The
-// caller must not change them. Safe from any goroutine.
+// ReadEntry returns size bytes at offset in an entry's data. They come from memory, or from the
+// log's file with their checksum verified. The caller must not change them. Safe from any
+// goroutine.
 func (g *Group) ReadEntry(index uint64, offset, size int) ([]byte, error) {
 	return g.log.Bytes(index, offset, size)
 }
 
-// Checksum is the CRC32C of an entry's data, where the log happens to know it. Safe from any
+// Checksum returns the CRC32C of an entry's data, if the log has it cached. Safe from any
 // goroutine.
 func (g *Group) Checksum(index, term uint64) (crc uint32, known bool) {
 	if l, ok := g.log.(*log.Group); ok {
@@ -304,7 +304,7 @@ func (g *Group) runApply(stop <-chan struct{}) {
 	}
 }
 
-// turn deals with everything that has come in, and with all that follows from it.
+// turn handles all events in the inbox, and then processes Raft's output until there is none.
 func (g *Group) turn() {
 	events, ticks := g.in.take(g.events)
 	for i := range events {
@@ -360,8 +360,8 @@ func (g *Group) handle(e *event) {
 	}
 }
 
-// step hands a peer's message to raft. What raft refuses (a message from no member) is none of our
-// business.
+// step passes a peer's message to Raft. If Raft refuses it, for example because the sender is not a
+// member, that is only logged.
 func (g *Group) step(from uint64, m *pb.Message) {
 	if g.remote() && g.refusesEntries(from, m) || g.doubt != nil && g.doubts(from, m) {
 		return
@@ -383,7 +383,7 @@ func (g *Group) step(from uint64, m *pb.Message) {
 		g.clock.live = true
 	case pb.MsgReadIndex:
 		if !g.knowsCommitted() {
-			return // it is asked again
+			return // the follower repeats its request
 		}
 	case pb.MsgReadIndexResp:
 		if g.remote() && len(m.GetEntries()) == 1 { // Raft takes responses from known members only
@@ -426,9 +426,9 @@ func (g *Group) tick() {
 	}
 }
 
-// peerGone: a leader whose process has died is not waited for. This node forgets it, so that it may
-// vote for another at once, and stands itself. If the leader is alive after all, the others that
-// still hear it refuse.
+// peerGone starts an election early if the peer that disconnected was the leader. This node forgets
+// the leader, so that it may vote at once, and campaigns. If the leader is alive, the nodes that
+// still hear it refuse their votes.
 func (g *Group) peerGone(peer uint64) {
 	if peer != g.leader || g.role != raft.StateFollower {
 		return
@@ -438,8 +438,8 @@ func (g *Group) peerGone(peer uint64) {
 	}
 }
 
-// stand readies this node to stand for election without waiting for the time-out: the voters but
-// gone one after the other, so that votes are not split.
+// stand schedules a campaign before the election timeout. The voters other than gone campaign one
+// after another, in order of id, so that votes are not split.
 func (g *Group) stand(gone uint64) {
 	if g.standAt != 0 || !g.members.voter(g.env.self) {
 		return
@@ -465,7 +465,7 @@ func (g *Group) tickElection() {
 	}
 }
 
-// ready carries out what raft wants done: peers' messages first, they do not wait for our disk.
+// ready processes a Raft Ready. Messages to peers are sent without waiting for the local disk.
 func (g *Group) ready(rd raft.Ready) {
 	g.complete(rd.Entries)
 	g.follow(rd)
@@ -493,7 +493,7 @@ func (g *Group) ready(rd raft.Ready) {
 	}
 }
 
-// follow takes over role, leader and term.
+// follow updates the group's role, leader and term from a Ready, and reacts to changes.
 func (g *Group) follow(rd raft.Ready) {
 	term := g.term
 	leader := g.leader
@@ -534,7 +534,7 @@ func (g *Group) follow(rd raft.Ready) {
 	case leader != 0:
 		g.logger.Info("leader changed", "leader", leader, "term", term)
 	case former != 0:
-		// an election is under way; that it took too long is told by unregister
+		// An election is under way. If it takes too long, unregister logs a warning.
 		g.logger.Debug("leader lost", "former", former, "term", term)
 	}
 	if f := g.env.opts.Observer.Leader; f != nil {
@@ -542,7 +542,7 @@ func (g *Group) follow(rd raft.Ready) {
 	}
 }
 
-// reported takes over what the apply goroutine did.
+// reported updates the group from a report of the apply goroutine.
 func (g *Group) reported(r *report) {
 	if r.err != nil {
 		g.fail(r.err)
@@ -574,7 +574,7 @@ func (g *Group) reported(r *report) {
 	}
 }
 
-// fail stops the group for good: an entry that this version cannot apply is never skipped.
+// fail stops the group permanently. An entry that this version cannot apply is never skipped.
 func (g *Group) fail(err error) {
 	g.logger.Error("the group has stopped", "error", err)
 	g.stop(err)

@@ -18,7 +18,7 @@ type clusterMembers struct {
 	ids     []uint64
 }
 
-// Group is the group with this id, nil if the cluster has none.
+// Group returns the group with this id, or nil if there is none.
 func (n *Node) Group(id uint64) *Group { return n.groups.Load().byID[id] }
 
 // all returns the groups, the system group first. The caller must not change the slice.

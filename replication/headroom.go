@@ -2,27 +2,29 @@ package replication
 
 import "bytes"
 
-// A long batch becomes an entry where it lies: it is copied once, behind room for the heads that
-// the leader puts in front of it.
+// A large batch becomes a log entry in place. It is copied once, into a buffer with free space at
+// the front (headroom) for the headers that the leader adds.
 
 const (
 	headroom = 2 * batchHeadBytes
-	// inPlaceBytes is the length from which on an entry of its own costs a batch less than a copy.
+	// inPlaceBytes is the batch size from which a separate entry is cheaper than a copy into a shared
+	// one.
 	inPlaceBytes = entryBytes * 7 / 8
 )
 
-// withHeadroom copies pieces into new memory, and answers all of that and the part that they are.
+// withHeadroom concatenates pieces in a new buffer, after the headroom. It returns the whole
+// buffer, and the part that holds the pieces.
 func withHeadroom(pieces ...[]byte) (roomy, commands []byte) {
-	roomy = bytes.Join(append([][]byte{make([]byte, headroom)}, pieces...), nil) // unlike make, it does not clear the memory first
+	roomy = bytes.Join(append([][]byte{make([]byte, headroom)}, pieces...), nil) // unlike make, Join does not zero the memory
 	return roomy, roomy[headroom:]
 }
 
-// inPlace says whether a batch is to become an entry where it lies.
+// inPlace reports whether a batch should become an entry without being copied.
 func (c *Codec) inPlace(a *arrival) bool {
 	return c.AppendBatchHead != nil && a.roomy != nil && len(a.commands) >= inPlaceBytes
 }
 
-// entryOf makes that entry.
+// entryOf turns a batch into an entry by writing the headers into its headroom.
 func (c *Codec) entryOf(a *arrival, stamp int64) []byte {
 	heads := c.AppendBatchHead(c.AppendHeader(make([]byte, 0, headroom), stamp), a.node, a.incarnation, a.seq, len(a.commands))
 	data := a.roomy[headroom-len(heads):]

@@ -22,79 +22,80 @@ import (
 
 const (
 	holdsFile      = "link-holds.json"
-	holdsBytes     = 1 << 20 // of the file
+	holdsBytes     = 1 << 20 // maximum size of holdsFile
 	holdsSaveEvery = 10 * time.Second
-	holdsTellEvery = 2 * time.Second // each standby's place in a group, to the other nodes
-	// holdGrace is how long a hold that was remembered lasts at least after a restart: the standby may
-	// have been kept from asking by the very restart.
+	holdsTellEvery = 2 * time.Second // how often a standby's position in a group is sent to the other nodes
+	// holdGrace is the minimum time for which a saved log retention lasts after a restart, because the
+	// standby could not reach the node while it was down.
 	holdGrace = time.Minute
-	// holdForgotten is for how long after its end a hold is shown: its standby is gone for good.
+	// holdForgotten is how long an expired log retention is still listed before it is deleted.
 	holdForgotten = 7 * 24 * time.Hour
-	// holdsMax bounds how many names are kept; the one silent for longest goes.
+	// holdsMax limits the readers with log retention. Beyond it, the least recently seen is evicted.
 	holdsMax = 16
 )
 
-// HoldState says how a standby's entries are kept in a node's log.
+// HoldState is the state of a node's log retention for one standby.
 type HoldState string
 
-// The states of a hold.
+// The states of a log retention.
 const (
-	HoldReserved HoldState = "reserved" // the log has what the standby needs next, and would have it anyway
-	HoldExtended HoldState = "extended" // the log is longer because of the hold
-	HoldLost     HoldState = "lost"     // something that the standby needs next is gone: it needs a new seed
+	HoldReserved HoldState = "reserved" // the log has the standby's next entries at no extra cost
+	HoldExtended HoldState = "extended" // the log is longer than it would be without the retention
+	HoldLost     HoldState = "lost"     // the standby's next entries are deleted, so it needs a new snapshot
 )
 
-// Hold is what this node keeps for one standby.
+// Hold describes this node's log retention for one standby.
 type Hold struct {
 	Name      string            `json:"name"`
 	State     HoldState         `json:"state"`
 	Positions map[uint64]uint64 `json:"positions"`      // by group: the last entry that the standby has
-	Silent    float64           `json:"silent_seconds"` // since it was last heard of
-	Held      int64             `json:"held_bytes"`     // of log that holds entries it has not
-	Left      int64             `json:"left_bytes"`     // that the log may still grow by; -1 if that cannot be told
+	Silent    float64           `json:"silent_seconds"` // seconds since the standby's last contact
+	Held      int64             `json:"held_bytes"`     // size of the segments with entries that the standby lacks
+	Left      int64             `json:"left_bytes"`     // bytes until the volume reaches HoldDiskPercent; -1 if unknown
 	Level     uint64            `json:"level"`          // the feature level that all of the standby's members read
-	// Holding is false once the standby was silent for too long or the disk too full: nothing is kept
-	// for it any more.
+	// Holding is false once the retention has ended, because the standby was unreachable for too long
+	// or the volume is too full.
 	Holding bool   `json:"holding"`
-	Reason  string `json:"reason,omitempty"` // why not
+	Reason  string `json:"reason,omitempty"` // why Holding is false
 }
 
 // holds remembers, for each standby by name, how far it has read.
 type holds struct {
 	logger *slog.Logger
 	fs     vfs.FS
-	path   string // in dir
+	path   string // path of holdsFile
 	now    func() time.Time
 	usage  func() (vfs.DiskUsage, error)
 	silent time.Duration
-	fill   int // percent of the volume
+	fill   int // the volume usage, in percent, at which retention ends
 
 	mu    sync.Mutex
 	list  map[string]*hold
 	saved time.Time
 	dirty bool
-	// full and looked are the last look at the volume.
-	full   string
-	left   int64
-	looked time.Time
-	// stretched: at its last look for segments to drop, the node kept one because of a hold.
+	// The result of checkVolume: why the volume is too full (or ""), the bytes left, and the time of
+	// the check.
+	full      string
+	left      int64
+	checkedAt time.Time
+	// stretched is set if the last attempt to drop segments kept one only for a standby.
 	stretched bool
 	absent    map[uint64]time.Time // by group: when this node last had no replica
-	ended     map[string]time.Time // by reader: see end
+	ended     map[string]time.Time // by reader: when its retention was ended explicitly
 }
 
 type hold struct {
 	After    map[uint64]uint64 `json:"after"`
 	Level    uint64            `json:"level"`
 	Seen     time.Time         `json:"seen"`
-	Reserved bool              `json:"reserved,omitempty"` // it has not read yet, or is no standby
+	Reserved bool              `json:"reserved,omitempty"` // the reader has not read yet, or is not a standby
 	// Earlier marks the groups whose replica came to this node after the reader's position. The
 	// older replicas have the entries in between, so they are not lost.
-	Earlier  map[uint64]bool `json:"earlier,omitempty"`
-	shared   time.Time       // when the other nodes were last told of a reservation
-	loosened string          // why nothing is kept for it any more; "" while something is
-	told     map[uint64]time.Time
-	recalled time.Time // when the node started that remembered it; zero once its standby was heard of again
+	Earlier   map[uint64]bool `json:"earlier,omitempty"`
+	shared    time.Time       // when the other nodes were last told of a reservation
+	endReason string          // why the retention has ended, or "" while it lasts
+	told      map[uint64]time.Time
+	recalled  time.Time // when the hold was loaded from disk; zero after the standby's next contact
 }
 
 func newHolds(o *Options) *holds {
@@ -106,7 +107,8 @@ func newHolds(o *Options) *holds {
 	return h
 }
 
-// load reads what was saved. A file that makes no sense costs the holds, not the start.
+// load reads the saved holds. If the file is corrupt, the holds are lost, but the node still
+// starts.
 func (h *holds) load() error {
 	b, err := durable.Read(h.fs, h.path, holdsBytes)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -130,8 +132,8 @@ func (h *holds) load() error {
 	return nil
 }
 
-// save writes the holds if they have changed, at most every holdsSaveEvery unless it is the last
-// time. Those of standbys that are gone for good it forgets.
+// save deletes long-expired holds, and writes the rest if they have changed. It writes at most once
+// per holdsSaveEvery, unless last is set.
 func (h *holds) save(last bool) error {
 	h.mu.Lock()
 	for name, x := range h.list {
@@ -144,7 +146,8 @@ func (h *holds) save(last bool) error {
 		h.mu.Unlock()
 		return nil
 	}
-	h.dirty, h.saved = false, h.now()
+	h.dirty = false
+	h.saved = h.now()
 	b, err := json.Marshal(h.list)
 	h.mu.Unlock()
 	if err != nil {
@@ -159,8 +162,8 @@ func (h *holds) save(last bool) error {
 	return nil
 }
 
-// note takes a standby's word how far it is in a group, and what its members read. It says whether
-// the other nodes are to be told: now and then.
+// note records a standby's position in a group and its feature level. It reports whether it is time
+// to send them to the other nodes.
 func (h *holds) note(name string, level, group, after uint64) (tell bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -173,7 +176,12 @@ func (h *holds) note(name string, level, group, after uint64) (tell bool) {
 	if x.told == nil {
 		x.told = map[uint64]time.Time{}
 	}
-	x.After[group], x.Level, x.Seen, x.loosened, x.recalled, x.Reserved = after, level, h.now(), "", time.Time{}, false
+	x.After[group] = after
+	x.Level = level
+	x.Seen = h.now()
+	x.endReason = ""
+	x.recalled = time.Time{}
+	x.Reserved = false
 	h.dirty = true
 	if tell = h.now().Sub(x.told[group]) >= holdsTellEvery; tell {
 		x.told[group] = h.now()
@@ -201,7 +209,8 @@ func (h *holds) reserve(name string, level uint64, after map[uint64]uint64) (tel
 	return tell
 }
 
-// reserveLocked keeps the positions in other groups: the reader may not know a new group yet.
+// reserveLocked updates a reader's positions in the given groups. It keeps those in other groups,
+// because the reader may not know a new group yet.
 func (h *holds) reserveLocked(name string, level uint64, after map[uint64]uint64) *hold {
 	x := h.list[name]
 	if x == nil {
@@ -210,13 +219,17 @@ func (h *holds) reserveLocked(name string, level uint64, after map[uint64]uint64
 		h.list[name] = x
 	}
 	maps.Copy(x.After, after)
-	x.Level, x.Seen, x.loosened, x.recalled, x.Reserved = level, h.now(), "", time.Time{}, true
+	x.Level = level
+	x.Seen = h.now()
+	x.endReason = ""
+	x.recalled = time.Time{}
+	x.Reserved = true
 	h.dirty = true
 	return x
 }
 
-// reached is, by group, how far all the standbys are that the log is kept for; false where there is
-// none.
+// reached returns, by group, the lowest position of all standbys with log retention. It returns
+// false if there is no such standby.
 func (h *holds) reached(groups []uint64) (at map[uint64]uint64, some bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -235,11 +248,11 @@ func (h *holds) reached(groups []uint64) (at map[uint64]uint64, some bool) {
 	return at, some
 }
 
-// pressed says whether the volume is too full for anything to be kept for a standby.
+// pressed reports whether the volume is too full to retain log for a standby.
 func (h *holds) pressed() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.look()
+	h.checkVolume()
 	return h.full != ""
 }
 
@@ -255,7 +268,7 @@ func (h *holds) makeRoom() {
 	}
 }
 
-// level is what a standby's members read, as it told last; 0 for one that is not known.
+// level returns the feature level that a standby last reported, or 0 for an unknown standby.
 func (h *holds) level(name string) uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -265,8 +278,8 @@ func (h *holds) level(name string) uint64 {
 	return 0
 }
 
-// needs says whether a standby, which is not silent for too long, still has to read an entry up to
-// last of the group; and there is room for that.
+// needs reports whether a standby whose retention is in effect has yet to read the group's log up
+// to index last.
 func (h *holds) needs(group, last uint64) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -278,15 +291,16 @@ func (h *holds) needs(group, last uint64) bool {
 	return false
 }
 
-// lasts says whether anything is kept for x. mu is held.
+// lasts reports whether the retention x is in effect, and records the reason if not. The caller
+// holds mu.
 func (h *holds) lasts(x *hold) bool {
-	x.loosened = ""
+	x.endReason = ""
 	if h.lapsed(x) {
-		x.loosened = fmt.Sprintf("unreachable for more than %v", h.silent)
-	} else if h.look(); h.full != "" {
-		x.loosened = h.full
+		x.endReason = fmt.Sprintf("unreachable for more than %v", h.silent)
+	} else if h.checkVolume(); h.full != "" {
+		x.endReason = h.full
 	}
-	return x.loosened == ""
+	return x.endReason == ""
 }
 
 // lapsed reports whether the reader of x has been silent for too long. mu is held.
@@ -294,20 +308,20 @@ func (h *holds) lapsed(x *hold) bool {
 	return h.now().Sub(x.Seen) > h.silent && h.now().Sub(x.recalled) > holdGrace
 }
 
-// look looks at the volume, once a second at most. mu is held.
-func (h *holds) look() {
+// checkVolume measures the volume's usage, at most once a second. The caller holds mu.
+func (h *holds) checkVolume() {
 	now := h.now()
-	if !h.looked.IsZero() && now.Sub(h.looked) < time.Second {
+	if !h.checkedAt.IsZero() && now.Sub(h.checkedAt) < time.Second {
 		return
 	}
-	h.looked = now
+	h.checkedAt = now
 	h.full = ""
 	h.left = -1
 	u, err := h.usage()
 	if err != nil || u.UsedBytes+u.AvailBytes == 0 {
-		return // not known is not full
+		return // a volume of unknown usage does not count as full
 	}
-	size := u.UsedBytes + u.AvailBytes // what root keeps for itself counts for nobody, as with df
+	size := u.UsedBytes + u.AvailBytes // like df, leave out the blocks that are reserved for root
 	limit := size / 100 * uint64(h.fill)
 	h.left = max(0, int64(limit)-int64(u.UsedBytes))
 	if u.UsedBytes >= limit && h.fill < 100 {
@@ -315,7 +329,7 @@ func (h *holds) look() {
 	}
 }
 
-// stretch says whether the log is longer than it would be without holds.
+// stretch records whether retention for standbys makes the log longer than it would be otherwise.
 func (h *holds) stretch(is bool) {
 	h.mu.Lock()
 	h.stretched = is
@@ -329,14 +343,14 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 	list := make([]Hold, 0, len(h.list))
 	for _, name := range slices.Sorted(maps.Keys(h.list)) {
 		x := h.list[name]
-		if x.Reserved && !h.lasts(x) { // it never came
+		if x.Reserved && !h.lasts(x) { // the reservation expired before a standby used it
 			delete(h.list, name)
 			h.dirty = true
 			continue
 		}
 		r := Hold{Name: name, Positions: maps.Clone(x.After), Level: x.Level, Silent: h.now().Sub(x.Seen).Seconds(), State: HoldReserved}
 		r.Holding = h.lasts(x)
-		r.Reason = x.loosened
+		r.Reason = x.endReason
 		r.Left = h.left
 		if h.stretched && r.Holding {
 			r.State = HoldExtended
@@ -346,7 +360,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 			r.Holding = false
 			r.Reason = strings.TrimPrefix(
 				fmt.Sprintf("%s; its next entries of group %d were removed from the log: it needs a new initial snapshot",
-					x.loosened, group), "; ")
+					x.endReason, group), "; ")
 		}
 		r.Held = heldBytes(segments, x.After)
 		list = append(list, r)
@@ -354,7 +368,7 @@ func (h *holds) report(segments []log.SegmentInfo, firsts map[uint64]uint64) []H
 	return list
 }
 
-// missingFrom names a group whose next entry is no longer there.
+// missingFrom returns a group in which the reader's next entry has been deleted, if there is one.
 func (x *hold) missingFrom(firsts map[uint64]uint64) (group uint64, ok bool) {
 	for _, group := range slices.Sorted(maps.Keys(x.After)) {
 		if x.After[group]+1 < firsts[group] && !x.Earlier[group] {
@@ -364,7 +378,7 @@ func (x *hold) missingFrom(firsts map[uint64]uint64) (group uint64, ok bool) {
 	return 0, false
 }
 
-// heldBytes sums the segments that have entries after these.
+// heldBytes returns the total size of the segments that have entries after the given positions.
 func heldBytes(segments []log.SegmentInfo, after map[uint64]uint64) (sum int64) {
 	for _, s := range segments {
 		if slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool {
@@ -377,26 +391,26 @@ func heldBytes(segments []log.SegmentInfo, after map[uint64]uint64) (sum int64) 
 	return sum
 }
 
-// Hold notes that the standby called name, whose members all read level, has every entry of the
-// group up to after, and is alive: this node keeps what follows in its log, as far as HoldSilence
-// and HoldDiskPercent allow, also across restarts. The place may be lower than before: a standby
-// may have been made anew. The other nodes are told every few seconds. Safe from any goroutine.
+// Hold records that the named standby is alive, supports the feature level, and has the group's
+// entries up to after. This node retains the later entries, also across restarts, within the limits
+// of HoldSilence and HoldDiskPercent. The position may decrease, because a standby may be
+// recreated. It is sent to the other nodes every few seconds. Safe from any goroutine.
 func (n *Node) Hold(name string, level, group, after uint64) {
 	if n.holds.note(name, level, group, after) {
 		n.tellCovered(name, group, after)
 	}
 }
 
-// Reserve is Hold for a standby that is expected and has not read yet, or for a reader that is
-// none, in all groups at once and on this node only: its members are taken to read level.
+// Reserve is Hold for a standby that has not read yet, or for a reader that is not a standby. It
+// sets the positions of several groups at once, on this node only.
 func (n *Node) Reserve(name string, level uint64, after map[uint64]uint64) {
 	n.holds.reserve(name, level, after)
 }
 
-// Unhold forgets the standby called name.
+// Unhold ends this node's log retention for the named standby.
 func (n *Node) Unhold(name string) { n.holds.drop(name) }
 
-// Holds describes what is kept for standbys. Safe from any goroutine.
+// Holds returns the state of the log retention for each standby. Safe from any goroutine.
 func (n *Node) Holds() []Hold {
 	return n.holds.report(n.log.Segments(), n.observeHolds())
 }

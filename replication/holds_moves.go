@@ -101,7 +101,7 @@ func (n *Node) tellHold(verb uint64, r reservation) {
 	if !slices.ContainsFunc(n.all(), func(g *Group) bool { return len(g.Status().Voters) < members }) {
 		return
 	}
-	data, _ := json.Marshal(r) // it holds only strings and numbers
+	data, _ := json.Marshal(r) // cannot fail: r has only strings and numbers
 	for _, id := range n.peers() {
 		n.tellPeer(id, relayed{verb: verb, data: data}.encode())
 	}
@@ -125,7 +125,7 @@ func (h *holds) adopt(q relayed) error {
 	return nil
 }
 
-// end is drop, and makes adopt ignore the reports that are still under way.
+// end deletes a reader's log retention, and makes adopt ignore late reports of it from other nodes.
 func (h *holds) end(name string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -140,7 +140,7 @@ func (h *holds) end(name string) {
 // retained is the log of one replica, and the positions of the readers for which it is retained.
 type retained struct {
 	First uint64            `json:"first"`
-	After map[string]uint64 `json:"after"` // by reader
+	After map[string]uint64 `json:"after"` // the last entry that each reader has, by name
 }
 
 // has reports whether the log has the entry after a position.
@@ -172,8 +172,8 @@ func (n *Node) MayRetire(ctx context.Context, group, node uint64, counts func(re
 	return mayRetire(n.retainedBy(ctx, s), s.Voters, node, counts)
 }
 
-// Readers returns the last entry of a group that each reader has whose retention lasts. It asks the
-// replicas, and can be called on any node.
+// Readers returns the position in a group of each reader whose log retention is in effect. It asks
+// the replicas, and can be called on any node.
 func (n *Node) Readers(ctx context.Context, group uint64) (map[string]uint64, error) {
 	g := n.Group(group)
 	if g == nil {

@@ -17,34 +17,35 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Should a standby be promoted, it cuts this node's log at a place that it had reached, or beyond.
-// An image is a state of all groups on disk, apart from the one that goes on. At most two are kept:
-// the newest that every standby has reached, which lies at or before any cut, and a newer one that
-// will take its place once they have reached it too.
+// An image is an on-disk copy of the state of all groups, from which a former primary is rewound
+// after a failover. It is usable only if it is not ahead of the promoted standby. At most two are
+// kept: the newest that every standby has reached, and a newer one that replaces it once they have
+// reached that too.
 //
-// The first image is of the state that is on disk when a standby comes. A checkpoint then would
-// carry the only state that is at or before its place beyond it, and the source may be lost before
-// the standby comes to that.
+// The first image copies the state that is on disk when a standby arrives. A new checkpoint would
+// move the only usable state past the standby's position, and the primary might fail before the
+// standby caught up.
 //
-// A segment that the state of now needs no more may hold content that an image's state has. It is
-// kept until every image was begun after that was found.
+// An image may refer to message bodies in a segment that the current state no longer needs. Such a
+// segment is called spent, and is kept until all images that were begun before it was spent are
+// gone.
 
 const (
 	imagesMax    = 2
-	imageBytes   = 64 << 10 // of what is written down about one
+	imageBytes   = 64 << 10 // maximum size of an image's JSON record
 	imageSuffix  = ".json"
-	imageEvery   = 4 // times Options.CheckpointBytes of log, at the latest
-	imageRetries = 3 // checkpoints that one may be under way before
+	imageEvery   = 4 // a new image is due after this many times Options.CheckpointBytes of log
+	imageRetries = 3 // attempts to get an up-to-date checkpoint for an image
 )
 
-// image is a state on disk.
+// image is the record of one on-disk copy of the state, which is kept for rewinding.
 type image struct {
 	Number uint64 `json:"number"`
-	// Most is, by group, the highest entry that it may be the state after.
+	// Most is, by group, an upper bound of the image's applied index.
 	Most map[uint64]uint64 `json:"most"`
 }
 
-// reached says whether a standby at these places has all that the image has.
+// reached reports whether a standby at the given positions has every entry that the image includes.
 func (i *image) reached(at map[uint64]uint64) bool {
 	for g, limit := range i.Most {
 		if at[g] < limit {
@@ -54,17 +55,17 @@ func (i *image) reached(at map[uint64]uint64) bool {
 	return true
 }
 
-// images are the keeper's.
+// images tracks a node's rewind images. It belongs to the keeper's goroutine.
 type images struct {
 	fs    vfs.FS
-	dir   string // "" keeps none
+	dir   string // the images' directory; "" disables images
 	list  []image
-	begun uint64 // the number of the newest that was begun
+	begun uint64 // the number of the latest image that was begun
 	// spentAt has the segments that the current state does not need any more. An image that was begun
 	// before a segment was spent may need it, a later one does not.
 	spentAt map[uint64]spentSegment
 	tried   time.Duration
-	written uint64 // bytes of log, when the newest was made
+	written uint64 // bytes that the log had written when the latest image was made
 }
 
 type spentSegment struct {
@@ -80,7 +81,7 @@ func (x *images) path(number uint64) string {
 	return x.fs.PathJoin(x.dir, strconv.FormatUint(number, 10))
 }
 
-// load finds the images that an earlier process has left. What is not whole goes.
+// load finds the images that an earlier process has left, and deletes the incomplete ones.
 func (x *images) load() error {
 	if x.dir == "" {
 		return nil
@@ -122,7 +123,7 @@ func (x *images) read(name string) (i image, err error) {
 	return i, err
 }
 
-// keep takes an image down whose files are there.
+// keep writes the record of an image whose files are complete, and adds it to the list.
 func (x *images) keep(i image) error {
 	b, err := json.Marshal(i)
 	if err != nil {
@@ -135,8 +136,8 @@ func (x *images) keep(i image) error {
 	return nil
 }
 
-// drop removes the oldest image. Its record goes first, for good: a cut must not bring back one
-// whose files are gone.
+// drop removes the oldest image. Its record is removed durably first, so that a power cut cannot
+// bring back an image without its files.
 func (x *images) drop() error {
 	i := x.list[0]
 	x.list = slices.Delete(x.list, 0, 1)
@@ -144,7 +145,7 @@ func (x *images) drop() error {
 	return errors.Join(err, x.fs.RemoveAll(x.path(i.Number)))
 }
 
-// spent says whether the current state is known not to need a segment.
+// spent reports whether the current state is known not to need a segment.
 func (x *images) spent(segment uint64) bool {
 	_, ok := x.spentAt[segment]
 	return ok
@@ -158,7 +159,7 @@ func (x *images) spend(s log.SegmentInfo) {
 
 func (x *images) dropped(segment uint64) { delete(x.spentAt, segment) }
 
-// spentBytes are in segments that only images need.
+// spentBytes returns the total size of the segments that only images need.
 func (x *images) spentBytes() (sum int64) {
 	for _, s := range x.spentAt {
 		sum += s.bytes
@@ -166,23 +167,23 @@ func (x *images) spentBytes() (sum int64) {
 	return sum
 }
 
-// need says whether an image needs a spent segment: content that was live in it when the image was
-// begun, or entries after the image's state. One that was begun later needs neither, since a
-// segment is spent only once a checkpoint is beyond it.
+// need reports whether an image may need a spent segment, for bodies that are live in the image or
+// for the entries after it. An image that was begun after the segment was spent needs neither,
+// because a segment is spent only once a checkpoint has passed it.
 func (x *images) need(segment uint64) bool {
 	return slices.ContainsFunc(x.list, func(i image) bool { return i.Number <= x.spentAt[segment].begun })
 }
 
-// following is what images depend on.
+// following is the input from which plan decides which images to keep.
 type following struct {
-	at       map[uint64]uint64 // by group, what every standby has
+	at       map[uint64]uint64 // by group: the lowest position of all standbys
 	followed bool              // there is a standby that the log is kept for
 	fenced   bool
 	pressed  bool   // the volume is too full
-	written  uint64 // bytes of log
+	written  uint64 // bytes that the log has written
 }
 
-// plan says how many of the oldest images are to go, and whether there may be another one.
+// plan returns how many of the oldest images to delete, and whether another may be made.
 func (x *images) plan(f following) (drop int, more bool) {
 	n := len(x.list)
 	switch {
@@ -197,20 +198,21 @@ func (x *images) plan(f following) (drop int, more bool) {
 	return drop, n < imagesMax && newest
 }
 
-// image sees to it that there is an image of a state that every standby has reached. written are
-// the bytes that the log has written.
+// image deletes and creates rewind images, so that there is one of a state that every standby has
+// reached. written is the number of bytes that the log has written.
 func (k *keeper) image(ctx context.Context, written uint64) {
 	x, n := k.n.images, k.n
 	if x.dir == "" {
 		return
 	}
 	f := following{fenced: n.opts.Fenced(), pressed: n.holds.pressed(), written: written}
-	f.at, f.followed = n.holds.reached(idsOf(n.all())) // an image may have a group that has left
+	f.at, f.followed = n.holds.reached(idsOf(n.all())) // all groups: an image may include one whose replica has moved away
 	drop, more := x.plan(f)
 	for range drop {
 		n.warn("cannot remove a rewind image", x.drop())
 	}
-	// The log is longer by what is written between images.
+	// The log written between two images must be kept, so heavy writing makes the next image due
+	// sooner.
 	early := n.mono()-x.tried < n.opts.ImageInterval && written-x.written < imageEvery*uint64(n.opts.CheckpointBytes)
 	if !more || x.tried != 0 && early {
 		return
@@ -228,8 +230,8 @@ func (n *Node) warn(what string, err error) {
 
 var errBusyCheckpoint = errors.New("no checkpoint reached the applied index")
 
-// makeImage makes the next image: the first of the state that is on disk, another of one at or
-// after what is applied now.
+// makeImage creates the next image. The first copies the existing checkpoint. Later ones wait for a
+// checkpoint of everything applied so far.
 func (k *keeper) makeImage(ctx context.Context) error {
 	x, n := k.n.images, k.n
 	x.begun++
@@ -246,7 +248,8 @@ func (k *keeper) makeImage(ctx context.Context) error {
 	return x.keep(image{Number: x.begun, Most: n.applied()})
 }
 
-// checkpointNow has every group's newest checkpoint be of a state at or after what is applied now.
+// checkpointNow returns once every group has a checkpoint that includes all entries applied before
+// the call.
 func (n *Node) checkpointNow(ctx context.Context) error {
 	now := n.applied()
 	for try := 0; n.durableBefore(now); try++ {
@@ -258,7 +261,7 @@ func (n *Node) checkpointNow(ctx context.Context) error {
 	return nil
 }
 
-// durableBefore says whether a group's newest checkpoint is of an entry before these.
+// durableBefore reports whether any group's newest checkpoint is before its index in at.
 func (n *Node) durableBefore(at map[uint64]uint64) bool {
 	for _, g := range n.replicas() {
 		if durable, _ := g.machine.Durable(); durable < at[g.id] {
@@ -268,7 +271,7 @@ func (n *Node) durableBefore(at map[uint64]uint64) bool {
 	return false
 }
 
-// applied is by group what this node has applied.
+// applied returns this node's applied index, by group.
 func (n *Node) applied() map[uint64]uint64 {
 	at := map[uint64]uint64{}
 	for _, g := range n.replicas() {

@@ -6,8 +6,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// peerBytesMax bounds what peers' messages may take in a group's inbox; raft copes with the loss of
-// what is over.
+// peerBytesMax limits the size of the peers' messages in a group's inbox. Further ones are dropped,
+// which Raft tolerates.
 const peerBytesMax = 128 << 20
 
 type eventKind uint8
@@ -16,14 +16,15 @@ const (
 	eventStep    eventKind = iota + 1 // a raft message from a peer
 	eventStored                       // responses of the log or of the apply goroutine
 	eventForward                      // a peer's batch
-	eventExpect                       // a leader's expectation
-	eventReport                       // what the apply goroutine has done
+	eventExpect                       // the leader announces which batch it expects next
+	eventReport                       // a report from the apply goroutine
 	eventPeer                         // a connection to a peer has come up
 	eventGone                         // a peer has hung up
-	eventCall                         // something rare
+	eventCall                         // a function to run on the group's goroutine, for infrequent work
 )
 
-// event is one thing that a group's goroutine has to deal with. One flat type: they come in slices.
+// event is one input to a group's goroutine. It is a flat struct for all kinds, so that events are
+// queued by value.
 type event struct {
 	kind    eventKind
 	from    uint64
@@ -36,8 +37,8 @@ type event struct {
 	call    func(*Group)
 }
 
-// inbox is a queue that any goroutine fills and one empties: a slice that is swapped under a mutex,
-// and one wake-up.
+// inbox is an event queue with many producers and one consumer, which takes all events at once by
+// swapping a slice under a mutex.
 type inbox struct {
 	mu        sync.Mutex
 	events    []event
@@ -67,8 +68,8 @@ func (in *inbox) put(e event) {
 	in.signal()
 }
 
-// tick counts a tick. A goroutine that was held up gets one for all that it missed: time that it
-// could not use must not look like a leader's silence.
+// tick signals a tick. Missed ticks count as one, so that a delay of the group's goroutine is not
+// mistaken for an unresponsive leader.
 func (in *inbox) tick() {
 	in.mu.Lock()
 	in.ticks = 1
@@ -76,7 +77,7 @@ func (in *inbox) tick() {
 	in.signal()
 }
 
-// take empties the inbox into the caller's spare slice, which becomes the inbox's.
+// take returns the queued events and ticks. The inbox reuses spare for the next events.
 func (in *inbox) take(spare []event) (events []event, ticks int) {
 	in.mu.Lock()
 	defer in.mu.Unlock()

@@ -8,11 +8,11 @@ import (
 // insistAgain is the time after which commands that have shown no effect are sent again.
 const insistAgain = time.Second
 
-// Await waits until holds, which reads what this node has applied of the group, answers true. An
-// error is ctx's: it has ended before. Safe from any goroutine.
+// Await waits until holds returns true, and evaluates it after each change of the group on this
+// node. It returns the error of ctx if that ends first. Safe from any goroutine.
 func (g *Group) Await(ctx context.Context, holds func() bool) error {
 	for {
-		changed := g.Changed() // asked for before anybody looks, so that no change is missed
+		changed := g.Changed() // get the channel before testing the condition, so that no change is missed
 		if holds() {
 			return nil
 		}
@@ -24,9 +24,9 @@ func (g *Group) Await(ctx context.Context, holds func() bool) error {
 	}
 }
 
-// Insist sends idempotent commands by send, which is Control or ControlLocal, until done says that
-// what this node has applied shows their effect. An error is send's, or ctx's: it has ended before,
-// and the commands may still be carried out. Safe from any goroutine.
+// Insist repeatedly sends idempotent commands with send (Control or ControlLocal), until done
+// reports that this node has applied their effect. It returns the error of send or ctx; the
+// commands may still be applied afterwards. Safe from any goroutine.
 func (g *Group) Insist(ctx context.Context, send func(commands []byte) error, commands []byte, done func() bool) error {
 	for {
 		if err := send(commands); err != nil {

@@ -14,14 +14,14 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// GroupLog is what a group needs of the node's log; *log.Group carries it out, and simtest has one
-// in memory.
+// GroupLog is one group's view of the node's log. *log.Group implements it, and simtest has an
+// in-memory version.
 type GroupLog interface {
 	raft.Storage
 	SetConfState(*raftpb.ConfState)
 	SetSnapshot(func() (*raftpb.Snapshot, error))
-	// Append makes w visible at once and never blocks; done runs in call order, with w.Sync once it is
-	// on disk.
+	// Append makes w readable at once, and never blocks. The done callbacks run in call order, and if
+	// w.Sync is set, only after w is on disk.
 	Append(w log.Write, done func())
 	TruncateTo(index, term uint64)
 	Bytes(index uint64, offset, size int) ([]byte, error)
@@ -29,8 +29,8 @@ type GroupLog interface {
 
 var _ GroupLog = (*log.Group)(nil)
 
-// Network is what a node needs of the transport; *transport.Transport carries it out, and simtest
-// has one with faults.
+// Network is a node's view of the peer transport. *transport.Transport implements it, and simtest
+// has a version that injects faults.
 type Network interface {
 	// Send queues a frame for a peer. It never blocks; false means that the frame was dropped. A frame
 	// that was queued may still be lost.
@@ -38,14 +38,14 @@ type Network interface {
 	// Stream sends a snapshot: header, then what body writes. It returns when the receiver has it on
 	// disk.
 	Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error
-	// SetPeer says where a peer listens; RemovePeer forgets it.
+	// SetPeer sets a peer's address, and RemovePeer forgets the peer.
 	SetPeer(id uint64, address string)
 	RemovePeer(id uint64)
 }
 
 var _ Network = (*transport.Transport)(nil)
 
-// env is what a group sees of its node.
+// env holds the services that a node provides to its groups.
 type env struct {
 	self     uint64
 	opts     *Options
@@ -53,17 +53,17 @@ type env struct {
 	logger   *slog.Logger
 	mono     func() time.Duration
 	fatal    func(error)
-	peers    func(group uint64, m membership) // a group's membership has changed
-	heard    func(peer uint64) time.Duration  // when the node last heard from a peer, on mono's scale
+	peers    func(group uint64, m membership) // called when a group's membership has changed
+	heard    func(peer uint64) time.Duration  // returns the monotonic time of a peer's last frame
 	pin      func(group, index uint64) (release func())
-	readOnly func() error // why nothing may be written, nil if it may
+	readOnly func() error // returns an error while the log cannot be written
 	// after runs f on another goroutine when d has passed.
 	after func(d time.Duration, f func()) (stop func() bool)
-	// spawn runs f beside the group, until the node stops or stop is called.
+	// spawn runs f in a new goroutine, whose context ends when the node stops or stop is called.
 	spawn        func(f func(ctx context.Context)) (stop func())
-	written      func() int64  // bytes of log since the start, of all groups
-	pressed      func() bool   // the volume is too full for anything to be kept that is not needed here
-	diskWatchdog *diskWatchdog // of the log's disk
+	written      func() int64 // returns the bytes that the log has written since the start, for all groups
+	pressed      func() bool  // reports whether the volume is too full to retain log for other nodes
+	diskWatchdog *diskWatchdog
 	clocks       *clocks
 	exclude      func(Fault) // stops all groups of the node
 	marks        *syncMarks
@@ -73,10 +73,10 @@ type env struct {
 	snapshots    *openSnapshots
 }
 
-// silence is how long ago the node last heard from a peer.
+// silence returns the time since the node last heard from a peer.
 func (e *env) silence(peer uint64) time.Duration { return e.mono() - e.heard(peer) }
 
-// electionTime is T.
+// electionTime returns the election timeout, which DESIGN.md calls T.
 func (e *env) electionTime() time.Duration {
 	return time.Duration(e.opts.ElectionTicks) * e.opts.TickInterval
 }

@@ -17,7 +17,7 @@ const (
 	entriesInFlight = 4
 	busyBytes       = 128 << 10 // with this much unapplied, the leader is busy
 	entryBytes      = 256 << 10 // an entry is closed at this size
-	entryBytesMax   = 1 << 20   // and exceeds this only for a single larger batch
+	entryBytesMax   = 1 << 20   // only an entry with a single batch may be larger
 	batchHeadBytes  = 32        // approximate size of a batch's header in an entry
 )
 
@@ -30,13 +30,13 @@ type leadership struct {
 	ready   bool
 	nodes   map[uint64]*intake
 	pending []arrival
-	bytes   int    // of pending
+	bytes   int    // total size of the pending batches
 	control []byte // control commands waiting
 
-	entries, entriesBytes int           // proposed by this leader and not yet applied
-	proposedAt            time.Duration // of the latest
+	entries, entriesBytes int           // count and size of this leader's proposed, unapplied entries
+	proposedAt            time.Duration // when the latest entry was proposed
 	replays               replays
-	tickStamp             int64  // of a Tick that is proposed and not yet applied, 0 for none
+	tickStamp             int64  // timestamp of a Tick that is proposed and not yet applied, or 0
 	alarm                 int64  // the deadline for which a timer is set
 	announced             uint64 // 1 + the membership change after which bulletins were last sent
 }
@@ -48,7 +48,7 @@ type intake struct {
 	next        uint64
 	told        uint64 // the gap last reported to the node
 	untold      bool   // the Expect frame could not be sent
-	downAt      uint64 // tick at which its NodeDown was proposed
+	downAt      uint64 // tick at which the node's NodeDown was proposed
 }
 
 type arrival struct {

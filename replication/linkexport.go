@@ -40,7 +40,7 @@ func (l LinkLog) Export(ctx context.Context) (e *Export, err error) {
 	return nil, l.unanswered(err)
 }
 
-// fetchedSnapshot is a Snapshot that another node has cut. It can be written once.
+// fetchedSnapshot is a Snapshot that is streamed from another node. It can be written only once.
 type fetchedSnapshot struct {
 	n           *Node
 	from, id    uint64
@@ -84,7 +84,7 @@ type chunk struct {
 	err  error
 }
 
-// lendExport cuts a snapshot for another node, and appends its id and description to out.
+// lendExport takes a snapshot for another node, and appends its id and description to out.
 func (n *Node) lendExport(ctx context.Context, g *Group, out []byte) ([]byte, error) {
 	x := &lentExport{chunks: make(chan chunk)}
 	id := nonce()
@@ -107,7 +107,7 @@ func (n *Node) lendExport(ctx context.Context, g *Group, out []byte) ([]byte, er
 		defer n.endExport(id)
 		w := bufio.NewWriterSize(x, chunkBytes)
 		_, err := e.WriteWhole(w)
-		_ = x.send(chunk{err: errors.Join(err, w.Flush(), e.Close())}) // otherwise nobody fetches it
+		_ = x.send(chunk{err: errors.Join(err, w.Flush(), e.Close())}) // fails only if the other node has stopped fetching
 	})
 	return out, nil
 }

@@ -10,45 +10,44 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// ReadStatus is what a read of a group's log for the standby link came to.
+// ReadStatus is the outcome of a standby's read of a group's log.
 type ReadStatus uint8
 
-// The answers to a read.
+// The outcomes of a read.
 const (
-	ReadEntries  ReadStatus = iota + 1 // the entries after the place, none if there are none yet
-	ReadPurged                         // this node has no longer what comes after the place
-	ReadMismatch                       // another entry, or another history, is at the place
-	ReadAhead                          // this node has not applied as much yet
+	ReadEntries  ReadStatus = iota + 1 // success, with the entries after the reader's position if there are any
+	ReadPurged                         // this node has deleted the entries after the reader's position
+	ReadMismatch                       // this log has another term or rolling hash at the reader's position
+	ReadAhead                          // the reader's position is beyond this node's applied index
 )
 
 // LinkEntry is one committed entry of a group's log.
 type LinkEntry struct {
 	Index, Term uint64
-	Own         bool   // raft's own entry (empty, membership): it has no data and changes no state
+	Own         bool   // an empty or membership entry of Raft's, which has no data and changes no state
 	Data        []byte // must not be changed
-	Hash        uint64 // the rolling hash of the log up to it, itself included
-	// Fingerprint is what the machine's state had after it, where this node has kept that (Printed).
+	Hash        uint64 // the rolling hash of the log up to and including this entry
+	// Fingerprint is the state's fingerprint after this entry. It is valid only if Printed is set.
 	Fingerprint uint64
 	Printed     bool
 }
 
-// LinkRead answers ReadLink.
+// LinkRead is the result of ReadLink.
 type LinkRead struct {
 	Status     ReadStatus
 	Applied    uint64 // the last entry that this node has applied, and its stamp (Unix ms)
 	Stamp      int64
 	First      uint64 // the first entry that this node can hand out
-	Term, Hash uint64 // of a mismatch: what is here at the place
+	Term, Hash uint64 // for ReadMismatch, this log's values at the reader's position
 	Entries    []LinkEntry
 }
 
-// ReadLink reads the entries after a place of the group's log, up to what this node has applied: at
-// least one if there is any, and no more than bytesMax bytes otherwise. The place is (index, term,
-// hash), hash being the rolling hash there. What was applied before the group was promoted is
-// another cluster's log and counts as purged; the promotion's own entry is the first. Safe from any
-// goroutine.
+// ReadLink returns the applied entries after a position in the group's log, up to bytesMax bytes,
+// but at least one if there is any. The position is an entry's index, term and rolling hash. In a
+// promoted group, the entries before the promotion belong to another cluster's history and count as
+// purged. Safe from any goroutine.
 //
-// Errors: the log cannot be read (damage, the node is stopping).
+// It fails if the log cannot be read, because it is damaged or the node is stopping.
 func (g *Group) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, error) {
 	applied, _ := g.machine.RollingHash()
 	first, err := g.log.FirstIndex()
@@ -67,7 +66,7 @@ func (g *Group) ReadLink(index, term, hash uint64, bytesMax int) (LinkRead, erro
 		return r, nil
 	}
 	err = g.readAfter(&r, index, term, hash, bytesMax)
-	if errors.Is(err, raft.ErrCompacted) { // meanwhile
+	if errors.Is(err, raft.ErrCompacted) { // the log was truncated during the read
 		return LinkRead{Status: ReadPurged, Applied: applied, Stamp: r.Stamp, First: index + 2}, nil
 	}
 	if err != nil {
@@ -111,9 +110,9 @@ func (g *Group) readAfter(r *LinkRead, index, term, hash uint64, bytesMax int) (
 	return nil
 }
 
-// BeforePromotion is the place in a promoted group's log before the promotion's entry: what a
-// reader has to be at to begin with that. Errors: the group was never promoted; raft.ErrCompacted,
-// the log does not reach back to it any more.
+// BeforePromotion returns the position just before the promotion's entry in the group's log, so a
+// read from there starts with that entry. It fails if the group was never promoted, and with
+// raft.ErrCompacted if that part of the log is deleted.
 func (g *Group) BeforePromotion() (index, term, hash uint64, err error) {
 	_, _, since := g.machine.Standing()
 	if since == 0 {
@@ -129,10 +128,10 @@ func (g *Group) BeforePromotion() (index, term, hash uint64, err error) {
 	return index, term, hash, nil
 }
 
-// own says whether an entry is raft's own.
+// own reports whether Raft itself created an entry: it is empty, or a membership change.
 func own(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 }
 
-// entryHash is what an entry counts in the rolling hash.
+// entryHash returns an entry's contribution to the rolling hash.
 func (g *Group) entryHash(e *pb.Entry) uint64 {
 	if own(e) {
 		return g.env.opts.Codec.Hash(e.GetIndex(), e.GetTerm(), nil)
@@ -142,17 +141,16 @@ func (g *Group) entryHash(e *pb.Entry) uint64 {
 
 const (
 	hashMarksMax = 4096
-	hashStep     = 1024 // entries between marks made on the way to a place
+	hashStep     = 1024 // entries between the hashes that are cached while computing an old one
 	walkBytes    = 1 << 20
 	printsMax    = 1024
 )
 
-// hashes remembers the rolling hash at some places of a group's log, and the state's fingerprint at
-// some.
+// hashes caches the rolling hash and the state's fingerprint at some indexes of a group's log.
 type hashes struct {
 	mu     sync.Mutex
-	marks  []hashMark // ascending
-	prints []hashMark // a ring, ascending from turn on
+	marks  []hashMark // rolling hashes, sorted by index
+	prints []hashMark // recent fingerprints, sorted by index
 }
 
 type hashMark struct{ index, hash uint64 }
@@ -167,7 +165,7 @@ func byIndex(m hashMark, index uint64) int {
 	return 0
 }
 
-// note remembers a place, in another's stead if there are too many.
+// note caches the rolling hash at an index.
 func (h *hashes) note(index, hash uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -175,7 +173,7 @@ func (h *hashes) note(index, hash uint64) {
 	if found {
 		return
 	}
-	if len(h.marks) == hashMarksMax { // every other one goes
+	if len(h.marks) == hashMarksMax { // the cache is full: drop every second hash
 		kept := h.marks[:0]
 		for j, m := range h.marks {
 			if j%2 == 1 {
@@ -188,7 +186,7 @@ func (h *hashes) note(index, hash uint64) {
 	h.marks = slices.Insert(h.marks, i, hashMark{index, hash})
 }
 
-// applied remembers what the machine says at the end of a run.
+// applied caches the state's fingerprint at an applied index.
 func (h *hashes) applied(index, fingerprint uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -211,7 +209,8 @@ func (h *hashes) print(index uint64) (fingerprint uint64, ok bool) {
 	return h.prints[i].hash, true
 }
 
-// nearest is the closest place that is remembered at index or after it. The machine's own is one.
+// nearest returns the first cached rolling hash at or after index, or else the state machine's
+// current one.
 func (h *hashes) nearest(g *Group, index uint64) hashMark {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -222,9 +221,8 @@ func (h *hashes) nearest(g *Group, index uint64) hashMark {
 	return hashMark{at, hash}
 }
 
-// at is the rolling hash at a place up to what is applied: the one of the next place that is
-// remembered, less what lies between. A place that is far from all others takes reading the log
-// between, once.
+// at returns the rolling hash at an applied index. It starts from the next known hash and subtracts
+// the entries in between. That may read much of the log, so intermediate results are cached.
 func (h *hashes) at(g *Group, index uint64) (uint64, error) {
 	m := h.nearest(g, index)
 	for m.index > index {
@@ -239,7 +237,7 @@ func (h *hashes) at(g *Group, index uint64) (uint64, error) {
 	return m.hash, nil
 }
 
-// sum is what the entries from first to last count.
+// sum returns the contribution of the entries from first to last, inclusive, to the rolling hash.
 func (g *Group) sum(first, last uint64) (sum uint64, err error) {
 	for first <= last {
 		entries, err := g.log.Entries(first, last+1, walkBytes)

@@ -26,7 +26,7 @@ const (
 	// relayTimeout limits one replica's answer, and relayWait its wait for an entry.
 	relayTimeout = 2 * time.Second
 	relayWait    = time.Second
-	// relayPause follows a question that no replica has answered.
+	// relayPause is the delay before a relayed request is retried after a failure.
 	relayPause = 50 * time.Millisecond
 )
 
@@ -146,7 +146,7 @@ func (n *Node) carryOutRelayed(ctx context.Context, q relayed, out []byte) ([]by
 		return appendNumbers(out, g.Status().Applied), nil
 	case relayPromotion:
 		index, term, hash, err := g.BeforePromotion()
-		if errors.Is(err, raft.ErrCompacted) { // an index of 0 stands for it
+		if errors.Is(err, raft.ErrCompacted) { // the response encodes ErrCompacted as index 0
 			err = nil
 		}
 		return appendNumbers(out, index, term, hash), err

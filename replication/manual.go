@@ -8,24 +8,24 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// Manual is a node without goroutines, log files or sockets: it moves only when told to, so that a
-// simulation decides on every interleaving. It is made for simtest, of the very parts that a Node
-// is made of.
+// Manual is a node without goroutines, log files or sockets, built from the same parts as Node. It
+// advances only when its methods are called, so that simtest controls every interleaving.
 type Manual struct {
 	node *Node
 	now  func() time.Duration
 }
 
-// StartManual brings a node up over logs, a network and a monotonic clock that are handed in. What
-// a node does beside its groups, which is to send snapshots, is handed to spawn, to be run when
-// that will. Nothing of it may be called from more than one goroutine.
+// StartManual starts a node on the given logs, network and monotonic clock. Background work, such
+// as sending a snapshot, is passed to spawn, which decides when to run it. All calls must come from
+// one goroutine.
 func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func() time.Duration, spawn func(func())) (*Manual, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
 	n := newNode(o)
-	n.net, n.clocks = network, newClocks(o.NodeID, o.Wall, mono)
+	n.net = network
+	n.clocks = newClocks(o.NodeID, o.Wall, mono)
 	e := n.env()
 	e.mono = mono
 	e.after = func(time.Duration, func()) func() bool { return func() bool { return false } }
@@ -45,7 +45,7 @@ func StartManual(o Options, logs map[uint64]GroupLog, network Network, mono func
 	return m, n.openGroups(e, func(id uint64) GroupLog { return logs[id] })
 }
 
-// appended counts what the groups have given their logs.
+// appended returns the total bytes that the groups have appended to their logs.
 func (n *Node) appended() (sum int64) {
 	for _, g := range n.all() {
 		sum += g.appended.bytes
@@ -53,7 +53,7 @@ func (n *Node) appended() (sum int64) {
 	return sum
 }
 
-// Group is the group with this id.
+// Group returns the group with this id.
 func (m *Manual) Group(id uint64) *Group { return m.node.Group(id) }
 
 // Tick lets one tick pass in every group.
@@ -65,10 +65,10 @@ func (m *Manual) Tick() {
 	}
 }
 
-// Turn lets a group's goroutine, as it were, deal with all that has come in.
+// Turn processes a group's inbox, as the group's goroutine would.
 func (m *Manual) Turn(group uint64) { m.node.Group(group).turn() }
 
-// Apply lets a group's apply goroutine deal with what waits; false if nothing did.
+// Apply processes a group's apply queue, and reports whether it had any work.
 func (m *Manual) Apply(group uint64) bool { return m.node.Group(group).apply.step() }
 
 // Receive takes a frame as if it had come over the network.
@@ -76,13 +76,13 @@ func (m *Manual) Receive(from uint64, f transport.Frame) error {
 	return m.node.receiveAt(from, f, m.now())
 }
 
-// Connected says that a connection to a peer has come up.
+// Connected notifies the node that a connection to a peer has come up.
 func (m *Manual) Connected(peer uint64) { m.node.connected(peer) }
 
-// HungUp says that a peer has ended its connection.
+// HungUp notifies the node that a peer has closed its connection.
 func (m *Manual) HungUp(peer uint64) { m.node.hungUp(peer) }
 
-// Full says that the disk has run out of room (err) or has room again (nil), as the log says it.
+// Full notifies the node that its disk is full, or, if err is nil, that it has room again.
 func (m *Manual) Full(err error) { m.node.diskFull(err) }
 
 // ReceiveSnapshot takes a snapshot as if it had been streamed.
@@ -102,8 +102,8 @@ func (m *Manual) Truncate(group uint64) {
 	}
 }
 
-// Change asks a group for a membership change, if this node leads it; answer is called once, sooner
-// or later.
+// Change requests a membership change from a group that this node leads. answer is called once with
+// the result, possibly after Change returns.
 func (m *Manual) Change(group uint64, verb Verb, node uint64, address string, answer func(error)) {
 	g := m.node.Group(group)
 	g.change(request{verb: uint64(verb), node: node, address: address}, func(err error, _ bool) { answer(err) })
@@ -116,7 +116,7 @@ func (m *Manual) Move(group uint64, verb Verb, node, other uint64, answer func(e
 	m.node.Group(group).change(q, func(err error, _ bool) { answer(err) })
 }
 
-// Committed is Group.Committed; answer is called once, if ever.
+// Committed is Group.Committed with a callback, which is called at most once.
 func (m *Manual) Committed(group uint64, answer func(index uint64)) {
 	m.node.Group(group).inquire(context.Background(), answer)
 }

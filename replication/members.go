@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 )
 
-// The verbs of a request.
+// The kinds of membership request.
 const (
 	verbAdd = iota + 1
 	verbPromote
@@ -30,15 +30,16 @@ var (
 	errLostLeading = errors.New("the Raft group's leader changed during the request: try again")
 )
 
-// waiter is a change that was asked of this leader. answer is called once.
+// waiter is a membership request that this leader has accepted and not yet completed. answer is
+// called once.
 type waiter struct {
 	request
 	since  uint64
 	answer func(err error, retry bool)
 }
 
-// change asks this node, as the group's leader, for a change; it is carried out or refused in its
-// own time.
+// change starts a membership change if this node is the leader. answer receives the result,
+// possibly after change returns.
 func (g *Group) change(q request, answer func(err error, retry bool)) {
 	if g.err != nil {
 		answer(g.err, false)
@@ -61,7 +62,8 @@ func (g *Group) change(q request, answer func(err error, retry bool)) {
 	g.proposeChange(w)
 }
 
-// satisfied says whether there is nothing to do: a change repeated after a lost answer succeeds.
+// satisfied reports whether a requested change is already in effect. A request that is repeated
+// after a lost response therefore succeeds.
 func (g *Group) satisfied(q request) bool {
 	m := g.members
 	switch q.verb {
@@ -85,7 +87,7 @@ func (g *Group) satisfied(q request) bool {
 	return false
 }
 
-// admissible says why a change cannot be made.
+// admissible returns an error if a membership change is not allowed.
 func (g *Group) admissible(q request) error {
 	m := g.members
 	switch q.verb {
@@ -127,7 +129,8 @@ func (g *Group) admissible(q request) error {
 	return nil
 }
 
-// caughtUp says whether a learner follows closely enough to vote without holding the group up.
+// caughtUp returns nil if a learner is replicating normally, so that it would not delay commits as
+// a voter.
 func (g *Group) caughtUp(node uint64) error {
 	var err error = errCatchingUp
 	g.raw.WithProgress(func(id uint64, _ raft.ProgressType, p tracker.Progress) {
@@ -162,8 +165,8 @@ func (g *Group) checkWaiters() {
 	g.waiters = kept
 }
 
-// tickWaiters proposes again what raft let fall (it takes one change at a time) and gives up what
-// takes too long.
+// tickWaiters times out membership requests, and proposes pending ones again, because Raft drops a
+// change while another is in progress.
 func (g *Group) tickWaiters() {
 	if len(g.waiters) == 0 {
 		return
@@ -173,7 +176,7 @@ func (g *Group) tickWaiters() {
 	kept := g.waiters[:0]
 	for _, w := range g.waiters {
 		switch age := g.ticks - w.since; {
-		case w.verb == verbTransfer && age > t: // not asked again: raft drops proposals meanwhile
+		case w.verb == verbTransfer && age > t: // a transfer is not retried, because Raft drops proposals during it
 			w.answer(fmt.Errorf("the leadership transfer to node %d timed out", w.node), false)
 			continue
 		case age > 4*t:

@@ -18,7 +18,7 @@ import (
 // retired is the context of a removal that leaves the node in the cluster.
 const retired = "retired"
 
-// notYet is a refusal that is expected to pass, so the request is repeated.
+// notYet wraps a temporary refusal, after which the request is retried.
 type notYet struct{ error }
 
 var (
@@ -76,8 +76,8 @@ func (n *Node) AddReplica(ctx context.Context, group uint64) error {
 	}
 }
 
-// SwapVoters makes the learner in a voter and the voter out a learner, in one joint change. It
-// waits until in has caught up, and until a majority of the new voters is reachable.
+// SwapVoters promotes the learner "in" and demotes the voter "out", in one joint change. It waits
+// until the learner has caught up, and until a majority of the new voters is reachable.
 func (n *Node) SwapVoters(ctx context.Context, group, in, out uint64) error {
 	if g := n.Group(group); g != nil && slices.Equal(g.Status().Voters, []uint64{out}) {
 		// A sole voter can hand the leadership over only after the promotion.
@@ -105,11 +105,11 @@ func (g *Group) admissibleMove(q request) error {
 	case q.verb == verbHost && !slices.Contains(g.env.cluster.Load().ids, q.node):
 		return notYet{fmt.Errorf("node %d is not a member of the cluster", q.node)}
 	case q.verb == verbHost && q.other < g.changedAt:
-		return errOutdated // it might still have an earlier replica, and discard that later
+		return errOutdated // the node might still have an earlier replica, and discard it after being added
 	case q.verb == verbRetire && m.voter(q.node):
 		return fmt.Errorf("node %d is a voter: it must become a learner first", q.node)
 	case q.verb == verbRetire && g.matchOf(q.node) < g.changedAt && g.following(q.node):
-		return errCatchingUp // its feed begins at its demotion, so it must get that far by itself
+		return errCatchingUp // the node's feed starts at its demotion, so its replica must reach that entry first
 	case q.verb == verbDemote:
 		return g.mayDemote(q.node, m.raft.GetVoters())
 	case q.verb == verbSwap && !m.member(q.node):
@@ -145,7 +145,7 @@ func (g *Group) mayDemote(node uint64, voters []uint64) error {
 		return notYet{
 			fmt.Errorf("without node %d, only %d of %d voters would be reachable: start the other nodes first", node, reachable, rest),
 		}
-	case node == g.env.self: // the others might never learn that the change is committed
+	case node == g.env.self: // if the leader demoted itself, the others might never learn that the change is committed
 		g.giveWay()
 		return errLeaving
 	}
@@ -171,7 +171,7 @@ func (g *Group) confChange(q request) *pb.ConfChangeV2 {
 	kind := map[uint64]pb.ConfChangeType{
 		verbAdd: pb.ConfChangeAddLearnerNode, verbHost: pb.ConfChangeAddLearnerNode, verbDemote: pb.ConfChangeAddLearnerNode,
 		verbPromote: pb.ConfChangeAddNode, verbSwap: pb.ConfChangeAddNode,
-		verbReaddress: pb.ConfChangeAddNode, // of a voter: it changes only the address
+		verbReaddress: pb.ConfChangeAddNode, // adding an existing voter changes only its address
 		verbRemove:    pb.ConfChangeRemoveNode, verbRetire: pb.ConfChangeRemoveNode,
 	}[q.verb]
 	c := &pb.ConfChangeV2{Changes: []*pb.ConfChangeSingle{{Type: kind.Enum(), NodeId: new(q.node)}}, Context: []byte(q.address)}

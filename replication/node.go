@@ -20,7 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// Node is this process's part in all groups.
+// Node runs all Raft groups of one process, over a shared log and peer transport.
 type Node struct {
 	opts   Options
 	logger *slog.Logger
@@ -28,8 +28,8 @@ type Node struct {
 	log    *log.Log
 	net    Network
 	holds  *holds
-	images *images              // the keeper's
-	wires  *transport.Transport // net, but in a Manual node
+	images *images              // belongs to the keeper's goroutine
+	wires  *transport.Transport // the same value as net; nil in a Manual node
 
 	groups  atomic.Pointer[groupTable]
 	adding  sync.Mutex // held by AddGroup, and by Stop to exclude it
@@ -39,8 +39,8 @@ type Node struct {
 	cancel       context.CancelFunc
 	wait         sync.WaitGroup
 	failed       sync.Once
-	full         atomic.Pointer[string] // why nothing may be written
-	diskWatchdog diskWatchdog           // of the log's disk
+	full         atomic.Pointer[string] // why the log cannot be written, or nil
+	diskWatchdog diskWatchdog
 	clocks       *clocks
 	faults       faults
 	marks        syncMarks
@@ -51,7 +51,7 @@ type Node struct {
 
 	mu         sync.Mutex
 	conf       map[uint64]membership    // by group
-	heardAt    map[uint64]*atomic.Int64 // by peer, on mono's scale
+	heardAt    map[uint64]*atomic.Int64 // by peer: the monotonic time of its last frame
 	emptiedAt  map[uint64]time.Duration // by voter: its first handshake without data; see admitData
 	introduced map[uint64]bool          // nodes that are known only from beacons
 	pins       map[*pinned]struct{}
@@ -59,7 +59,7 @@ type Node struct {
 	asked      map[uint64]asking
 	number     uint64
 
-	answering   chan struct{} // holds what is answered at once
+	answering   chan struct{} // a semaphore that limits concurrent calls of Options.Answer
 	waitingAsks atomic.Int64
 	relays      relays
 	snapshots   openSnapshots
@@ -67,8 +67,8 @@ type Node struct {
 
 type pinned struct{ group, index uint64 }
 
-// Start opens the log, brings the groups up from it and begins to take part. Errors: options that
-// make no sense, a data folder in use or damaged, an address that cannot be listened on.
+// Start opens the log, recovers the groups, and connects to the peers. It fails if the options are
+// invalid, the data directory is in use or damaged, or the peer address cannot be bound.
 func Start(o Options) (*Node, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -199,8 +199,8 @@ func (n *Node) run() {
 	n.wait.Go(func() { (&keeper{n: n}).run(n.ctx) })
 }
 
-// guard turns a broken invariant in a group into the end of the process: its state is not to be
-// trusted any more.
+// guard runs one of a group's goroutines, and ends the process if it panics, because the group's
+// state can no longer be trusted.
 func (n *Node) guard(g *Group, run func(<-chan struct{})) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -227,8 +227,8 @@ func (n *Node) tick() {
 	}
 }
 
-// ReadOnly says whether the log has to wait, and why: the disk is full, or no file can be opened.
-// Leadership is given up then, and nothing is written until the log goes on.
+// ReadOnly reports whether the log cannot be written, and why: the disk is full, or no file can be
+// opened. The node then gives up its leaderships, and writes nothing until the log recovers.
 func (n *Node) ReadOnly() (bool, string) {
 	if s := n.full.Load(); s != nil {
 		return true, *s
@@ -236,14 +236,14 @@ func (n *Node) ReadOnly() (bool, string) {
 	return false, ""
 }
 
-// Stats are the log's counters: bytes, writes, syncs.
+// Stats returns the log's counters of bytes, writes and syncs.
 func (n *Node) Stats() log.Stats { return n.log.Stats() }
 
 // LogReads returns the number of reads from the log's files so far.
 func (n *Node) LogReads() uint64 { return n.log.Reads() }
 
-// Stop moves leadership away, makes a checkpoint and stops. ctx bounds the first two; stopping
-// itself is always done.
+// Stop transfers this node's leaderships, makes a checkpoint, and shuts the node down. ctx limits
+// the first two steps; the shutdown always completes.
 func (n *Node) Stop(ctx context.Context) error {
 	n.HandOver(ctx)
 	if n.faults.own().Kind == 0 {
@@ -270,7 +270,7 @@ func (n *Node) fatal(err error) {
 
 func (n *Node) mono() time.Duration { return time.Since(n.start) }
 
-// readOnly is why nothing may be written.
+// readOnly returns an error that wraps ErrReadOnly while the log cannot be written.
 func (n *Node) readOnly() error {
 	if s := n.full.Load(); s != nil {
 		return fmt.Errorf("%w: %s", ErrReadOnly, *s)
@@ -278,7 +278,8 @@ func (n *Node) readOnly() error {
 	return nil
 }
 
-// diskFull is the log's word that it has run out of room, or of file descriptors, or goes on.
+// diskFull is called by the log when it runs out of disk space or file descriptors, and with nil
+// when it recovers.
 func (n *Node) diskFull(err error) {
 	if err == nil {
 		n.full.Store(nil)
@@ -318,8 +319,8 @@ func (n *Node) pin(group, index uint64) (release func()) {
 	}
 }
 
-// Pin keeps the group's entries from index on readable by ReadEntry until release is called, for
-// readers that come to them later. What is gone already is not brought back.
+// Pin keeps the group's entries from index on readable by ReadEntry until release is called. It
+// does not restore entries that are already deleted.
 func (n *Node) Pin(group, index uint64) (release func()) { return n.pin(group, index) }
 
 func (n *Node) pinned(group, last uint64) bool {
@@ -339,7 +340,7 @@ func (n *Node) receive(from uint64, f transport.Frame) error {
 }
 
 func (n *Node) receiveAt(from uint64, f transport.Frame, now time.Duration) error {
-	if f.Group == beaconGroup { // no sign that the peer's groups are alive
+	if f.Group == beaconGroup { // a beacon does not count as contact: the peer's groups may have stopped
 		return n.takeBeacon(from, f.Payload)
 	}
 	n.heardFrom(from).Store(int64(now))
@@ -380,7 +381,8 @@ func (n *Node) take(from uint64, f transport.Frame) error {
 	return nil
 }
 
-// received is what a frame is to its group: nothing, where only newer nodes send such.
+// received decodes a peer's frame into an event for its group. It returns the zero event for a kind
+// of frame that only newer versions know.
 func received(from uint64, f transport.Frame) (e event, err error) {
 	switch f.Kind {
 	case transport.Raft:

@@ -7,8 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 )
 
-// raftLogger hands raft's warnings and errors on and drops what it says below: it has a line per
-// overtaken storage response, per vote and per dropped proposal.
+// raftLogger forwards Raft's warnings and errors to slog. It drops the lower levels, which have a
+// line for every stale storage response, vote and dropped proposal.
 type raftLogger struct{ to *slog.Logger }
 
 var _ raft.Logger = raftLogger{}

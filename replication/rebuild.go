@@ -32,7 +32,7 @@ func (g *Group) discard(index, term uint64, b *bulletin) bool {
 	}
 	started := g.rebuild(index, term, func() error {
 		g.apply.round()
-		if hide(); fed { // this goroutine may be ahead of the group's
+		if hide(); fed { // hide here too: the apply goroutine may run before discard returns
 			g.apply.feed.resume()
 		}
 		if err := g.apply.feed.feeder.Vacate(index, term); err != nil {

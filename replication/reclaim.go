@@ -13,9 +13,9 @@ import (
 
 const (
 	checkpointEvery = 30 * time.Second
-	reclaimTicks    = 2 // between two looks at the log: a fast disk fills several segments in a second
-	// sampleParts is how finely, in parts of FollowerLagBytes, it is remembered where in the log an
-	// entry lies, and sampleShare how finely in parts of how far back that is.
+	reclaimTicks    = 2 // ticks between attempts to drop segments; a fast disk fills several in a second
+	// The byte offset of an entry is sampled every FollowerLagBytes/sampleParts bytes. Old samples are
+	// thinned to a spacing of 1/sampleShare of their distance from the log's end.
 	sampleParts = 256
 	sampleShare = 64
 	samplesMax  = 4 * sampleParts
@@ -23,11 +23,11 @@ const (
 
 var errStoppedGroup = errors.New("the group has stopped")
 
-// appended remembers how many bytes of log lie after an entry, roughly, so that a lag in bytes can
-// be told in entries.
+// appended samples the byte offsets of a group's entries, to convert approximately between a lag in
+// bytes and a log index.
 type appended struct {
 	bytes   int64
-	samples []sample // ascending
+	samples []sample // sorted by index
 }
 
 type sample struct {
@@ -39,7 +39,7 @@ func (a *appended) add(entries []*pb.Entry, lag int64) {
 	for _, e := range entries {
 		a.bytes += int64(len(e.GetData()))
 		n := len(a.samples)
-		for n > 0 && a.samples[n-1].index >= e.GetIndex() { // what was never committed has other entries in its place
+		for n > 0 && a.samples[n-1].index >= e.GetIndex() { // drop the samples of uncommitted entries that are being overwritten
 			n--
 		}
 		a.samples = a.samples[:n]
@@ -52,7 +52,7 @@ func (a *appended) add(entries []*pb.Entry, lag int64) {
 	}
 }
 
-// thin forgets samples that lie close together for how far back they are.
+// thin drops samples that are close together relative to their distance from the log's end.
 func (a *appended) thin() {
 	kept := a.samples[:1]
 	for i := 1; i < len(a.samples); i++ {
@@ -65,7 +65,7 @@ func (a *appended) thin() {
 	a.samples = kept
 }
 
-// after is how many bytes follow an entry, rounded up.
+// after returns the number of bytes appended after an entry, rounded up.
 func (a *appended) after(index uint64) int64 {
 	for i := len(a.samples) - 1; i >= 0; i-- {
 		if a.samples[i].index <= index {
@@ -75,8 +75,8 @@ func (a *appended) after(index uint64) int64 {
 	return a.bytes
 }
 
-// behind is the newest entry with at least this many bytes after it; 0 if the log, as far as
-// remembered, is shorter.
+// behind returns the newest sampled entry that is followed by at least this many bytes, or 0 if
+// there is none.
 func (a *appended) behind(bytes int64) uint64 {
 	for i := len(a.samples) - 1; i >= 0; i-- {
 		if a.bytes-a.samples[i].bytes >= bytes {
@@ -86,14 +86,15 @@ func (a *appended) behind(bytes int64) uint64 {
 	return 0
 }
 
-// needless is the newest entry that neither a restart nor a follower needs from the log. Slow
-// followers hold at most FollowerLagBytes, but after a snapshot (retention); a follower itself
-// keeps a quarter of that, for when it leads, and the log that the leader keeps for a follower with
-// a snapshot (notice).
+// needless returns the newest entry that neither a restart nor a follower needs from the log. A
+// leader keeps up to FollowerLagBytes for a slow follower, and more after sending it a snapshot
+// (see retention). A follower keeps a quarter of that in case it becomes leader, and also the
+// entries that the leader's notices name.
 func (g *Group) needless() uint64 { return g.needlessBefore(0) }
 
-// needlessBefore is needless for entries that after bytes of the node's log, of all groups, follow:
-// the entries of a group that is quiet must not hold what other groups append for ever.
+// needlessBefore is needless for a segment that is followed by the given number of bytes, of all
+// groups. Those count as lag too, or an idle group's entries would keep the shared log from being
+// truncated.
 func (g *Group) needlessBefore(after int64) uint64 {
 	durable, _ := g.machine.Durable()
 	limit := min(durable, g.snapshots.floor(), g.noticedFloor())
@@ -114,11 +115,12 @@ func (g *Group) needlessBefore(after int64) uint64 {
 	return min(limit, max(slowest, g.appended.behind(lag)))
 }
 
-// keeper makes checkpoints, gives segments back and balances leaders, on one goroutine of its own.
+// keeper is the background goroutine that makes checkpoints, drops log segments and balances
+// leaders.
 type keeper struct {
 	n          *Node
-	since      time.Duration // last checkpoint
-	sinceBytes uint64        // log bytes then
+	since      time.Duration // the time of the last checkpoint
+	sinceBytes uint64        // bytes that the log had written at the last checkpoint
 	balanced   time.Duration
 }
 
@@ -138,7 +140,7 @@ func (k *keeper) run(ctx context.Context) {
 func (k *keeper) round(ctx context.Context) {
 	stats := k.n.log.Stats()
 	k.n.observeHolds()
-	k.image(ctx, stats.Bytes) // before a checkpoint, which may go beyond what a new standby has
+	k.image(ctx, stats.Bytes) // before the checkpoint, which may move the stored state past a new standby's position
 	grown := stats.Bytes - k.sinceBytes
 	if grown >= uint64(k.n.opts.CheckpointBytes) || grown > 0 && k.n.mono()-k.since > checkpointEvery {
 		k.since = k.n.mono()
@@ -179,7 +181,7 @@ func (k *keeper) reclaim(ctx context.Context) {
 			continue
 		}
 		if k.n.inUse(segments[0]) {
-			return // since it was asked first: a snapshot may have been cut while something in the segment was live
+			return // pinned since the first check, perhaps by a snapshot that still refers to bodies in the segment
 		}
 		if err := k.drop(segments[0]); err != nil {
 			if !errors.Is(err, log.ErrNeeded) && !errors.Is(err, log.ErrClosed) {
@@ -208,8 +210,8 @@ func (n *Node) segments() []log.SegmentInfo {
 	return list
 }
 
-// empty says whether nothing live is left in the first of the segments, moving the survivors out
-// where that is worth it.
+// empty reports whether the first segment has no live bodies. If it has some, they are first moved
+// to the store, provided that is worth the cost.
 func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	oldest, ok := k.n.live(ctx, segments[0])
 	if !ok || oldest.references == 0 {
@@ -235,12 +237,13 @@ func (k *keeper) empty(ctx context.Context, segments []log.SegmentInfo) bool {
 	return k.n.evacuate(ctx, segments[0])
 }
 
-// recentMax is how many segments a log may have that holds less than one could: each restart begins
-// another.
+// recentMax is the maximum number of segments of a short log that is kept in full. Each restart
+// begins a new segment.
 const recentMax = 6
 
-// recent says whether the log holds less than one segment could. It is kept from its beginning on
-// then, over a few restarts and while the volume has room: a new standby can follow without a seed.
+// recent reports whether the log should be kept from its start, so that a new standby needs no
+// initial snapshot. That is so while it has less than one segment's worth of data, has seen few
+// restarts, and the volume has room.
 func (n *Node) recent(segments []log.SegmentInfo) bool {
 	bytes := int64(0)
 	for _, s := range segments {
@@ -259,7 +262,8 @@ func (k *keeper) drop(s log.SegmentInfo) error {
 	return k.n.log.Drop(s.ID)
 }
 
-// needless says whether no group needs any entry of the oldest segment, but for what is live in it.
+// needless reports whether no restart, follower or pin needs the entries of the oldest segment. It
+// does not consider live message bodies.
 func (n *Node) needless(ctx context.Context, segments []log.SegmentInfo) bool {
 	if n.inUse(segments[0]) {
 		return false
@@ -287,17 +291,18 @@ func (n *Node) needless(ctx context.Context, segments []log.SegmentInfo) bool {
 	return true
 }
 
-// inUse says whether somebody reads in a segment, or is going to.
+// inUse reports whether any entry of a segment is pinned by a reader.
 func (n *Node) inUse(s log.SegmentInfo) bool {
 	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool { return n.pinned(r.Group, r.Last) })
 }
 
-// held says whether a segment is kept for a standby.
+// held reports whether a segment is retained for a standby.
 func (n *Node) held(s log.SegmentInfo) bool {
 	return slices.ContainsFunc(s.Groups, func(r log.GroupRange) bool { return n.holds.needs(r.Group, r.Last) })
 }
 
-// live is what is in use of a segment; not ok if that cannot be told.
+// live returns how much of a segment the state machines still refer to. It returns false if a group
+// has stopped or ctx ends.
 func (n *Node) live(ctx context.Context, s log.SegmentInfo) (sum usage, ok bool) {
 	sum.bytes = s.Bytes
 	for _, r := range s.Groups {
@@ -362,7 +367,7 @@ func (n *Node) checkpoint(ctx context.Context) {
 		var task func(Machine)
 		task = func(m Machine) {
 			if p, ok := m.(checkpointPreparer); ok && p.PrepareCheckpoint() {
-				g.apply.put(work{task: task}) // behind the entries that have come meanwhile
+				g.apply.put(work{task: task}) // queue the task again, so that waiting entries are applied first
 			} else if m == nil || !m.Checkpoint(func(err error) { done <- err }) {
 				done <- nil
 			}

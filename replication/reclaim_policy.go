@@ -1,31 +1,32 @@
 package replication
 
 const (
-	// sparseShare: less than this part of a segment, and its survivors cost less to move out than the
-	// file does.
+	// A segment is sparse if less than 1/sparseShare of it is live. Moving its bodies out is then
+	// cheaper than keeping the file.
 	sparseShare = 8
-	// liveFactor times what is live, beside what is allowed anyway, is how large the log may be.
+	// The log may exceed LogBytesMax by liveFactor times its live bytes.
 	liveFactor = 2
-	// entriesMax bounds what the log keeps in memory of its entries, 24 bytes each.
+	// entriesMax limits the number of entries in the log, whose index takes 24 bytes of memory for
+	// each.
 	entriesMax = 4 << 20
 )
 
 // usage is how much of a segment is in use.
 type usage struct {
-	bytes      int64 // of the segment
+	bytes      int64 // the segment's size
 	references int
-	live       int64 // bytes that the references are to; more than there are, where several are to the same
+	live       int64 // referenced bytes; a body counts once for each reference
 	entries    uint64
 }
 
-// worthEvacuating says whether what is live in the first, the oldest, of the segments is to be
-// moved out of a log of extent bytes, of which most are allowed in any case. Moving costs a read, a
-// write and Pebble's compactions, so it has to be worth it:
+// worthEvacuating reports whether to move the live bodies out of the oldest segment, segments[0].
+// extent is the log's size, and limit the size that is always allowed. Moving costs a read, a write
+// and Pebble's compactions, so above the limit it is done in only two cases.
 //
-//   - The log may be larger by what is live in it, and as much again: a long queue lies best where it is. Beyond that, what is live in
-//     the oldest segment stands before more that could be given back.
-//   - A segment with little in use is emptied, but not while it is being consumed, which is seen by the next one, of which most is
-//     still there: it will be empty in a moment by itself.
+//   - The log has too many entries, or exceeds the limit by more than twice its live bytes. Below
+//     that, a long queue is cheapest where it is.
+//   - The segment is sparse and is not being consumed. If the next segment is still mostly live,
+//     consumers are presumably about to empty this one.
 func worthEvacuating(segments []usage, extent, limit int64) bool {
 	if extent <= limit {
 		return false

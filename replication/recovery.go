@@ -6,10 +6,9 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// SoloMembership is the membership conf (a Machine's Conf) with every node but id taken out and id
-// as the only voter: for a group that has lost its majority for ever. It is only safe while no
-// other member runs, or will run again with its old data. address is where peers to come reach the
-// node. It fails if the node is no member.
+// SoloMembership returns the membership conf (a Machine's Conf) reduced to the single voter id,
+// whose peer address is address. It recovers a group that has permanently lost its majority, and is
+// safe only if no other member ever runs again with its old data. It fails if id is not a member.
 func SoloMembership(conf []byte, id uint64, address string) ([]byte, error) {
 	m, err := decodeMembership(conf)
 	if err != nil {

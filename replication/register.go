@@ -12,34 +12,35 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// registration is this node's standing in a group.
+// registration is the state of this node's registration in a group, which it needs to submit
+// batches.
 type registration struct {
-	nonce              uint64 // what the node now registers with; new after each loss
+	nonce              uint64 // the random value sent in NodeUp; replaced after each lost registration
 	incarnation        uint64 // 0: not registered
 	askedAt            uint64 // tick of the last NodeUp
-	index              uint64 // of the newest entry at which it was seen
-	term               uint64 // the group's at that time
+	index              uint64 // the newest entry at which the registration was observed
+	term               uint64 // the group's term at that observation
 	fedAt, restartedAt uint64 // ticks of the feed's last frame, and of its last restart
-	down, askedDown    uint64 // its newest incarnation that was marked down: now, and at the last NodeUp
+	down, askedDown    uint64 // the node's newest incarnation that was marked down: now, and at the last NodeUp
 	asked              bool   // a NodeUp was sent
-	lost               bool   // there was one, and people were told that it is lost
+	lost               bool   // the loss of an earlier registration was logged
 }
 
 func (r *registration) renew() {
 	*r = registration{nonce: nonce(), lost: r.lost, index: r.index, term: r.term, down: r.down}
 }
 
-// nonce is a random number, not 0.
+// nonce returns a random number other than 0.
 func nonce() uint64 {
 	var b [8]byte
 	rand.Read(b[:])
 	return binary.LittleEndian.Uint64(b[:]) | 1
 }
 
-// tickRegistration asks again for a registration that has not come, and gives up one whose group
-// has had no leader for 2T: clients are closed and what they sent is dropped here, so that none of
-// it is applied long after they were told. (What is on its way to a leader already may still be
-// applied; its sender was never told that it was.)
+// tickRegistration repeats an unanswered NodeUp, and gives up the registration after two election
+// timeouts without a leader. Clients are then closed and their queued commands dropped, so that
+// none is applied long after the disconnect. Commands already sent to a leader may still be
+// applied, but none of them was confirmed.
 func (g *Group) tickRegistration() {
 	t := g.env.opts.ElectionTicks
 	if g.contact > 2*t && g.me.incarnation != 0 {
@@ -76,10 +77,11 @@ func (g *Group) registered(r *report) {
 	}
 }
 
-// registration takes the node's own registration as of an entry: it came, it is as before (with
-// batches applied), or it was lost. The replica, bulletins and the feed may overtake each other.
+// registration handles this node's registration as of an entry: it is new, unchanged with more
+// batches applied, or lost. Outdated reports are ignored, because the replica, bulletins and the
+// feed may overtake each other.
 func (g *Group) registration(index, term uint64, me registered) {
-	if index < g.me.index && term <= g.me.term { // a later term may follow lost entries: see doubt
+	if index < g.me.index && term <= g.me.term { // in a later term the index may be lower, if entries were lost; see doubt
 		return
 	}
 	if g.me.index, g.me.term = index, max(term, g.term); me.nonce == 0 {
@@ -110,7 +112,7 @@ func (g *Group) registration(index, term uint64, me registered) {
 	}
 }
 
-// tellRegistered is news for people where they were told of the loss.
+// tellRegistered logs a new registration, at info level if a loss was logged before.
 func (g *Group) tellRegistered() {
 	level := slog.LevelDebug
 	if g.me.lost {
@@ -120,7 +122,7 @@ func (g *Group) tellRegistered() {
 	g.logger.Log(context.Background(), level, "in service", "incarnation", g.me.incarnation)
 }
 
-// landed lets go of the batches that are applied.
+// landed releases the in-flight batches up to seq, which are applied.
 func (g *Group) landed(seq uint64) {
 	n := 0
 	for n < len(g.flight) && g.flight[n].seq <= seq {
@@ -135,7 +137,7 @@ func (g *Group) landed(seq uint64) {
 	g.flight = g.flight[:rest]
 }
 
-// unregister gives the registration up, if there is one, and everything that waits under it.
+// unregister gives up the registration, if there is one, and drops all unapplied batches.
 func (g *Group) unregister(reason string, err error) {
 	was := g.me.incarnation != 0
 	g.me.renew()
@@ -153,8 +155,8 @@ func (g *Group) unregister(reason string, err error) {
 	}
 }
 
-// expected takes a leader's word: from now on the node's batches go to it, from this sequence
-// number on.
+// expected handles an Expect frame: this node now sends its batches to that leader, starting at the
+// given sequence number.
 func (g *Group) expected(from uint64, e expectation) {
 	if e.term < g.term || e.term < g.target.term {
 		return
@@ -162,8 +164,8 @@ func (g *Group) expected(from uint64, e expectation) {
 	g.target = target{leader: from, term: e.term, incarnation: e.incarnation, next: e.seq}
 }
 
-// peerUp: what was under way on the old connection may be lost. Frames are re-sent here and never
-// on a time-out.
+// peerUp handles a new connection to a peer, and resends the frames that may have been lost with
+// the old one. Batches are never resent on a timeout.
 func (g *Group) peerUp(peer uint64) {
 	if g.leader == 0 && g.role != raft.StateLeader {
 		g.stand(0)
@@ -181,8 +183,8 @@ func (g *Group) peerUp(peer uint64) {
 	}
 }
 
-// pump seals what is open while few batches are in flight, sends what the leader does not have yet,
-// and packs.
+// pump takes the batches that are due from the submitter and sends them to the leader. On the
+// leader it also proposes the pending commands.
 func (g *Group) pump() {
 	g.taken = g.submits.take(g.taken[:0])
 	g.flight = append(g.flight, g.taken...)
@@ -217,7 +219,7 @@ func (g *Group) sendBatch(to uint64, b *batch) bool {
 	b.sent++
 	f := forward{incarnation: g.me.incarnation, seq: b.seq, commands: b.commands}
 	if to == g.env.self {
-		if b.sent == 1 { // else it may be an entry of an earlier term, which must stay as it is
+		if b.sent == 1 { // a resent batch's buffer may be an entry of an earlier term, and must not be overwritten
 			f.roomy = b.roomy
 		}
 		g.takeForward(to, f)
@@ -226,7 +228,7 @@ func (g *Group) sendBatch(to uint64, b *batch) bool {
 	return g.env.network.Send(to, transport.Frame{Kind: transport.Batch, Group: g.id, Payload: f.head(), Rest: [][]byte{f.commands}})
 }
 
-// node is a node's registration in a report.
+// node returns a node's registration from the report.
 func (r *report) node(id uint64) (registered, bool) {
 	for _, l := range r.nodes {
 		if l.node == id {

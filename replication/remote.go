@@ -74,13 +74,13 @@ func (g *Group) receiveRemote(from uint64, payload []byte) error {
 
 // bulletin is a leader's description of its group, for a node that is not a voter.
 type bulletin struct {
-	term, index uint64 // of the leader's last applied entry, which is of its own term
+	term, index uint64 // the leader's last applied entry, which belongs to its own term
 	print       uint64
 	position    uint64
 	standby     bool
 	yours       registered // the receiver's registration
 	members     membership
-	summary     []byte // of Options.Summary
+	summary     []byte // the result of Options.Summary
 }
 
 func (b *bulletin) encode(members []byte) []byte {
@@ -109,8 +109,8 @@ func bit(set bool) uint64 {
 	return 0
 }
 
-// sendBulletins sends a bulletin to each node of the cluster that is no voter, and that to accepts.
-// The membership takes effect before it is applied, so bulletins wait for that.
+// sendBulletins sends a bulletin to each non-voter of the cluster for which the filter returns
+// true. A membership change takes effect before it is applied, so no bulletins are sent in between.
 func (g *Group) sendBulletins(to func(node uint64) bool) {
 	if g.lead == nil || !g.lead.ready || g.system() || g.last.index < g.changedAt {
 		return
@@ -136,7 +136,7 @@ func (g *Group) sendBulletins(to func(node uint64) bool) {
 	}
 }
 
-// tellNews sends bulletins at once to a new leader's cluster, and after a membership change.
+// tellNews sends bulletins at once after an election and after a membership change.
 func (g *Group) tellNews() {
 	if l := g.lead; l.ready && l.announced <= g.changedAt && g.last.index >= g.changedAt {
 		l.announced = g.changedAt + 1
@@ -170,7 +170,7 @@ func (g *Group) takeBulletin(from uint64, b *bulletin) {
 	g.bulletin = b
 	g.standby = b.standby
 	g.newest.Store(b)
-	if b.yours.nonce != 0 && !g.wanted { // of an earlier process, whose sessions a new registration ends
+	if b.yours.nonce != 0 && !g.wanted { // an earlier process is still registered; register anew to end its sessions
 		g.use()
 	}
 	if !b.standby {
@@ -210,7 +210,7 @@ func (g *Group) refusesEntries(from uint64, m *pb.Message) bool {
 // tickRemote forgets a silent leader, which Raft does only for voters.
 func (g *Group) tickRemote() {
 	if g.remote() && g.leader != 0 && g.contact > 2*g.env.opts.ElectionTicks {
-		_ = g.raw.ForgetLeader() // it fails only with leases
+		_ = g.raw.ForgetLeader() // ForgetLeader fails only with lease-based reads, which are off
 	}
 }
 

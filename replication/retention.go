@@ -12,43 +12,42 @@ import (
 )
 
 const (
-	// retentionLags bounds, in FollowerLagBytes, how much more log a leader keeps for a follower that
-	// it has sent a snapshot than it has sent of the snapshot. The factor is large, for an
-	// installation takes its time and another one would take as much. The bytes sent count, for a
-	// follower that takes a long snapshot in faster than clients write takes in faster, too, what was
-	// written meanwhile.
+	// retentionLags limits the log that a leader keeps for a follower after a snapshot, to the
+	// snapshot bytes sent plus retentionLags times FollowerLagBytes. The factor is large because
+	// installation is slow, and a second snapshot would take as long. The bytes sent count because a
+	// follower that receives a snapshot faster than clients write will also catch up with the log.
 	retentionLags = 8
-	// retentionElections is for how many election times a follower may be without progress before its
-	// log is not kept any longer: the follower has died or hangs. It is five minutes by default, for a
-	// follower that installs makes no progress.
+	// retentionElections is the number of election timeouts without progress after which a leader
+	// stops keeping log for a follower. It is long, five minutes by default, because a follower shows
+	// no progress while it installs a snapshot.
 	retentionElections = 200
-	// pauseElections is for how many election times at most no snapshot is cut after a follower was
-	// given up.
+	// pauseElections is the longest pause, in election timeouts, between an abandoned snapshot and the
+	// next.
 	pauseElections = 40
-	// noticeTicks are between two notices of a leader's to the others.
+	// noticeTicks is the interval at which a leader announces the log that it keeps for followers.
 	noticeTicks = 10
-	// noticeElections is for how many election times after a leader's last notice the log is kept:
-	// another leader is found in that time, which sends the same notice.
+	// noticeElections is the number of election timeouts for which a leader's notice stays valid. That
+	// is enough to elect another leader, which then repeats the notice.
 	noticeElections = 4
 )
 
-// retention is the log that a leader keeps for a follower to which it has sent, or sends, a
-// snapshot: if that log were cut before the follower has caught up, the follower would need another
-// snapshot, and under steady load one after the other.
+// retention tracks the log that a leader keeps for a follower during and after a snapshot transfer.
+// If that log were truncated before the follower caught up, it would need another snapshot, and
+// under steady load that would repeat forever.
 type retention struct {
-	index   uint64       // of the snapshot
-	sent    atomic.Int64 // bytes of the snapshot
+	index   uint64       // the snapshot's index
+	sent    atomic.Int64 // bytes of the snapshot sent so far
 	stop    func()       // ends the snapshot's stream
-	sending bool         // the stream goes on; goal is known when it has ended
+	sending bool         // the snapshot is still being streamed, so goal is not set yet
 	goal    uint64       // the entry that was committed when the stream ended
 	written int64        // bytes that the node's log had written when the stream began
 	began   uint64       // tick at which the stream began
-	match   uint64       // how far the follower was known to be
-	seen    int64        // sent, when look was last called
+	match   uint64       // the follower's highest known match index
+	seen    int64        // the value of sent at the last call of noteProgress
 	tick    uint64       // when match or sent last grew
 }
 
-// retain keeps the log behind a snapshot that is sent to a follower.
+// retain starts keeping the log after a snapshot that is being sent to a follower.
 func (g *Group) retain(to, index uint64) *retention {
 	s := &g.snapshots
 	if s.retained == nil {
@@ -64,10 +63,10 @@ func (g *Group) retain(to, index uint64) *retention {
 	return r
 }
 
-// sent says how the stream of a snapshot to a follower has ended.
+// sent updates a follower's log retention when its snapshot stream has ended.
 func (g *Group) sent(to uint64, r *retention, arrived bool) {
 	switch {
-	case g.snapshots.retained[to] != r: // a newer one is under way, or this node led no more for a while
+	case g.snapshots.retained[to] != r: // a newer snapshot replaced this one, or this node lost the leadership meanwhile
 	case !arrived:
 		delete(g.snapshots.retained, to)
 	default:
@@ -78,8 +77,8 @@ func (g *Group) sent(to uint64, r *retention, arrived bool) {
 	}
 }
 
-// reviewRetained lets go of the log of followers that have caught up, are gone, or are not waited
-// for any longer.
+// reviewRetained ends the log retention for followers that have caught up, were removed, or have
+// exceeded a limit.
 func (g *Group) reviewRetained(followers []progress) {
 	match := make(map[uint64]uint64, len(followers))
 	for _, p := range followers {
@@ -88,7 +87,7 @@ func (g *Group) reviewRetained(followers []progress) {
 	for _, id := range slices.Sorted(maps.Keys(g.snapshots.retained)) {
 		r := g.snapshots.retained[id]
 		now, member := match[id]
-		r.look(now, g.ticks)
+		r.noteProgress(now, g.ticks)
 		switch {
 		case !member:
 			g.endRetention(id, r)
@@ -105,8 +104,8 @@ func (g *Group) reviewRetained(followers []progress) {
 	}
 }
 
-// look takes note of a follower's progress.
-func (r *retention) look(match, tick uint64) {
+// noteProgress records a follower's progress in the snapshot and the log.
+func (r *retention) noteProgress(match, tick uint64) {
 	if sent := r.sent.Load(); match > r.match || sent > r.seen {
 		r.match = max(r.match, match)
 		r.seen = sent
@@ -114,7 +113,7 @@ func (r *retention) look(match, tick uint64) {
 	}
 }
 
-// tooMuch says why a follower is not waited for any longer; "" while it is.
+// tooMuch returns the reason to stop keeping log for a follower, or "" if there is none.
 func (g *Group) tooMuch(r *retention) string {
 	lag := g.env.opts.FollowerLagBytes
 	elections := uint64(g.env.opts.ElectionTicks)
@@ -129,15 +128,14 @@ func (g *Group) tooMuch(r *retention) string {
 	return ""
 }
 
-// pause has no snapshot cut for a while after one that was for nothing: for as long as that one
-// took, lest more than half of the time goes into snapshots, but for one election time at least and
-// pauseElections at most.
+// pause delays the next snapshot after a wasted one by the ticks that it took, so that snapshots
+// use at most half of the time. The delay is between one and pauseElections election timeouts.
 func (g *Group) pause(took uint64) {
 	t := uint64(g.env.opts.ElectionTicks)
 	g.snapshots.paused = max(g.snapshots.paused, g.ticks+min(max(took, t), pauseElections*t))
 }
 
-// endRetention lets go of a follower's log, and ends the stream of its snapshot.
+// endRetention stops keeping log for a follower, and aborts its snapshot stream.
 func (g *Group) endRetention(to uint64, r *retention) {
 	delete(g.snapshots.retained, to)
 	if r.sending {
@@ -165,15 +163,15 @@ func (c counter) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// notice is what a leader tells the others of a log that it keeps for a follower. They keep that
-// log too: should one of them lead while the follower installs its snapshot, the follower goes on
-// from there.
+// notice is a leader's announcement of the log that it keeps for a follower that got a snapshot.
+// The other members keep that log too, so that the follower can catch up even if the leader
+// changes.
 type notice struct {
 	term uint64
-	to   uint64 // the follower
-	from uint64 // the entry before the first that is kept
-	sent int64  // bytes of the snapshot
-	tick uint64 // the receiver's, when the notice came
+	to   uint64 // the follower for which the log is kept
+	from uint64 // the entries after this index are kept
+	sent int64  // bytes of the snapshot sent so far
+	tick uint64 // the receiver's tick when the notice arrived
 }
 
 func (n notice) encode() []byte {
@@ -204,7 +202,7 @@ func (g *Group) announceRetained() {
 	}
 }
 
-// takeNotice takes a leader's notice, unless there is one of a later leader.
+// takeNotice stores a leader's notice, unless one from a later term is stored.
 func (g *Group) takeNotice(n notice) {
 	s := &g.snapshots
 	if s.notices == nil {
@@ -216,15 +214,15 @@ func (g *Group) takeNotice(n notice) {
 	}
 }
 
-// freshNotices are the notices that still count.
+// freshNotices deletes the expired notices, and returns the rest.
 func (g *Group) freshNotices() map[uint64]notice {
 	old := noticeElections * uint64(g.env.opts.ElectionTicks)
 	maps.DeleteFunc(g.snapshots.notices, func(_ uint64, n notice) bool { return g.ticks-n.tick > old })
 	return g.snapshots.notices
 }
 
-// noticedFloor is the entry before the first that is kept on a leader's notice; the highest number
-// if none is, or there is no room.
+// noticedFloor returns the index after which the leader's notices require the log to be kept. It
+// returns the maximum uint64 if there is no notice, or the volume is too full.
 func (g *Group) noticedFloor() uint64 {
 	low := ^uint64(0)
 	for _, n := range g.freshNotices() {

@@ -38,7 +38,7 @@ func TestTheLogThatALeaderKeepsForAFollowerIsKeptByItsSuccessor(t *testing.T) {
 	net := old.env.network.(*sink)
 	old.term, old.lead = 5, &leadership{}
 	kept.sent.Store(sent)
-	kept.look(0, old.ticks)
+	kept.noteProgress(0, old.ticks)
 	old.announceRetained()
 	if len(net.sent) != 1 || net.to[0] != 3 {
 		t.Fatalf("%d notices went out, to %v: node 2 is the follower", len(net.sent), net.to)

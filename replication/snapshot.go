@@ -19,7 +19,7 @@ type cut struct {
 	snap    Snapshot
 	members membership
 	unpin   func()
-	at      uint64 // tick at which it was made
+	at      uint64 // the tick at which the snapshot was taken
 }
 
 func (c *cut) close() {
@@ -27,19 +27,19 @@ func (c *cut) close() {
 	c.unpin()
 }
 
-// snapshots are a group's snapshots: as a leader those cut and streamed, as a follower the one
-// staged.
+// snapshots tracks the snapshots that a group takes and sends as leader, and the one that it
+// receives as follower.
 type snapshots struct {
 	cutting  bool
 	prepared *cut
-	handed   []*cut                // raft knows of them; their MsgSnap is yet to come out
+	handed   []*cut                // snapshots given to Raft, whose MsgSnap has not appeared yet
 	retained map[uint64]*retention // by follower
-	paused   uint64                // no snapshot is cut before this tick
-	notices  map[uint64]notice     // by follower: of other nodes that lead
+	paused   uint64                // no snapshot is taken before this tick
+	notices  map[uint64]notice     // the notices received from leaders, by follower
 
-	staging  sync.Mutex // guards the five below: a stream's goroutine and the group's
-	busy     bool       // from the beginning of a stage until its snapshot is installed or refused
-	incoming io.Closer  // what is staged, until it has been read
+	staging  sync.Mutex // guards the fields below, which a stream's goroutine shares with the group's
+	busy     bool       // set from the start of receiving a snapshot until it is installed or refused
+	incoming io.Closer  // the incoming snapshot stream, until it has been read
 	staged   uint64
 	conf     []byte
 	accepted bool // raft has taken the staged snapshot
@@ -50,9 +50,9 @@ var (
 	errDeposed = errors.New("the group is in term")
 )
 
-// snapshot is raft's Storage.Snapshot: it tells of a prepared cut or has one made. A cut from
-// before the latest membership change is made anew, for raft refuses one that does not know its
-// receiver.
+// snapshot implements Raft's Storage.Snapshot. It returns the metadata of the prepared snapshot, or
+// starts preparing one. A snapshot from before the latest membership change is replaced, because
+// Raft refuses one that does not list its receiver.
 func (g *Group) snapshot() (*pb.Snapshot, error) {
 	s := &g.snapshots
 	c := s.prepared
@@ -72,7 +72,8 @@ func (g *Group) snapshot() (*pb.Snapshot, error) {
 	}}, nil
 }
 
-// serves says whether a follower that gets c can go on from the log.
+// serves reports whether a snapshot is still usable: the log continues from it, and its membership
+// is current.
 func (g *Group) serves(c *cut) bool {
 	first, err := g.log.FirstIndex()
 	return err == nil && c.snap.Index()+1 >= first && c.members.raft.Equivalent(g.members.raft) == nil
@@ -83,7 +84,7 @@ func (g *Group) cut() {
 		return
 	}
 	g.snapshots.cutting = true
-	unpin := g.env.pin(g.id, 0) // the bodies that it refers to may be anywhere in the log
+	unpin := g.env.pin(g.id, 0) // the snapshot may refer to message bodies anywhere in the log
 	g.apply.put(work{task: func(m Machine) {
 		if m == nil {
 			unpin()
@@ -112,8 +113,8 @@ func (g *Group) wasCut(snap Snapshot, err error, unpin func()) {
 	g.snapshots.prepared = c
 }
 
-// stream sends the snapshot of a MsgSnap beside raft. Raft is always told how it ended: without,
-// the follower would be waited for for ever.
+// stream sends the snapshot of a MsgSnap in the background. The outcome is always reported to Raft,
+// which would otherwise wait for the follower forever.
 func (g *Group) stream(m *pb.Message) {
 	to := m.GetTo()
 	index := m.GetSnapshot().GetMetadata().GetIndex()
@@ -139,7 +140,7 @@ func (g *Group) streamed(to uint64, r *retention, err error) {
 	status := raft.SnapshotFinish
 	if err != nil {
 		status = raft.SnapshotFailure
-		g.pause(0) // a cut costs a checkpoint, and what was in the way may stay for a while
+		g.pause(0) // each snapshot costs a checkpoint, and the cause of the failure may persist
 		g.logger.Warn("snapshot transfer failed", "to", to, "index", r.index, "error", err)
 	}
 	g.raw.ReportSnapshot(to, status)
@@ -155,8 +156,8 @@ func (s *snapshots) handedAt(index uint64) *cut {
 	return nil
 }
 
-// floor is the lowest entry that a follower that gets a snapshot, or has just got one, will ask for
-// next, less one; all if there is none.
+// floor returns the index after which the log must be kept for followers that are receiving or have
+// just received a snapshot. It returns the maximum uint64 if there are none.
 func (s *snapshots) floor() uint64 {
 	low := ^uint64(0)
 	for _, r := range s.retained {
@@ -171,8 +172,8 @@ func (s *snapshots) floor() uint64 {
 	return low
 }
 
-// drop lets go of all snapshots, and of the log behind them: a follower takes none of a leader that
-// was deposed.
+// drop releases all outgoing snapshots and the log kept for them. Followers refuse the snapshots of
+// a deposed leader.
 func (s *snapshots) drop() {
 	for _, r := range s.retained {
 		if r.sending {
@@ -191,8 +192,8 @@ func (s *snapshots) drop() {
 	s.handed = nil
 }
 
-// tickSnapshots drops cuts that raft has not asked for in a while, for they hold files, and looks
-// after who was sent one.
+// tickSnapshots reviews the log retention for followers, and closes snapshots that Raft has not
+// used for a while, because they keep files from being deleted.
 func (g *Group) tickSnapshots() {
 	s := &g.snapshots
 	old := uint64(10 * g.env.opts.ElectionTicks)
@@ -212,10 +213,10 @@ func (g *Group) tickSnapshots() {
 	}
 }
 
-// receiveSnapshot stages a snapshot that a leader streams and hands its MsgSnap to raft. It runs on
-// the stream's goroutine. The answer is nil once the snapshot is kept on disk; raft decides whether
-// it is installed. One that is still being read ends when another one comes: its leader has begun
-// anew or was followed by another one, which may be known here before its end is.
+// receiveSnapshot stages a snapshot that a leader streams, and passes its MsgSnap to Raft, which
+// decides whether to install it. It runs on the stream's goroutine, and returns nil once the
+// snapshot is on disk. A new stream aborts one that is still being read: the sender has restarted
+// the transfer or was replaced, and the old connection may not have failed yet.
 func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte, r io.ReadCloser) error {
 	m := new(pb.Message)
 	if err := proto.Unmarshal(header, m); err != nil || m.GetType() != pb.MsgSnap || m.GetFrom() != from || m.GetTo() != g.env.self {
@@ -245,8 +246,8 @@ func (g *Group) receiveSnapshot(ctx context.Context, from uint64, header []byte,
 	return nil
 }
 
-// begin takes the place of the one that receives a snapshot. While it is taken this answers false,
-// and who has it is interrupted if it still reads.
+// begin claims the group's single slot for an incoming snapshot. If the slot is taken, it aborts
+// the stream that is being read, if any, and returns false.
 func (s *snapshots) begin(r io.Closer) bool {
 	s.staging.Lock()
 	defer s.staging.Unlock()
@@ -280,7 +281,7 @@ func (g *Group) stepSnapshot(from uint64, m *pb.Message) {
 	}
 }
 
-// stagedConf is the membership of the staged snapshot, which raft has now taken.
+// stagedConf records that Raft has accepted the staged snapshot, and returns its membership.
 func (s *snapshots) stagedConf(index uint64) []byte {
 	s.staging.Lock()
 	defer s.staging.Unlock()
@@ -300,8 +301,9 @@ func (s *snapshots) release() {
 	s.incoming = nil
 }
 
-// installed: the machine is now the snapshot's. The effects between the two states never happened
-// here. A learner gets them from the feed. A voter closes its clients, and their sessions resume.
+// installed updates the group after a snapshot has replaced the state. The effects of the skipped
+// entries were never produced on this node. A learner gets them from the feed. A voter closes its
+// clients, and their sessions resume.
 func (g *Group) installed(r *report) {
 	g.snapshots.release()
 	m, err := decodeMembership(r.conf)

@@ -8,16 +8,17 @@ import (
 const (
 	// stalledAfter is how long a group with work may make no progress before it is stalled.
 	stalledAfter = 5 * time.Second
-	// recoveredAfter is how long it must then run without a pause of that length.
+	// A stalled group has recovered once it runs for twice recoveredAfter without a pause of
+	// recoveredAfter.
 	recoveredAfter = time.Second
 )
 
 // stall detects an apply goroutine that makes no progress. It counts ticks, not time, so a pause of
 // the whole process is no stall.
 type stall struct {
-	entry atomic.Uint64 // at which the group is stalled, 0 if it is not
+	entry atomic.Uint64 // the index at which the group is stalled, or 0
 
-	steps   uint64 // the applier's at the last tick
+	steps   uint64 // applier.steps at the last tick
 	waiting int    // ticks with work and without progress
 	calm    int    // ticks since waiting last reached recoveredAfter
 }

@@ -15,7 +15,8 @@ const (
 	// replaysInFlight limits the primary's entries that are proposed and not yet applied.
 	// windowBytes limits their size.
 	replaysInFlight = 1024
-	// replayBytesMax limits those that wait at the leader. The rest is dropped and read again.
+	// replayBytesMax limits the size of the primary's entries that wait at the leader. Further ones
+	// are dropped and read again.
 	replayBytesMax = 32 << 20
 )
 
@@ -87,9 +88,9 @@ func (g *Group) Changed() <-chan struct{} {
 
 const reasonStandby = "this cluster is now the standby of another"
 
-// standsBy reports whether the group originates nothing as of the last applied entry: it is a
-// standby, or will be one when it attaches to its primary. An empty data group is what the system
-// group is, so one that is added after a promotion is an ordinary group.
+// standsBy reports whether, as of the last applied entry, the group is a standby or is waiting to
+// be attached as one. An empty data group has the system group's role, so one that is added after a
+// promotion is an ordinary group.
 func (g *Group) standsBy(r *report) bool {
 	o := g.env.opts
 	switch {
@@ -114,7 +115,7 @@ func (o *Options) seeded(group uint64) bool {
 type replays struct {
 	next    uint64 // the primary's index that is accepted next; 0 if not yet known
 	pending [][]byte
-	bytes   int // of pending
+	bytes   int // total size of pending
 }
 
 func (g *Group) takeReplay(index uint64, envelope []byte) {
@@ -132,7 +133,7 @@ func (g *Group) takeReplay(index uint64, envelope []byte) {
 	r.next++
 	r.pending = append(r.pending, envelope)
 	r.bytes += len(envelope)
-	g.submits.landed.Add(int64(len(envelope))) // so that balance moves an idle group: confirms may wait for this one
+	g.submits.landed.Add(int64(len(envelope))) // count replay as load, so that leader balancing moves an idle group instead
 }
 
 // packReplays proposes each pending envelope as an entry. Those that Raft refuses stay pending.

@@ -9,9 +9,9 @@ import (
 // standbyNameMax bounds a standby's name in a frame.
 const standbyNameMax = 256
 
-// Covered tells every node of the cluster, by Observer.Covered, that the standby called name has
-// the group's entries up to index for good. A word may be lost, so that it is to be said again now
-// and then. Safe from any goroutine.
+// Covered notifies every node of the cluster, through Observer.Covered, that the named standby has
+// durably stored the group's entries up to index. A notification may be lost, so the caller must
+// repeat it periodically. Safe from any goroutine.
 func (n *Node) Covered(name string, group, index uint64) {
 	n.covered(name, group, index)
 	n.tellCovered(name, group, index)
@@ -30,7 +30,7 @@ func (n *Node) covered(name string, group, index uint64) {
 	}
 }
 
-// takeCovered takes a peer's word of how far a standby is.
+// takeCovered handles a peer's report of a standby's position.
 func (n *Node) takeCovered(payload []byte) error {
 	c, err := decodeCoverage(payload)
 	if err != nil || len(c.name) > standbyNameMax {
@@ -41,7 +41,7 @@ func (n *Node) takeCovered(payload []byte) error {
 	return nil
 }
 
-// peers are the other members of any group.
+// peers returns the other nodes that are members of any group.
 func (n *Node) peers() []uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -18,7 +18,7 @@ type progress struct {
 // ApplyTime returns how long the group's apply goroutine has been busy. Safe from any goroutine.
 func (g *Group) ApplyTime() time.Duration { return time.Duration(g.apply.spent.Load()) }
 
-// Status is the group as this node sees it. Safe from any goroutine.
+// Status returns the group's state as this node sees it. Safe from any goroutine.
 func (g *Group) Status() Status {
 	g.statusLock.Lock()
 	s := g.status
@@ -32,7 +32,7 @@ func (g *Group) Status() Status {
 	return s
 }
 
-// Statuses are all groups as this node sees them, by id.
+// Statuses returns the Status of every group, the system group first.
 func (n *Node) Statuses() []Status {
 	var list []Status
 	for _, g := range n.all() {
@@ -41,7 +41,7 @@ func (n *Node) Statuses() []Status {
 	return list
 }
 
-// publish makes Status answer what the group's goroutine knows now.
+// publish updates the value that Status returns, and wakes the callers of Changed.
 func (g *Group) publish() {
 	g.statusLock.Lock()
 	defer g.statusLock.Unlock()
@@ -54,7 +54,8 @@ func (g *Group) publish() {
 	s.Fingerprint = g.last.print
 	s.Standby = g.standby
 	s.Position = g.last.position
-	s.Remote, s.Role = g.remote() && !g.system(), g.roleName()
+	s.Remote = g.remote() && !g.system()
+	s.Role = g.roleName()
 	s.Durability = Durability{Memory: g.syncing.unsynced, Doubtful: g.doubt != nil, LostAt: g.lostAt}
 	m := g.members
 	if b := g.bulletin; s.Remote && b != nil {
@@ -64,7 +65,10 @@ func (g *Group) publish() {
 		s.Fingerprint = b.print
 		s.Position = b.position
 	}
-	s.Voters, s.Learners, s.Removed, s.Addresses = m.raft.GetVoters(), m.raft.GetLearners(), m.removed, m.addresses
+	s.Voters = m.raft.GetVoters()
+	s.Learners = m.raft.GetLearners()
+	s.Removed = m.removed
+	s.Addresses = m.addresses
 	if next := m.raft.GetLearnersNext(); len(next) > 0 { // a voter that a joint change demotes stays a member
 		s.Learners = slices.Concat(s.Learners, next)
 	}
@@ -73,7 +77,7 @@ func (g *Group) publish() {
 		g.changed = nil
 	}
 	for _, l := range g.last.nodes {
-		// A standby's machine has its source's registrations: they say nothing of this cluster's nodes.
+		// A standby's state has the registrations of the primary's nodes, not those of this cluster.
 		if !g.standby && l.incarnation > 0 && !slices.Contains(g.registrations, l.node) {
 			g.registrations = append(g.registrations, l.node)
 		}
@@ -97,7 +101,7 @@ func (g *Group) roleName() string {
 	return "candidate"
 }
 
-// followers is what a leader knows of the others' logs.
+// followers returns the leader's record of every other member's progress.
 func (g *Group) followers() []progress {
 	var ps []progress
 	g.raw.WithProgress(func(id uint64, kind raft.ProgressType, p tracker.Progress) {
@@ -108,7 +112,7 @@ func (g *Group) followers() []progress {
 	return ps
 }
 
-// seen says whether a node has ever registered, as far as this node has applied. Safe from any
+// seen reports whether a node has ever registered, as far as this node has applied. Safe from any
 // goroutine.
 func (g *Group) seen(node uint64) bool {
 	g.statusLock.Lock()

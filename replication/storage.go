@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// firstIndex and firstTerm are where every first member's state begins: the membership itself,
-// written by each alike.
+// firstIndex and firstTerm identify a new group's initial state. It holds only the membership, and
+// every founding member writes it identically.
 const firstIndex, firstTerm = 1, 1
 
 var errDamage = errors.New("entries are missing")
@@ -26,8 +26,8 @@ func errOrDamage(err error) error {
 	return errDamage
 }
 
-// storage is the log as raft sees it at boot: what is applied was committed, whatever the lazily
-// written commit says.
+// storage wraps the log for Raft, and raises the initial commit index to the applied index. The
+// stored commit index may be lower, because it is written lazily.
 type storage struct {
 	GroupLog
 	applied uint64
@@ -44,8 +44,9 @@ func (s storage) InitialState() (*pb.HardState, *pb.ConfState, error) {
 	return hard, conf, nil
 }
 
-// bootstrap writes the first membership where there is no data yet. Every first member does the
-// same, so no entry is needed; a crash between the two writes is made good at the next start.
+// bootstrap writes the initial membership if the group has no data. Every founding member writes
+// the same, so it need not be proposed. A crash between the writes to the state machine and the log
+// is repaired at the next start.
 func (g *Group) bootstrap(founding bool) error {
 	o := g.env.opts
 	applied, _ := g.machine.Applied()
@@ -54,7 +55,7 @@ func (g *Group) bootstrap(founding bool) error {
 		return fmt.Errorf("read the log's end: %w", err)
 	}
 	first, _ := g.log.FirstIndex()
-	interrupted := applied >= first && (g.machine.Conf() == nil || applied == firstIndex) // see rebuild
+	interrupted := applied >= first && (g.machine.Conf() == nil || applied == firstIndex) // a crash interrupted rebuild
 	if interrupted || last == 0 && applied > firstIndex && o.Seeded {
 		return g.beginAfter(applied)
 	}
@@ -67,7 +68,7 @@ func (g *Group) bootstrap(founding bool) error {
 	return g.beginAfter(firstIndex)
 }
 
-// beginAfter makes the empty log begin after what the machine has applied.
+// beginAfter resets the log, so that it starts after the state machine's applied index.
 func (g *Group) beginAfter(index uint64) error {
 	_, term := g.machine.Applied()
 	done := make(chan struct{})
@@ -76,8 +77,8 @@ func (g *Group) beginAfter(index uint64) error {
 	return nil
 }
 
-// finishInstall installs a snapshot that the log decided on but the machine had not taken over
-// before a crash.
+// finishInstall completes an installation that a crash interrupted: the log records the snapshot,
+// but the state machine has not installed it.
 func (g *Group) finishInstall() error {
 	first, err := g.log.FirstIndex()
 	if err != nil {
@@ -98,11 +99,12 @@ func (g *Group) finishInstall() error {
 	return nil
 }
 
-// storageAppend gives the log what raft wants on disk, and the responses that wait for it.
+// storageAppend passes Raft's entries, hard state and snapshot marker to the log. The attached
+// responses are delivered when the write completes.
 func (g *Group) storageAppend(m *pb.Message) {
 	w := log.Write{Entries: m.GetEntries()}
-	// A commit index alone is not written: it comes back by itself, and on a follower it would cost a
-	// sync each.
+	// A change of only the commit index is not written. A restart recovers it, and each write would
+	// cost a follower a sync.
 	if hard := g.hardState(m); hard != nil || len(w.Entries) > 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
 		w.Sync = hard != nil || !g.syncing.unsynced || !raft.IsEmptySnap(m.GetSnapshot()) || slices.ContainsFunc(w.Entries, changesMembers)
 		if m.Term != nil {
@@ -134,8 +136,8 @@ func (g *Group) storageAppend(m *pb.Message) {
 
 func changesMembers(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal }
 
-// hardState takes note of a term or vote that differs from what the log has, and answers it; nil if
-// neither does.
+// hardState records and returns the message's term and vote if either has changed, and otherwise
+// returns nil.
 func (g *Group) hardState(m *pb.Message) *pb.HardState {
 	if m.Term == nil || m.GetTerm() == g.hard.GetTerm() && m.GetVote() == g.hard.GetVote() {
 		return nil
@@ -144,9 +146,10 @@ func (g *Group) hardState(m *pb.Message) *pb.HardState {
 	return g.hard
 }
 
-// logged runs on the log's goroutine. Raft's own responses wait behind an install, for it wants
-// them in order. What goes to peers need not: the snapshot is decided and on disk, and while its
-// installation takes its time this node may be one that a majority needs.
+// logged delivers the responses to a completed append, on the log's goroutine. Local responses wait
+// for a snapshot installation in progress, because Raft needs them in order. Responses to peers are
+// sent at once: the snapshot is already on disk, and the quorum may depend on this node during a
+// long installation.
 func (g *Group) logged(responses []*pb.Message) {
 	g.env.diskWatchdog.answered.Add(1)
 	if g.apply.holding() {
@@ -156,14 +159,14 @@ func (g *Group) logged(responses []*pb.Message) {
 	g.stored(responses)
 }
 
-// stored delivers responses of the log or of the apply goroutine; it runs on theirs.
+// stored delivers Raft's storage responses. It runs on the log's goroutine or the apply goroutine.
 func (g *Group) stored(responses []*pb.Message) {
 	if own := g.toPeers(responses); len(own) > 0 {
 		g.in.put(event{kind: eventStored, stored: own})
 	}
 }
 
-// toPeers sends what is for peers, and answers the rest.
+// toPeers sends the responses that are addressed to peers, and returns those for this node.
 func (g *Group) toPeers(responses []*pb.Message) (own []*pb.Message) {
 	n := 0
 	for _, m := range responses {
@@ -225,10 +228,10 @@ func (g *Group) sendRaft(m *pb.Message) bool {
 		return true
 	}
 	if m.GetType() == pb.MsgTransferLeader {
-		return true // lost its leadership between the request and here; who asked will ask the new leader
+		return true // do not forward: this node was just deposed, and the caller retries with the new leader
 	}
 	if m.GetType() == pb.MsgReadIndex && m.GetFrom() != g.env.self {
-		return true // raft passes on what another node asks of one that leads no more: it will ask the new leader
+		return true // do not forward another node's request: that node retries with the new leader
 	}
 	f := transport.Frame{Kind: transport.Raft, Group: g.id, Urgent: urgent(m)}
 	var err error
@@ -245,8 +248,8 @@ func (g *Group) sendRaft(m *pb.Message) bool {
 	return g.env.network.Send(m.GetTo(), f)
 }
 
-// urgent messages have a connection of their own past bulk data, lest a full pipe looks like a dead
-// node.
+// urgent reports whether a message uses the connection that bypasses bulk data, so that a congested
+// link is not mistaken for a dead node.
 func urgent(m *pb.Message) bool {
 	switch m.GetType() {
 	case pb.MsgHeartbeat, pb.MsgHeartbeatResp, pb.MsgVote, pb.MsgVoteResp, pb.MsgPreVote, pb.MsgPreVoteResp, pb.MsgTimeoutNow,

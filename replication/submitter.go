@@ -11,8 +11,8 @@ const (
 	// batchesInFlight is K in DESIGN.md: the open batch is sealed while fewer than this many of the
 	// node's batches are unapplied.
 	batchesInFlight = 4
-	// On a slow disk or network, that limit would make a batch wait for a commit before it even
-	// leaves. So while few bytes are unapplied, one more may leave every flightSpacing, up to
+	// On a slow disk or network, batchesInFlight would make a batch wait for a commit before it is
+	// even sent. So while few bytes are unapplied, one more may leave every flightSpacing, up to
 	// spacedInFlight. The leader's entries follow the same rule.
 	flightSpacing  = time.Millisecond
 	spacedInFlight = 32
@@ -54,18 +54,18 @@ type submitter struct {
 	err         error  // why Submit fails; nil while registered
 	losses      uint64 // counts lost registrations, so that a blocked Submit notices
 	incarnation uint64
-	seq         uint64 // of the last batch sealed
+	seq         uint64 // the sequence number of the last sealed batch
 	open        []byte
 	openN       int
 	openBulk    int
-	urgent      bool // somebody waits for a command in open
+	urgent      bool // the open batch has a command that must not be deferred
 	later       *time.Timer
 	armed       bool          // the timer later is running
 	sealed      []batch       // sealed and not yet taken
 	held        bool          // the sealed batches may wait for more
 	flying      int           // batches taken and unapplied
-	left        time.Duration // when the latest of them was taken
-	bytes       int           // of all unapplied commands
+	left        time.Duration // when a batch was last taken
+	bytes       int           // total size of all unapplied commands
 	bulk        bulkWindow
 	woken       bool
 	free        [][]byte
@@ -195,7 +195,7 @@ func (s *submitter) seal() {
 	s.held = false
 	switch n := len(s.free); {
 	case len(b.commands) >= inPlaceBytes && cap(b.commands) <= bufferBytes && s.leads.Load():
-		// Copy it into its entry now, while it is in the CPU cache, and reuse the cached buffer.
+		// Copy the batch into its entry now, while it is in the CPU cache, and reuse the cached buffer.
 		s.open = b.commands[:0]
 		b.roomy, b.commands = withHeadroom(b.commands)
 	case n > 0:
@@ -222,7 +222,7 @@ func (s *submitter) take(dst []batch) []batch {
 	s.flying, s.left = s.flying+len(s.sealed), s.mono()
 	dst = append(dst, s.sealed...)
 	s.sealed = slices.Delete(s.sealed, 0, len(s.sealed))
-	if s.armed && s.openN == 0 && s.later.Stop() { // it would fire idly, or send the next ack alone
+	if s.armed && s.openN == 0 && s.later.Stop() { // the timer would fire for nothing, or send the next ack alone
 		s.armed = false
 	}
 	return dst

@@ -30,7 +30,7 @@ const (
 	unsyncedBytesMax = 1 << 20
 )
 
-// syncMark is what the file says of a group.
+// syncMark is a group's durability state, as recorded in unsyncedFile.
 type syncMark int
 
 const (
@@ -39,7 +39,7 @@ const (
 	markDoubtful                 // acknowledged entries may have been lost: see doubt
 )
 
-// syncMarks is the file. Safe from any goroutine.
+// syncMarks holds the contents of unsyncedFile. Safe from any goroutine.
 type syncMarks struct {
 	opts  *Options
 	any   atomic.Bool // a group has had a mark in this process
@@ -144,8 +144,8 @@ func (g *Group) syncForReader() error {
 // syncing is a group's durability class on this node.
 type syncing struct {
 	unsynced  bool     // entries are acknowledged before their sync
-	recorded  syncMark // in the file
-	recording bool     // the file is being changed
+	recorded  syncMark // the group's mark in unsyncedFile
+	recording bool     // unsyncedFile is being updated
 }
 
 // tickSyncing follows the group's class. A standby always syncs: its primary relies on that.

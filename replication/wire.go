@@ -11,10 +11,11 @@ import (
 // The payloads of the frames between nodes. Numbers are varints, strings and commands have their
 // length in front.
 
-// errFrame says that a peer sent a payload that makes no sense; its connection is closed.
+// errFrame means that a peer sent a malformed payload. Its connection is then closed.
 var errFrame = errors.New("malformed frame from a peer")
 
-// expectation is a leader's word to a node: the batch that it takes next from it.
+// expectation is the payload of an Expect frame, in which the leader tells a node which batch to
+// send next.
 type expectation struct{ term, incarnation, seq uint64 }
 
 func (e expectation) encode() []byte {
@@ -37,7 +38,7 @@ type forward struct {
 
 func (f forward) encode() []byte { return append(f.head(), f.commands...) }
 
-// head is what goes before the commands.
+// head encodes the part of the frame that precedes the commands.
 func (f forward) head() []byte {
 	b := binary.AppendUvarint(make([]byte, 0, 3*binary.MaxVarintLen64), f.incarnation)
 	b = binary.AppendUvarint(b, f.seq)
@@ -49,7 +50,7 @@ func decodeForward(b []byte) (forward, error) {
 	return forward{incarnation: r.uvarint(), seq: r.uvarint(), commands: r.bytes()}, r.end()
 }
 
-// request asks a group's leader to change something; response is its answer.
+// request asks a group's leader for a membership change or a leadership transfer.
 type request struct {
 	number  uint64
 	verb    uint64
@@ -79,7 +80,7 @@ func decodeRequest(b []byte) (request, error) {
 
 type response struct {
 	number uint64
-	retry  bool // not this node's to decide, or not now
+	retry  bool // the error is temporary, or the receiver was not the leader
 	text   string
 }
 
@@ -98,7 +99,7 @@ func decodeResponse(b []byte) (response, error) {
 	return response{r.uvarint(), r.uvarint() != 0, string(r.bytes())}, r.end()
 }
 
-// coverage says how far a standby is in a group, and what its members read.
+// coverage reports a standby's position in a group, and its feature level.
 type coverage struct {
 	group, index, level uint64
 	name                string
@@ -130,9 +131,9 @@ func decodeNumbered(b []byte) (numbered, error) {
 	return numbered{r.uvarint(), append([]byte(nil), r.bytes()...)}, r.end()
 }
 
-// encodeAppend is a raft MsgApp in pieces: the message without its entries, their heads, and their
-// data as it is, which is not copied: a leader sends the same entries to every follower. Frames of
-// this form have Kind transport.Append.
+// encodeAppend encodes a MsgApp for a frame of kind transport.Append. payload has the message and
+// the entries' headers. rest has the entries' data, which is not copied, because a leader sends the
+// same entries to every follower.
 func encodeAppend(m *pb.Message) (payload []byte, rest [][]byte, err error) {
 	bare, err := proto.Marshal(&pb.Message{
 		Type: m.Type, To: m.To, From: m.From, Term: m.Term, LogTerm: m.LogTerm, Index: m.Index, Commit: m.Commit,
@@ -193,7 +194,8 @@ func appendString(b []byte, x string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(x))), x...)
 }
 
-// reader walks a payload; after a failure it answers zeroes. bytes are views.
+// reader decodes a payload. After a failure its methods return zero values. Returned slices point
+// into the payload.
 type reader struct {
 	b      []byte
 	failed bool
@@ -233,7 +235,7 @@ func (r *reader) next(n uint64) []byte {
 	return v
 }
 
-// count is a list's length, refused over most.
+// count reads a list's length, and fails if it exceeds limit.
 func (r *reader) count(limit uint64) uint64 {
 	n := r.uvarint()
 	if n > limit {
