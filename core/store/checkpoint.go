@@ -15,7 +15,7 @@ type job struct {
 	batch *pebble.Batch
 	at    mark
 	bytes int
-	gone  *keyRange // where the batch deletes much; nil if nowhere
+	gone  *keyRange // the key range to compact because the batch deletes much of it, or nil
 	files *streams.Unsaved
 	began time.Time
 	done  func(error) // may be nil
@@ -25,9 +25,10 @@ type job struct {
 	err       error
 }
 
-// Checkpoint collects what has changed since the last one, in the caller's goroutine, and writes it
-// in the background. done is called, from the store's goroutine, when it is on disk or has failed.
-// False, without effect, while one is under way, and after Apply has failed.
+// Checkpoint collects the changes since the last checkpoint in the caller's goroutine, and writes
+// them in the background. The store's goroutine calls done when they are on disk or the write has
+// failed. Checkpoint does nothing and returns false while another is running, or after Apply has
+// failed.
 func (g *Group) Checkpoint(done func(error)) bool {
 	if !g.mayCheckpoint() {
 		return false
@@ -51,7 +52,8 @@ func (g *Group) mayCheckpoint() bool {
 const (
 	// sliceObjects changed objects are collected at a time, in about a millisecond.
 	sliceObjects = 2 << 10
-	// preparedSlices end the preparation, in case objects change faster than they are collected.
+	// preparedSlices limits the slices of one checkpoint, in case objects change faster than they are
+	// collected.
 	preparedSlices = 2 * changedMax / sliceObjects
 )
 
@@ -59,7 +61,7 @@ const (
 type prepared struct {
 	batch  *pebble.Batch // nil if there is none
 	slices int
-	due    bool // many objects have changed, so Round continues unasked
+	due    bool // many objects have changed, so Round itself works towards a checkpoint
 }
 
 // PrepareCheckpoint collects a slice of the changed objects for the next checkpoint, so that
@@ -80,7 +82,7 @@ func (g *Group) PrepareCheckpoint() bool {
 	return true
 }
 
-// begin makes a job of what has changed and hands it to the writer, which takes jobs in order.
+// begin collects a checkpoint and queues it for the writer goroutine, which writes in order.
 func (g *Group) begin(done func(error)) *job {
 	g.job = &job{g: g, began: time.Now(), done: done, committed: make(chan struct{}), finished: make(chan struct{})}
 	g.job.at = g.applied
@@ -97,17 +99,17 @@ func (g *Group) awaitJob() {
 	}
 }
 
-// awaitCommit waits until the newest checkpoint is in Pebble, if not on disk: a batch committed now
-// comes after it.
+// awaitCommit waits until the newest checkpoint is committed to Pebble, though maybe not flushed,
+// so that later batches are ordered after it.
 func (g *Group) awaitCommit() {
 	if g.job != nil {
 		<-g.job.committed
 	}
 }
 
-// collect is one batch with all that has changed since the last one: it takes the state on disk
-// from the last batch's applied index to this one's. gone is where it deletes much, nil if nowhere;
-// files are to be on disk before it is.
+// collect returns a batch with all changes since the previous batch, and the new applied index.
+// gone is a key range to compact afterwards, or nil. files must be synced before the batch is
+// committed.
 func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsaved) {
 	if b, g.prepared = g.prepared.batch, (prepared{}); b == nil {
 		b = g.db.p.NewBatch()
@@ -120,7 +122,8 @@ func (g *Group) collect() (b *pebble.Batch, gone *keyRange, files *streams.Unsav
 	return b, gone, g.collectFiles(b)
 }
 
-// collectState puts all changed rows into the batch, and takes over the changes of references.
+// collectState adds all changed rows to the batch, and updates the reference counts of evacuated
+// contents.
 func (g *Group) collectState(b *pebble.Batch) {
 	g.machineMu.Lock()
 	defer g.machineMu.Unlock()
@@ -145,8 +148,8 @@ func (g *Group) collectRows(b *pebble.Batch, n int) {
 		})
 }
 
-// collectDeletions puts the contents that lost their last reference into the batch whose state has
-// none.
+// collectDeletions adds to the batch the deletion of contents that lost their last reference. It
+// returns a key range to compact, or nil.
 func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyRange) {
 	r := &g.refs
 	all := keyRange{contentKey(g.id, generation, 0), contentKey(g.id, generation, firstLoc(r.floor))}
@@ -158,7 +161,7 @@ func (g *Group) collectDeletions(b *pebble.Batch, generation uint64) (gone *keyR
 		r.reclaim = 0
 	}
 	if empty {
-		// One tombstone instead of one each.
+		// No content is left, so one range tombstone deletes them all.
 		b.DeleteRange(all.start, all.end, nil)
 	} else {
 		for _, loc := range r.dropped {
@@ -183,7 +186,8 @@ func (d *DB) enqueue(j *job) {
 	}
 }
 
-// write is the writer's goroutine: it commits what is queued and flushes once for all of it.
+// write is the writer goroutine. It commits the queued checkpoints, and flushes once for all of
+// them.
 func (d *DB) write() {
 	defer close(d.stopped)
 	for stopping := false; ; {
@@ -231,7 +235,7 @@ func (d *DB) writeJobs(jobs []*job) {
 	}
 }
 
-// finish tells everyone how it went.
+// finish advances the group's durable index if the checkpoint succeeded, and notifies its waiters.
 func (j *job) finish() {
 	if j.err == nil {
 		j.g.marks.Lock()

@@ -4,11 +4,10 @@ import (
 	"context"
 )
 
-// Pebble reclaims space when its levels ask for it, which a store that has become quiet and nearly
-// empty may never do: a tombstone weighs little, however much it covers. So where much was deleted,
-// the store asks for a compaction itself.
+// Pebble compacts when its levels grow, which may never happen in an idle, nearly empty store: a
+// tombstone is small, however much it deletes. The store therefore requests a compaction after
+// large deletions.
 
-// keyRange is a range of keys.
 type keyRange struct{ start, end []byte }
 
 // compactor runs the compactions that were asked for, one at a time.
@@ -16,7 +15,7 @@ type compactor struct {
 	wake    chan struct{} // capacity 1
 	stopped chan struct{}
 	cancel  context.CancelFunc
-	wanted  map[string]keyRange // by start; guarded by DB.mu
+	wanted  map[string]keyRange // keyed by the range's start; guarded by DB.mu
 }
 
 func (d *DB) startCompactor() {
@@ -27,7 +26,7 @@ func (d *DB) startCompactor() {
 	go d.compact(ctx)
 }
 
-// wantCompaction has the space of what was deleted in s reclaimed in the background.
+// wantCompaction schedules a background compaction of s, to reclaim the space of deleted keys.
 func (d *DB) wantCompaction(s keyRange) {
 	d.mu.Lock()
 	d.compactor.wanted[string(s.start)] = s
@@ -51,7 +50,7 @@ func (d *DB) compact(ctx context.Context) {
 		d.compactor.wanted = map[string]keyRange{}
 		d.mu.Unlock()
 		for _, s := range wanted {
-			// A failure is Pebble's to report: it goes to backgroundError too.
+			// Pebble also reports a failure to backgroundError, which handles it.
 			if d.p.Compact(ctx, s.start, s.end, false) != nil && ctx.Err() != nil {
 				return
 			}
@@ -59,5 +58,6 @@ func (d *DB) compact(ctx context.Context) {
 	}
 }
 
-// compactDropped is how many dropped contents are worth a compaction, if it is also half of them.
+// compactDropped is the number of deleted contents that triggers a compaction, provided that they
+// are at least half of the evacuated contents.
 const compactDropped = 4096

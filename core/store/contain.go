@@ -102,8 +102,9 @@ func (g *Group) awaitMachine() bool {
 	}
 }
 
-// Link returns the group's part in the standby link and its newest stamp. While the group is stuck
-// in an entry, they are those from before that entry. Safe from any goroutine.
+// Link returns the group's state of replication between clusters, and its newest timestamp. While
+// the group is stuck in an entry, it returns the values from before that entry. Safe from any
+// goroutine.
 func (g *Group) Link() (link core.Link, stamp int64) {
 	if g.TryView(func(m *core.Machine) { link, stamp = m.Link(), m.Stamp() }) {
 		return link, stamp

@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Content reads a record of size bytes at loc, from the log or, if it was moved out, from Pebble.
-// The bytes are the caller's to read only. Safe from any goroutine. Errors: nothing lies there (the
-// last reference has gone), or damage.
+// Content reads the record of size bytes at loc from the log or, after an evacuation, from Pebble.
+// The caller must not modify the result. It fails if the record is damaged or was deleted with its
+// last reference. Safe from any goroutine.
 func (g *Group) Content(loc message.Loc, size uint32) ([]byte, error) {
 	g.db.life.RLock()
 	defer g.db.life.RUnlock()
@@ -22,7 +22,7 @@ func (g *Group) Content(loc message.Loc, size uint32) ([]byte, error) {
 	for c := (ref{loc, size}); ; {
 		at := g.where.Load()
 		b, err := g.content(at, c)
-		// If it was moved between the look and the read, look again.
+		// Retry if an evacuation or an install moved the content during the read.
 		if err == nil || g.where.Load() == at {
 			return b, err
 		}
@@ -55,12 +55,12 @@ func (g *Group) movedContent(r pebble.Reader, generation uint64, c ref) ([]byte,
 	return bytes.Clone(b), nil
 }
 
-// spanBytes bounds what is read from an entry at once to get several contents.
+// spanBytes limits the size of one read that covers several contents of a log entry.
 const spanBytes = 1 << 20
 
-// readLog reads contents, given in the order of the log, and hands each to visit; b is valid until
-// it returns. Contents of the same entry are read together: a read checks the entry's checksum, so
-// one each would read it over and over.
+// readLog calls visit with each content of refs, which must be in log order; b is valid only during
+// the call. Contents of one entry are read together, because every read verifies the checksum of
+// the whole entry.
 func (g *Group) readLog(refs []ref, visit func(c ref, b []byte) error) error {
 	for len(refs) > 0 {
 		n, size := joint(refs)
@@ -84,8 +84,7 @@ func (g *Group) readLog(refs []ref, visit func(c ref, b []byte) error) error {
 	return nil
 }
 
-// joint is how many of the first contents are read together, and the bytes from the first's begin
-// to the last's end.
+// joint returns how many leading refs one read can cover, and the size of that read in bytes.
 func joint(refs []ref) (n, size int) {
 	first := refs[0].loc
 	size = int(refs[0].size)
@@ -102,8 +101,8 @@ func joint(refs []ref) (n, size int) {
 // evacuation is a move of contents out of the log.
 type evacuation struct {
 	to       uint64
-	refs     []ref         // in order, each once
-	abort    chan struct{} // closed to abandon it
+	refs     []ref         // the contents to copy, in log order, without duplicates
+	abort    chan struct{} // closed to cancel the evacuation
 	finished chan struct{} // closed when err is known
 	err      error
 }
@@ -113,10 +112,10 @@ var (
 	errAbandoned  = errors.New("stopped moving messages out of the log: a snapshot is being installed, or the store is closed")
 )
 
-// Evacuate copies the live contents of entries below `to` (and not yet moved) out of the log in the
-// background. done is called when the copies are on disk; from then on the machine reads none of it
-// from the log. Errors: an entry that is not applied yet, an evacuation under way, the log's own;
-// nothing is changed then. The log must keep the entries until done.
+// Evacuate copies the live contents of entries below `to` from the log into Pebble, in the
+// background. The log must keep those entries until done is called, when the copies are on disk. It
+// fails, changing nothing, if an entry is not yet applied, another evacuation is running, or the
+// log cannot be read.
 func (g *Group) Evacuate(_, to uint64, done func(error)) {
 	g.settle()
 	switch at := g.where.Load(); {
@@ -146,7 +145,7 @@ func (g *Group) Evacuate(_, to uint64, done func(error)) {
 	}()
 }
 
-// evacuate copies, flushes, and only then has readers look in Pebble.
+// evacuate copies the contents to Pebble and flushes them. Only then does it direct readers there.
 func (g *Group) evacuate(e *evacuation) error {
 	at := *g.where.Load()
 	err := g.copyContents(e, at.generation)
@@ -155,8 +154,8 @@ func (g *Group) evacuate(e *evacuation) error {
 		g.where.Store(&at)
 		return nil
 	}
-	// What was copied so far is not to stay: by the next try some of it may be settled, and nothing
-	// would delete it.
+	// Delete the copies made so far. Their messages may be settled before the next attempt, and then
+	// nothing would delete them.
 	b := g.db.p.NewBatch()
 	defer b.Close()
 	b.DeleteRange(contentKey(g.id, at.generation, firstLoc(at.floor)), contentKey(g.id, at.generation, firstLoc(e.to)), nil)
@@ -182,7 +181,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	if err != nil {
 		return err
 	}
-	// The floor goes with the last copies: on disk it stands for all of them.
+	// The floor is written with the last copies, so a floor on disk implies that all copies are on
+	// disk.
 	if err := w.set(metaKey(g.id, metaFloor), encodeIndex(e.to)); err != nil {
 		return err
 	}
@@ -198,8 +198,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	return nil
 }
 
-// settle takes note of an evacuation that has finished: from here on the machine reports the
-// contents' last uses.
+// settle raises the state machine's floor after a finished evacuation. From then on the state
+// machine reports changes of references to the evacuated contents.
 func (g *Group) settle() {
 	e := g.evac
 	if e == nil {
@@ -224,7 +224,7 @@ func (g *Group) settle() {
 	g.m.SetFloor(e.to)
 }
 
-// abandon ends an evacuation under way and waits for its end.
+// abandon cancels a running evacuation and waits for it to stop.
 func (g *Group) abandon() {
 	if g.evac == nil {
 		return
@@ -237,8 +237,8 @@ func (g *Group) abandon() {
 	}
 }
 
-// resumeEvacuation finds, at boot, an evacuation whose copies were on disk but whose leftovers were
-// not yet deleted.
+// resumeEvacuation completes, at startup, an evacuation whose copies reached the disk but whose
+// unreferenced copies were not yet deleted.
 func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 	if swept >= floor {
 		return nil
@@ -262,8 +262,8 @@ func (g *Group) resumeEvacuation(generation, swept, floor uint64) error {
 	return nil
 }
 
-// sweepOrphans deletes, at boot, the copies of an evacuation that a crash cut short, and what was
-// staged in part or is of no use any more.
+// sweepOrphans deletes, at startup, the copies of an evacuation that a crash interrupted, and any
+// incomplete or outdated staged snapshot.
 func (g *Group) sweepOrphans(state stateMeta, floor uint64) error {
 	b := g.db.p.NewBatch()
 	defer b.Close()
@@ -279,7 +279,7 @@ func (g *Group) sweepOrphans(state stateMeta, floor uint64) error {
 	return g.db.apply(b)
 }
 
-// bulk writes much in batches of bounded size.
+// bulk splits a large write into batches of bounded size.
 type bulk struct {
 	db *DB
 	b  *pebble.Batch
@@ -293,7 +293,7 @@ func (w *bulk) set(key, value []byte) error {
 	return w.commit()
 }
 
-// commit hands on what is gathered; it is on disk after the next flush.
+// commit commits the current batch and starts a new one. The data is on disk after the next flush.
 func (w *bulk) commit() error {
 	if err := w.db.apply(w.b); err != nil {
 		return err

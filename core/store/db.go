@@ -14,66 +14,66 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// ErrClosed is the answer to a read after Close.
+// ErrClosed is returned by reads after Close.
 var ErrClosed = errors.New("store is closed")
 
 // Options configure a DB. The zero value works.
 type Options struct {
-	Logger *slog.Logger // nil is quiet
-	// Fatal is called once, with the first failure to write: the process has to end, since what the
-	// machine believes to be on disk may not be. It may be called with Pebble's locks held: it must
-	// not call the store. nil panics.
+	Logger *slog.Logger // nil disables logging
+	// Fatal is called once, with the first write failure. It must end the process, because data that
+	// is believed to be on disk may not be. It must not call the store, because Pebble's locks may be
+	// held. If Fatal is nil, the store panics.
 	Fatal func(error)
-	// NoSpace is told of calls for which there was no room, or no file descriptor, again and again
-	// until there is: they wait, so a checkpoint is merely late. May be nil, must not call the store.
+	// NoSpace is called each time a call fails for lack of disk space or file descriptors. Such calls
+	// are retried, so a checkpoint is only delayed. It may be nil, and must not call the store.
 	NoSpace func(error)
 	Metrics Metrics
 	// SyncLog returns when every applied entry is on disk. It is called before checkpoints are
 	// written. nil if entries are applied only after their sync.
 	SyncLog func() error
-	// Wanted is called when somebody wants to read messages of a stream that this node lacks:
-	// Group.Lacking. May be nil; must not block.
+	// Wanted is called when a reader waits for stream messages that are missing on this node: see
+	// streams.Set.Lacking. It may be nil, and must not block.
 	Wanted  func()
-	Streams string // folder for the files of streams; the store's with "-streams" behind it
-	Linked  bool   // that folder was made by LinkStreams
+	Streams string // directory of the stream files; by default the store's directory plus "-streams"
+	Linked  bool   // the Streams directory holds hard links made by LinkStreams
 
 	// Skip selects the commands that machines do not apply: see core.Machine.SkipCommands. May be nil.
 	Skip func(id core.CommandID, rest []byte) bool
 
-	// Level is the feature level that machines read, if not this code's: tests have one made up.
+	// Level overrides the highest feature level that the state machines accept. It is for tests.
 	Level uint64
 
-	CacheBytes    int64  // block cache; 32 MiB
-	MemTableBytes uint64 // one of up to four memory tables; 16 MiB
-	FilesMax      int    // that are open at once, at least 74; 1000
+	CacheBytes    int64  // size of the block cache; default 32 MiB
+	MemTableBytes uint64 // size of each of up to four memtables; default 16 MiB
+	FilesMax      int    // limit on open files, at least 74; default 1000
 }
 
-// Metrics are told of work done. Functions may be nil and must not block.
+// Metrics are callbacks for completed work. Each may be nil, and must not block.
 type Metrics struct {
-	// Checkpoint: a checkpoint of group with bytes of changes is on disk after seconds.
+	// Checkpoint receives the size and duration of a checkpoint that has reached the disk.
 	Checkpoint func(group uint64, bytes int, seconds float64)
-	// Evacuated: contents of bytes in all were moved out of the log.
+	// Evacuated receives the number and total size of the contents that were copied out of the log.
 	Evacuated func(group uint64, contents int, bytes int64)
 }
 
 // DB is a node's store: one Pebble database for all its groups.
 type DB struct {
 	p    *pebble.DB
-	fs   vfs.FS // that waits out shortages
+	fs   vfs.FS // retries calls while disk space or file descriptors are exhausted
 	dir  string
 	o    Options
 	kind machineKind
 
 	opened  atomic.Bool
-	watch   io.Closer     // of calls that take too long
+	watch   io.Closer     // stops the watchdog for hung file system calls
 	closing chan struct{} // closed when Close begins
-	life    sync.RWMutex  // held for reading around reads from foreign goroutines, for writing by Close
+	life    sync.RWMutex  // read-locked by readers outside the apply goroutines, write-locked by Close
 	closed  bool
 
 	mu      sync.Mutex // guards what follows
 	queue   []*job
 	groups  map[uint64]*Group
-	damaged map[string]bool // files of which people were told
+	damaged map[string]bool // damaged files that have already been logged
 
 	compactor compactor
 
@@ -86,7 +86,7 @@ type DB struct {
 	failure error         // set before failed is closed
 }
 
-// Open opens the store in folder dir of fs, making it if there is none.
+// Open opens the store in the directory dir, and creates it if necessary.
 func Open(fs vfs.FS, dir string, o Options) (*DB, error) {
 	kind := coreMachine
 	if o.Level > 0 {
@@ -148,8 +148,8 @@ func (d *DB) pebbleOptions(fs vfs.FS) *pebble.Options {
 	}
 }
 
-// Close waits for what is being written and closes. The groups must have no snapshot open and their
-// apply goroutines must have ended. What was applied after the last checkpoint is not written.
+// Close waits for pending writes and closes the store. All snapshots must be closed, and the apply
+// goroutines must have ended. Changes since the last checkpoint are not written.
 func (d *DB) Close() error {
 	close(d.closing)
 	d.mu.Lock()
@@ -171,7 +171,8 @@ func (d *DB) Close() error {
 	return errors.Join(d.p.Close(), d.watch.Close())
 }
 
-// fail makes err, if it is the first, the end of the store and of the process.
+// fail records the store's first failure and passes it to Options.Fatal. Later failures are
+// ignored.
 func (d *DB) fail(err error) {
 	if !d.end(err) {
 		return
@@ -182,7 +183,8 @@ func (d *DB) fail(err error) {
 	d.o.Fatal(d.failure)
 }
 
-// end makes err, if it is the first, the answer to everyone who waits for the disk.
+// end records the store's first failure, which all callers that wait for the disk then return. It
+// reports whether err was the first.
 func (d *DB) end(err error) (first bool) {
 	d.endOnce.Do(func() {
 		d.failure = fmt.Errorf("store failed: %w", err)
@@ -221,7 +223,7 @@ func (d *DB) flush() error {
 	}
 }
 
-// hasFailed answers the first failure, nil before it.
+// hasFailed returns the store's first failure, or nil.
 func (d *DB) hasFailed() error {
 	select {
 	case <-d.failed:
@@ -231,7 +233,7 @@ func (d *DB) hasFailed() error {
 	}
 }
 
-// pebbleLogger keeps Pebble's own news from the log but for errors.
+// pebbleLogger logs Pebble's errors and discards its informational messages.
 type pebbleLogger struct{ d *DB }
 
 func (l *pebbleLogger) Infof(string, ...any) {}
@@ -242,5 +244,5 @@ func (l *pebbleLogger) Errorf(format string, args ...any) {
 	}
 }
 
-// Fatalf is Pebble's word for a manifest that could not be written.
+// Fatalf fails the store. Pebble calls it when it cannot write the manifest.
 func (l *pebbleLogger) Fatalf(format string, args ...any) { l.d.fail(fmt.Errorf(format, args...)) }

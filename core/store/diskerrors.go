@@ -8,18 +8,18 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// damaged is the remedy in errors of what cannot be read.
+// damaged is the remedy that is appended to read errors.
 const damaged = "the store is damaged: replace this node, or restore its data directory"
 
-// damagePause is how long whoever met damage waits. Pebble begins a compaction that failed over it
-// again at once.
+// damagePause delays a goroutine that has read a damaged block, because Pebble would retry a failed
+// compaction in a tight loop.
 const damagePause = time.Second
 
 var errFullAtClose = errors.New("the disk was full at shutdown, so the last checkpoint was not written; the next start replays the log")
 
-// damageFound takes note of a block that is not what was written. Whoever read it gets the error,
-// and everything else goes on: by default Pebble would end the process, and again whenever somebody
-// reads the block. It is called by the reader, without Pebble's locks.
+// damageFound logs a corrupt block, once per file. Only the block's reader gets an error; by
+// default Pebble would end the process on every read of it. It runs in the reader's goroutine,
+// without Pebble's locks.
 func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.mu.Lock()
 	told := d.damaged[at.Path]
@@ -32,12 +32,11 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 	d.pause(damagePause)
 }
 
-// IsDamage says whether err means that something on disk is not what was written. Reading it again
-// is of no use, another copy may be.
+// IsDamage reports whether err means corrupt data on disk. A retry cannot help, but another replica
+// may have an intact copy.
 func IsDamage(err error) bool { return pebble.IsCorruptionError(err) }
 
-// explained adds the remedy to why something could not be read, and the damaged file, if there is
-// one.
+// explained adds the remedy, and the damaged file's name if known, to a read error.
 func explained(err error) error {
 	if errors.Is(err, pebble.ErrNotFound) {
 		return err
@@ -48,9 +47,9 @@ func explained(err error) error {
 	return fmt.Errorf("%w; %s", err, damaged)
 }
 
-// backgroundError takes what Pebble's own goroutines failed with. What failed for a shortage or
-// over damage Pebble tries again by itself: a flush or a compaction writes new files each time, so
-// not even a failed sync has lost anything.
+// backgroundError handles an error of Pebble's background goroutines. Corruption and exhausted disk
+// space or file descriptors are not fatal, because Pebble retries. Each flush or compaction writes
+// new files, so even a failed sync loses nothing.
 func (d *DB) backgroundError(err error) {
 	short := shortage(err)
 	switch {

@@ -10,17 +10,18 @@ import (
 // The methods of this file implement replication.Feeder, and belong to the apply goroutine unless
 // they say otherwise.
 
-// nobody is the id of no node: a muted group collects its effects.
+// nobody is an id that no node has. A muted group selects it, and so collects no effects of its
+// own.
 const nobody = math.MaxUint64
 
 // Fed describes the effects that a node takes from other nodes' replicas.
 type Fed struct {
-	// Active is set while they are the source of the effects. The group's own state is then empty,
-	// or at another entry.
+	// Active is set while this node gets its effects from other replicas. Its own state is then empty,
+	// or at a different entry.
 	Active bool
-	// Index is the last entry whose effects came that way; 0 if this process has always had its own.
+	// Index is the last entry whose effects came from another replica, or 0 if none has.
 	Index uint64
-	// Summary is the group's as of Index, or nil if that is not known.
+	// Summary is the group's summary as of Index, or nil if it is unknown.
 	Summary *core.Summary
 }
 
@@ -40,12 +41,12 @@ func (g *Group) changeFed(change func(*Fed)) {
 	g.fed.Store(&f)
 }
 
-// ForgetSummary is called when the node has registered anew, because it has missed the changes in
-// between. Safe from any goroutine.
+// ForgetSummary discards the group's summary. It is called when the node has registered again, and
+// may have missed changes. Safe from any goroutine.
 func (g *Group) ForgetSummary() { g.changeFed(func(f *Fed) { f.Summary = nil }) }
 
-// Emitted returns the last entry of this replica whose effects were handed on, and whose messages
-// readers of streams can see. Safe from any goroutine.
+// Emitted returns the last entry of this replica whose effects were passed to OnEffects, and whose
+// messages are visible to stream readers. Safe from any goroutine.
 func (g *Group) Emitted() uint64 { return g.emitted.Load() }
 
 // Gather makes Apply also collect the effects of every node that is not among voters.
@@ -64,8 +65,9 @@ func (g *Group) Mute(on bool) {
 
 func (g *Group) muted() bool { return g.fx.Node != g.o.Node }
 
-// takeOver makes this replica the source of the effects, if it is not yet and the next entry's are
-// not discarded. The feed's last effects go first: the machine would merge its confirms into them.
+// takeOver switches from the feed to this replica's own effects, unless the group is muted. It
+// emits the feed's last effects first, because the state machine would merge its confirms into
+// them.
 func (g *Group) takeOver() {
 	if f := g.fed.Load(); f != nil && f.Active && !g.muted() {
 		g.emit()
@@ -121,14 +123,14 @@ func (g *Group) handOver() {
 	g.changeFed(func(f *Fed) { *f = next })
 }
 
-// Vacate replaces the state by an empty one at index and term, without a membership. It is on disk
-// when Vacate returns. Effects that were not yet handed on are dropped.
+// Vacate replaces the state by an empty one at index and term, without a membership, and returns
+// when that is on disk. Effects not yet passed to OnEffects are dropped.
 func (g *Group) Vacate(index, term uint64) error {
 	if !g.staging.TryLock() {
 		return fmt.Errorf("group %d: %w", g.id, errStaging)
 	}
 	defer g.staging.Unlock()
-	state := stateMeta{generation: g.where.Load().generation + 2, index: index, term: term} // past a staged snapshot
+	state := stateMeta{generation: g.where.Load().generation + 2, index: index, term: term} // skips a staged generation
 	m, err := g.load(state.generation)
 	if err != nil {
 		return err

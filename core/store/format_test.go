@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestPebblesFormatIsRaisedByUsAlone: a newer Pebble is not to make folders that the version before
+// TestPebblesFormatIsRaisedByUsAlone: a newer Pebble is not to make directories that the version before
 // cannot open. Format 24 is what the first release wrote. Before the number is changed, read what
 // format says.
 func TestPebblesFormatIsRaisedByUsAlone(t *testing.T) {
@@ -17,7 +17,7 @@ func TestPebblesFormatIsRaisedByUsAlone(t *testing.T) {
 	r.random(10, 10)
 	r.checkpoint()
 	if now := r.db.p.FormatMajorVersion(); now != released {
-		t.Errorf("folders are written in format %d, want %d", now, released)
+		t.Errorf("directories are written in format %d, want %d", now, released)
 	}
 	names, err := r.fs.List("store")
 	r.must(err)

@@ -54,7 +54,7 @@ type Group struct {
 	o  GroupOptions
 
 	where   atomic.Pointer[place]
-	fed     atomic.Pointer[Fed] // written under marks
+	fed     atomic.Pointer[Fed] // written with the mutex marks held
 	emitted atomic.Uint64
 	staging sync.Mutex // held by a Stage or an Install
 
@@ -63,7 +63,7 @@ type Group struct {
 	durable mark
 	conf    []byte
 	link    core.Link // as of the start of the last entry
-	stamp   int64     // likewise
+	stamp   int64     // as of the start of the last entry
 
 	machineMu sync.Mutex // guards m: held for an entry or less, and by View
 	m         machine
@@ -121,7 +121,9 @@ func (g *Group) boot() error {
 	if g.m, err = g.load(state.generation); err != nil {
 		return err
 	}
-	g.applied, g.durable, g.conf = state.mark(), state.mark(), state.conf
+	g.applied = state.mark()
+	g.durable = state.mark()
+	g.conf = state.conf
 	g.emitted.Store(state.index)
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.refs = countReferences(g.m, swept)

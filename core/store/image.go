@@ -9,9 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Image makes a store of its own in dir, which must not be there: the same files, by hard links. It
-// has of each group the checkpoint that is the newest on disk, or a newer one. Safe from any
-// goroutine.
+// Image copies the store to dir, which must not exist, using hard links. The copy has each group's
+// newest durable checkpoint, or a later one. Safe from any goroutine.
 func (d *DB) Image(dir string) error {
 	if err := d.p.Checkpoint(dir); err != nil {
 		return fmt.Errorf("creating a copy of the store in %s: %w", dir, err)
@@ -19,8 +18,7 @@ func (d *DB) Image(dir string) error {
 	return nil
 }
 
-// CopyImage makes the store in dir to from the one in dir from, which no process has open: tables,
-// which never change, are linked.
+// CopyImage copies a store that no process has open. Tables never change, so they are hard-linked.
 func CopyImage(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if err == nil {
@@ -47,8 +45,8 @@ func CopyImage(fs vfs.FS, from, to string) error {
 	return nil
 }
 
-// LinkStreams makes the folder to of streams' files, for a store that is opened with
-// Options.Linked, from the one in from, which stays as it is.
+// LinkStreams copies a directory of stream files using hard links. A store must open the copy with
+// Options.Linked, so that the originals stay unchanged.
 func LinkStreams(fs vfs.FS, from, to string) error {
 	names, err := fs.List(from)
 	if errors.Is(err, os.ErrNotExist) {
@@ -76,11 +74,11 @@ func LinkStreams(fs vfs.FS, from, to string) error {
 	return err
 }
 
-// Checkpointed answers up to which entry of each of the groups the store in dir has the state, and
-// changes nothing there. It is for a store that no process has open. Errors: no store there, or one
-// that Open would refuse.
+// Checkpointed returns the index of each group's newest checkpoint in the store in dir, which no
+// process may have open. It changes nothing, and fails if the store is missing or Open would refuse
+// it.
 func Checkpointed(fs vfs.FS, dir string, groups []uint64) (at map[uint64]uint64, err error) {
-	p, err := toStudy(fs, dir)
+	p, err := openReadOnly(fs, dir)
 	if err != nil {
 		return nil, fmt.Errorf("opening the store in %s to read it: %w", dir, err)
 	}
@@ -99,7 +97,7 @@ func Checkpointed(fs vfs.FS, dir string, groups []uint64) (at map[uint64]uint64,
 // Absent returns those of the groups of which the store in dir has no replica. It is for a store
 // that no process has open.
 func Absent(fs vfs.FS, dir string, groups []uint64) (absent []uint64, err error) {
-	p, err := toStudy(fs, dir)
+	p, err := openReadOnly(fs, dir)
 	if err != nil {
 		return nil, fmt.Errorf("opening the store in %s to read it: %w", dir, err)
 	}

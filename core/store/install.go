@@ -13,9 +13,9 @@ import (
 
 var errStaging = errors.New("a snapshot is being staged or installed")
 
-// Stage reads a snapshot's bytes from r up to its end and keeps them aside, on disk, in place of
-// any staged before; nothing changes yet. Errors: ErrSnapshot, ctx's, r's; nothing is staged then.
-// r is read ahead of the snapshot's end. Safe from any goroutine, one at a time.
+// Stage reads a snapshot from r and stores it on disk for Install, replacing any staged snapshot.
+// The current state is unchanged. It may read past the snapshot's end. After ErrSnapshot, or an
+// error of ctx or r, nothing is staged. Safe from any goroutine, one call at a time.
 func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, conf []byte, err error) {
 	if !g.staging.TryLock() {
 		return 0, 0, nil, fmt.Errorf("group %d: %w", g.id, errStaging)
@@ -25,8 +25,8 @@ func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, con
 	return state.index, state.term, state.conf, err
 }
 
-// stage is Stage, or with a conf for Seed: that is then the membership, and the snapshot's local
-// facts stay out. The group's staging is held.
+// stage implements Stage and Seed. Seed passes a conf, which replaces the snapshot's membership;
+// the other cluster's local rows are then skipped. The caller holds g.staging.
 func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta, error) {
 	s := &stager{g: g, generation: g.where.Load().generation + 1, seeds: conf != nil, out: bulk{db: g.db, b: g.db.p.NewBatch()}}
 	defer func() { s.out.close() }()
@@ -46,10 +46,9 @@ func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta,
 	return state, nil
 }
 
-// Seed makes another cluster's snapshot, read from r, the state of a group that has none yet: with
-// the membership conf, and without what only that cluster knows of itself. It is on disk when it
-// returns. Errors: as Stage; a group that has a state of its own. A seed that failed, or was broken
-// off by a crash, left the group empty.
+// Seed installs another cluster's snapshot in an empty group, with the membership conf and without
+// that cluster's local rows. It returns when the state is on disk. It fails like Stage, or if the
+// group is not empty. A failure or a crash leaves the group empty.
 func (g *Group) Seed(ctx context.Context, r io.Reader, conf []byte) error {
 	if index, _ := g.Applied(); index > 0 {
 		return fmt.Errorf("group %d: cannot install an initial snapshot: it already has data, up to entry %d", g.id, index)
@@ -69,24 +68,24 @@ func (g *Group) Seed(ctx context.Context, r io.Reader, conf []byte) error {
 type stager struct {
 	g          *Group
 	generation uint64
-	seeds      bool // another cluster: local facts stay out
+	seeds      bool // the snapshot is another cluster's, so its local rows are skipped
 	out        bulk
 	state      stateMeta
 	lastKey    []byte
 	rows       uint64
-	refs       []ref // what the rows refer to; once contents come: what is still to come, in order
+	refs       []ref // the contents that the rows refer to and that have not yet arrived
 	contents   uint64
-	pieces     []byte // of a run of a stream's blocks
-	rowPieces  []byte // of a row that is longer than a frame
+	pieces     []byte // the parts received so far of stream blocks that span several frames
+	rowPieces  []byte // the parts received so far of a row that spans several frames
 }
 
-// clear deletes what was staged before.
+// clear deletes any staged snapshot.
 func (s *stager) clear() {
 	s.out.b.Delete(metaKey(s.g.id, metaStaged), nil)
 	s.out.b.DeleteRange(dataKey(s.g.id, s.generation), dataEnd(s.g.id), nil)
 }
 
-// keep makes the staged rows count, once they are complete: the row that says so goes last.
+// keep marks the staged snapshot as complete by writing its metadata row last, and flushes.
 func (s *stager) keep(state stateMeta) error {
 	if err := s.out.set(metaKey(s.g.id, metaStaged), state.encode()); err != nil {
 		return err
@@ -121,7 +120,7 @@ func (s *stager) read(ctx context.Context, r io.Reader) (stateMeta, error) {
 	return s.state, nil
 }
 
-// first takes the first frame.
+// first processes the snapshot's first frame, which must be the header.
 func (s *stager) first(kind byte, b []byte) error {
 	if kind != frameHeader {
 		return fmt.Errorf("%w: unexpected first frame %q", ErrSnapshot, kind)
@@ -129,7 +128,7 @@ func (s *stager) first(kind byte, b []byte) error {
 	return s.header(b)
 }
 
-// next takes any later frame.
+// next processes a frame after the header.
 func (s *stager) next(kind byte, b []byte) error {
 	if len(s.rowPieces) > 0 && kind != frameRow && kind != frameRowPiece {
 		return fmt.Errorf("%w: a fragmented row is incomplete", ErrSnapshot)
@@ -206,7 +205,7 @@ func (s *stager) rowPiece(b []byte) error {
 	return nil
 }
 
-// startContents puts what the rows refer to in the order in which it comes.
+// startContents sorts the expected contents into log order, in which the snapshot has them.
 func (s *stager) startContents() {
 	if s.contents == 0 {
 		sortRefs(s.refs)
@@ -233,8 +232,8 @@ func (s *stager) content(b []byte) error {
 	return s.out.set(contentKey(s.g.id, s.generation, loc), b)
 }
 
-// piecesMax bounds what is put together: a block with the largest message, and what comes before
-// it.
+// piecesMax limits the size of reassembled stream blocks. It allows for a block with the largest
+// message, plus the blocks before it.
 const piecesMax = 256 << 20
 
 func (s *stager) piece(b []byte) error {
@@ -245,7 +244,7 @@ func (s *stager) piece(b []byte) error {
 	return nil
 }
 
-// blocks takes messages of a stream.
+// blocks writes a frame of stream messages to the stream's files.
 func (s *stager) blocks(b []byte) error {
 	if !s.seeds || len(b) < 9 {
 		return fmt.Errorf("%w: unexpected stream messages", ErrSnapshot)
@@ -278,10 +277,10 @@ func (s *stager) end(counts []byte) error {
 	return nil
 }
 
-// Install makes the staged snapshot at index and term the state, on disk when it returns; effects
-// not yet handed on are dropped. Nothing to do if the state is at index or beyond. An error leaves
-// the state as it was. For a moment the old machine and the new one are both in memory. Idempotent:
-// after a crash it is called again.
+// Install replaces the state by the snapshot staged at index and term, and returns when that is on
+// disk. Effects not yet passed to OnEffects are dropped. It does nothing if the state has reached
+// index, so it can be repeated after a crash. An error leaves the state unchanged. The old and the
+// new state are briefly both in memory.
 func (g *Group) Install(index, term uint64) error {
 	if index <= g.applied.index {
 		return nil
@@ -321,7 +320,7 @@ func (g *Group) adopt(state stateMeta) error {
 	b.Delete(metaKey(g.id, metaStaged), nil)
 	old := keyRange{dataKey(g.id, 0), dataKey(g.id, state.generation)}
 	b.DeleteRange(old.start, old.end, nil)
-	files := g.collectFiles(b) // those of a seed have no rows yet
+	files := g.collectFiles(b) // an initial snapshot's stream files have no rows yet
 	if err := g.db.sync(files); err != nil {
 		return err
 	}
@@ -357,6 +356,8 @@ func (g *Group) become(m machine, state stateMeta) {
 	g.resetFeeds()
 	g.where.Store(&place{generation: state.generation, floor: floor})
 	g.marks.Lock()
-	g.applied, g.durable, g.conf = state.mark(), state.mark(), state.conf
+	g.applied = state.mark()
+	g.durable = state.mark()
+	g.conf = state.conf
 	g.marks.Unlock()
 }

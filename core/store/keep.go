@@ -12,26 +12,28 @@ import (
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
-// keeper writes what the machine says of streams into files. It belongs to the apply goroutine.
+// keeper writes the state machine's changes to streams into files. It belongs to the apply
+// goroutine.
 type keeper struct {
 	set *streams.Set
-	// Contents of older entries that have gone into files: the log keeps them until those are on disk,
-	// for a restart applies the entries once more.
+	// older lists contents of earlier entries that were copied into stream files. The log must keep
+	// them until the next checkpoint is on disk, because a restart copies them again.
 	older []older
 
-	data   []byte         // of the entry at hand
-	record message.Record // scratch, as are the following
+	data   []byte         // the entry being applied
+	record message.Record // record, props and parts are scratch space
 	props  []byte
 	parts  [][]byte
 }
 
-// older is a content that the entry at has brought into a stream.
+// older is a content of an earlier entry that was appended to a stream at log index at.
 type older struct {
 	ref
 	at uint64
 }
 
-// unsaved are the contents that a restart needs, as the newest checkpoint on disk is of an index.
+// unsaved returns the earlier contents that a replay from the checkpoint at index durable would
+// read, and forgets the others.
 func (k *keeper) unsaved(durable uint64) []older {
 	n := 0
 	for n < len(k.older) && k.older[n].at <= durable {
@@ -41,7 +43,7 @@ func (k *keeper) unsaved(durable uint64) []older {
 	return k.older
 }
 
-// openStreams finds the files as the newest checkpoint knows them.
+// openStreams opens the stream files that the newest checkpoint lists.
 func (g *Group) openStreams() error {
 	fs := g.db.fs
 	g.kept.set = streams.New(fs, fs.PathJoin(g.db.o.Streams, strconv.FormatUint(g.id, 10)), g.db.o.Wanted)
@@ -85,7 +87,7 @@ func (g *Group) expectStreams() (err error) {
 	return err
 }
 
-// keep carries out what entry index has meant for streams.
+// keep writes an entry's changes to streams into their files.
 func (g *Group) keep(index uint64, data []byte, kept []core.Kept) error {
 	g.kept.data = data
 	defer func() { g.kept.data = nil }()
@@ -116,8 +118,8 @@ func (g *Group) keepOne(index uint64, x *core.Kept) error {
 	return nil
 }
 
-// appendKept appends a message as readers get it: whole, with what the broker adds. Of one that
-// cannot be read nothing is left.
+// appendKept appends a stream message to dst as consumers receive it: reassembled, and with the
+// broker's headers. If the message is unreadable, it logs that and appends nothing.
 func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 	k := &g.kept
 	record, err := x.Record, error(nil)
@@ -153,8 +155,8 @@ func (g *Group) appendKept(dst []byte, index uint64, x *core.Kept) []byte {
 	return append(dst, r.Body...)
 }
 
-// olderContent reads what an entry has brought. The log has to keep one before that at hand for a
-// while longer.
+// olderContent reads a content for a stream. If it is in an entry before the current one, it is
+// retained until the next checkpoint.
 func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 	if at := c.loc.Offset(); c.loc.Index() == index {
 		return g.kept.data[at : at+int(c.size)], nil
@@ -163,7 +165,7 @@ func (g *Group) olderContent(index uint64, c ref) ([]byte, error) {
 	return g.Content(c.loc, c.size)
 }
 
-// collectFiles puts into a checkpoint's batch which files there are.
+// collectFiles adds the changed rows about stream files to a checkpoint's batch.
 func (g *Group) collectFiles(b *pebble.Batch) *streams.Unsaved {
 	prefix := filesPrefix(g.id)
 	files, err := g.kept.set.Collect(
@@ -175,7 +177,7 @@ func (g *Group) collectFiles(b *pebble.Batch) *streams.Unsaved {
 	return files
 }
 
-// sync puts files on disk.
+// sync syncs stream files. An error fails the store.
 func (d *DB) sync(files *streams.Unsaved) error {
 	if err := files.Sync(); err != nil {
 		d.fail(err)
@@ -184,11 +186,12 @@ func (d *DB) sync(files *streams.Unsaved) error {
 	return nil
 }
 
-// Read makes a reader of a stream: Kept says its number. Safe from any goroutine.
+// Read returns a reader of the stream with the number that core.Kept reports. Safe from any
+// goroutine.
 func (g *Group) Read(stream, offset uint64, since int64) *streams.Reader {
 	return g.kept.set.Stream(stream).Read(offset, since)
 }
 
-// Files are what this node has of the group's streams, for those who complete it and for other
+// Files returns this node's stream files of the group, for filling their gaps and for serving other
 // nodes. Safe from any goroutine.
 func (g *Group) Files() *streams.Set { return g.kept.set }

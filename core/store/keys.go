@@ -8,7 +8,7 @@ import (
 
 // A key is the group (8 bytes, big endian), a family and the rest:
 //
-//	m <name>              facts about the group (meta.go)
+//	m <name>              metadata of the group (meta.go)
 //	d <generation> s <key>   a row of the machine
 //	d <generation> c <loc>   a content that was moved out of the log
 //	s <stream> <offset>      a file with messages of a stream, on this node's disk
@@ -31,13 +31,13 @@ func metaKey(group uint64, name string) []byte {
 	return append(append(k, familyMeta), name...)
 }
 
-// dataKey is the start of all data of a generation.
+// dataKey returns the key prefix of a generation's data.
 func dataKey(group, generation uint64) []byte {
 	k := binary.BigEndian.AppendUint64(make([]byte, 0, rowPrefixBytes+8), group)
 	return binary.BigEndian.AppendUint64(append(k, familyData), generation)
 }
 
-// dataEnd is the end of all data of a group, of all generations.
+// dataEnd returns the exclusive upper bound of a group's data keys, in all generations.
 func dataEnd(group uint64) []byte {
 	k := binary.BigEndian.AppendUint64(make([]byte, 0, 9), group)
 	return append(k, familyData+1)
@@ -51,17 +51,17 @@ func contentKey(group, generation uint64, loc message.Loc) []byte {
 	return binary.BigEndian.AppendUint64(append(dataKey(group, generation), kindContent), uint64(loc))
 }
 
-// contentEnd is the end of a generation's contents.
+// contentEnd returns the exclusive upper bound of a generation's content keys.
 func contentEnd(group, generation uint64) []byte {
 	return append(dataKey(group, generation), kindContent+1)
 }
 
-// contentLoc reads a content's key back.
+// contentLoc returns the log location that a content's key encodes.
 func contentLoc(key []byte) message.Loc {
 	return message.Loc(binary.BigEndian.Uint64(key[rowPrefixBytes:]))
 }
 
-// filesPrefix is the start of all that is known of a group's files of streams, filesEnd the end.
+// filesPrefix returns the key prefix of the rows about a group's stream files.
 func filesPrefix(group uint64) []byte {
 	return append(binary.BigEndian.AppendUint64(make([]byte, 0, 9+16), group), familyFiles)
 }

@@ -8,21 +8,21 @@ import (
 )
 
 const (
-	// loadBytes of rows are handed from who reads them to who decodes them at a time.
+	// loadBytes is the size of the batches of rows that the reading goroutine passes to the decoding
+	// one.
 	loadBytes = 256 << 10
-	// loadsAhead is how many such runs there are.
+	// loadsAhead is the number of row batches that can be in use at once.
 	loadsAhead = 4
 )
 
-// rowRun is rows that follow each other, copied out of Pebble.
+// rowRun is a batch of consecutive rows, copied out of Pebble.
 type rowRun struct {
 	bytes []byte
-	ends  [][2]int // of each row's key and of its value
+	ends  [][2]int // the end offsets in bytes of each row's key and value
 }
 
-// loadRows brings a new machine to the state that a generation's rows are. A node serves nobody
-// until then, and to read and decompress the rows of a long queue takes almost as long as to decode
-// them: so the two are done side by side.
+// loadRows loads a generation's rows into a new state machine. Reading and decompressing take
+// almost as long as decoding, and the node serves no client meanwhile, so the two run concurrently.
 func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
 	it, err := p.NewIter(&pebble.IterOptions{LowerBound: rowPrefix(group, generation), UpperBound: rowEnd(group, generation)})
 	if err != nil {
@@ -60,7 +60,7 @@ func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
 	return nil
 }
 
-// fill takes the next rows in place of those that it has.
+// fill replaces the batch's rows with the iterator's next ones.
 func (r *rowRun) fill(it *pebble.Iterator) error {
 	for r.bytes, r.ends = r.bytes[:0], r.ends[:0]; it.Valid() && len(r.bytes) < loadBytes; it.Next() {
 		key := it.Key()[rowPrefixBytes:]

@@ -5,7 +5,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// machine is what the store needs of *core.Machine; its docstrings say what the methods do.
+// machine is the part of *core.Machine that the store uses. The methods are documented there.
 type machine interface {
 	Apply(index uint64, data []byte, fx *core.Effects) error
 	Stamp() int64
@@ -28,16 +28,16 @@ type machine interface {
 	Streams(visit func(stream uint64, runs [][2]uint64))
 }
 
-// machineKind makes machines and knows their rows.
+// machineKind has the functions that create a type of state machine and interpret its rows.
 type machineKind struct {
 	make        func(group uint64) machine
 	rowContents func(key, value []byte, visit func(message.Loc, uint32)) error
-	localRow    func(key []byte) bool // what no snapshot for another cluster carries
+	localRow    func(key []byte) bool // reports whether a row must not be copied to another cluster
 }
 
 var _ machine = (*core.Machine)(nil)
 
-// coreMachine is the kind that serves; tests of crashes use a smaller one.
+// coreMachine is the production state machine. Crash tests use a simpler one.
 var coreMachine = machineKind{
 	make:        func(group uint64) machine { return core.New(group) },
 	rowContents: core.RowContents,

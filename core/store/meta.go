@@ -8,11 +8,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// The facts about a group, each a row of its own because different hands write them:
+// The names of a group's metadata rows. They are separate rows because they have different writers.
 const (
-	metaState  = "state"  // stateMeta: by each checkpoint and by an install
-	metaFloor  = "floor"  // contents of entries below are not in the log any more: by an evacuation and by an install
-	metaSwept  = "swept"  // below this floor the contents without a reference are deleted: by checkpoints
+	metaState  = "state"  // the current stateMeta; written by checkpoints and installs
+	metaFloor  = "floor"  // contents below this index are in Pebble; written by evacuations and installs
+	metaSwept  = "swept"  // unreferenced contents below this index have been deleted; written by checkpoints and installs
 	metaStaged = "staged" // stateMeta of a snapshot that is complete, waiting to be installed
 )
 
@@ -21,7 +21,7 @@ const formatVersion = 1
 
 const stateMetaBytes = 1 + 4*8
 
-// stateMeta says what the rows of a generation are.
+// stateMeta records the log position and the membership that a generation's rows represent.
 type stateMeta struct {
 	generation, index, term uint64
 	hash                    uint64 // the log's rolling hash up to index

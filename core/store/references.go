@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ref is a content that something refers to.
+// ref is the location and size of a referenced message content.
 type ref struct {
 	loc  message.Loc
 	size uint32 // bytes
@@ -16,14 +16,14 @@ type ref struct {
 // firstLoc is the lowest Loc of entry index.
 func firstLoc(index uint64) message.Loc { return message.NewLoc(index, 0) }
 
-// references counts the references to contents that were moved out of the log, so that the last one
-// to go takes the content along. Nearly all have one reference: only the others cost memory.
+// references counts the references to contents that were moved out of the log, so that a content is
+// deleted with its last reference. Nearly all have one reference; only the others take memory.
 type references struct {
-	floor   uint64                 // contents of entries below are counted
+	floor   uint64                 // only contents of entries below this index are counted
 	moved   int                    // contents below floor that have a reference
 	more    map[message.Loc]uint32 // references beyond the first
-	dropped []message.Loc          // without a reference, to be deleted by the next checkpoint
-	reclaim int                    // deleted since the last compaction
+	dropped []message.Loc          // unreferenced contents, which the next checkpoint deletes
+	reclaim int                    // number of contents deleted since the last compaction
 	unswept bool                   // the next checkpoint records floor as swept
 }
 
@@ -35,8 +35,8 @@ func countReferences(m machine, floor uint64) references {
 	return r
 }
 
-// raise moves the floor up to `to`. copied are the contents between that are in Pebble, in order:
-// those without a reference are to be deleted.
+// raise moves the floor up to `to`, and counts the references in between. copied lists the contents
+// in that range that are in Pebble, in log order; the unreferenced ones are scheduled for deletion.
 func (r *references) raise(m machine, to uint64, copied []ref) {
 	live := collectRefs(m, r.floor, to)
 	for i, l := range live {
@@ -60,10 +60,10 @@ func (r *references) raise(m machine, to uint64, copied []ref) {
 	r.unswept = true
 }
 
-// add takes note of a reference beside those that there are.
+// add counts another reference to a content that already has one.
 func (r *references) add(loc message.Loc) { r.more[loc]++ }
 
-// drop takes note of a reference that is gone.
+// drop removes a reference. Removing the last schedules the content for deletion.
 func (r *references) drop(loc message.Loc) {
 	switch n := r.more[loc]; {
 	case n > 1:
@@ -76,7 +76,7 @@ func (r *references) drop(loc message.Loc) {
 	}
 }
 
-// collectRefs is every reference from <= index < to in the order of the log, once per reference.
+// collectRefs returns one element per reference to the entries from <= index < to, in log order.
 func collectRefs(m machine, from, to uint64) []ref {
 	var refs []ref
 	m.Contents(from, to, func(loc message.Loc, size uint32) { refs = append(refs, ref{loc, size}) })

@@ -11,23 +11,23 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// A disk or a quota that is full, and file descriptors that are used up, are not the end: the call
-// that met them waits until it succeeds. Pebble itself would try a flush again and again, and call
-// a manifest that it cannot write fatal.
+// A call that fails because the disk or a quota is full, or file descriptors are exhausted, is
+// retried until it succeeds. Pebble by itself would retry a flush in a loop, and treat a failed
+// manifest write as fatal.
 
 // shortagePause is the time between two tries.
 const shortagePause = 100 * time.Millisecond
 
-// retryFS is a file system whose calls wait out shortages. A sync is not made again: what it did
-// not write is lost to the file.
+// retryFS is a file system that retries calls while disk space or file descriptors are exhausted.
+// It never retries a sync, because a failed sync may have discarded the unwritten data.
 type retryFS struct {
 	vfs.FS
 	d *DB
 }
 
-// patiently does something until it does not fail for a shortage, or the store closes. An opening
-// does not wait: it fails.
-func (d *DB) patiently(do func() error) error {
+// retry calls do again for as long as it fails for lack of disk space or file descriptors. It does
+// not retry while the store is opening or closing.
+func (d *DB) retry(do func() error) error {
 	for told := false; ; told = true {
 		err := do()
 		short := shortage(err)
@@ -44,7 +44,8 @@ func (d *DB) patiently(do func() error) error {
 	}
 }
 
-// shortage answers what there is too little of, nil if that is not why a call failed.
+// shortage returns an error if err means that disk space or file descriptors are exhausted, and nil
+// otherwise.
 func shortage(err error) error {
 	if durable.IsFull(err) {
 		return err
@@ -53,7 +54,7 @@ func shortage(err error) error {
 }
 
 func (p retryFS) file(get func() (vfs.File, error)) (f vfs.File, err error) {
-	err = p.d.patiently(func() error {
+	err = p.d.retry(func() error {
 		f, err = get()
 		return err
 	})
@@ -63,7 +64,7 @@ func (p retryFS) file(get func() (vfs.File, error)) (f vfs.File, err error) {
 	return retryFile{f, p.d}, nil
 }
 
-// Create implements vfs.FS, as do the following.
+// Create implements vfs.FS.
 func (p retryFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return p.file(func() (vfs.File, error) { return p.FS.Create(name, c) })
 }
@@ -84,7 +85,7 @@ func (p retryFS) OpenDir(name string) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return folder{f, p.d, name}, nil
+	return directory{f, p.d, name}, nil
 }
 
 // ReuseForWrite implements vfs.FS.
@@ -94,35 +95,35 @@ func (p retryFS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.Fi
 
 // Link implements vfs.FS.
 func (p retryFS) Link(from, to string) error {
-	return p.d.patiently(func() error { return p.FS.Link(from, to) })
+	return p.d.retry(func() error { return p.FS.Link(from, to) })
 }
 
 // Rename implements vfs.FS.
 func (p retryFS) Rename(from, to string) error {
-	return p.d.patiently(func() error { return p.FS.Rename(from, to) })
+	return p.d.retry(func() error { return p.FS.Rename(from, to) })
 }
 
-// Remove implements vfs.FS: some file systems need room to make room.
+// Remove implements vfs.FS. Some file systems need free space even to delete a file.
 func (p retryFS) Remove(name string) error {
-	return p.d.patiently(func() error { return p.FS.Remove(name) })
+	return p.d.retry(func() error { return p.FS.Remove(name) })
 }
 
 // MkdirAll implements vfs.FS.
 func (p retryFS) MkdirAll(dir string, perm os.FileMode) error {
-	return p.d.patiently(func() error { return p.FS.MkdirAll(dir, perm) })
+	return p.d.retry(func() error { return p.FS.MkdirAll(dir, perm) })
 }
 
 // List implements vfs.FS.
 func (p retryFS) List(dir string) (names []string, err error) {
-	err = p.d.patiently(func() error {
+	err = p.d.retry(func() error {
 		names, err = p.FS.List(dir)
 		return err
 	})
 	return names, err
 }
 
-// GetDiskUsage implements vfs.FS. Pebble only paces itself by the answer, and would call a failure
-// its own.
+// GetDiskUsage implements vfs.FS. It turns failures into ErrUnsupported, because Pebble uses the
+// result only for pacing, but would report a failure as a background error.
 func (p retryFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 	u, err := p.FS.GetDiskUsage(path)
 	if err != nil {
@@ -134,16 +135,16 @@ func (p retryFS) GetDiskUsage(path string) (vfs.DiskUsage, error) {
 // Unwrap implements vfs.FS.
 func (p retryFS) Unwrap() vfs.FS { return p.FS }
 
-// folder is an open folder. Where its names cannot be synced Pebble would panic.
-type folder struct {
+// directory is an open directory that hides sync errors from Pebble, which would panic.
+type directory struct {
 	vfs.File
 	d    *DB
 	name string
 }
 
-// Sync implements vfs.File. It has no error: after one the store has failed, and no answer of
-// Pebble's counts any more.
-func (f folder) Sync() error {
+// Sync implements vfs.File. It always returns nil. An error fails the store instead, so that later
+// successes of Pebble are ignored.
+func (f directory) Sync() error {
 	err := f.File.Sync()
 	if err == nil {
 		return nil
@@ -152,7 +153,7 @@ func (f folder) Sync() error {
 	if f.d.opened.Load() {
 		f.d.fail(err)
 	} else {
-		f.d.end(err) // it is open's to tell
+		f.d.end(err) // open returns the error
 	}
 	return nil
 }
@@ -162,9 +163,9 @@ type retryFile struct {
 	d *DB
 }
 
-// Write implements vfs.File. What a try has written is not written again.
+// Write implements vfs.File. A retry continues after the bytes already written.
 func (f retryFile) Write(b []byte) (n int, err error) {
-	err = f.d.patiently(func() error {
+	err = f.d.retry(func() error {
 		m, err := f.File.Write(b[n:])
 		n += m
 		return err
@@ -174,7 +175,7 @@ func (f retryFile) Write(b []byte) (n int, err error) {
 
 // WriteAt implements vfs.File.
 func (f retryFile) WriteAt(b []byte, offset int64) (n int, err error) {
-	err = f.d.patiently(func() error {
+	err = f.d.retry(func() error {
 		n, err = f.File.WriteAt(b, offset)
 		return err
 	})
@@ -183,14 +184,13 @@ func (f retryFile) WriteAt(b []byte, offset int64) (n int, err error) {
 
 // Preallocate implements vfs.File.
 func (f retryFile) Preallocate(offset, length int64) error {
-	return f.d.patiently(func() error { return f.File.Preallocate(offset, length) })
+	return f.d.retry(func() error { return f.File.Preallocate(offset, length) })
 }
 
-// silenceMax is how long one call may take before the disk is given up.
+// silenceMax is how long a file system call may hang before the store fails.
 const silenceMax = time.Minute
 
-// watched has a file system's calls that change something watched: one that neither succeeds nor
-// fails ends the process.
+// watched adds a watchdog to fs: a modifying call that hangs for silenceMax ends the process.
 func (d *DB) watched(fs vfs.FS) (vfs.FS, io.Closer) {
 	return vfs.WithDiskHealthChecks(fs, silenceMax, nil, func(slow vfs.DiskSlowInfo) {
 		d.fail(fmt.Errorf("the disk has not responded for %v: %v of %s", slow.Duration.Round(time.Second), slow.OpType, slow.Path))

@@ -20,29 +20,29 @@ type Snapshot = interface {
 	io.Closer
 }
 
-// snapshot is a cut of a group: Pebble's own for rows and for contents that were moved out, the log
-// for the rest.
+// snapshot is a group's state at one log index. It reads rows and evacuated contents from a Pebble
+// snapshot, and other contents from the log.
 type snapshot struct {
 	g     *Group
 	p     *pebble.Snapshot
 	state stateMeta
-	floor uint64 // contents of entries below are in p
+	floor uint64 // the contents of entries below this index are in the Pebble snapshot
 
 	streams []streamRun
 }
 
-// streamRun is messages of a stream: from an offset up to another one.
+// streamRun is a stream's messages with the offsets from <= offset < to.
 type streamRun struct{ stream, from, to uint64 }
 
-// Snapshot cuts the state as it is now. Nothing is copied: until Close the log must keep every
-// entry that it has now, whatever is evacuated meanwhile, since the snapshot reads contents there.
-// It waits for a checkpoint under way to be in Pebble, not on disk. WriteTo may run in any
-// goroutine, once.
+// Snapshot captures the current state without copying it. The snapshot reads contents from the log,
+// which must therefore keep all its entries until Close, even evacuated ones. Snapshot waits for a
+// running checkpoint's commit, but not for its flush. WriteTo may be called once, from any
+// goroutine.
 func (g *Group) Snapshot() (Snapshot, error) {
 	g.settle()
 	g.awaitCommit()
 	g.machineMu.Lock()
-	g.m.Exact() // every content that a row of the cut refers to is there to be sent
+	g.m.Exact() // so that no row refers to a consumed message, whose content may be gone
 	g.machineMu.Unlock()
 	b, gone, files := g.collect()
 	defer b.Close()

@@ -15,17 +15,19 @@ import (
 // A snapshot's bytes: the magic, then frames of kind (1 byte), length (4 bytes, big endian) and
 // payload:
 //
-//	h  group, index, term (8 each), 1 if there is a membership, the membership
-//	r  length of the key (4), the key, the value: every row, keys ascending
-//	q  a piece of what the next r frame ends. Only for a row beyond frameBytesMax, which versions that lack it cannot write
-//	c  Loc (8), the bytes: every content that the rows refer to, each once, Locs ascending
-//	b  number of a stream (8), 1 if a file begins with them, messages as they lie in files: those of every stream, in order. Only where the
-//	   snapshot is for another cluster or a backup: members of a cluster fetch them from each other
-//	p  a piece of what the next b frame ends
-//	e  rows, contents (8 each), xxhash64 of everything before these last 8 bytes
+//	h  header: group, index, term (8 each), 1 if there is a membership, the membership
+//	r  row: key length (4), key, value; one frame per row, in key order
+//	q  a leading piece of the next r frame; only for rows over frameBytesMax, which versions
+//	   without this frame cannot write
+//	c  content: Loc (8), bytes; one frame per referenced content, in Loc order
+//	b  stream blocks: stream number (8), 1 if they start a file, the blocks as stored; only for
+//	   another cluster or a backup, because members of a cluster fetch them from each other
+//	p  a leading piece of the next b frame
+//	e  end: row count, content count (8 each), xxhash64 of all preceding bytes (8)
 const streamMagic = streamName + "1\n"
 
-// streamName is followed by the format's number, of as many digits in every version.
+// streamName starts a snapshot. The format's number follows, and has the same width in every
+// version.
 const streamName = "understudy snapshot "
 
 const (
@@ -44,16 +46,16 @@ const frameBytesMax = 32 << 20
 
 const streamBufferBytes = 256 << 10
 
-// ErrSnapshot says that bytes are no snapshot: truncated, damaged, oversized, of another group or a
+// ErrSnapshot means that a snapshot is truncated, damaged, oversized, another group's, or of a
 // newer version.
 var ErrSnapshot = errors.New("unreadable snapshot")
 
-// streamWriter writes a snapshot's bytes and sums them up.
+// streamWriter writes a snapshot's frames and computes their checksum.
 type streamWriter struct {
 	w     *bufio.Writer
 	sum   *xxhash.Digest
 	bytes int64
-	err   error // the first
+	err   error // the first write error
 }
 
 func newStreamWriter(w io.Writer) *streamWriter {
@@ -87,7 +89,7 @@ func (s *streamWriter) frame(kind byte, head, body []byte) error {
 	return s.err
 }
 
-// pieceBytes is the most of a run of blocks that goes into one frame.
+// pieceBytes is the size of the pieces into which long rows and runs of stream blocks are split.
 const pieceBytes = 16 << 20
 
 // row writes a row, whose payload is head and value.
@@ -114,7 +116,7 @@ func (s *streamWriter) blocks(stream uint64, b []byte, begins bool) error {
 	return s.frame(frameBlocks, head, b)
 }
 
-// end writes the last frame and hands everything on.
+// end writes the last frame and flushes the buffer.
 func (s *streamWriter) end(rows, contents uint64) error {
 	b := []byte{frameEnd, 0, 0, 0, 24}
 	b = binary.BigEndian.AppendUint64(b, rows)
@@ -168,7 +170,7 @@ func (s *streamReader) next() (kind byte, payload []byte, err error) {
 	return kind, payload, err
 }
 
-// takeEnd reads the last frame's payload and checks the sum.
+// takeEnd reads the last frame's payload and verifies the snapshot's checksum.
 func (s *streamReader) takeEnd(size int) ([]byte, error) {
 	if size != 24 {
 		return nil, fmt.Errorf("%w: a last frame of %d bytes", ErrSnapshot, size)
@@ -189,7 +191,7 @@ func (s *streamReader) takeEnd(size int) ([]byte, error) {
 	return counts, nil
 }
 
-// takeStep bounds how much memory is taken ahead of the bytes that fill it.
+// takeStep limits how much memory is allocated for bytes that have not yet arrived.
 const takeStep = 1 << 20
 
 // take reads n bytes.

@@ -10,12 +10,11 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Study loads the machine of a group as the newest checkpoint in folder dir has it, with the index
-// of its last entry, and changes nothing there. Entries after that may be applied to the machine,
-// which is the caller's. It is for a store that no process has open. Errors: no store there, or one
-// that Open would refuse.
+// Study loads a group's newest checkpoint from the store in dir, which no process may have open. It
+// returns the state machine, to which the caller may apply later entries, and its applied index. It
+// changes nothing on disk, and fails if the store is missing or Open would refuse it.
 func Study(fs vfs.FS, dir string, group uint64) (m *core.Machine, applied uint64, err error) {
-	p, err := toStudy(fs, dir)
+	p, err := openReadOnly(fs, dir)
 	if err != nil {
 		return nil, 0, fmt.Errorf("opening the store in %s to read it: %w", dir, err)
 	}
@@ -28,24 +27,23 @@ func Study(fs vfs.FS, dir string, group uint64) (m *core.Machine, applied uint64
 	return m, state.index, loadRows(p, m, group, state.generation)
 }
 
-// toStudy opens a store to be read only.
-func toStudy(fs vfs.FS, dir string) (*pebble.DB, error) {
+func openReadOnly(fs vfs.FS, dir string) (*pebble.DB, error) {
 	return pebble.Open(dir, &pebble.Options{
 		FS:               fs,
 		ReadOnly:         true,
 		ErrorIfNotExists: true,
 		Logger:           quiet{},
 		EventListener: &pebble.EventListener{
-			DataCorruption: func(pebble.DataCorruptionInfo) {}, // whoever reads it gets an error
+			DataCorruption: func(pebble.DataCorruptionInfo) {}, // the reader gets an error instead
 		},
 	})
 }
 
-// quiet has Pebble say nothing.
+// quiet is a Pebble logger that discards messages.
 type quiet struct{}
 
 func (quiet) Infof(string, ...any)  {}
 func (quiet) Errorf(string, ...any) {}
 func (quiet) Fatalf(format string, args ...any) {
-	panic(fmt.Sprintf(format, args...)) // as Pebble's contract wants: it does not return
+	panic(fmt.Sprintf(format, args...)) // Pebble requires that Fatalf does not return
 }

@@ -11,16 +11,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
 )
 
-// Format is a format of the store's: the newest that was written, 0 for none, and the newest that
-// this code reads.
+// Format compares the newest format version found on disk (0 for none) with the newest that this
+// code reads.
 type Format struct{ Written, Reads uint64 }
 
-// Newer says whether this code cannot read what was written.
+// Newer reports whether the data on disk is too new for this code.
 func (f Format) Newer() bool { return f.Written > f.Reads }
 
-// Formats answers in which formats the store in dir was written, and the memberships in it. Rows
-// are looked at only where Pebble's own files can be read. It changes nothing, and is for a store
-// that no process has open.
+// Formats returns the format versions of Pebble's files and of the rows in dir, and the stored
+// memberships. It inspects rows only if the files are readable. It changes nothing, and no process
+// may have the store open.
 func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, members [][]byte, err error) {
 	files = Format{Reads: uint64(pebble.FormatNewest)}
 	rows = Format{Reads: formatVersion}
@@ -37,8 +37,8 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 	if files.Newer() {
 		return files, rows, nil, nil
 	}
-	p, err := toStudy(disk, dir)
-	if err != nil { // it was never finished, or is damaged: who opens it for good says so, as of a damaged row
+	p, err := openReadOnly(disk, dir)
+	if err != nil { // the store is incomplete or damaged, which Open will report
 		return files, rows, nil, nil
 	}
 	defer func() { err = errors.Join(err, p.Close()) }()
@@ -60,8 +60,8 @@ func Formats(disk vfs.FS, dir string, groups []uint64) (files, rows Format, memb
 	return files, rows, members, nil
 }
 
-// formatOf answers the format of a stateMeta row, 0 where there is none, and the membership in one
-// that this code can read.
+// formatOf returns the format version of a stateMeta row, or 0 if it is missing, and its membership
+// if the row can be decoded.
 func formatOf(r pebble.Reader, group uint64, name string) (written uint64, conf []byte, err error) {
 	b, closer, err := r.Get(metaKey(group, name))
 	if errors.Is(err, pebble.ErrNotFound) {

@@ -6,20 +6,20 @@ import (
 	"hash/crc32"
 )
 
-// A file is a run of blocks. A block is a head, and then each message with its length ahead of it:
+// A file is a sequence of blocks. A block is this header, followed by length-prefixed messages:
 //
-//	length of what follows the head (4) | checksum of all behind it (4) | offset of the first message (8) |
+//	payload length (4) | checksum of all later bytes (4) | offset of the first message (8) |
 //	stamp (8) | number of messages (4) | version (1) | reserved (3)
 //
-// All messages of a block came at one time.
+// All messages of a block have the same timestamp.
 const (
 	headBytes  = 32
 	version    = 1
-	blockBytes = 128 << 10 // a block that has as much gets no more
-	lengthMax  = 192 << 20 // of a block with the largest message that there is
+	blockBytes = 128 << 10 // a block is closed when it reaches this size
+	lengthMax  = 192 << 20 // the longest valid block; it fits the largest message
 )
 
-// ErrDamaged says that a file does not have what was written.
+// ErrDamaged means that a stream's file is corrupt.
 var ErrDamaged = errors.New("a stream's file is damaged")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -32,7 +32,7 @@ type head struct {
 	count  uint32
 }
 
-// seal writes the head of a block that is complete, in place.
+// seal fills in the header and checksum of a complete block.
 func seal(block []byte, h head) {
 	binary.LittleEndian.PutUint32(block, uint32(len(block)-headBytes))
 	binary.LittleEndian.PutUint64(block[8:], h.first)
@@ -48,10 +48,10 @@ func readHead(b []byte) (h head, ok bool) {
 	return h, binary.LittleEndian.Uint32(b[28:]) == version
 }
 
-// whole says whether a block is what was written.
+// whole reports whether the block matches its checksum.
 func (h *head) whole(block []byte) bool { return crc32.Checksum(block[8:], castagnoli) == h.sum }
 
-// take takes the first message of what follows a head.
+// take splits the first message off a block's payload.
 func take(b []byte) (message, rest []byte, ok bool) {
 	if len(b) < 4 {
 		return nil, nil, false

@@ -9,29 +9,29 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
-// A node may lack messages that its streams have: it has come by a snapshot, which carries no
-// files, or a file is damaged or gone. Another node has them. Who fetches them asks Lacking, has
-// the other node Copy them, and hands them to Fill, which makes a file of them; or says Lost.
+// Stream messages can be missing on a node, because it was filled from a snapshot, which carries no
+// files, or because a file is damaged or lost. The fetcher lists the gaps with Lacking, calls Copy
+// on another node, and passes the result to Fill. If no node has the messages, it calls Lost.
 
-// ErrLost says that no node has what a reader wants.
+// ErrLost means that no node has the messages that a reader needs next.
 var ErrLost = errors.New("messages of a stream are lost")
 
-// Lack is a run of messages that this node has not.
+// Lack is a range of stream messages that are missing on this node.
 type Lack struct {
 	Stream   uint64
-	From, To uint64 // offsets of the first, and behind the last
-	Wanted   bool   // a reader waits for the first
+	From, To uint64 // the missing offsets are From <= offset < To
+	Wanted   bool   // a reader is waiting for the message at From
 }
 
-// gap is one as its stream knows it.
+// gap is a range of a stream's offsets whose messages are missing on this node.
 type gap struct {
 	from, to uint64
 	wanted   bool
-	lost     bool // nobody had it when it was asked for last
+	lost     bool // no node had the messages at the last attempt to fetch them
 }
 
-// Expect says which messages a stream has, in runs from an offset up to another one, while nothing
-// is written: what there is no file for is lacking.
+// Expect sets the ranges of offsets that a stream should have. Those that no file covers become
+// gaps. It must not run concurrently with writes.
 func (s *Set) Expect(id uint64, runs [][2]uint64) error {
 	x := s.Stream(id)
 	if err := x.KeepFrom(runs[0][0]); err != nil {
@@ -58,7 +58,7 @@ func (s *Set) Expect(id uint64, runs [][2]uint64) error {
 	return nil
 }
 
-// Retain ends all streams but those.
+// Retain deletes the streams for which has returns false.
 func (s *Set) Retain(has func(id uint64) bool) {
 	s.mu.Lock()
 	var over []uint64
@@ -74,14 +74,14 @@ func (s *Set) Retain(has func(id uint64) bool) {
 	}
 }
 
-// Lacking lists what there is to fetch, what readers wait for first, and then the newest of each
-// stream first.
+// Lacking returns the gaps to fetch: first those that readers wait for, then each stream's others,
+// newest first.
 func (s *Set) Lacking() []Lack { return s.gaps(func(l gap) bool { return l.wanted || !l.lost }) }
 
-// Nowhere lists what nobody had when it was asked for last.
+// Nowhere returns the gaps that no node could fill at the last attempt.
 func (s *Set) Nowhere() []Lack { return s.gaps(func(l gap) bool { return l.lost }) }
 
-// Missing is Lacking with what nobody had when it was asked for last.
+// Missing returns all gaps, including those that no node could fill.
 func (s *Set) Missing() []Lack { return s.gaps(func(gap) bool { return true }) }
 
 func (s *Set) gaps(counts func(gap) bool) (list []Lack) {
@@ -112,8 +112,8 @@ func (s *Set) gaps(counts func(gap) bool) (list []Lack) {
 	return list
 }
 
-// gapBefore answers the first run of lacking messages behind an offset that begins before another
-// one. The stream is locked.
+// gapBefore returns the first gap that overlaps the range from offset to end, or nil. The caller
+// holds x.mu.
 func (x *Stream) gapBefore(offset, end uint64) *gap {
 	for i := range x.gaps {
 		if l := &x.gaps[i]; offset < l.to && l.from < end {
@@ -123,7 +123,7 @@ func (x *Stream) gapBefore(offset, end uint64) *gap {
 	return nil
 }
 
-// gapOf answers the run of messages around one that are lacking. The stream is locked.
+// gapOf returns the gap that contains offset, or nil. The caller holds x.mu.
 func (x *Stream) gapOf(offset uint64) *gap {
 	for i := range x.gaps {
 		if l := &x.gaps[i]; l.from <= offset && offset < l.to {
@@ -133,8 +133,8 @@ func (x *Stream) gapOf(offset uint64) *gap {
 	return nil
 }
 
-// want takes note that a reader waits for a message that is lacking. It is an error once nobody has
-// it.
+// want requests a fetch of the missing message that a reader waits for. It returns ErrLost if no
+// node has the message.
 func (x *Stream) want(r *Reader, l *gap) error {
 	if x.set.wanted == nil || l.lost && r.asked {
 		return fmt.Errorf("%w: %d to %d, in %s", ErrLost, l.from, l.to-1, x.dir)
@@ -152,7 +152,7 @@ func (x *Stream) want(r *Reader, l *gap) error {
 	return nil
 }
 
-// Lost says that nobody has the first message of a lack.
+// Lost records that no node has the first message of a gap, and wakes the readers.
 func (s *Set) Lost(l Lack) {
 	x := s.Stream(l.Stream)
 	x.mu.Lock()
@@ -164,7 +164,8 @@ func (s *Set) Lost(l Lack) {
 	x.wake()
 }
 
-// AskAgain has others asked once more for what nobody had: a node that was not there may be back.
+// AskAgain makes lost gaps eligible for fetching again, because an unreachable node may have
+// returned.
 func (s *Set) AskAgain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -177,7 +178,7 @@ func (s *Set) AskAgain() {
 	}
 }
 
-// Fill takes messages that were lacking, as Copy has answered them, and puts them on disk.
+// Fill writes missing messages, as another node's Copy returned them, and syncs them.
 func (s *Set) Fill(id uint64, blocks []byte) error {
 	x := s.Stream(id)
 	b, err := span(blocks)
@@ -188,7 +189,7 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 	l := x.gapOf(b.first)
 	if l == nil || b.next > l.to {
 		x.mu.Unlock()
-		return nil // it has gone meanwhile
+		return nil // the gap no longer exists
 	}
 	at := slices.IndexFunc(x.files, func(f *file) bool { return f.first >= b.first })
 	if at < 0 {
@@ -205,7 +206,7 @@ func (s *Set) Fill(id uint64, blocks []byte) error {
 	return x.put(f, blocks, &b)
 }
 
-// put writes what has come from another node behind what a file has, and puts it on disk.
+// put appends blocks from another node to a file, and syncs it.
 func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	x.mu.Lock()
 	from := f.bytes
@@ -213,8 +214,8 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	err := x.write(f, blocks, from)
 	switch {
 	case errors.Is(err, atrest.ErrOverwrite) && from > 0:
-		return x.putBehind(f, blocks, b)
-	case errors.Is(err, atrest.ErrOverwrite): // an earlier file of that name
+		return x.putAfter(f, blocks, b)
+	case errors.Is(err, atrest.ErrOverwrite): // an older file with the same name still exists
 		if err = x.set.fs.Remove(x.path(f)); err == nil {
 			err = x.write(f, blocks, from)
 		}
@@ -223,7 +224,7 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 		return err
 	}
 	x.mu.Lock()
-	if !slices.Contains(x.files, f) { // it was cut meanwhile, or has gone
+	if !slices.Contains(x.files, f) { // the file was truncated or deleted meanwhile
 		x.mu.Unlock()
 		return nil
 	}
@@ -238,8 +239,8 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	return nil
 }
 
-// putBehind is put into a new file after f, which encryption does not allow to be continued.
-func (x *Stream) putBehind(f *file, blocks []byte, b *brought) error {
+// putAfter is put into a new file after f, which encryption does not allow to be continued.
+func (x *Stream) putAfter(f *file, blocks []byte, b *brought) error {
 	next := b.file()
 	x.mu.Lock()
 	at := slices.Index(x.files, f)
@@ -247,7 +248,7 @@ func (x *Stream) putBehind(f *file, blocks []byte, b *brought) error {
 		x.files = slices.Insert(x.files, at+1, next)
 	}
 	x.mu.Unlock()
-	if at < 0 { // it was cut meanwhile, or has gone
+	if at < 0 { // the file was truncated or deleted meanwhile
 		return nil
 	}
 	return x.put(next, blocks, b)
@@ -268,12 +269,12 @@ func (x *Stream) write(f *file, blocks []byte, at int64) error {
 	}
 	err = errors.Join(err, to.Close())
 	if at == 0 && err == nil {
-		err = syncFolders(fs, x.folders())
+		err = syncDirectories(fs, x.directories())
 	}
 	return err
 }
 
-// filledUp takes messages out of what is lacking.
+// filledUp removes a range of offsets from the stream's gaps.
 func (x *Stream) filledUp(from, to uint64) {
 	var left []gap
 	for _, l := range x.gaps {
@@ -287,18 +288,19 @@ func (x *Stream) filledUp(from, to uint64) {
 	x.gaps = left
 }
 
-// brought is what a run of blocks has that has come from another node.
+// brought is the range of offsets and timestamps in blocks received from another node.
 type brought struct {
 	first, next  uint64
 	since, until int64
 }
 
-// file is an empty one that begins with it.
+// file returns an empty file that starts at the first received message.
 func (b *brought) file() *file {
 	return &file{first: b.first, next: b.first, since: b.since, until: b.since, filled: true}
 }
 
-// span answers what a run of blocks has, if they are whole and follow each other.
+// span returns the range of offsets and timestamps in blocks. It fails unless they are intact and
+// consecutive.
 func span(blocks []byte) (b brought, err error) {
 	for rest := blocks; len(rest) > 0; {
 		h, ok := head{}, false
@@ -320,17 +322,17 @@ func span(blocks []byte) (b brought, err error) {
 	return b, nil
 }
 
-// markSideChanged has the next Collect look at a stream that another goroutine than the writer's
-// has changed.
+// markSideChanged includes in the next Collect a stream that was changed outside the writer
+// goroutine.
 func (s *Set) markSideChanged(x *Stream) {
 	s.sideMu.Lock()
 	s.sideChanged = append(s.sideChanged, x)
 	s.sideMu.Unlock()
 }
 
-// Copy answers messages of a stream for another node: from an offset on and up to another one,
-// about so many bytes. newest asks for those that lie in one file with the last instead. There are
-// none where this node lacks them too.
+// Copy returns about limit bytes of blocks with the messages from <= offset < to, for another node.
+// With newest, it skips ahead to the file that has the last of them. It returns nothing if they are
+// missing here too.
 func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) {
 	x := s.find(id)
 	if x == nil || from >= to {
@@ -355,17 +357,18 @@ func (s *Set) Copy(id, from, to uint64, newest bool, limit int) ([]byte, error) 
 			return out, err
 		}
 		if len(r.block) == 0 {
-			continue // it was read on, or a block is of no interest
+			continue // the reader only refilled its buffer or skipped a block
 		}
 		if r.first > next {
-			return out, nil // some are gone in between
+			return out, nil // the next messages are missing here
 		}
 		out = r.appendBlock(out, to)
 	}
 	return out, nil
 }
 
-// appendBlock appends what a reader is to have of the block at hand, up to an offset.
+// appendBlock appends the current block's unread messages below the offset to, encoded as a new
+// block.
 func (r *Reader) appendBlock(dst []byte, to uint64) []byte {
 	start := len(dst)
 	h := head{first: max(r.first, r.next), stamp: r.stamp}

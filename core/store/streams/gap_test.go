@@ -144,7 +144,7 @@ func (r *rig) reopen(next uint64) {
 func (r *rig) lose(offset uint64) {
 	r.t.Helper()
 	r.must(r.fs.Remove(r.path(offset)))
-	r.must(syncFolders(r.fs, []string{r.set.Stream(1).dir}))
+	r.must(syncDirectories(r.fs, []string{r.set.Stream(1).dir}))
 }
 
 // path is the file that has a message.

@@ -20,36 +20,35 @@ const readBytes = 256 << 10
 // Reader reads a stream, one goroutine at a time.
 type Reader struct {
 	stream *Stream
-	next   uint64 // offset of the message that comes next, or of one before it that is too old
-	since  int64  // stamp from which on messages count, 0 for any
+	next   uint64 // offset of the next message to consider
+	since  int64  // messages before this timestamp are skipped; 0 skips none
 
-	of   *file // nil before the first
+	of   *file // the file being read, or nil
 	f    vfs.File
-	at   int64  // where in the file what is not in buf begins
-	buf  []byte // what is read from there on
-	rest []byte // of buf: blocks that are not taken
+	at   int64  // position of the next read in the file
+	buf  []byte // the bytes of the last read
+	rest []byte // the unparsed end of buf
 
 	due uint64 // offset of the first message in rest
 
-	block      []byte // what is left of the one at hand
-	first      uint64 // offset of its first message
+	block      []byte // the unread messages of the current block
+	first      uint64 // offset of the first message in block
 	stamp      int64
-	blockAt    int64  // where that block begins, or the one that comes next
-	blockFirst uint64 // offset of the first message that it has
+	blockAt    int64  // file position of the block being parsed
+	blockFirst uint64 // offset of the first message of the block at blockAt
 	list       []message.Numbered
 
-	asked  bool // for what is lacking here
-	silent bool // it does not ask for it
+	asked  bool // the reader has requested a fetch of missing messages
+	silent bool // the reader never requests fetches or repairs
 }
 
-// Read makes a reader that begins with the message of an offset, or the first behind it that came
-// at a time or later.
+// Read returns a reader that starts at offset, and skips messages with a timestamp before since.
 func (x *Stream) Read(offset uint64, since int64) *Reader {
 	return &Reader{stream: x, next: offset, since: since}
 }
 
-// Await calls wake once there may be messages behind those that the reader has read; false if there
-// are some now.
+// Await registers wake to be called when there may be new messages. It returns false instead if the
+// caller should call Next now.
 func (r *Reader) Await(wake func()) bool {
 	x := r.stream
 	x.mu.Lock()
@@ -68,18 +67,18 @@ func (r *Reader) Await(wake func()) bool {
 	return true
 }
 
-// Next answers up to so many messages, with records that are valid until it is called again; none
-// where the reader is at the end. It may answer fewer than there are.
+// Next returns up to limit messages, possibly fewer than are available, and none at the end of the
+// stream. Their records are valid until the next call.
 func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 	r.list = r.list[:0]
 	for len(r.list) < limit {
 		if len(r.block) == 0 {
 			more, err := r.nextBlock(len(r.list) > 0)
 			switch {
-			case err != nil && len(r.list) > 0: // it comes again
+			case err != nil && len(r.list) > 0: // the next call meets the error again
 				return r.list, nil
 			case errors.Is(err, ErrDamaged):
-				return nil, r.mend(err)
+				return nil, r.repair(err)
 			case err != nil || !more:
 				return r.list, err
 			}
@@ -90,7 +89,7 @@ func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 			if len(r.list) > 0 {
 				return r.list, nil
 			}
-			return nil, r.mend(r.damaged())
+			return nil, r.repair(r.damaged())
 		}
 		if r.block = rest; r.first >= r.next {
 			r.list = append(r.list, message.Numbered{Offset: r.first, Record: record})
@@ -101,12 +100,13 @@ func (r *Reader) Next(limit int) ([]message.Numbered, error) {
 	return r.list, nil
 }
 
-// mend has the damaged block fetched from another node, where that can be.
-func (r *Reader) mend(damage error) error {
+// repair turns the damaged block into a gap to fetch from another node. It returns damage if this
+// reader cannot request fetches.
+func (r *Reader) repair(damage error) error {
 	if r.stream.set.wanted == nil || r.silent {
 		return damage
 	}
-	err := r.stream.mend(r.of, r.blockAt, r.blockFirst)
+	err := r.stream.repair(r.of, r.blockAt, r.blockFirst)
 	r.block = nil
 	r.rest = nil
 	return errors.Join(err, r.leave())
@@ -116,8 +116,8 @@ func (r *Reader) damaged() error {
 	return fmt.Errorf("%w: %s at %d", ErrDamaged, r.stream.path(r.of), r.blockAt)
 }
 
-// nextBlock takes the next block; false if there is none. It reads nothing where that would take
-// what was answered away.
+// nextBlock advances to the next block, and returns false if there is none. With keep, it does not
+// refill the buffer, which records already returned point into.
 func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	h, whole := head{}, false
 	r.blockAt = r.at - int64(len(r.rest))
@@ -141,8 +141,8 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	}
 	r.rest = r.rest[len(block):]
 	r.due = h.first + uint64(h.count)
-	if behind := r.due; h.stamp < r.since || behind <= r.next {
-		r.next = max(r.next, behind)
+	if end := r.due; h.stamp < r.since || end <= r.next {
+		r.next = max(r.next, end)
 		return true, nil
 	}
 	r.since = 0
@@ -152,7 +152,7 @@ func (r *Reader) nextBlock(keep bool) (more bool, err error) {
 	return true, nil
 }
 
-// fill reads on, at least so much from where the next block begins.
+// fill refills the buffer with at least minimum bytes, starting at the next block.
 func (r *Reader) fill(minimum int) (more bool, err error) {
 	end, err := r.position()
 	if err != nil || r.of == nil {
@@ -180,8 +180,8 @@ func (r *Reader) fill(minimum int) (more bool, err error) {
 	return true, nil
 }
 
-// position finds the file that has the next message, and answers how long it is. Where the reader
-// is at the end, so is its place in the file; there may be none.
+// position opens the file that has the next message, and returns its length. At the end of the
+// stream it returns the reader's current position, and no file may be open.
 func (r *Reader) position() (end int64, err error) {
 	f, end, err := r.search()
 	if f == nil || err != nil {
@@ -192,7 +192,7 @@ func (r *Reader) position() (end int64, err error) {
 	}
 	if r.f, err = r.stream.set.fs.Open(r.stream.path(f)); err != nil {
 		if errors.Is(err, os.ErrNotExist) && r.stream.lost(f) {
-			return r.position() // it was removed in this moment
+			return r.position() // the file has just been deleted
 		}
 		return 0, err
 	}
@@ -206,15 +206,15 @@ func (r *Reader) position() (end int64, err error) {
 	return end, err
 }
 
-// lost says whether the stream has a file no more.
+// lost reports whether the file no longer belongs to the stream.
 func (x *Stream) lost(f *file) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return !slices.Contains(x.files, f)
 }
 
-// search answers the file to go on with, nil for the one that the reader has, and up to where there
-// is something in it.
+// search returns the file that has the next message, or nil to stay in the current one, and the
+// position at which its data ends.
 func (r *Reader) search() (f *file, end int64, err error) {
 	x := r.stream
 	x.mu.Lock()
@@ -223,7 +223,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 		return nil, 0, message.ErrStreamOver
 	}
 	if r.of != nil && r.next < r.of.next {
-		return nil, r.of.bytes, nil // also of one that was removed meanwhile
+		return nil, r.of.bytes, nil // an open file stays readable after its deletion
 	}
 	end = r.at - int64(len(r.rest))
 	for _, f := range x.files {
@@ -236,7 +236,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 		if f.until >= r.since {
 			return f, f.bytes, nil
 		}
-		r.next = f.next // all of it is too old
+		r.next = f.next // skip a file whose messages are all too old
 	}
 	if l := x.gapBefore(r.next, math.MaxUint64); l != nil {
 		err = r.want(l)
@@ -244,7 +244,7 @@ func (r *Reader) search() (f *file, end int64, err error) {
 	return nil, end, err
 }
 
-// want has the reader go on with a message that is lacking. The stream is locked.
+// want moves the reader to a gap and requests a fetch of it. The caller holds the stream's lock.
 func (r *Reader) want(l *gap) error {
 	if r.silent {
 		return nil
@@ -253,8 +253,8 @@ func (r *Reader) want(l *gap) error {
 	return r.stream.want(r, l)
 }
 
-// seek answers where in the reader's file a block begins that has the next message, or is not far
-// ahead of the one that has it. It takes note of where blocks lie, as far as it had to look.
+// seek returns the position of a block at or shortly before the reader's next message. It extends
+// the file's sparse index with the blocks that it scans.
 func (r *Reader) seek(end int64) (mark, error) {
 	x, f := r.stream, r.of
 	x.mu.Lock()
@@ -274,7 +274,7 @@ func (r *Reader) seek(end int64) (mark, error) {
 			h, ok = readHead(b)
 		}
 		if !ok || looked.marked+headBytes+int64(h.length) > end {
-			break // whoever reads it is told
+			break // the damage is reported when the block is read
 		}
 		looked.markAt(&h)
 	}
@@ -287,13 +287,13 @@ func (r *Reader) seek(end int64) (mark, error) {
 	return looked.before(r.next, f.first), nil
 }
 
-// passed says whether the marks lead beyond a message.
+// passed reports whether the file's sparse index extends beyond offset.
 func (f *file) passed(offset uint64) bool {
 	return len(f.marks) > 0 && f.marks[len(f.marks)-1].offset > offset
 }
 
-// before is the last marked block that has a message, or comes before it: the first one of the file
-// where none is marked.
+// before returns the last indexed block that starts at or before offset, or else the file's first
+// block.
 func (f *file) before(offset, first uint64) mark {
 	n, _ := slices.BinarySearchFunc(f.marks, offset+1, func(m mark, offset uint64) int { return cmp.Compare(m.offset, offset) })
 	if n > 0 {
@@ -310,7 +310,7 @@ func (r *Reader) Close() error {
 	return r.leave()
 }
 
-// leave lets go of the reader's file.
+// leave closes the reader's current file.
 func (r *Reader) leave() (err error) {
 	if r.f != nil {
 		err = r.f.Close()

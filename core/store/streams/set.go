@@ -16,36 +16,38 @@ import (
 type Set struct {
 	fs     vfs.FS
 	dir    string
-	wanted func() // a reader waits for what is lacking; nil where nobody fetches anything
-	linked bool   // others have the files that are there at the beginning, too: Link has made them
+	wanted func() // called when a reader waits for missing messages; nil if they cannot be fetched
+	linked bool   // the initial files are hard links shared with another store
 
 	mu      sync.Mutex // guards streams
 	streams map[uint64]*Stream
 
-	mending   sync.Mutex // held while a damaged file is cut
-	fileBytes int64      // of what is fetched: a file that has as much gets no more
+	repairing sync.Mutex // held while a damaged file is cut
+	fileBytes int64      // a file of fetched messages is not extended beyond this size
 
-	full      int       // files that are open and get nothing more
-	unwritten []*Stream // with messages that are not in a file yet
-	changed   []*Stream // since the last Collect
-	ended     []*Stream // likewise
-	gone      []string  // what a Collect before has left to be removed
+	full      int       // number of finished files that are still open
+	unwritten []*Stream // streams with buffered messages
+	changed   []*Stream // streams changed since the last Collect
+	ended     []*Stream // streams deleted since the last Collect
+	gone      []string  // paths whose removal RemoveLater has postponed
 
-	sideMu      sync.Mutex // guards beside
-	sideChanged []*Stream  // that others than the writer have changed since the last Collect
+	sideMu      sync.Mutex // guards sideChanged
+	sideChanged []*Stream  // streams changed outside the writer goroutine since the last Collect
 }
 
-// fetchedBytes is how large a file of what was fetched becomes: retention removes it whole.
+// fetchedBytes limits the size of a file of fetched messages, because retention deletes only entire
+// files.
 const fetchedBytes = 64 << 20
 
-// New makes a set whose files lie in a folder, which need not be there. Load and Loaded tell it of
-// those that there are. wanted is called when a reader waits for messages that are lacking
-// (Lacking); nil says that nobody fetches any.
+// New returns a set with its files in dir, which need not exist. Load and Loaded register existing
+// files. wanted is called when a reader waits for missing messages (see Lacking); nil means that
+// they cannot be fetched.
 func New(fs vfs.FS, dir string, wanted func()) *Set {
 	return &Set{fs: fs, dir: dir, wanted: wanted, fileBytes: fetchedBytes, streams: map[uint64]*Stream{}}
 }
 
-// Linked says, before Load, that others have the files too: one is copied before it is written to.
+// Linked declares that the existing files are hard links shared with another store, so each is
+// copied before it is written. Call it before Load.
 func (s *Set) Linked() { s.linked = true }
 
 // rowBytes is the length of a row's value: its version, the next offset, the length, and two
@@ -54,7 +56,7 @@ const rowBytes = 1 + 4*8
 
 var errRow = errors.New("a row about a stream's file is malformed")
 
-// Load takes a row that Collect has told; they come in the order of their keys.
+// Load registers a file from a row that Collect produced. Rows must come in key order.
 func (s *Set) Load(key, value []byte) error {
 	if len(key) != 16 || len(value) != rowBytes || value[0] != version {
 		return fmt.Errorf("%w: %x", errRow, key)
@@ -72,8 +74,8 @@ func (s *Set) Load(key, value []byte) error {
 	return nil
 }
 
-// Loaded ends loading. Files that no row is about are removed, and those that are gone or too short
-// are forgotten.
+// Loaded finishes loading. It deletes files without a row, and forgets rows whose file is missing
+// or too short.
 func (s *Set) Loaded() error {
 	there, err := s.list(s.dir)
 	if err != nil {
@@ -82,7 +84,7 @@ func (s *Set) Loaded() error {
 	for _, name := range there {
 		id, err := strconv.ParseUint(name, 16, 64)
 		if err != nil || len(name) != 16 || s.streams[id] != nil {
-			continue // somebody else's, or a stream's
+			continue // not a stream's directory, or still in use
 		}
 		if err := s.removeAll(s.fs.PathJoin(s.dir, name)); err != nil {
 			return fmt.Errorf("%s: %w", s.fs.PathJoin(s.dir, name), err)
@@ -96,7 +98,7 @@ func (s *Set) Loaded() error {
 	return nil
 }
 
-// list lists a folder that need not be there.
+// list returns the names in a directory, or none if it does not exist.
 func (s *Set) list(dir string) ([]string, error) {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, os.ErrNotExist) {
@@ -113,7 +115,7 @@ func (s *Set) removeAll(dir string) error {
 	return errors.Join(err, s.fs.Remove(dir))
 }
 
-// compare compares what rows say of the stream's files with what there is.
+// compare reconciles the stream's rows with the files in its directory.
 func (x *Stream) compare() error {
 	names, err := x.set.list(x.dir)
 	if err != nil {
@@ -141,14 +143,14 @@ func (x *Stream) compare() error {
 	return nil
 }
 
-// find answers the stream of a number, nil if there is none.
+// find returns the stream with the id, or nil.
 func (s *Set) find(id uint64) *Stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.streams[id]
 }
 
-// Stream answers the stream of a number, which is made if it is new.
+// Stream returns the stream with the id, and creates it if necessary.
 func (s *Set) Stream(id uint64) *Stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -160,7 +162,7 @@ func (s *Set) Stream(id uint64) *Stream {
 	return x
 }
 
-// End removes a stream, at the next Collect.
+// End deletes a stream. Its files are removed after the next Collect.
 func (s *Set) End(id uint64) {
 	x := s.Stream(id)
 	s.mu.Lock()
@@ -175,7 +177,7 @@ func (s *Set) End(id uint64) {
 	s.ended = append(s.ended, x)
 }
 
-// Flush puts into files what was added, where readers find it.
+// Flush writes buffered messages to their files, and wakes the readers.
 func (s *Set) Flush() error {
 	for _, x := range s.unwritten {
 		if err := x.flush(); err != nil {
@@ -189,16 +191,17 @@ func (s *Set) Flush() error {
 	return nil
 }
 
-// Unsaved is what a Collect has told and the disk may not have.
+// Unsaved lists the files to sync before a Collect's rows are written, and those to remove
+// afterwards.
 type Unsaved struct {
-	set     *Set
-	files   []vfs.File
-	folders []string
-	gone    []string // of files, then of folders
+	set         *Set
+	files       []vfs.File
+	directories []string
+	gone        []string // paths to remove; files come before their directory
 }
 
-// Collect tells, in rows to put and delete, which files there are since the last call, and answers
-// what has to be on disk before the rows are; nil for nothing.
+// Collect reports the files that changed since its last call, as rows to put and delete. It returns
+// the files to sync before those rows are written, or nil.
 func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsaved, error) {
 	s.sideMu.Lock()
 	for _, x := range s.sideChanged {
@@ -230,7 +233,7 @@ func (s *Set) Collect(put func(key, value []byte), del func(key []byte)) (*Unsav
 	return u, nil
 }
 
-// Sync puts it on disk. Nil is nothing.
+// Sync syncs the files and their directories. It does nothing on a nil receiver.
 func (u *Unsaved) Sync() (err error) {
 	if u == nil {
 		return nil
@@ -238,12 +241,11 @@ func (u *Unsaved) Sync() (err error) {
 	for _, f := range u.files {
 		err = errors.Join(err, f.SyncData(), f.Close())
 	}
-	return errors.Join(err, syncFolders(u.set.fs, u.folders))
+	return errors.Join(err, syncDirectories(u.set.fs, u.directories))
 }
 
-// syncFolders puts the names in folders on disk.
-func syncFolders(fs vfs.FS, folders []string) error {
-	for _, dir := range folders {
+func syncDirectories(fs vfs.FS, directories []string) error {
+	for _, dir := range directories {
 		f, err := fs.OpenDir(dir)
 		if err != nil {
 			return err
@@ -255,8 +257,8 @@ func syncFolders(fs vfs.FS, folders []string) error {
 	return nil
 }
 
-// Remove removes the files that the rows do not have any more, once those are on disk. What it
-// fails to remove Loaded does.
+// Remove deletes the files whose rows were deleted. Call it once that change is on disk. Files that
+// it fails to delete are left to Loaded.
 func (u *Unsaved) Remove() {
 	if u != nil {
 		for _, name := range u.gone {
@@ -265,7 +267,8 @@ func (u *Unsaved) Remove() {
 	}
 }
 
-// RemoveLater leaves it to what the next Collect answers. It belongs to the goroutine that writes.
+// RemoveLater postpones the removal of files until after the next Collect. Only the writer
+// goroutine may call it.
 func (u *Unsaved) RemoveLater() {
 	if u != nil {
 		u.set.gone = append(u.set.gone, u.gone...)

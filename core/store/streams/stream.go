@@ -13,10 +13,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
-// category is what file systems count our writes as.
+// category is the label of this package's writes in Pebble's disk statistics.
 const category = vfs.WriteCategoryUnspecified
 
-// bufferBytes is how much is added before it goes into the file.
+// bufferBytes is the amount of buffered messages at which they are written to the file.
 const bufferBytes = 1 << 20
 
 // Stream is the files of one stream.
@@ -25,54 +25,54 @@ type Stream struct {
 	id  uint64
 	dir string
 
-	// The writer's.
-	buf       []byte // blocks; the last, from open on, is not complete while count > 0
+	// These fields belong to the writer goroutine.
+	buf       []byte // unwritten blocks; the last starts at buf[open], and is incomplete while count > 0
 	open      int
-	head               // of that one
-	next      uint64   // offset behind buf
-	tail      vfs.File // of tailOf
+	head               // the header of the incomplete block
+	next      uint64   // offset after the last buffered message
+	tail      vfs.File // the open handle of the file tailOf
 	tailOf    *file
-	made      bool       // the folder is there
-	fresh     bool       // it has a new name, which is not on disk
-	full      []vfs.File // that get nothing more, and are not on disk
+	made      bool       // the stream's directory exists
+	fresh     bool       // the directory has a new file and needs a sync
+	full      []vfs.File // finished files that still need a sync
 	unwritten bool       // on Set.unwritten
 	changed   bool       // on Set.changed
 
 	mu      sync.Mutex // guards what follows
 	files   []*file    // by offset
 	gaps    []gap      // by offset
-	dropped []uint64   // files that are to go, and are told
-	rowless []uint64   // files that are gone, and are told; another may have the name by now
+	dropped []uint64   // first offsets of the files to delete, with their rows, at the next Collect
+	rowless []uint64   // first offsets of deleted files whose rows remain; a new file may reuse the name
 	over    bool
 	waiting map[*Reader]func()
 }
 
-// file is a run of messages that lie in a file. Where it ends the next one begins, unless this node
-// lacks some.
+// file describes one file of a stream. Its offsets adjoin those of the next file, unless messages
+// are missing on this node.
 type file struct {
-	first, next  uint64 // offsets of its first message, and behind its last
+	first, next  uint64 // the file has the offsets first <= offset < next
 	bytes        int64
-	since, until int64 // stamps of the first and the last
-	changed      bool  // the rows do not have it as it is
-	filled       bool  // it was fetched
-	linked       bool  // others have it too
+	since, until int64 // timestamps of the first and the last message
+	changed      bool  // the file's row is out of date
+	filled       bool  // its messages were fetched from another node
+	linked       bool  // it is a hard link shared with another store
 	marks        []mark
-	marked       int64 // marks are there up to this place
+	marked       int64 // the index in marks covers the file up to this position
 }
 
-// mark says where a block begins.
+// mark is an entry of a file's sparse index: a block's first offset and its position in the file.
 type mark struct {
 	offset uint64
 	at     int64
 }
 
-// markBytes is about how far marks are apart.
+// markBytes is the approximate distance between the entries of a file's sparse index.
 const markBytes = 256 << 10
 
 func (x *Stream) path(f *file) string { return x.set.fs.PathJoin(x.dir, fmt.Sprintf("%020d", f.first)) }
 
-// Room answers a buffer to which a message is to be appended: the one of an offset, that came at a
-// time. begins says that a new file begins with it. Added takes the buffer back.
+// Room returns a buffer to which the caller appends the message with this offset and timestamp, and
+// which it then passes to Added. With begins, the message starts a new file.
 func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 	if begins || x.count > 0 && offset != x.next || len(x.buf) >= bufferBytes {
 		if err := x.flush(); err != nil {
@@ -94,7 +94,7 @@ func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 	return append(x.buf, 0, 0, 0, 0), nil
 }
 
-// Added takes back what Room has given, with a message more.
+// Added takes back the buffer from Room, with one message appended.
 func (x *Stream) Added(buf []byte) {
 	binary.LittleEndian.PutUint32(buf[len(x.buf):], uint32(len(buf)-len(x.buf)-4))
 	x.buf = buf
@@ -121,7 +121,7 @@ func (x *Stream) complete() {
 	}
 }
 
-// last is the file that gets what is added, nil for none.
+// last returns the stream's newest file, or nil.
 func (x *Stream) last() *file {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -131,7 +131,7 @@ func (x *Stream) last() *file {
 	return x.files[len(x.files)-1]
 }
 
-// roll begins a file.
+// roll starts a new file at offset.
 func (x *Stream) roll(offset uint64, stamp int64) {
 	x.mu.Lock()
 	x.files = append(x.files, &file{first: offset, next: offset, since: stamp, until: stamp})
@@ -139,11 +139,11 @@ func (x *Stream) roll(offset uint64, stamp int64) {
 	x.fresh = true
 }
 
-// fullMax bounds the files of all streams that wait for the next Collect: as many are open.
+// fullMax limits the finished files, of all streams, that stay open until the next Collect.
 const fullMax = 64
 
-// leaveTail has what was written to a file synced and closed by the next Collect, or at once where
-// many wait for that.
+// leaveTail stops writing to the open file. The file is synced and closed after the next Collect,
+// or now if fullMax files are waiting.
 func (x *Stream) leaveTail() error {
 	f := x.tail
 	if f == nil {
@@ -159,7 +159,7 @@ func (x *Stream) leaveTail() error {
 	return nil
 }
 
-// flush writes what was added to the newest file.
+// flush writes the buffered messages to the newest file.
 func (x *Stream) flush() error {
 	x.complete()
 	for len(x.buf) > 0 {
@@ -168,7 +168,7 @@ func (x *Stream) flush() error {
 		x.mu.Lock()
 		at, follows := f.bytes, f.next == h.first
 		x.mu.Unlock()
-		if !follows { // it was cut meanwhile
+		if !follows { // a repair has truncated the file meanwhile
 			x.roll(h.first, h.stamp)
 			continue
 		}
@@ -198,10 +198,11 @@ func (x *Stream) leaveEncrypted(f *file, at int64, h head) error {
 		x.roll(h.first, h.stamp)
 		return nil
 	}
-	return x.set.fs.Remove(x.path(f)) // an earlier file of that name
+	return x.set.fs.Remove(x.path(f)) // an older file with the same name still exists
 }
 
-// written says that the buffer lies in a file at a place, unless that was cut while it was written.
+// written records that the buffer was written to f at position at, unless a repair truncated f
+// meanwhile.
 func (x *Stream) written(f *file, at int64, first uint64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -218,8 +219,7 @@ func (x *Stream) written(f *file, at int64, first uint64) {
 	}
 }
 
-// mark takes note of where the blocks that are written behind the file lie, if it has come that
-// far.
+// mark adds newly appended blocks to the file's sparse index, if the index covers all earlier ones.
 func (f *file) mark(b []byte) {
 	if f.marked != f.bytes {
 		return
@@ -231,7 +231,7 @@ func (f *file) mark(b []byte) {
 	}
 }
 
-// markAt takes note of the block at marked.
+// markAt extends the sparse index over the block at position f.marked.
 func (f *file) markAt(h *head) {
 	if n := len(f.marks); n == 0 || f.marked-f.marks[n-1].at >= markBytes {
 		f.marks = append(f.marks, mark{h.first, f.marked})
@@ -263,7 +263,7 @@ func (x *Stream) openTail(f *file) (err error) {
 	return err
 }
 
-// own makes of a file that others have too one of our own, as far as it counts.
+// own replaces a hard-linked file by a private copy of its first f.bytes bytes.
 func (x *Stream) own(f *file) error {
 	fs, name := x.set.fs, x.path(f)
 	part := name + ".part"
@@ -284,7 +284,8 @@ func (x *Stream) own(f *file) error {
 	return fs.Rename(part, name)
 }
 
-// KeepFrom lets go of the files that have only messages before an offset, at the next Collect.
+// KeepFrom drops the files whose messages are all before offset. They are deleted after the next
+// Collect.
 func (x *Stream) KeepFrom(offset uint64) error {
 	if err := x.flush(); err != nil {
 		return err
@@ -349,22 +350,23 @@ func (x *Stream) collect(u *Unsaved, put func(key, value []byte), del func(key [
 		x.tailOf = nil
 	}
 	if len(x.buf) == 0 {
-		x.buf = nil // a burst's room would be kept for good, by each stream
+		x.buf = nil // otherwise each stream would keep the buffer of its largest burst
 	}
 	if x.full, x.dropped, x.rowless = nil, nil, nil; x.fresh {
 		x.fresh = false
-		u.folders = append(u.folders, x.folders()...)
+		u.directories = append(u.directories, x.directories()...)
 	}
 }
 
-// folders are the stream's own, those above it that may be new, and the one that has them.
-func (x *Stream) folders() []string {
+// directories returns the directories to sync after creating a file: the stream's own, and three
+// levels of parents.
+func (x *Stream) directories() []string {
 	group := x.set.dir
 	all := x.set.fs.PathDir(group)
 	return []string{x.dir, group, all, x.set.fs.PathDir(all)}
 }
 
-// wake calls who waits for more.
+// wake notifies the readers that wait for new messages.
 func (x *Stream) wake() {
 	x.mu.Lock()
 	waiting := x.waiting

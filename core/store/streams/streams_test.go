@@ -211,7 +211,7 @@ func TestFilesGoWithTheirMessages(t *testing.T) {
 	}
 	dirs, err := r.fs.List("data/streams")
 	if err != nil || len(dirs) != 1 {
-		t.Errorf("folders %v, %v", dirs, err)
+		t.Errorf("directories %v, %v", dirs, err)
 	}
 	files, err := r.fs.List("data/streams/" + dirs[0])
 	if err != nil || len(files) != 1 || len(r.rows) != 1 {

@@ -6,22 +6,22 @@ import (
 	"slices"
 )
 
-// A snapshot for another cluster, or for a backup, has the messages of streams too: Whole tells
-// them, and Take makes files of them.
+// A snapshot for another cluster or for a backup includes the messages of streams. Whole exports
+// them, and Take imports them.
 
-// ErrLacking says that this node has yet to fetch messages that others have.
+// ErrLacking means that this node must first fetch missing messages from other nodes.
 var ErrLacking = errors.New("this node is still fetching messages of a stream from other nodes")
 
-// partBytes is about how much Whole tells at once.
+// partBytes is about how many bytes Whole passes to each call of visit.
 const partBytes = 4 << 20
 
-// Whole tells the messages of a stream from an offset up to another one, as they lie in files:
-// begins says that a file begins with them. What is removed meanwhile is left out, and so is what
-// no node has. Errors: visit's; ErrLacking; a file that cannot be read.
+// Whole calls visit with the blocks of a stream's messages from <= offset < to; begins marks the
+// start of a file. It skips messages that are deleted meanwhile, or that no node has. It returns
+// visit's error, ErrLacking, or a read error.
 func (s *Set) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) error) error {
 	x := s.find(id)
 	if x == nil {
-		return nil // it was deleted
+		return nil // the stream was deleted
 	}
 	x.mu.Lock()
 	files := make([][2]uint64, 0, len(x.files))
@@ -59,7 +59,7 @@ func (s *Set) Whole(id, from, to uint64, visit func(blocks []byte, begins bool) 
 	return nil
 }
 
-// Bytes is how much all files have.
+// Bytes returns the total size of the stream files.
 func (s *Set) Bytes() (sum uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,8 +73,8 @@ func (s *Set) Bytes() (sum uint64) {
 	return sum
 }
 
-// leaveOut says where to go on behind a message that cannot be had, in what was a file up to an
-// end: only what has gone, or is on no node, is left out.
+// leaveOut returns the offset, at most end, at which an export continues after an unreadable
+// message. It fails unless the message was deleted or no node has it.
 func (x *Stream) leaveOut(offset, end uint64, err error) (next uint64, _ error) {
 	x.mu.Lock()
 	l := x.gapOf(offset)
@@ -96,18 +96,18 @@ func (x *Stream) leaveOut(offset, end uint64, err error) (next uint64, _ error) 
 	case err != nil && !errors.Is(err, ErrDamaged):
 		return 0, err
 	}
-	return 0, errors.Join(fmt.Errorf("%w: message %d, in %s", ErrLacking, offset, x.dir), err, x.look(offset))
+	return 0, errors.Join(fmt.Errorf("%w: message %d, in %s", ErrLacking, offset, x.dir), err, x.triggerRepair(offset))
 }
 
-// look reads a message that is damaged, so that it is fetched anew.
-func (x *Stream) look(offset uint64) error {
+// triggerRepair reads a damaged message, which causes it to be fetched from another node.
+func (x *Stream) triggerRepair(offset uint64) error {
 	r := x.Read(offset, 0)
 	_, err := r.Next(1)
 	return errors.Join(err, r.Close())
 }
 
-// Take adds messages that Whole has told somewhere else, behind those that there are, and puts them
-// on disk. The next Collect has the rows.
+// Take appends blocks that another node's Whole exported, and syncs them. The next Collect reports
+// their rows.
 func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 	b, err := span(blocks)
 	if err != nil {
@@ -131,7 +131,8 @@ func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 	return x.put(f, blocks, &b)
 }
 
-// Clear removes all that there is, while nobody reads: what was taken of a snapshot that broke off.
+// Clear deletes all streams and their files, after an interrupted import of a snapshot. There must
+// be no readers.
 func (s *Set) Clear() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,14 +9,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// mend takes a damaged block out of a file, so that it is lacking, and fetched as all else. What
-// lies behind it goes into a file of its own; where that is not to be found all of it is lacking.
-func (x *Stream) mend(f *file, at int64, first uint64) error {
-	x.set.mending.Lock()
-	defer x.set.mending.Unlock()
-	rest, copied, err := x.copyBehind(f, at, first)
+// repair cuts a damaged block out of a file, which leaves a gap to fetch from another node. The
+// later blocks move to a new file. If their start cannot be found, they become part of the gap.
+func (x *Stream) repair(f *file, at int64, first uint64) error {
+	x.set.repairing.Lock()
+	defer x.set.repairing.Unlock()
+	rest, copied, err := x.copyTail(f, at, first)
 	for err == nil && !x.cut(f, at, first, rest, copied.end) {
-		err = copied.on(x, f) // it has grown meanwhile
+		err = copied.catchUp(x, f) // the file has grown meanwhile
 	}
 	err = errors.Join(err, copied.close(x.set.fs))
 	if rest != nil && x.lost(rest) {
@@ -25,16 +25,16 @@ func (x *Stream) mend(f *file, at int64, first uint64) error {
 	return err
 }
 
-// behind is a copy of what lies behind a damage.
-type behind struct {
-	from, to vfs.File // nil where there is none
-	end      int64    // in the file that it is from
-	folders  []string
+// tailCopy is a copy in progress of the blocks after a damaged one.
+type tailCopy struct {
+	from, to    vfs.File // nil if not open
+	end         int64    // the position in the damaged file up to which it has been copied
+	directories []string
 }
 
-// copyBehind copies what a file has behind a damaged block; rest is nil where the next block is not
-// to be found.
-func (x *Stream) copyBehind(f *file, at int64, first uint64) (rest *file, c behind, err error) {
+// copyTail copies the blocks after a damaged one to the new file rest, which is nil if no intact
+// block is found.
+func (x *Stream) copyTail(f *file, at int64, first uint64) (rest *file, c tailCopy, err error) {
 	x.mu.Lock()
 	is := *f
 	places := []int64{}
@@ -49,7 +49,7 @@ func (x *Stream) copyBehind(f *file, at int64, first uint64) (rest *file, c behi
 		return nil, c, nil
 	}
 	if c.from, err = x.set.fs.Open(x.path(f)); err != nil {
-		return nil, behind{}, nil //nolint:nilerr // it is gone: all of it is lacking
+		return nil, tailCopy{}, nil //nolint:nilerr // the file is gone, so the gap extends to its end
 	}
 	if h, ok := headAt(c.from, at, is.bytes); ok {
 		places = append([]int64{at + headBytes + int64(h.length)}, places...)
@@ -63,17 +63,18 @@ func (x *Stream) copyBehind(f *file, at int64, first uint64) (rest *file, c behi
 		if _, err := c.from.ReadAt(block, place); err != nil && !errors.Is(err, io.EOF) || !h.whole(block) {
 			continue
 		}
-		rest = &file{first: h.first, since: h.stamp, bytes: place} // less than that, once all is copied
-		c.end, c.folders = place, x.folders()
+		rest = &file{first: h.first, since: h.stamp, bytes: place} // cut turns this position into the length
+		c.end, c.directories = place, x.directories()
 		if c.to, err = x.set.fs.Create(x.path(rest), category); err == nil {
-			err = c.on(x, f)
+			err = c.catchUp(x, f)
 		}
 		return rest, c, err
 	}
 	return nil, c, nil
 }
 
-// headAt reads the head of a block that ends within a file.
+// headAt reads the block header at a position. ok is false if it is invalid, or the block extends
+// past end.
 func headAt(f vfs.File, at, end int64) (h head, ok bool) {
 	var b [headBytes]byte
 	if at+headBytes > end {
@@ -86,8 +87,8 @@ func headAt(f vfs.File, at, end int64) (h head, ok bool) {
 	return h, ok && h.length <= lengthMax && at+headBytes+int64(h.length) <= end
 }
 
-// on copies what the file has by now.
-func (c *behind) on(x *Stream, f *file) error {
+// catchUp copies up to the damaged file's current end, and syncs the copy.
+func (c *tailCopy) catchUp(x *Stream, f *file) error {
 	x.mu.Lock()
 	end := f.bytes
 	x.mu.Unlock()
@@ -96,24 +97,24 @@ func (c *behind) on(x *Stream, f *file) error {
 	return errors.Join(err, c.to.SyncData())
 }
 
-func (c *behind) close(fs vfs.FS) (err error) {
+func (c *tailCopy) close(fs vfs.FS) (err error) {
 	if c.from != nil {
 		err = c.from.Close()
 	}
 	if c.to != nil {
-		err = errors.Join(err, c.to.Close(), syncFolders(fs, c.folders))
+		err = errors.Join(err, c.to.Close(), syncDirectories(fs, c.directories))
 	}
 	return err
 }
 
-// cut has a file end where it is damaged. rest is the file that has what lies behind, up to a place
-// in the damaged one; false says that this has more by now.
+// cut truncates f at the damaged block and records the gap. rest has the later blocks, up to the
+// position copied in f. It does nothing and returns false if f has grown past that position.
 func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	i := slices.Index(x.files, f)
 	if i < 0 || f.next <= first {
-		return true // it has gone, or was cut before
+		return true // the file was already deleted or truncated
 	}
 	l := gap{from: max(first, f.first), to: f.next}
 	if rest != nil {
@@ -132,7 +133,7 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 	if at == 0 {
 		x.files = slices.Delete(x.files, i, i+1)
 		x.rowless = append(x.rowless, f.first)
-		_ = x.set.fs.Remove(x.path(f)) // else what is fetched is written over it
+		_ = x.set.fs.Remove(x.path(f)) // if this fails, the fetched messages overwrite the file
 	} else {
 		left := *f
 		left.marks = slices.DeleteFunc(slices.Clone(f.marks), func(m mark) bool { return m.at >= at })
@@ -142,7 +143,7 @@ func (x *Stream) cut(f *file, at int64, first uint64, rest *file, copied int64) 
 		left.changed = true
 		x.files[i] = &left
 	}
-	f.next = f.first // who is in it searches anew
+	f.next = f.first // makes the file's readers search for their position again
 	x.set.markSideChanged(x)
 	return true
 }
