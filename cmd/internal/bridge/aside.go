@@ -20,7 +20,7 @@ const (
 type SetAside struct {
 	Queue, URI string
 	Messages   int
-	Reason     string // of the last one; "" after a restart
+	Reason     string // why the last message was set aside; "" after a restart
 }
 
 // asideQueue returns the name of the queue for the undeliverable messages of a bridge.
@@ -28,9 +28,9 @@ func asideQueue(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), 200)], "") + asideSuffix
 }
 
-// setAside stores a message with the reason in a queue at the first of places that takes it, and
-// returns that place.
-func (w *world) setAside(ctx context.Context, places []place, by who, queue string, m *parcel, reason error) (place, error) {
+// setAside stores an undeliverable message, marked with the reason, in a queue at the first broker
+// in places that accepts it. It returns that broker.
+func (w *world) setAside(ctx context.Context, places []place, by caller, queue string, m *parcel, reason error) (place, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	var errs []error
@@ -58,14 +58,14 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 		marked.change091 = func(m *parcel) {
 			m.keepUser(user)
 			if copies := m.header("CC"); copies != nil {
-				m.say("x-original-cc", copies)
+				m.setHeader("x-original-cc", copies)
 			}
 			m.cutHeaders(func(key, _ []byte) bool { return string(key) == "CC" || string(key) == "BCC" })
 			m.edit(func(p *message.Properties) {
 				p.Set = p.Set&^message.PropExpiration | message.PropDeliveryMode
 				p.DeliveryMode = 2
 			})
-			m.say(headerReason, reason)
+			m.setHeader(headerReason, reason)
 		}
 		marked.change10 = func(s *sections) {
 			s.keepUser(user)
@@ -80,10 +80,10 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 		id:         m.id,
 		properties: message.AppendProperties(nil, &message.Properties{Set: message.PropDeliveryMode, DeliveryMode: 2}),
 	}
-	if plain.say(headerReason, reason); !m.is10 {
+	if plain.setHeader(headerReason, reason); !m.is10 {
 		plain.body = append(append([]byte{}, m.properties...), m.body...)
 	}
-	plain.say("x-set-aside-encoding", map[bool]string{true: "amqp-1.0", false: "amqp-0-9-1"}[m.is10])
+	plain.setHeader("x-set-aside-encoding", map[bool]string{true: "amqp-1.0", false: "amqp-0-9-1"}[m.is10])
 	for _, at := range places {
 		forms = append(forms, asideForm{plain, at})
 	}
@@ -91,7 +91,7 @@ func asideForms(m *parcel, reason, owner string, places []place) (forms []asideF
 }
 
 // deposit declares a queue and publishes one message to it in the message's own protocol.
-func (w *world) deposit(ctx context.Context, at place, by who, to *terminus, m *parcel) error {
+func (w *world) deposit(ctx context.Context, at place, by caller, to *terminus, m *parcel) error {
 	var d destination
 	d, err := w.destination091(ctx, at, to, by, 1)
 	if err != nil {

@@ -18,20 +18,20 @@ const (
 	heartbeat        = 10 * time.Second
 	frameBytesMax    = 128 << 10
 	partingTimeout   = 2 * time.Second
-	heldBytesMax     = 64 << 20 // of messages that a source has given and that are not settled, beside the last one
+	heldBytesMax     = 64 << 20 // limits the unsettled messages from a source; the last one may exceed it
 )
 
-// world is what bridges reach other brokers, and this one, by.
+// world connects bridges to other brokers and to this one.
 type world struct {
 	guard *Guard
 	here  func(user, vhost, title string) (net.Conn, error)
-	// rights limit what a bridge's owner may use of the node's machine. A Follower has none: its
-	// user runs the process.
+	// rights limit a bridge's use of the node's loopback address and private keys. It is nil for a
+	// Follower, which runs in its user's own process.
 	rights *Rights
 }
 
-// dial opens a connection to a place, TLS and all.
-func (w *world) dial(ctx context.Context, p place, by who) (net.Conn, error) {
+// dial opens a connection to the broker at p, with TLS if the URI requires it.
+func (w *world) dial(ctx context.Context, p place, by caller) (net.Conn, error) {
 	if p.here() {
 		return w.here(by.user, p.vhostOr(by.vhost), by.title)
 	}
@@ -61,24 +61,25 @@ func (w *world) dial(ctx context.Context, p place, by who) (net.Conn, error) {
 	return secure, nil
 }
 
-// client is an AMQP 0-9-1 connection for declarations and questions. Messages use client091.
+// client is an AMQP 0-9-1 connection for declarations and queries. Messages use client091.
 type client struct {
 	*amqp.Channel
 	conn   *amqp.Connection
 	socket net.Conn
 
-	gone   chan struct{} // closed with the channel or the connection, whichever goes first
-	reason error         // once gone
+	gone   chan struct{} // closed when the channel or the connection ends
+	reason error         // why the client ended; valid once gone is closed
 }
 
-// who connects, and for what.
-type who struct {
-	vhost, user string // of the bridge
+// caller identifies the bridge that opens a connection.
+type caller struct {
+	vhost, user string // the bridge's vhost and owner
 	title       string
 	session     session
 }
 
-// session is what a cluster of Understudy keeps of an end. Other brokers take no notice.
+// session describes the named session in which an Understudy broker keeps the state of a bridge's
+// connection. Other brokers ignore it.
 type session struct {
 	id     string
 	expiry string // seconds
@@ -86,7 +87,7 @@ type session struct {
 }
 
 // properties returns the connection's client properties.
-func (by who) properties() message.Table {
+func (by caller) properties() message.Table {
 	t := amqp.Table{"product": "Understudy", "connection_name": by.title}
 	if s := by.session; s.id != "" {
 		t["x-session-id"], t["x-session-expiry"], t["x-session-expect"], t["x-session-bridge"] = s.id, s.expiry, s.expect, true
@@ -94,7 +95,7 @@ func (by who) properties() message.Table {
 	return fields(t)
 }
 
-func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
+func (w *world) open(ctx context.Context, p place, by caller) (*client, error) {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout+p.connectTimeout)
 	defer cancel()
 	socket, err := w.dial(ctx, p, by)
@@ -137,13 +138,14 @@ func (w *world) open(ctx context.Context, p place, by who) (*client, error) {
 	return c, nil
 }
 
-// cut ends the connection as if it were lost: what a named session has stays for its successor.
+// cut ends the connection as if it were lost, so a named session keeps its state for the next
+// connection.
 func (c *client) cut() {
 	_ = c.socket.Close()
 	_ = c.conn.Close()
 }
 
-// leave ends it in good order, and the session with it.
+// leave closes the connection gracefully, which also ends its named session.
 func (c *client) leave() {
 	_ = c.conn.CloseDeadline(time.Now().Add(partingTimeout))
 	c.cut()

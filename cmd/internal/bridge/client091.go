@@ -17,7 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The channels of a client091. Refusals close a channel, so checks use their own.
+// The channels of a client091. A broker's error closes the channel, so methods that may fail use
+// the side channel.
 const (
 	mainChannel = 1
 	sideChannel = 2
@@ -30,14 +31,15 @@ type client091 struct {
 	frameMax int
 	cluster  string // the broker's name
 	ours     bool   // the broker is an Understudy and the session is named
-	// event receives the methods that answer no call, and content messages. It runs in the reader.
+	// event receives messages, and the methods that are not replies to a call. It runs in the reading
+	// goroutine.
 	event func(m wire.Method, content *parcel)
 
 	mu      sync.Mutex
-	replies map[uint16]chan wire.Method // of the calls in progress
+	replies map[uint16]chan wire.Method // by channel, for the calls in progress
 }
 
-func (w *world) open091(ctx context.Context, p place, by who, c *client091) error {
+func (w *world) open091(ctx context.Context, p place, by caller, c *client091) error {
 	c.replies = map[uint16]chan wire.Method{}
 	err := w.connect(ctx, p, by, func(s *socket) error {
 		c.socket = s
@@ -50,7 +52,7 @@ func (w *world) open091(ctx context.Context, p place, by who, c *client091) erro
 	return err
 }
 
-func (c *client091) handshake(p place, by who) error {
+func (c *client091) handshake(p place, by caller) error {
 	c.write([]byte(v091.Header))
 	for {
 		_, m, err := c.nextMethod()
@@ -75,7 +77,7 @@ func (c *client091) handshake(p place, by who) error {
 	}
 }
 
-func (c *client091) logIn(start *wire.ConnectionStart, p place, by who) error {
+func (c *client091) logIn(start *wire.ConnectionStart, p place, by caller) error {
 	about, _ := message.ParseTable(start.ServerProperties) // a broker without properties works too
 	c.cluster = field[string](about, "cluster_name")
 	c.ours = by.session.id != "" && field[bool](field[message.Table](about, "capabilities"), "session_resumption")
@@ -253,7 +255,7 @@ func (c *client091) call(ctx context.Context, channel uint16, methods ...wire.Me
 	return reply, nil
 }
 
-// aside runs methods on a channel of their own.
+// aside calls methods on a temporary channel, so that an error leaves the main channel open.
 func (c *client091) aside(ctx context.Context, methods ...wire.Method) (wire.Method, error) {
 	reply, err := c.call(ctx, sideChannel, append([]wire.Method{&wire.ChannelOpen{}}, methods...)...)
 	if err == nil {

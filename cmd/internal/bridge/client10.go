@@ -15,7 +15,8 @@ import (
 	values "github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// sessionWindow never closes: link credit and the socket's byte limit bound what a broker sends.
+// sessionWindow is so large that it is never exhausted. Link credit and the socket's byte limit
+// bound how much a broker sends.
 const sessionWindow = math.MaxInt32
 
 // client10 is an AMQP 1.0 connection with one session and one link at a time. It passes messages on
@@ -55,7 +56,7 @@ func errorOf(encoded []byte, fallback error) error {
 	return &failure10{e.Condition, e.Description, e.Info}
 }
 
-func (w *world) open10(ctx context.Context, p place, by who, c *client10) error {
+func (w *world) open10(ctx context.Context, p place, by caller, c *client10) error {
 	c.replies = make(chan wire.Composite, 4)
 	err := w.connect(ctx, p, by, func(s *socket) error {
 		c.socket = s
@@ -79,11 +80,11 @@ func (c *client10) exchangeHeaders(header string) error {
 	return err
 }
 
-func (c *client10) logIn(p place, by who) error {
+func (c *client10) logIn(p place, by caller) error {
 	if err := c.exchangeHeaders(v10.HeaderSASL); err != nil {
 		return err
 	}
-	if _, _, err := c.next(); err != nil { // its mechanisms
+	if _, _, err := c.next(); err != nil { // skip the broker's list of SASL mechanisms
 		return err
 	}
 	login := &wire.Init{Mechanism: values.Symbol(p.mechanism()), Response: []byte{}}
@@ -98,7 +99,7 @@ func (c *client10) logIn(p place, by who) error {
 	return err
 }
 
-func (c *client10) handshake(p place, by who) error {
+func (c *client10) handshake(p place, by caller) error {
 	if err := c.exchangeHeaders(v10.Header); err != nil {
 		return err
 	}
@@ -244,7 +245,7 @@ func (c *client10) track(x wire.Composite) (attached bool, lost error) {
 func (c *client10) replyWith(x wire.Composite) {
 	select {
 	case c.replies <- x:
-	default: // only a broker that breaks the protocol sends so many
+	default: // only a broker that violates the protocol can fill the channel
 	}
 }
 

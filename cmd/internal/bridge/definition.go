@@ -12,14 +12,14 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// definition is a parameter's value: a JSON object. What is wrong with it is told in RabbitMQ's
-// words.
+// definition parses a parameter's value, a JSON object, and collects validation errors in
+// RabbitMQ's wording.
 type definition struct {
 	values map[string]any
 	wrong  []string
 }
 
-// read decodes a value. A field that is null is as good as none: some clients write those.
+// read decodes a parameter's value. Null fields, which some clients write, count as absent.
 func read(value []byte) (*definition, error) {
 	d := json.NewDecoder(bytes.NewReader(value))
 	d.UseNumber()
@@ -35,7 +35,7 @@ func (x *definition) fault(format string, args ...any) {
 	x.wrong = append(x.wrong, fmt.Sprintf(format, args...))
 }
 
-// err are all faults, nil for none. known are the keys that there are.
+// err returns all validation errors as one, or nil. Any key that is not in known is an error.
 func (x *definition) err(name string, known []string) error {
 	var unknown []string
 	for key := range x.values {
@@ -52,7 +52,7 @@ func (x *definition) err(name string, known []string) error {
 	return fmt.Errorf("%s", strings.Join(x.wrong, "\n"))
 }
 
-// value is that of the first of some names that is there: settings have old names, too.
+// value returns the first of the named fields that is present. Some settings have legacy names.
 func (x *definition) value(names []string) (name string, v any, there bool) {
 	for _, name := range names {
 		if v, there := x.values[name]; there {
@@ -85,7 +85,7 @@ func (x *definition) flag(names ...string) bool {
 	return b
 }
 
-// number reads a whole one that is not negative.
+// number returns a field as a non-negative integer, or otherwise if the field is absent.
 func (x *definition) number(otherwise int, names ...string) int {
 	name, v, there := x.value(names)
 	if !there {
@@ -150,7 +150,7 @@ func (x *definition) places(name, owner, protocol string) (list []place) {
 func (x *definition) table(name string) amqp.Table {
 	v, there := x.values[name]
 	object, ok := v.(map[string]any)
-	if list, isList := v.([]any); isList && len(list) == 0 { // as Erlang writes an empty one
+	if list, isList := v.([]any); isList && len(list) == 0 { // Erlang encodes an empty object as []
 		ok = true
 	}
 	if there && !ok {
@@ -187,7 +187,8 @@ func fieldOf(v any) any {
 	return v
 }
 
-// shown is a value for an error: cut, and without a password that may stand in the wrong place.
+// shown formats a value for an error message. It truncates the value and masks passwords, in case a
+// URI was put into the wrong field.
 func shown(v any) string {
 	const limit = 64
 	text, _ := json.Marshal(redacted(v))

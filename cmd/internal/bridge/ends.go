@@ -23,8 +23,8 @@ type end interface {
 	ended() <-chan struct{}
 	// why returns the reason why the connection has ended, or nil.
 	why() error
-	cut()   // as if the connection were lost: a successor continues
-	leave() // permanently
+	cut()   // drops the connection; a named session stays for the next run
+	leave() // closes the connection and ends its session
 }
 
 // source is where messages come from.
@@ -44,29 +44,30 @@ type source interface {
 // destination is where messages go.
 type destination interface {
 	end
-	// open opens the channel or link, anew after a refusal. Messages are then numbered from 1.
+	// open opens the channel or link, or reopens it after a refusal. Messages are then numbered from
+	// 1.
 	open(context.Context) error
-	// ready reports whether send may be called. An answer announces a change.
+	// ready reports whether send may be called. When that changes, a value arrives on answers.
 	ready() bool
 	// send queues a message. An error means that this destination can never take it. With mustRoute
 	// a message that an exchange routes nowhere is refused.
 	send(m *parcel, mustRoute bool) error
 	answers() <-chan answer
-	// blames reports whether a refusal is about a message itself, and not the destination's state.
+	// blames reports whether a refusal was caused by the message, not by the destination's state.
 	blames(error) bool
 	// obstacle returns the reason why the broker has stopped its publishers, or "".
 	obstacle() string
 }
 
-// answer confirms or refuses the messages first to last. A refusal without numbers ends the channel
-// or link. The zero answer only wakes the bridge.
+// answer is the destination's confirm or refusal of the messages numbered first to last. A refusal
+// without numbers ends the channel or link. The zero answer only wakes the bridge.
 type answer struct {
 	first, last uint64
 	refusal     error
 }
 
-// answer passes an answer on. While the channel has room for all messages in flight, a wake-up
-// may be dropped and nothing else waits for long.
+// answer sends a to the bridge. A mere wake-up is dropped if other answers are pending. The send
+// does not block for long, because the channel has room for all messages in flight.
 func (s *socket) answer(to chan answer, a answer) {
 	if a == (answer{}) && len(to) > 0 {
 		return
@@ -77,7 +78,8 @@ func (s *socket) answer(to chan answer, a answer) {
 	}
 }
 
-// answersRoom fits a return and a confirm for each message, a close and a wake-up.
+// answersRoom returns the capacity of an answer channel: a return and a confirm for each message in
+// flight, a close and a wake-up.
 func answersRoom(prefetch int) int { return 2*prefetch + 4 }
 
 func discard[T any](c chan T) {

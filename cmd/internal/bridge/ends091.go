@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// holdMillis is the consumer timeout that a bridge asks of an Understudy: a year.
+	// holdMillis is the consumer timeout that a bridge requests from an Understudy broker: a year.
 	holdMillis = int64(365 * 24 * time.Hour / time.Millisecond)
 	// bufferMillis is how long another broker keeps an unused queue for an exchange source: a week.
 	bufferMillis = int64(7 * 24 * time.Hour / time.Millisecond)
@@ -29,11 +29,11 @@ type source091 struct {
 	client091
 	deliveries chan *parcel
 	queue, tag string
-	backlog    int // messages that were ready before it began to consume
+	backlog    int // the queue's ready messages when the consumer started
 }
 
 // source091 connects to a source and prepares its queue. It does not consume yet.
-func (w *world) source091(ctx context.Context, at place, from *terminus, by who, prefetch int) (*source091, error) {
+func (w *world) source091(ctx context.Context, at place, from *terminus, by caller, prefetch int) (*source091, error) {
 	s := &source091{deliveries: make(chan *parcel, prefetch), queue: from.queue}
 	s.event = s.handle
 	if err := w.open091(ctx, at, by, &s.client091); err != nil {
@@ -54,8 +54,8 @@ func (w *world) source091(ctx context.Context, at place, from *terminus, by who,
 	return s, nil
 }
 
-// count finds the queue's length. A predecessor's deliveries return to the queue first, and an
-// Understudy does not count that return as a failed delivery.
+// count sets backlog to the queue's length. At an Understudy broker it first requeues the previous
+// run's unacknowledged deliveries, which does not count as a failed delivery.
 func (s *source091) count(ctx context.Context, from *terminus) (err error) {
 	if s.ours {
 		_, err = s.call(ctx, mainChannel, &wire.BasicRecover{Requeue: true})
@@ -68,7 +68,7 @@ func (s *source091) count(ctx context.Context, from *terminus) (err error) {
 
 // bind binds a queue that outlives the connection to the source exchange. In an Understudy that
 // is an exclusive queue of the named session; other brokers need a durable one.
-func (s *source091) bind(ctx context.Context, from *terminus, by who) (err error) {
+func (s *source091) bind(ctx context.Context, from *terminus, by caller) (err error) {
 	var reply wire.Method
 	if !s.ours {
 		name := fmt.Sprintf("%s-%x", by.session.id, digest([]byte(*from.exchange+"\x00"+orEmpty(from.key))))
@@ -168,8 +168,8 @@ func (s *source091) ping(ctx context.Context) error {
 	return err
 }
 
-// leave returns the unsettled deliveries and closes the connection. An Understudy would count a
-// failed delivery for those that a close returns.
+// leave closes the connection. At an Understudy broker it first requeues the unsettled deliveries,
+// because a requeue by the close would count as a failed delivery.
 func (s *source091) leave() {
 	if s.ours {
 		s.method(mainChannel, &wire.BasicCancel{ConsumerTag: s.tag, NoWait: true})
@@ -184,11 +184,11 @@ type destination091 struct {
 	to      *terminus
 	keeps   bool // at an Understudy, messages keep their exchange and key
 	outcome chan answer
-	isOpen  atomic.Bool // the main channel
+	isOpen  atomic.Bool // whether the main channel is open
 	blocked atomic.Pointer[string]
 }
 
-func (w *world) destination091(ctx context.Context, at place, to *terminus, by who, prefetch int) (*destination091, error) {
+func (w *world) destination091(ctx context.Context, at place, to *terminus, by caller, prefetch int) (*destination091, error) {
 	d := &destination091{to: to, outcome: make(chan answer, answersRoom(prefetch))}
 	d.event = d.handle
 	return d, w.open091(ctx, at, by, &d.client091)
@@ -196,7 +196,7 @@ func (w *world) destination091(ctx context.Context, at place, to *terminus, by w
 
 func (d *destination091) open(ctx context.Context) error {
 	if d.isOpen.Swap(false) {
-		_, _ = d.call(ctx, mainChannel, &wire.ChannelClose{ReplyCode: 200}) // the next call fails too
+		_, _ = d.call(ctx, mainChannel, &wire.ChannelClose{ReplyCode: 200}) // if this fails, so does the next call
 	}
 	discard(d.outcome)
 	var err error
@@ -249,7 +249,7 @@ func (d *destination091) obstacle() string { return orEmpty(d.blocked.Load()) }
 
 func (d *destination091) ready() bool { return true }
 
-// blames reports whether a refusal is about a message itself.
+// blames reports whether a refusal was caused by the message itself.
 func (d *destination091) blames(err error) bool {
 	refused, is := errors.AsType[*amqp.Error](err)
 	return is && (slices.Contains([]int{amqp.PreconditionFailed, amqp.ContentTooLarge, amqp.SyntaxError}, refused.Code) ||
@@ -298,7 +298,7 @@ func (d *destination091) send(m *parcel, mustRoute bool) error {
 }
 
 // consumer091 connects to a source and starts to consume, from offset if the queue is a stream.
-func (w *world) consumer091(ctx context.Context, at place, from *terminus, by who, prefetch int, offset any) (*source091, error) {
+func (w *world) consumer091(ctx context.Context, at place, from *terminus, by caller, prefetch int, offset any) (*source091, error) {
 	s, err := w.source091(ctx, at, from, by, prefetch)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ import (
 
 const (
 	linkName = "bridge"
-	// transferBytes is more than a frame header and a transfer take.
+	// transferBytes is an upper bound for the size of a frame header and a transfer performative.
 	transferBytes               = 64
 	filterOffset  values.Symbol = "rabbitmq:stream-offset-spec"
 )
@@ -27,17 +27,17 @@ type source10 struct {
 	client10
 	deliveries chan *parcel
 	echoes     chan struct{}
-	partial    *parcel // the reader's
+	partial    *parcel // the incomplete delivery; owned by the reading goroutine
 	partialID  uint32
 
 	// Guarded by mu:
 	count     uint32   // the link's delivery count
 	unsettled []uint32 // delivery ids, oldest first
-	settled   uint64   // messages so far; tags count from 1
+	settled   uint64   // the number of settled messages; tags count from 1
 }
 
 // source10 attaches a receiver. Without an offset it returns errStream if the address is a stream.
-func (w *world) source10(ctx context.Context, at place, from *terminus, by who, prefetch int, offset any) (*source10, error) {
+func (w *world) source10(ctx context.Context, at place, from *terminus, by caller, prefetch int, offset any) (*source10, error) {
 	s := &source10{deliveries: make(chan *parcel, prefetch), echoes: make(chan struct{}, 1)}
 	s.event = s.handle
 	s.detached = s.lose
@@ -192,16 +192,16 @@ type destination10 struct {
 	client10
 	to      *terminus
 	outcome chan answer
-	sizeMax uint64 // of a message, 0 for any
+	sizeMax uint64 // the maximum message size, 0 for no limit
 
 	// Guarded by mu:
-	nextID      uint32      // of a delivery
-	sent        uint64      // on this link
+	nextID      uint32      // the next delivery id
+	sent        uint64      // messages sent on the current link
 	creditLimit uint32      // the first delivery count beyond the credit
 	waiting     [][2][]byte // frames beyond the session's window: a head and a payload
 }
 
-func (w *world) destination10(ctx context.Context, at place, to *terminus, by who, prefetch int) (*destination10, error) {
+func (w *world) destination10(ctx context.Context, at place, to *terminus, by caller, prefetch int) (*destination10, error) {
 	d := &destination10{to: to, outcome: make(chan answer, answersRoom(prefetch))}
 	d.event, d.detached = d.handle, func(reason error) { d.answer(d.outcome, answer{refusal: reason}) }
 	return d, w.open10(ctx, at, by, &d.client10)
@@ -259,7 +259,7 @@ func (d *destination10) disposed(x *wire.Disposition) {
 	first := number(x.First)
 	last := number(x.Last.Or(x.First))
 	d.mu.Unlock()
-	if last > 0 { // else it is about an earlier link
+	if last > 0 { // otherwise the disposition belongs to an earlier link
 		d.answer(d.outcome, answer{first: uint64(max(first, 1)), last: uint64(last), refusal: refusalOf(x.State)})
 	}
 }

@@ -21,36 +21,37 @@ const (
 	ComponentUpstreamSet = "federation-upstream-set"
 )
 
-// The components of the links that policies make of them: no parameters have these.
+// The component names of federation links. Links are derived from policies, so no stored parameter
+// has these components.
 const (
 	LinkOfExchange = "federated exchange"
 	LinkOfQueue    = "federated queue"
 )
 
-// internalPrefix begins the names of what federation declares at upstreams. That is never federated
-// itself.
+// internalPrefix begins the names of the exchanges and queues that federation declares at
+// upstreams. Those are never federated themselves.
 const internalPrefix = "federation: "
 
 const (
-	headerReceived = "x-received-from" // of messages: the brokers that they came through, the last one first
-	headerBound    = "x-bound-from"    // of bindings, likewise
+	headerReceived = "x-received-from" // lists the brokers that a message has passed, newest first
+	headerBound    = "x-bound-from"    // lists the brokers that a binding has passed, newest first
 )
 
-// upstream is what a federation-upstream says.
+// upstream is a parsed federation-upstream parameter.
 type upstream struct {
 	places      []place
-	exchange    string // "" for that of the same name
-	queue       string // likewise
+	exchange    string // "" means the local exchange's name
+	queue       string // "" means the local queue's name
 	consumerTag string
 	prefetch    int
 	delay       time.Duration
 	maxHops     int
-	arguments   amqp.Table // of the queue at the upstream
+	arguments   amqp.Table // for declaring the link's queue at the upstream
 	ackMode     string
-	leaves      bool // what it has declared, when it ends
+	leaves      bool // keep the link's exchange and queue at the upstream when the link ends
 }
 
-// sharedKeys are those that the members of a set may have, too.
+// sharedKeys are the keys that are valid both in an upstream and in a member of an upstream set.
 var sharedKeys = []string{
 	"exchange", "queue", "consumer-tag", "prefetch-count", "reconnect-delay", "max-hops",
 	"expires", "message-ttl", "ack-mode", "trust-user-id",
@@ -114,7 +115,7 @@ func checkSet(name string, value []byte) error {
 	return errors.Join(errs...)
 }
 
-// federation is a link at work.
+// federation is the job that runs one federation link.
 type federation struct {
 	*upstream
 	name, resource string
@@ -147,8 +148,8 @@ func (l *federation) run(ctx context.Context, w *worker, attempt int) error {
 	return l.runExchange(ctx, w, at)
 }
 
-// runExchange has the upstream keep what is published there and wanted here in a queue of its own,
-// and draws that.
+// runExchange federates an exchange. It declares a queue at the upstream that collects the messages
+// matching the local bindings, and consumes from that queue.
 func (l *federation) runExchange(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.exchange, l.resource)
 	w.between(End{
@@ -190,7 +191,7 @@ func (l *federation) runExchange(ctx context.Context, w *worker, at place) error
 	binding, stop := context.WithCancel(ctx)
 	defer stop()
 	go contain(ctx, func() { b.keep(binding, c, s.fail) })
-	w.say(Running, "")
+	w.setState(Running, "")
 	r := l.newRun(w, at, s, to, far)
 	r.skip = b.seen
 	return r.move(ctx)
@@ -210,7 +211,7 @@ func (l *federation) consume(ctx context.Context, w *worker, at place, from *ter
 	return s, nil
 }
 
-// newRun returns a run whose messages say through which broker they came.
+// newRun returns a run that adds the upstream to each message's x-received-from header.
 func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, exchange string) *run {
 	uri := at.String()
 	vhost := at.vhostOr(w.bridge.Vhost)
@@ -230,7 +231,7 @@ func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, ex
 	}
 }
 
-// runQueue draws from the upstream's queue while a consumer here has nothing to do.
+// runQueue federates a queue. It consumes from the upstream's queue while a local consumer is idle.
 func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 	far := cmp.Or(l.queue, l.resource)
 	w.between(End{
@@ -249,12 +250,12 @@ func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 		return Draw
 	}
 	for {
-		w.say(Running, "")
+		w.setState(Running, "")
 		for mood() != Draw {
 			select {
 			case <-ctx.Done():
 				return context.Cause(ctx)
-			case <-time.After(lookAgain):
+			case <-time.After(idleInterval):
 			}
 		}
 		if err := l.drawQueue(ctx, w, at, far, mood); err != nil && !errors.Is(err, errDone) {
@@ -283,7 +284,8 @@ func (l *federation) drawQueue(ctx context.Context, w *worker, at place, far str
 	return r.move(ctx)
 }
 
-// name255 cuts a name to what AMQP allows, from the left: the end tells it from others.
+// name255 shortens a name to fit AMQP's limit of 255 bytes. It cuts from the left, because the end
+// is the distinctive part.
 func name255(name string) string {
 	if over := len(name) - 250; over > 0 {
 		return internalPrefix + name[len(internalPrefix)+over:]
@@ -291,53 +293,53 @@ func name255(name string) string {
 	return name
 }
 
-// Binding is one of an exchange here.
+// Binding is a binding of a local exchange.
 type Binding struct {
 	Destination, Key string
 	Arguments        amqp.Table
 }
 
-// id tells bindings apart that differ at the upstream.
+// id returns a key that is equal for bindings that become the same binding at the upstream.
 func (b *Binding) id() string {
 	text, _ := json.Marshal(b.Arguments)
 	return b.Key + "\x00" + string(text)
 }
 
-// Exchange is one here.
+// Exchange has the properties of a local exchange.
 type Exchange struct {
 	Kind                string
 	Durable, AutoDelete bool
 	Arguments           amqp.Table
 }
 
-// Demand is the state of a federated queue. Consumers of a negative priority do not count: they are
-// the links of other brokers, and two links would keep each other drawing for ever.
+// Demand is the state of a federated queue. Consumers with a negative priority do not count: they
+// are other brokers' links, and two links would pass messages back and forth forever.
 type Demand struct {
 	Ready     int // messages
 	Consumers int
 	Waiting   int // consumers with credit for another message
 }
 
-// Look shows what there is in this cluster.
+// Look gives federation links read access to this cluster's queues, exchanges and bindings.
 type Look struct {
 	Queue    func(vhost, name string) Demand
 	Exchange func(vhost, name string) (Exchange, error)
 	Bindings func(vhost, exchange string) ([]Binding, error)
 }
 
-// binder keeps an upstream's exchange bound as the one here is.
+// binder mirrors the bindings of a local exchange at an upstream.
 type binder struct {
 	look                             Look
 	vhost, here, there               string
 	cluster, upstream, upstreamVhost string
 	maxHops                          int
-	queue, exchange                  string // what it has declared there
+	queue, exchange                  string // the names that the binder has declared at the upstream
 	bound                            map[string]Binding
 }
 
-// declare makes exchange and queue at the upstream. Of two names for the exchange it takes the one
-// that is free, and deletes the other when all is bound: so bindings of before are gone, and no
-// message is missed.
+// declare creates the link's exchange and queue at the upstream. The exchange alternates between
+// two names: declare uses the free one, and deletes the other once all bindings exist. This removes
+// stale bindings without missing a message.
 func (b *binder) declare(c *client, arguments amqp.Table) error {
 	ch, err := c.conn.Channel()
 	if err != nil {
@@ -364,7 +366,7 @@ func (b *binder) declare(c *client, arguments amqp.Table) error {
 	if _, err := c.QueueDeclare(b.queue, true, false, false, false, arguments); err != nil {
 		return err
 	}
-	if err := c.ExchangeDelete(b.exchange, false, false); err != nil { // left by an attempt that did not come to its end
+	if err := c.ExchangeDelete(b.exchange, false, false); err != nil { // an interrupted attempt may have left it behind
 		return err
 	}
 	if err := c.ExchangeDeclare(b.exchange, "fanout", true, true, true, false, amqp.Table{"x-internal-purpose": "federation"}); err != nil {
@@ -379,7 +381,7 @@ func (b *binder) declare(c *client, arguments amqp.Table) error {
 	return c.ExchangeDelete(old, false, false)
 }
 
-// adjust binds and unbinds what has changed here.
+// adjust applies changes of the local bindings to the upstream.
 func (b *binder) adjust(ch *amqp.Channel) error {
 	bindings, err := b.look.Bindings(b.vhost, b.here)
 	if err != nil {
@@ -410,8 +412,8 @@ func (b *binder) adjust(ch *amqp.Channel) error {
 	return nil
 }
 
-// passed is a binding as the upstream gets it, if messages could come as far as it goes: it counts
-// down from the fewest hops on its way.
+// passed returns a binding as it is propagated to the upstream, or false if it must not be
+// propagated. Its hop count is one less than at the previous broker, and at most maxHops.
 func (b *binder) passed(x Binding) (Binding, bool) {
 	before, _ := x.Arguments[headerBound].([]any)
 	hops := b.maxHops
@@ -447,7 +449,7 @@ func integer(v any) int {
 	return 0
 }
 
-// hasCluster says whether a header names a vhost of a cluster.
+// hasCluster reports whether a header's list of hops contains the given cluster and vhost.
 func hasCluster(header []any, cluster, vhost string) bool {
 	return slices.ContainsFunc(header, func(v any) bool {
 		t, _ := v.(amqp.Table)
@@ -456,8 +458,8 @@ func hasCluster(header []any, cluster, vhost string) bool {
 	})
 }
 
-// seen says whether a message is to go no further: it was here, or has come through as many brokers
-// as it may.
+// seen reports whether a message must be dropped, because it has already passed through this vhost
+// or has reached the hop limit.
 func (b *binder) seen(m *parcel) bool {
 	by, _ := m.header(headerReceived).([]any)
 	for i, hop := range by {
@@ -478,7 +480,7 @@ func (b *binder) keep(ctx context.Context, c *client, stop context.CancelCauseFu
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(lookEvery / 2):
+		case <-time.After(pollInterval / 2):
 			err = b.adjust(ch)
 		}
 	}

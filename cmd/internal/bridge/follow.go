@@ -13,24 +13,25 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Mood is what a Follower is to do with a queue.
+// Mood tells a Follower whether to move a queue's messages, pause or stop.
 type Mood int
 
-// The moods. Leave gives back what was drawn and not handed on.
+// The moods. Draw moves messages, and Wait pauses. Leave stops, and requeues the messages that were
+// received but not forwarded.
 const (
 	Draw Mood = iota
 	Wait
 	Leave
 )
 
-// lookAgain is how often a queue's mood is looked at while there is nothing else to do.
-const lookAgain = 200 * time.Millisecond
+// idleInterval is how often an idle run checks its Mood and the destination's progress.
+const idleInterval = 200 * time.Millisecond
 
-// Follower draws queues of another broker into queues of the same names: `migrate follow`. Messages
-// keep their exchanges and keys. One that the other broker has delivered before says so in the
-// header x-redelivered.
+// Follower implements `migrate follow`: it moves messages from another broker's queues into queues
+// of the same names. Messages keep their exchanges and routing keys. A message that the other
+// broker has delivered before gets the header x-redelivered.
 type Follower struct {
-	// Note is told why a queue waits, and of messages that are set aside; may be nil.
+	// Note, if not nil, is called with the reason when a queue waits or a message is set aside.
 	Note func(queue, text string)
 
 	from, to place
@@ -38,7 +39,7 @@ type Follower struct {
 	world    world
 
 	mu      sync.Mutex
-	counter *amqp.Connection // asks how much there is
+	counter *amqp.Connection // queries the lengths of the source's queues
 }
 
 // NewFollower makes a Follower between two brokers by their URIs.
@@ -67,19 +68,19 @@ func NewFollower(from, to string, prefetch int) (*Follower, error) {
 	return f, nil
 }
 
-// Host is where they come from.
+// Host returns the host of the source broker.
 func (f *Follower) Host() string { return f.from.host }
 
-// Login is who logs in there.
+// Login returns the credentials for the source broker.
 func (f *Follower) Login() (user, password string) { return f.from.login("") }
 
-func (f *Follower) as(queue, end string) who {
+func (f *Follower) as(queue, end string) caller {
 	id := sha256.Sum256([]byte(f.from.String() + "\x00" + queue))
-	return who{vhost: "/", title: FollowTitle, session: session{"follow-" + hex.EncodeToString(id[:12]) + "-" + end, "60", "any"}}
+	return caller{vhost: "/", title: FollowTitle, session: session{"follow-" + hex.EncodeToString(id[:12]) + "-" + end, "60", "any"}}
 }
 
-// Draw draws a queue until its mood is to leave it, or a broker fails. moved hears of each message
-// that has come.
+// Draw moves a queue's messages until mood returns Leave or a broker fails. It calls moved for each
+// message that the destination has confirmed.
 func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, moved func()) error {
 	there := &terminus{queue: queue, predeclared: true}
 	to := &outlet{delay: time.Second, dial: func(ctx context.Context, _ int) (destination, error) {
@@ -106,13 +107,13 @@ func (f *Follower) Draw(ctx context.Context, queue string, mood func() Mood, mov
 	user, _ := f.to.login("")
 	change := func(m *parcel) {
 		if m.keepUser(user); m.redelivered {
-			m.say("x-redelivered", true)
+			m.setHeader("x-redelivered", true)
 		}
 	}
 	r := &run{from: s, to: to, ackMode: onConfirm, prefetch: f.prefetch, left: never, counts: &counts{}, mood: mood, moved: moved}
 	r.prepare = func(m *parcel) { m.change091 = change }
 	r.setAside = func(ctx context.Context, m *parcel, reason error) error {
-		_, err := f.world.setAside(ctx, []place{f.from}, who{vhost: "/", title: FollowTitle}, asideQueue(queue), m, reason)
+		_, err := f.world.setAside(ctx, []place{f.from}, caller{vhost: "/", title: FollowTitle}, asideQueue(queue), m, reason)
 		if err == nil {
 			f.note(queue, fmt.Sprintf("a message is set aside in '%s' at %s: %v", asideQueue(queue), f.from, reason))
 		}
@@ -130,19 +131,19 @@ func (f *Follower) note(queue, text string) {
 	}
 }
 
-// Missing says whether an error is that the other broker has no such queue.
+// Missing reports whether err means that the other broker has no such queue.
 func Missing(err error) bool {
 	refused := (*amqp.Error)(nil)
 	return errors.As(err, &refused) && refused.Code == amqp.NotFound
 }
 
-// Left counts a queue's ready messages and its consumers at the other broker; none where it has no
-// such queue.
+// Left returns the numbers of a queue's ready messages and consumers at the source broker. Both are
+// 0 if the queue does not exist.
 func (f *Follower) Left(ctx context.Context, queue string) (messages, consumers int, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.counter == nil || f.counter.IsClosed() {
-		c, err := f.world.open(ctx, f.from, who{vhost: "/", title: FollowTitle})
+		c, err := f.world.open(ctx, f.from, caller{vhost: "/", title: FollowTitle})
 		if err != nil {
 			return 0, 0, fmt.Errorf("%s: %w", f.from, err)
 		}

@@ -13,17 +13,17 @@ import (
 
 const dialTimeout = 10 * time.Second
 
-// Guard says where bridges may connect.
+// Guard restricts the hosts to which bridges may connect.
 type Guard struct {
 	names    []string       // exact, or *.DOMAIN
-	networks []netip.Prefix // empty with names: everywhere
+	networks []netip.Prefix // if names and networks are both empty, any host is allowed
 
 	lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 	dial   func(ctx context.Context, address netip.AddrPort) (net.Conn, error)
 }
 
-// NewGuard reads --bridge-hosts: names, *.DOMAIN, addresses and networks (10.0.0.0/8). None is
-// everywhere.
+// NewGuard parses --bridge-hosts: names, *.DOMAIN, addresses and networks (10.0.0.0/8). An empty
+// list allows any host.
 func NewGuard(hosts []string) (*Guard, error) {
 	g := &Guard{
 		lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
@@ -63,10 +63,11 @@ func (g *Guard) knows(host string) bool {
 	return false
 }
 
-// translated is the network by which IPv6 reaches IPv4 (RFC 6052).
+// translated is the NAT64 prefix, whose IPv6 addresses embed IPv4 addresses (RFC 6052).
 var translated = netip.MustParsePrefix("64:ff9b::/96")
 
-// refuses says why an address that a host has may not be connected to, "" where it may.
+// refuses returns the reason why bridges must not connect to this address of host, or "" if they
+// may.
 func (g *Guard) refuses(host string, at netip.Addr) string {
 	at = at.Unmap()
 	if b := at.As16(); translated.Contains(at) {
@@ -86,8 +87,8 @@ func (g *Guard) refuses(host string, at netip.Addr) string {
 	return "it is not listed in --bridge-hosts"
 }
 
-// connect opens a connection to a host. What the name stands for is looked up once, so that what is
-// judged is what is connected to.
+// connect opens a connection to a host. It resolves the name only once, so that it dials the same
+// address that it has checked.
 func (g *Guard) connect(ctx context.Context, host, port string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeout, dialTimeout))
 	defer cancel()

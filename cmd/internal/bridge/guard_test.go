@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// guarded makes a Guard that looks up nothing and connects nowhere: connected has the addresses
-// that it would have connected to.
+// guarded returns a Guard with a fake resolver and dialer. connected records the addresses that it
+// would have dialed.
 func guarded(t *testing.T, hosts []string, names map[string][]string) (g *Guard, connected *[]string) {
 	t.Helper()
 	g, err := NewGuard(hosts)
@@ -37,7 +37,7 @@ func TestBridgesConnectWhereTheyMay(t *testing.T) {
 	}
 	for _, c := range []struct {
 		hosts      string
-		host, want string // the address, or the reason
+		host, want string // want is the dialed address, or the reason for the refusal
 	}{
 		{"", "a.example", "10.1.2.3:5672"},
 		{"", "169.254.169.254", "never connect to link-local"},
@@ -48,7 +48,7 @@ func TestBridgesConnectWhereTheyMay(t *testing.T) {
 		{"", "fe80::1%eth0", "never connect to link-local"},
 		{"", "both.example", "10.1.2.4:5672"},
 		{"", "none.example", "has no address"},
-		{"a.example", "A.example.", "has no address"}, // of the fake: the name is let through
+		{"a.example", "A.example.", "has no address"}, // the guard allows the name; the fake resolver does not know it
 		{"b.example", "a.example", "it is not listed in --bridge-hosts"},
 		{"*.example", "a.example", "10.1.2.3:5672"},
 		{"*.other.example", "a.example", "it is not listed in --bridge-hosts"},

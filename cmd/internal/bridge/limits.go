@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// reasonQueued is the reason of a bridge that waits for a place on its node.
+// reasonQueued is the status text of a bridge that waits for a free slot on its node.
 var reasonQueued = limits.Bridges.Reason()
 
 // Queued reports whether the bridge has not started because its node runs bridgesMax others.

@@ -13,7 +13,7 @@ import (
 type Federated struct {
 	Name  string
 	Queue bool
-	Keys  map[string]string // of the policy; see Upstreams
+	Keys  map[string]string // the policy's federation keys; see Upstreams
 	// Author is the record of the user who set the policy (ComponentPolicyAuthor). It is zero for a
 	// policy that was set before feature level 3.
 	Author Bridge
@@ -28,7 +28,7 @@ const keyUpstreamPattern = "federation-upstream-pattern"
 // Upstreams are the policy keys that federate.
 var Upstreams = []string{ComponentUpstream, ComponentUpstreamSet, keyUpstreamPattern}
 
-// link is the value of a link's Bridge.
+// link is the JSON in Bridge.Value of a federation link.
 type link struct {
 	Upstream   string         `json:"upstream"`
 	Resource   string         `json:"resource"`

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// A refused message is sent again after pauseMin, and twice as late each time up to pauseMax.
+	// The delay before a refused message is sent again starts at pauseMin and doubles up to pauseMax.
 	pauseMin = 5 * time.Millisecond
 	pauseMax = time.Second
-	// bindingGrace is how long an exchange that was missing may take to get its bindings back.
-	// Meanwhile a message that it routes nowhere is not a delivery.
+	// bindingGrace is how long an exchange that was missing may take to get its bindings back. During
+	// that time an unroutable message counts as refused, not as delivered.
 	bindingGrace = 10 * time.Second
 )
 
-// outlet is a destination over all its connections.
+// outlet wraps a destination, and reconnects to it after failures.
 type outlet struct {
 	destination // nil while there is no connection
 	dial        func(ctx context.Context, attempt int) (destination, error)
 	attempt     int
-	delay       time.Duration // before a new connection; 0 means that there is none
+	delay       time.Duration // the reconnect delay; 0 disables reconnecting
 	report      func(state, reason string)
 
 	isOpen     bool
@@ -115,7 +115,7 @@ func (o *outlet) waits(reason error) {
 	o.report(Waiting, "destination: "+reason.Error())
 }
 
-// flows notes that a message has passed.
+// flows resets the error and the backoff after the destination has accepted a message.
 func (o *outlet) flows() {
 	if o.reason != nil {
 		o.reason = nil
@@ -155,7 +155,7 @@ func (o *outlet) leave() {
 	}
 }
 
-// part ends a connection. Only a bridge that was removed leaves nothing to a successor.
+// part ends a connection. The named session stays for the next run, unless the bridge was removed.
 func part(ctx context.Context, e end) {
 	if errors.Is(context.Cause(ctx), errRemoved) {
 		e.leave()

@@ -3,8 +3,9 @@ package bridge
 import "time"
 
 const (
-	// blockedAfter and silentAfter are the times without a confirm after which a bridge reports that
-	// it waits, with and without a reason from the destination. After silence it reconnects.
+	// Timeouts for a destination that sends no confirms. The bridge reports itself as waiting after
+	// blockedAfter if the destination gave a reason, and after silentAfter if not. It reconnects when
+	// the timeout named silence has passed.
 	blockedAfter = time.Second
 	silentAfter  = 5 * time.Second
 	silence      = time.Minute
@@ -16,15 +17,16 @@ const (
 // pace decides how many messages may await their confirms.
 type pace struct {
 	window       int // starts at 1 on each channel and grows with each confirm
-	suspects     int // messages that go alone, because one of them ended the channel
+	suspects     int // how many messages to send singly, to find the one that closed the channel
 	largest      int // size of the largest confirmed message
 	carefulUntil time.Time
-	refusal      error     // of a message on this channel
-	progress     time.Time // of the last answer
+	refusal      error     // set if the destination has refused a message on this channel
+	progress     time.Time // when the destination last confirmed or refused a message
 }
 
-// allows reports whether t may be sent behind the messages in flight. A message of a new record
-// size goes alone: if it is too large, the broker ends the channel and drops pending confirms.
+// allows reports whether t may be sent while other messages are in flight. A message larger than
+// any confirmed so far is sent alone: if it is too large, the broker ends the channel and drops
+// pending confirms.
 func (p *pace) allows(t *transit, flying []*transit) bool {
 	if p.refusal != nil {
 		return false

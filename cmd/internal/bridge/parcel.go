@@ -22,20 +22,20 @@ const (
 	headerQueue = "x-pub-queue"
 )
 
-// parcel is a message in a bridge, in the bytes of its protocol.
+// parcel is a message that passes through a bridge, still encoded in its source's protocol.
 type parcel struct {
 	is10          bool
-	properties    []byte // of AMQP 0-9-1
+	properties    []byte // AMQP 0-9-1 only
 	body          []byte // with AMQP 1.0, all sections
 	exchange, key string
 	redelivered   bool
 	malformed     error
 
-	tag    uint64 // at the source
-	size   int    // that the source has counted
+	tag    uint64 // the delivery tag at the source
+	size   int    // the bytes counted toward heldBytesMax
 	origin string // where an Understudy first stored it (core.Lineage); "" from other brokers
 	offset int64  // in its stream, if it was read from one
-	sum    uint64 // of the body
+	sum    uint64 // a hash of the body
 	id     string // for deduplication at the destination
 
 	// The bridge's changes, which apply after any conversion:
@@ -45,7 +45,8 @@ type parcel struct {
 
 func digest(b []byte) uint64 { return xxhash.Sum64(b) }
 
-// received reads what the source broker says about a message.
+// received extracts the metadata that the source broker has added to a message, such as its stream
+// offset and origin.
 func (m *parcel) received(ours bool) {
 	note := func(key string, value any) (remove bool) {
 		switch key {
@@ -104,7 +105,8 @@ func (m *parcel) received10(note func(string, any) bool) {
 	copy(m.body, head)
 }
 
-// cutHeaders removes the headers that take wants, and the table if nothing is left in it.
+// cutHeaders removes the headers for which take returns true, and the header table if it becomes
+// empty.
 func (m *parcel) cutHeaders(take func(key, value []byte) bool) {
 	cut := message.CutHeaders(m.properties, nil, take)
 	if len(cut) == len(m.properties) {
@@ -136,8 +138,8 @@ func (m *parcel) header(name string) any {
 	return nil
 }
 
-// say sets an AMQP 0-9-1 header.
-func (m *parcel) say(name string, value any) {
+// setHeader sets an AMQP 0-9-1 header.
+func (m *parcel) setHeader(name string, value any) {
 	m.cutHeaders(func(key, _ []byte) bool { return string(key) == name })
 	m.properties = message.AddHeader(m.properties, name, value)
 }
@@ -145,7 +147,7 @@ func (m *parcel) say(name string, value any) {
 // prepend adds an entry to the front of a header that lists the message's hops.
 func (m *parcel) prepend(name string, hop amqp.Table) {
 	before, _ := m.header(name).([]any)
-	m.say(name, append([]any{fields(hop)}, before...))
+	m.setHeader(name, append([]any{fields(hop)}, before...))
 }
 
 // keepUser removes the user-id unless it is user's: a broker accepts no other from that user.

@@ -18,7 +18,7 @@ func testEnd(uri, protocol, queue string) (*world, place, *terminus, error) {
 	return &world{guard: guard}, at, &terminus{queue: queue, address: convert.Queue(queue)}, err
 }
 
-var tester = who{vhost: "/", title: "test"}
+var tester = caller{vhost: "/", title: "test"}
 
 // SendRaw declares a queue and publishes a message to it.
 func SendRaw(ctx context.Context, uri, protocol, queue string, m Raw) error {

@@ -18,7 +18,7 @@ type run struct {
 	to       *outlet
 	ackMode  string
 	prefetch int
-	left     int                // messages that are still to be taken, or never
+	left     int                // how many more messages to consume; the constant never means no limit
 	prepare  func(*parcel)      // sets the bridge's changes
 	skip     func(*parcel) bool // reports whether a message goes no further; may be nil
 	moved    func()             // is called for each confirmed message; may be nil
@@ -28,12 +28,12 @@ type run struct {
 
 	held       []*transit // taken from the source and not finished, in order
 	next       int        // index in held of the first message that is not sent
-	flying     []*transit // sent on the present channel, from number answered+1 on
+	flying     []*transit // sent on the current channel; the first has the number answered+1
 	answered   uint64
-	settleable *parcel // the newest message that the source may forget
+	settleable *parcel // the newest message that may be acknowledged at the source
 	owed       int     // messages up to settleable that are not acknowledged yet
 	lost       error   // why the source has ended
-	nonce      string  // of the ids of messages that have no origin
+	nonce      string  // part of the deduplication ids of messages without an origin
 	pace
 }
 
@@ -41,12 +41,12 @@ type run struct {
 type transit struct {
 	*parcel
 	done      bool  // confirmed, skipped or set aside
-	hopeless  error // why the destination can never take it
+	hopeless  error // why the destination can never accept the message
 	confirmed bool
-	settled   bool // at the source, before the confirm
+	settled   bool // settled at the source; some ack modes do that before the confirm
 }
 
-// counts are those of a bridge, over all its runs.
+// counts are a bridge's message counters. They last across reconnects.
 type counts struct{ forwarded, pending, left atomic.Int64 }
 
 // errDone means that a bridge has moved all that it was to move.
@@ -56,7 +56,7 @@ var errDone = errors.New("all messages were moved")
 func (r *run) move(ctx context.Context) error {
 	r.nonce = rand.Text()
 	r.window = 1
-	tick := time.NewTicker(lookAgain)
+	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
 	defer r.acknowledge()
 	for {
@@ -95,8 +95,8 @@ func (r *run) intake() (<-chan *parcel, error) {
 	return r.from.messages(), nil
 }
 
-// takeReturned takes the next message if the source has delivered it before. A bridge that leaves
-// again and again would otherwise return it until it reaches its delivery limit.
+// takeReturned takes the next message if it is a redelivery. A bridge that disconnects repeatedly
+// would otherwise requeue that message until it reaches its delivery limit.
 func (r *run) takeReturned() bool {
 	if !r.from.countsReturns() || len(r.from.messages()) == 0 {
 		return false
@@ -163,7 +163,8 @@ func (r *run) take(m *parcel) {
 	}
 }
 
-// advance does all that needs no waiting: it reopens the destination, sends, and finishes.
+// advance does the work that is possible without waiting: it reopens the destination, sends
+// messages, and releases the finished ones.
 func (r *run) advance(ctx context.Context) error {
 	if r.lost != nil {
 		r.abandon()
@@ -228,7 +229,7 @@ func (r *run) send() {
 	}
 }
 
-// finish lets go of the finished messages at the front.
+// finish settles and releases the finished messages at the front of held.
 func (r *run) finish() {
 	for len(r.held) > 0 && r.held[0].done {
 		t := r.held[0]
@@ -244,7 +245,8 @@ func (r *run) finish() {
 	}
 }
 
-// settle marks a message to be acknowledged soon: many at once cost the source as much as one.
+// settle marks a message for the next acknowledgement. One cumulative acknowledgement costs the
+// source no more than a single one.
 func (r *run) settle(t *transit) {
 	if !t.settled {
 		t.settled = true
@@ -261,7 +263,7 @@ func (r *run) acknowledge() {
 	}
 }
 
-// note handles an answer of the destination.
+// note handles a confirm or a refusal from the destination.
 func (r *run) note(a answer) {
 	if !r.to.isOpen || a == (answer{}) {
 		return

@@ -6,14 +6,14 @@ import (
 	values "github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Places of fields in the properties section and the header.
+// Field indexes in the AMQP 1.0 properties and header sections.
 const (
 	propertyUser    = 1
 	propertySubject = 3
 	headerTTL       = 2
 )
 
-// properties10 are the places of the properties that a definition may set.
+// properties10 maps the AMQP 1.0 properties that a definition may set to their field indexes.
 var properties10 = map[string]int{
 	"message_id": 0, "user_id": propertyUser, "to": 2, "subject": propertySubject, "reply_to": 4, "correlation_id": 5,
 	"content_type": 6, "content_encoding": 7, "group_id": 10, "reply_to_group_id": 12,
@@ -24,7 +24,7 @@ var properties10 = map[string]int{
 type sections struct {
 	header, annotations     []byte // values, nil where the section is missing
 	properties, application []byte
-	bare                    []byte // the two sections above as they came; nil after an edit
+	bare                    []byte // the properties and application properties as received; nil after an edit
 	body                    []byte // with the footer
 }
 

@@ -16,7 +16,7 @@ import (
 // ComponentShovel is the component of shovels' parameters.
 const ComponentShovel = "shovel"
 
-// checks judge the parameters of each component.
+// checks has the function that validates the parameters of each component.
 var checks = map[string]func(name string, value []byte) error{
 	ComponentShovel: func(name string, value []byte) error {
 		_, err := readShovel(name, value)
@@ -29,10 +29,10 @@ var checks = map[string]func(name string, value []byte) error{
 	ComponentUpstreamSet: checkSet,
 }
 
-// Known says whether parameters of a component make bridges.
+// Known reports whether a component's parameters configure bridges.
 func Known(component string) bool { return checks[component] != nil }
 
-// Check tells all that is wrong with a parameter of a component that is known.
+// Check validates a parameter and returns all its errors. The component must be Known.
 func Check(component, name string, value []byte) error { return checks[component](name, value) }
 
 // NeedsOwner reports whether a valid parameter uses its owner's permissions in this cluster. Only a
@@ -49,48 +49,48 @@ func NeedsOwner(component, name string, value []byte) bool {
 
 const (
 	prefetchDefault = 1000
-	// prefetchMax is what 0, no limit to RabbitMQ, stands for: a destination recognises some 20,000
-	// messages that come again.
+	// prefetchMax is the largest prefetch. It also replaces 0, which means unlimited in RabbitMQ,
+	// because a destination can deduplicate only about 20,000 resent messages.
 	prefetchMax    = 10_000
 	reconnectDelay = 5 * time.Second
 )
 
-// The ways of settling at the source.
+// The ack modes, which decide when a message is settled at the source.
 const (
 	onConfirm = "on-confirm"
 	onPublish = "on-publish"
 	noAck     = "no-ack"
 )
 
-// The protocols. Local is RabbitMQ's for an end that is its own: any URI without a host is one
-// here.
+// The protocols of a shovel's ends. RabbitMQ uses "local" for an end in its own cluster; here any
+// URI without a host is such an end.
 const (
 	amqp091 = "amqp091"
 	amqp10  = "amqp10"
 	local   = "local"
 )
 
-// Values of delete-after beside numbers.
+// The special values of delete-after, which is otherwise a message count.
 const (
 	never       = -1
 	queueLength = -2
 )
 
-// shovel is what a shovel's parameter says.
+// shovel is a parsed shovel definition.
 type shovel struct {
 	source      terminus
 	destination terminus
 	ackMode     string
-	delay       time.Duration // before it connects again; 0: it does not
-	deleteAfter int           // messages, or never or queueLength
-	lifetime    time.Duration // after which it removes itself; 0 for never
+	delay       time.Duration // the reconnect delay; 0 disables reconnecting
+	deleteAfter int           // a message count, or one of the constants never and queueLength
+	lifetime    time.Duration // the shovel deletes itself after this time; 0 for never
 	prefetch    int
-	forwarded   bool // headers say by whom
-	stamped     bool // and when
+	forwarded   bool // add headers that name the shovel
+	stamped     bool // add a header with the time of forwarding
 	properties  map[string]any
 }
 
-// terminus is what a parameter says of a source or a destination.
+// terminus is the configuration of a source or a destination.
 type terminus struct {
 	protocol      string
 	places        []place
@@ -98,11 +98,11 @@ type terminus struct {
 	queueArgs     amqp.Table
 	consumerArgs  amqp.Table
 	consumerTag   string
-	exchange, key *string // nil: a message's own
+	exchange, key *string // nil keeps each message's own exchange or routing key
 	predeclared   bool
-	address       string // of AMQP 1.0
+	address       string // AMQP 1.0 only
 
-	properties, annotations, applicationProperties map[string]any // that AMQP 1.0 gives each message: texts
+	properties, annotations, applicationProperties map[string]any // string values to set on each AMQP 1.0 message
 }
 
 // shovelKeys are those that a shovel's definition may have.
@@ -229,7 +229,7 @@ func (x *definition) deleteAfter() int {
 // texts reads an object whose values are all text.
 func (x *definition) texts(name string) map[string]any {
 	object, _ := x.values[name].(map[string]any)
-	x.table(name) // says what else it may be
+	x.table(name) // records an error if the value is not an object
 	for key, v := range object {
 		if _, ok := v.(string); !ok {
 			x.fault("%s should be binary, actually was %s", key, shown(v))
@@ -238,11 +238,11 @@ func (x *definition) texts(name string) map[string]any {
 	return object
 }
 
-// properties are those that each message is given.
+// properties returns the publish properties that the shovel sets on each message.
 func (x *definition) properties() map[string]any {
 	name, _, _ := x.value([]string{"dest-publish-properties", "publish-properties"})
 	object, _ := x.values[name].(map[string]any)
-	x.table(name) // says what else it may be
+	x.table(name) // records an error if the value is not an object
 	for key, v := range object {
 		if set, known := setters[key]; !known {
 			x.fault("Unrecognised terms [%q] in %s", key, name)
@@ -281,7 +281,7 @@ func setNumber(which message.Property, limit int, set func(*message.Properties, 
 	}
 }
 
-// setters are by the names that publish-properties has.
+// setters has a setter for each key of publish-properties.
 var setters = map[string]setter{
 	"content_type":     setText(message.PropContentType, func(m *message.Properties) *string { return &m.ContentType }),
 	"content_encoding": setText(message.PropContentEncoding, func(m *message.Properties) *string { return &m.ContentEncoding }),
@@ -300,7 +300,7 @@ var setters = map[string]setter{
 	}),
 }
 
-// circular says why a shovel would feed itself, "" where it would not.
+// circular returns the reason why a shovel would consume its own output, or "" if it would not.
 func (s *shovel) circular(vhost string) string {
 	same := false
 	for _, from := range s.source.places {

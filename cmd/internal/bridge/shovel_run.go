@@ -23,7 +23,8 @@ const (
 
 func (s *shovel) retries() time.Duration { return s.delay }
 
-// run connects the destination first: from then on no predecessor can publish there.
+// run runs the shovel once. It connects to the destination first, which stops any previous instance
+// of the shovel from publishing there.
 func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 	from := s.source.places[attempt%len(s.source.places)]
 	ctx, stop := context.WithCancelCause(ctx)
@@ -53,7 +54,7 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 	if err != nil {
 		return fmt.Errorf("source: %w", err)
 	}
-	w.say(Running, "")
+	w.setState(Running, "")
 	w.log.Info("bridge is running", "from", from.String(), "to", w.Status().To.URI)
 	w.counts.left.Store(int64(left))
 	r := &run{
@@ -61,7 +62,7 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 		prepare: s.changes(w, from, to), setAside: w.setAside(from),
 	}
 	defer func() {
-		if left >= 0 { // what was not confirmed is taken again
+		if left >= 0 { // unconfirmed messages will be consumed again
 			w.counts.left.Store(int64(r.left + len(r.held)))
 		}
 		s.close(ctx, src, errors.Is(err, errDone))
@@ -70,7 +71,8 @@ func (s *shovel) run(ctx context.Context, w *worker, attempt int) error {
 	return err
 }
 
-// close ends the connection to the source. A shovel that is over deletes its queue for an exchange.
+// close ends the connection to the source. A finished or removed shovel also deletes the queue that
+// it had bound to its source exchange.
 func (s *shovel) close(ctx context.Context, src source, done bool) {
 	if !done && !errors.Is(context.Cause(ctx), errRemoved) {
 		src.cut()
@@ -160,7 +162,7 @@ func (s *shovel) readsStream(stored string) bool {
 	return json.Unmarshal([]byte(stored), &at) == nil && at.Source == s.sourceDigest()
 }
 
-// changes returns the function that gives messages what the shovel's definition says.
+// changes returns a function that sets the shovel's configured headers and properties on a message.
 func (s *shovel) changes(w *worker, from place, to *outlet) func(*parcel) {
 	by := amqp.Table{
 		"shovelled-by": w.s.o.Cluster(),
@@ -183,7 +185,7 @@ func (s *shovel) change091(m *parcel, by amqp.Table, owner string, from, to plac
 	if len(s.properties) > 0 {
 		m.edit(func(p *message.Properties) {
 			for name, value := range s.properties {
-				_ = setters[name](p, value) // it was tried when the definition was read
+				_ = setters[name](p, value) // the value was validated with the definition
 			}
 		})
 	}
@@ -206,7 +208,7 @@ func (s *shovel) change091(m *parcel, by amqp.Table, owner string, from, to plac
 		m.prepend("x-shovelled", about)
 	}
 	if s.stamped {
-		m.say("x-shovelled-timestamp", time.Now().Unix())
+		m.setHeader("x-shovelled-timestamp", time.Now().Unix())
 	}
 }
 

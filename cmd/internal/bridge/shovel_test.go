@@ -9,7 +9,7 @@ import (
 
 func TestAShovelsFaultsAreToldAtOnceAndInRabbitMQsWords(t *testing.T) {
 	const ends = `"src-uri":"amqp://","src-queue":"q","dest-uri":"amqp://h","dest-queue":"r"`
-	for _, c := range []struct{ value, want string }{ // "" for none
+	for _, c := range []struct{ value, want string }{ // want is the error, "" for none
 		{`{` + ends + `}`, ""},
 		{`{` + ends + `,"ack-mode":"no-ack","src-delete-after":"queue-length","dest-exchange":null,"src-queue-args":[],"prefetch-count":0}`, ""},
 		{`{"src-protocol":"local","src-uri":["amqp:///a%2Fb"],"src-exchange":"x","src-exchange-key":"#","dest-protocol":"amqp10","dest-uri":"amqps://u:p@h:1?verify=verify_none","dest-address":"/queues/q",
@@ -60,8 +60,9 @@ func TestNoErrorAndNoListingHasAPassword(t *testing.T) {
 		}
 	}
 	for value, want := range map[string]string{
-		`{"a":"amqp:\/\/u:secret@h/v","b":["amqps://u:a:b@c@h"],"c":"amqp://h"}`: `{"a":"amqp://u:***@h/v","b":["amqps://u:***@h"],"c":"amqp://h"}`,
-		`{"n":12345678901234567890,"u":"amqp\u003a//u:secret@h"}`:                `{"n":12345678901234567890,"u":"amqp://u:***@h"}`,
+		`{"a":"amqp:\/\/u:secret@h/v","b":["amqps://u:a:b@c@h"],"c":"amqp://h"}`: `{"a":"amqp://u:***@h/v","b":["amqps://u:***@h"],` +
+			`"c":"amqp://h"}`,
+		`{"n":12345678901234567890,"u":"amqp\u003a//u:secret@h"}`: `{"n":12345678901234567890,"u":"amqp://u:***@h"}`,
 	} {
 		if got := string(Redacted([]byte(value))); got != want {
 			t.Errorf("%s becomes %s, want %s", value, got, want)

@@ -34,8 +34,8 @@ type socket struct {
 	queued    [][]byte
 	beat      []byte // the heartbeat frame
 	beatEvery time.Duration
-	heldBytes int  // of messages that were read and are not released
-	parting   bool // heldBytes no longer stops reading
+	heldBytes int  // the size of the messages that were read and not yet released
+	parting   bool // the connection is closing, so the reader ignores heldBytesMax
 }
 
 func newSocket(ctx context.Context, conn net.Conn) *socket {
@@ -46,8 +46,8 @@ func newSocket(ctx context.Context, conn net.Conn) *socket {
 	return s
 }
 
-// connect dials a place and runs a protocol's handshake within the timeout.
-func (w *world) connect(ctx context.Context, p place, by who, handshake func(*socket) error) error {
+// connect dials a broker and runs a protocol's handshake within the timeout.
+func (w *world) connect(ctx context.Context, p place, by caller, handshake func(*socket) error) error {
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout+p.connectTimeout)
 	defer cancel()
 	conn, err := w.dial(ctx, p, by)
@@ -92,7 +92,7 @@ func (s *socket) take(n int) ([]byte, error) {
 	return b, err
 }
 
-// write queues pieces that stay together. The caller must not change them afterwards.
+// write queues byte slices to be written contiguously. The caller must not change them afterwards.
 func (s *socket) write(pieces ...[]byte) {
 	s.mu.Lock()
 	s.queued = append(s.queued, pieces...)
@@ -134,7 +134,7 @@ func (s *socket) writeQueued() {
 			_, _ = out.Write(p) // Flush reports the error
 		}
 		if err := out.Flush(); err != nil {
-			// The reader may still find the broker's reason.
+			// Delay the failure: the reader may still receive the broker's reason for closing.
 			time.AfterFunc(partingTimeout, func() { s.fail(err) })
 			return
 		}

@@ -20,7 +20,8 @@ const ComponentPosition = "shovel-position"
 const (
 	offsetFirst = "first"
 	offsetNext  = "next"
-	// A subscription is quiet if no message comes during so many round trips, pingEvery apart.
+	// A subscription counts as empty if no message arrives during this many pings, sent pingEvery
+	// apart.
 	pingsForAnchor = 30
 	pingsForEnd    = 3
 	pingEvery      = 100 * time.Millisecond
@@ -38,7 +39,7 @@ type anchor struct {
 	Offset int64  `json:"offset"`
 	Sum    uint64 `json:"sum"`
 	Origin string `json:"origin,omitempty"`
-	Passed bool   `json:"passed"` // else the message itself is still to be forwarded
+	Passed bool   `json:"passed"` // false if the anchor message itself has not been forwarded yet
 }
 
 func anchorOf(m *parcel, passed bool) *anchor { return &anchor{m.offset, m.sum, m.origin, passed} }
@@ -60,11 +61,11 @@ func (a *anchor) covers(m *parcel) bool {
 // how much is read again after a failure.
 type stream struct {
 	source
-	// subscribe opens a connection, of which role names the session.
+	// subscribe opens a connection that consumes from offset. role is part of its session id.
 	subscribe func(ctx context.Context, role string, offset any) (source, error)
 	store     func(ctx context.Context, value string) error
 	at        position
-	known     *anchor // messages up to it are skipped
+	known     *anchor // messages up to this anchor are skipped
 	saved     *parcel // the last message whose position is stored
 	out       chan *parcel
 	due       chan struct{}
@@ -163,7 +164,7 @@ func (s *stream) resume(ctx context.Context) (*parcel, error) {
 	if err != nil || first != nil && a.continues(first) {
 		return first, err
 	}
-	if a.Origin == "" { // another broker's offsets say nothing now
+	if a.Origin == "" { // not an Understudy broker, so old and new offsets cannot be compared
 		if err := s.forget(ctx); err != nil {
 			return nil, err
 		}
@@ -198,7 +199,7 @@ func nextOrQuiet(ctx context.Context, from source, pings int) (*parcel, error) {
 }
 
 func (s *stream) save(ctx context.Context) error {
-	value, _ := json.Marshal(s.at) // it has plain fields only
+	value, _ := json.Marshal(s.at) // plain fields always encode
 	if err := s.store(ctx, string(value)); err != nil {
 		return fmt.Errorf("the position in the stream cannot be stored: %w", err)
 	}
@@ -279,7 +280,8 @@ func (s *stream) why() error {
 	return cmp.Or(s.failure, s.source.why())
 }
 
-// cut stores the last position if it can. Otherwise the successor repeats some messages.
+// cut tries to store the last position, and drops the connection. If storing fails, the next run
+// repeats some messages.
 func (s *stream) cut() {
 	s.stop()
 	s.stopped.Wait()

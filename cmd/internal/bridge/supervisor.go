@@ -14,11 +14,11 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Bridge is one that this node knows of.
+// Bridge is the definition of a shovel or a federation link.
 type Bridge struct {
 	Vhost, VhostID  string
 	Component, Name string
-	Value           string // of its parameter
+	Value           string // the parameter's JSON value
 	User            string // the owner, whose rights the bridge has
 	// Revision orders the changes of a vhost's parameters. It is 0 for a value that was stored
 	// before feature level 3.
@@ -38,8 +38,8 @@ func (b *Bridge) title() string {
 type Options struct {
 	Guard  *Guard
 	Rights Rights
-	// Known are the cluster's bridges, and which of them are to run on this node now; nil while the
-	// node does not know.
+	// Known returns the cluster's bridges, with true for those that should run on this node now. It
+	// returns nil while the node does not know them.
 	Known func() map[Bridge]bool
 	// Here opens a connection to this cluster that logs in as a user without a password.
 	Here      func(user, vhost, title string) (net.Conn, error)
@@ -59,9 +59,9 @@ type Positions struct {
 }
 
 const (
-	lookEvery  = time.Second
-	bridgesMax = 1000
-	delayMax   = time.Minute
+	pollInterval = time.Second
+	bridgesMax   = 1000
+	delayMax     = time.Minute
 )
 
 // Supervisor runs the bridges of a node.
@@ -72,12 +72,12 @@ type Supervisor struct {
 
 	mu      sync.Mutex
 	workers map[key]*worker  // all bridges of this node, also waiting and ended ones
-	active  map[*worker]bool // the workers that hold one of the bridgesMax places
-	queue   []*worker        // the workers that wait for a place, oldest first
+	active  map[*worker]bool // the workers that hold one of the bridgesMax slots
+	queue   []*worker        // the workers that wait for a slot, oldest first
 	running sync.WaitGroup
 }
 
-// New makes a Supervisor; Run has it work.
+// New returns a Supervisor, which starts no bridge until Run is called.
 func New(o Options) *Supervisor {
 	return &Supervisor{
 		o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: make(chan struct{}, 1),
@@ -87,7 +87,7 @@ func New(o Options) *Supervisor {
 
 // Run runs the wanted bridges until ctx ends, and waits for them.
 func (s *Supervisor) Run(ctx context.Context) {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		s.adjust(ctx)
@@ -100,7 +100,7 @@ func (s *Supervisor) Run(ctx context.Context) {
 	s.running.Wait()
 }
 
-// Look has it see soon what is wanted.
+// Look wakes the supervisor to check which bridges should run. It does not block.
 func (s *Supervisor) Look() {
 	select {
 	case s.kick <- struct{}{}:
@@ -108,8 +108,8 @@ func (s *Supervisor) Look() {
 	}
 }
 
-// adjust ends the bridges that are no longer wanted here, and adds the new ones. A bridge that was
-// changed or restarted begins anew, and keeps its place if it had one.
+// adjust ends the bridges that should no longer run here, and adds the new ones. A changed or
+// restarted bridge starts again, and keeps its slot if it had one.
 func (s *Supervisor) adjust(ctx context.Context) {
 	known := s.o.Known()
 	keys := map[key]bool{}
@@ -152,13 +152,13 @@ func (s *Supervisor) adjust(ctx context.Context) {
 	}
 }
 
-// enqueue makes a worker wait for a place. The caller holds mu.
+// enqueue makes a worker wait for a free slot. The caller holds mu.
 func (s *Supervisor) enqueue(w *worker) {
-	w.say(Waiting, reasonQueued)
+	w.setState(Waiting, reasonQueued)
 	s.queue = append(s.queue, w)
 }
 
-// startQueued gives the free places to the workers that have waited longest. The caller holds mu.
+// startQueued gives the free slots to the workers that have waited longest. The caller holds mu.
 func (s *Supervisor) startQueued(ctx context.Context) {
 	for len(s.queue) > 0 && len(s.active) < bridgesMax && ctx.Err() == nil {
 		s.start(ctx, s.queue[0])
@@ -167,18 +167,18 @@ func (s *Supervisor) startQueued(ctx context.Context) {
 	}
 }
 
-// start gives a worker a place and runs it. The caller holds mu.
+// start gives a worker a slot and runs it. The caller holds mu.
 func (s *Supervisor) start(ctx context.Context, w *worker) {
 	own, stop := context.WithCancelCause(ctx)
 	w.stop = stop
 	w.vacate = func() { s.vacate(ctx, w) }
-	w.say(Starting, "")
+	w.setState(Starting, "")
 	reportPrefetch(s.o.Logger, w.bridge)
 	s.active[w] = true
 	s.running.Go(func() { panics.Restart(own, w.log, panics.Bridge, w.work) })
 }
 
-// vacate passes on the place of a worker that has ended. The worker's status stays listed.
+// vacate frees the slot of a worker that has ended. The worker's status stays listed.
 func (s *Supervisor) vacate(ctx context.Context, w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -188,8 +188,8 @@ func (s *Supervisor) vacate(ctx context.Context, w *worker) {
 	}
 }
 
-// Restart has a bridge of this node begin anew; false if it is not here. A bridge that waits for a
-// place keeps waiting.
+// Restart restarts a bridge, and reports whether this node has it. A bridge that waits for a slot
+// keeps waiting.
 func (s *Supervisor) Restart(vhost, component, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +202,7 @@ func (s *Supervisor) Restart(vhost, component, name string) bool {
 	return w != nil
 }
 
-// Status are the bridges of this node, by vhost and name.
+// Status returns the status of this node's bridges, sorted by vhost and name.
 func (s *Supervisor) Status() []Status {
 	s.mu.Lock()
 	list := make([]Status, 0, len(s.workers))

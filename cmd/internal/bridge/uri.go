@@ -21,7 +21,7 @@ type place struct {
 	options
 }
 
-// ports by scheme.
+// ports has the default port of each URI scheme.
 var ports = map[string]string{"amqp": "5672", "amqps": "5671"}
 
 // parseURI parses a URI for an end that speaks protocol. Its errors quote no value from the URI,
@@ -44,7 +44,7 @@ func parseURI(text, protocol string) (place, error) {
 	return p, nil
 }
 
-// placeOf reads everything but the options.
+// placeOf parses all parts of a URI except its query options.
 func placeOf(u *url.URL) (place, error) {
 	port, known := ports[u.Scheme]
 	switch {
@@ -66,7 +66,7 @@ func placeOf(u *url.URL) (place, error) {
 	return p, nil
 }
 
-// here reports whether the place is this cluster.
+// here reports whether the URI refers to this cluster.
 func (p place) here() bool { return p.host == "" }
 
 // vhostOr returns the place's vhost, or vhost if the URI names none.

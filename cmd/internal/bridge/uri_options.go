@@ -33,7 +33,7 @@ type options struct {
 	connectTimeout time.Duration
 	channelMax     uint16
 	frameBytes     int
-	hostname       string // of AMQP 1.0's open frame
+	hostname       string // sent in AMQP 1.0's open frame
 	containerID    string
 
 	caFile, certFile, keyFile string

@@ -15,23 +15,23 @@ import (
 const (
 	Starting = "starting"
 	Running  = "running"
-	Waiting  = "waiting"    // its destination takes nothing, or its node has no place for it
-	Retrying = "retrying"   // it connects again after a while
-	Stopped  = "terminated" // it does not
+	Waiting  = "waiting"    // the destination accepts nothing, or the node has no free slot
+	Retrying = "retrying"   // the bridge will reconnect after a delay
+	Stopped  = "terminated" // the bridge will not reconnect
 )
 
-// Status is how a bridge is.
+// Status is a bridge's current state and counters.
 type Status struct {
 	Vhost, Component, Name string
 	State, Reason          string
-	Since                  time.Time // of the state
-	From, To               End       // that it is connected to, or was last
+	Since                  time.Time // when the state last changed
+	From, To               End       // the ends of the current or the last connection
 	Forwarded, Pending     int64
-	Left                   int64 // messages that it has still to take, negative for no end
+	Left                   int64 // messages still to be moved; negative for no limit
 	Aside                  SetAside
 }
 
-// End is a source or destination, for people.
+// End describes a source or a destination for display.
 type End struct{ Protocol, URI, Queue, Exchange, Key, Address, Upstream string }
 
 func (t *terminus) shown(at place) End {
@@ -56,7 +56,7 @@ type worker struct {
 	bridge Bridge
 	log    *slog.Logger
 	counts counts
-	vacate func() // gives up the worker's place; set when the worker starts
+	vacate func() // frees the worker's slot; set when the worker starts
 
 	// The supervisor's mu guards these two.
 	stop       context.CancelCauseFunc
@@ -81,7 +81,7 @@ func newWorker(s *Supervisor, b Bridge) *worker {
 	return w
 }
 
-// Status is how the bridge is.
+// Status returns the bridge's current state and counters.
 func (w *worker) Status() Status {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -90,8 +90,8 @@ func (w *worker) Status() Status {
 	return s
 }
 
-// say sets the state and reports whether it has changed.
-func (w *worker) say(state, reason string) bool {
+// setState sets the state and reports whether it has changed.
+func (w *worker) setState(state, reason string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s := &w.status
@@ -114,16 +114,16 @@ func (w *worker) between(from, to End) {
 	w.status.To = to
 }
 
-// job is what a bridge does.
+// job is a shovel or a federation link that a worker can run.
 type job interface {
-	// run connects both ends and moves messages until that ends. attempt tells which of several places
-	// are next.
+	// run connects both ends and moves messages until it fails or finishes. attempt selects the URI if
+	// an end has several.
 	run(ctx context.Context, w *worker, attempt int) error
-	// retries is the delay before it runs again, 0 for never.
+	// retries returns the delay before the next run, or 0 if the job is not retried.
 	retries() time.Duration
 }
 
-// job reads what the bridge's parameter says.
+// job parses the bridge's parameter.
 func (w *worker) job() (job, error) {
 	if w.bridge.Component != ComponentShovel {
 		return readLink(&w.bridge)
@@ -143,7 +143,7 @@ func (w *worker) job() (job, error) {
 func (w *worker) work(ctx context.Context) {
 	j, err := w.job()
 	if err != nil {
-		w.say(Stopped, err.Error())
+		w.setState(Stopped, err.Error())
 		w.log.Warn("bridge is stopped", "reason", err)
 		w.vacate()
 		return
@@ -166,7 +166,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 	for ctx.Err() == nil && w.s.o.Finished(ctx, w.bridge) != nil {
 		select {
 		case <-ctx.Done():
-		case <-time.After(lookEvery):
+		case <-time.After(pollInterval):
 		}
 	}
 }
@@ -188,14 +188,14 @@ func (w *worker) retry(ctx context.Context, j job) {
 			return
 		}
 		if j.retries() == 0 {
-			w.say(Stopped, err.Error())
+			w.setState(Stopped, err.Error())
 			w.log.Warn("bridge has ended, and does not reconnect because its reconnect-delay is 0", "reason", err)
 			return
 		}
 		if time.Since(begun) > delayMax {
 			delay = j.retries()
 		}
-		w.say(Retrying, err.Error())
+		w.setState(Retrying, err.Error())
 		w.log.Warn("bridge is interrupted", "reason", err, "again_in", delay)
 		select {
 		case <-ctx.Done():
@@ -206,16 +206,16 @@ func (w *worker) retry(ctx context.Context, j job) {
 	}
 }
 
-// id is what the bridge's sessions are called: the same on each node that runs it, and another one
-// for another bridge.
+// id returns the session id for one end of the bridge. It is unique to the bridge, and the same on
+// every node.
 func (w *worker) id(end string) string {
 	name := sha256.Sum256([]byte(w.bridge.Component + "\x00" + w.bridge.Name))
 	return "bridge-" + w.bridge.VhostID + "-" + hex.EncodeToString(name[:12]) + "-" + end
 }
 
-// as is who the bridge is to its ends.
-func (w *worker) as(s session) who {
-	return who{
+// as returns the identity with which the bridge connects to a broker.
+func (w *worker) as(s session) caller {
+	return caller{
 		vhost:   w.bridge.Vhost,
 		user:    w.bridge.User,
 		title:   w.bridge.Component + " " + w.bridge.Name + " in " + w.bridge.Vhost,
@@ -225,7 +225,7 @@ func (w *worker) as(s session) who {
 
 func (w *worker) outlet(delay time.Duration, attempt int, dial func(context.Context, int) (destination, error)) *outlet {
 	return &outlet{dial: dial, attempt: attempt, delay: delay, report: func(state, reason string) {
-		if w.say(state, reason) && state == Retrying {
+		if w.setState(state, reason) && state == Retrying {
 			w.log.Warn("bridge keeps its messages and reconnects", "reason", reason)
 		}
 	}}

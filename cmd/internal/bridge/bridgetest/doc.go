@@ -1,5 +1,5 @@
-// Package bridgetest has the tests of bridges that need a node. Beside the bridge's own tests, they
-// would have every package between the two compiled and linted a second time.
+// Package bridgetest has the tests of bridges that need a node. If they were in package bridge,
+// every package between bridge and node would be compiled and linted a second time.
 //
 // Guarantees: none; the package has only tests.
 //

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// A node runs 1,000 bridges. These shovels first keep their places, and are then changed to end.
+// A node runs at most 1,000 bridges. These shovels first occupy all slots, and are then redefined
+// so that they end.
 func TestBridgesWaitWithAReasonUntilOthersHaveEnded(t *testing.T) {
 	n := startNode(t)
 	shows := func(path, text string, count int) {
