@@ -23,8 +23,8 @@ func (c change) event(key string, headers ...message.Table) {
 	c.hub.event(key, append(headers, table(actor, cmp.Or(c.by, core.InternalUser)))...)
 }
 
-// Changed reports a command that user by has had applied. Commands without events are ignored, as
-// are those of UserPut and Vhost. h may be nil.
+// Changed emits the event for a command that the user named by has issued. It ignores commands
+// without events, and those that the methods UserPut and Vhost report. h may be nil.
 func (h *Hub) Changed(by string, cmd entry.Command) {
 	if !h.WantsEvents() {
 		return
@@ -103,7 +103,7 @@ func (h *Hub) VhostDeleted(by, name string) {
 	}
 }
 
-// limitsTable returns the limits that are set. Negative values are not.
+// limitsTable returns the limits that are set. A negative value means that a limit is not set.
 func limitsTable(connections int64, name string, other int64) (t message.Table) {
 	for _, f := range table(api.LimitConnections, connections, name, other) {
 		if f.Value.(int64) >= 0 {
@@ -135,7 +135,7 @@ func (c change) vhostLimits(x *entry.VhostLimit) {
 }
 
 func (c change) policySet(x *entry.PolicySet) {
-	definition, _ := message.ParseTable(x.Definition) // it was checked
+	definition, _ := message.ParseTable(x.Definition) // the definition was validated before it was applied
 	name := table("vhost", x.Vhost, "name", x.Name)
 	policy := table("pattern", x.Pattern, "apply-to", x.ApplyTo, "priority", x.Priority, "definition", definition)
 	if x.Operator {

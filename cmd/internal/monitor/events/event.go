@@ -84,7 +84,7 @@ func (h *Hub) Alarms(before, now []string) {
 	report("alarm.cleared", before, now)
 }
 
-// table returns the table of names and values that are given in turn.
+// table builds a table from alternating names and values.
 func table(fields ...any) message.Table {
 	t := make(message.Table, 0, len(fields)/2)
 	for i := 0; i < len(fields); i += 2 {

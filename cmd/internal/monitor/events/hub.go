@@ -15,13 +15,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// LogVhost has the log exchange.
+// LogVhost is the vhost that contains the log exchange.
 const LogVhost = "/"
 
 // Options configure a Hub. The functions are called from any goroutine, but not before Run.
 type Options struct {
 	Node       string // the node's name
-	EventVhost string // has the event exchange; "" for none
+	EventVhost string // the vhost that contains the event exchange; "" for none
 	Attach     func(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
 	// Content reads a part of a group's log.
 	Content func(group uint64, loc message.Loc, size uint32) ([]byte, error)
@@ -32,15 +32,15 @@ type Options struct {
 	Alarm func() bool
 }
 
-// feed is one of the three exchanges.
+// feed is the state of the event exchange, the log exchange or the firehose.
 type feed struct {
 	exchange  string
 	published atomic.Uint64
 	dropped   atomic.Uint64
 	listeners atomic.Int32    // the size of boundIn
 	boundIn   map[uint64]bool // groups in which the exchange has bindings; guarded by Hub.mu
-	bytes     int             // of reports that are pending or unconfirmed; guarded by Hub.mu
-	cause     string          // of the last drop that is not logged yet; guarded by Hub.mu
+	bytes     int             // the size of the pending and unconfirmed reports; guarded by Hub.mu
+	cause     string          // the reason for the last drop, until it is logged; guarded by Hub.mu
 }
 
 // Hub collects and publishes the reports of a node.
@@ -51,7 +51,7 @@ type Hub struct {
 
 	mu     sync.Mutex
 	boxes  map[address]*outbox
-	unsent []*outbox // without a goroutine yet
+	unsent []*outbox // outboxes whose goroutine has not started yet
 }
 
 // New returns a Hub, which publishes once Run is called.

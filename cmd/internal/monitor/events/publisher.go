@@ -27,7 +27,7 @@ type publisher struct {
 	hub     *Hub
 	to      address
 	session *session.Session // nil if none is attached
-	results *results         // of session
+	results *results         // receives the session's confirms
 }
 
 // publish publishes a batch, waits for its confirms, and counts the outcome.
@@ -123,11 +123,11 @@ func (p *publisher) encode(r report) error {
 // results is the endpoint of a publisher's session.
 type results struct {
 	changed chan struct{}
-	stopped func() error // of the node
+	stopped func() error // returns an error once the node is stopping
 
 	mu                sync.Mutex
 	confirmed, nacked int
-	cause             string // of the last nack, or of the failure
+	cause             string // the reason for the last nack, or for the session's failure
 	failed            bool
 }
 

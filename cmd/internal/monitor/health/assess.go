@@ -18,7 +18,7 @@ type Verdict struct {
 	Findings []api.Problem
 }
 
-// rules return the findings of one subject each, without Since.
+// rules are the health checks. Each returns the findings about one subject, and leaves Since unset.
 var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
@@ -143,8 +143,8 @@ func join(p, other *api.Problem) {
 	}
 }
 
-// conclude has a joined problem name all its nodes. nodes is the number that could have reported
-// it.
+// conclude rewrites a merged problem so that it names all affected nodes. nodes is the number of
+// nodes that could have reported it.
 func conclude(p *api.Problem, nodes int) {
 	if p.Node != "" && len(p.Nodes) > 1 {
 		slices.SortFunc(p.Nodes, byNumber)
@@ -207,7 +207,8 @@ func unknowns(f *Facts, nodes []api.NodeStatus, pending []api.Problem) []string 
 	return texts
 }
 
-// Report returns what the node tells the other members about an assessment that is age old.
+// Report returns the report that this node sends to the other members. age is the time since the
+// assessment that produced the findings.
 func (c *Cluster) Report(now time.Time, findings []api.Problem, age time.Duration) *Report {
 	r := &Report{
 		At:       now.UnixMilli(),

@@ -297,7 +297,7 @@ var states = append(placementStates, []state{
 }...)
 
 func TestEachProblemIsSeen(t *testing.T) {
-	seen := map[string]bool{api.ProblemVersions: true} // it takes a week: see below
+	seen := map[string]bool{api.ProblemVersions: true} // this problem appears only after a week, and is tested separately
 	for _, c := range states {
 		f := changed(healthy(), c.changes)
 		if first := Assess(f); first.Verdict == api.VerdictOK {
@@ -487,7 +487,7 @@ func TestAPlanSaysWhatATakeOverLacksAndLoses(t *testing.T) {
 func TestSkewNamesTheNodesThatNoMajorityConfirms(t *testing.T) {
 	const day = 24 * time.Hour
 	for name, c := range map[string]struct {
-		ahead   []time.Duration // of node 1's clock
+		ahead   []time.Duration // each node's clock offset from node 1
 		cluster time.Duration
 		want    []uint64 // 0 stands for the cluster's time
 	}{

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// backupSilence is for how long a running backup, which calls every second, may be silent.
+// backupSilence is the time without a request after which a backup counts as interrupted. A running
+// backup sends one every second.
 const backupSilence = 5 * time.Second
 
 // staleBackups reports backups that were interrupted or, failing that, a last backup that is too

@@ -34,8 +34,8 @@ type Facts struct {
 	Clocks       Clocks
 	Port         PeerPort
 	Certificates []api.Expiring
-	Guest        bool              // the user guest has its default password, on more than a trial node
-	PlainBytes   int64             // of files that are not encrypted
+	Guest        bool              // the user guest has its default password, and this is not a trial node
+	PlainBytes   int64             // the size of the unencrypted files
 	KeyError     string            // why the configured encryption keys cannot be used
 	LoginProbes  map[string]string // identity.Status.Probes
 	Bridges      []bridge.Status
@@ -53,7 +53,7 @@ type Cluster struct {
 	Version  string
 	NotReady string // why this node is not ready; empty if it is
 	Standby  bool
-	Fence    core.Fence // of the system group
+	Fence    core.Fence // the system group's fence
 	Members  []Member   // with this node, unless it has been removed or has not joined yet
 	Groups   []Group
 	// Encrypted is true if this node encrypts new files.
@@ -70,11 +70,11 @@ type Member struct {
 	Zone            string
 	Proxy, Draining bool
 
-	// Silence is the time since its last answer, or since it was first asked.
+	// Silence is the time since the member last replied, or since the first request if it never has.
 	Silence time.Duration
-	Failed  bool       // the latest question got no answer
+	Failed  bool       // the latest request to the member failed
 	Detour  bool       // this node reaches it only through another
-	Report  *Report    // its last answer; nil if there was none
+	Report  *Report    // the member's last report; nil if there was none
 	Fault   *Exclusion // nil unless it runs but cannot take part
 }
 
@@ -89,11 +89,11 @@ type Group struct {
 
 	Voters []uint64 // empty if not known
 	Remote bool     // this node has no replica
-	Single bool     // its rule asks for one replica
+	Single bool     // the group's placement rule specifies one replica
 	replication.Durability
 }
 
-// Placement is what the planner works from.
+// Placement is the input of the replica planner.
 type Placement struct {
 	placement.Cluster
 	Running    []api.ReplicaMove // the moves in progress
@@ -116,7 +116,7 @@ type Clocks struct {
 type PeerPort struct {
 	Listen     string // --peer
 	Advertised string // this node's address in --cluster, or else --peer
-	IP         string // to which the port is bound
+	IP         string // the address to which the port is bound
 	TLS        bool
 }
 
@@ -138,7 +138,7 @@ type Link struct {
 	PlainReaders, EncryptingReaders []string
 	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.
 	Unreplicated uint64
-	// Lossless means that none of those was confirmed.
+	// Lossless means that none of the unreplicated publishes was confirmed.
 	Lossless bool
 	// Failover is set if this cluster was promoted without a switchover.
 	Failover *api.Promotion
@@ -152,8 +152,8 @@ type Link struct {
 // Policy is the link-confirm policy of a vhost, with the state of its group's gate.
 type Policy struct {
 	core.Confirm
-	Standby  string // for which confirms wait; empty until one has caught up
-	Degraded bool   // the gate has given up on that standby
+	Standby  string // the standby that confirms wait for; empty until one has caught up
+	Degraded bool   // confirms no longer wait for that standby
 }
 
 // Reader is a standby, a backup or a former primary for which a primary's node retains its log.
@@ -177,14 +177,14 @@ const (
 type Source struct {
 	Address    string
 	ContactAge *float64 // in seconds; nil if it has never answered
-	Error      string   // of the latest exchange
-	Refused    bool     // that exchange reached the node, and failed on credentials or identity
+	Error      string   // the error of the latest request
+	Refused    bool     // the node rejected that request's credentials or identity
 }
 
 // Report is what a node tells the other members each second.
 type Report struct {
 	At       int64              `json:"at"`          // the sender's clock, in Unix ms
-	Age      float64            `json:"age_seconds"` // of its last assessment
+	Age      float64            `json:"age_seconds"` // the time since the sender's last assessment
 	Version  string             `json:"version"`
 	NotReady string             `json:"not_ready,omitempty"`
 	Silence  map[uint64]float64 `json:"silence_seconds,omitempty"` // Member.Silence, by node

@@ -7,24 +7,25 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// settle is the usual delay: longer than an election, a reconnect or a round of reports.
+// settle is how long most findings must last to become problems. It is longer than an election, a
+// reconnect or a round of reports.
 const settle = 3 * time.Second
 
 // kind says how the findings with one id are treated. The zero kind is a problem at once, on every
 // node; an id from a newer release is treated that way.
 type kind struct {
-	delay time.Duration // for which a finding must last before it is a problem
+	delay time.Duration // how long a finding must last before it is a problem
 	// ownView findings are made by every node for itself, and not taken over from other members.
 	ownView bool
 	// common findings of several nodes have one cause, even if their details differ.
 	common        bool
-	alike         bool // they have one cause if their details are equal
+	alike         bool // findings of several nodes are merged if their details are equal
 	criticalOnAll bool // a warning unless every answering node has it
 	canWait       bool // it harms nobody at present, and is listed last
 	acceptable    bool // the operator may declare it intended
-	relayed       bool // the other cluster of a pair is told
+	relayed       bool // the problem is sent to the other cluster of a pair
 
-	explains       []string // symptoms, on any node
+	explains       []string // the ids of this problem's symptoms, on any node
 	explainsOnNode []string // symptoms on the nodes that the problem names
 }
 
@@ -118,7 +119,7 @@ func explains(cause, p *api.Problem) bool {
 		return true
 	case !slices.Contains(k.explainsOnNode, p.ID) || len(p.Nodes) == 0:
 		return false
-	case p.ID == api.ProblemPartition: // it names both ends
+	case p.ID == api.ProblemPartition: // a partition names the nodes on both sides
 		return slices.ContainsFunc(p.Nodes, named)
 	}
 	return !slices.ContainsFunc(p.Nodes, func(node string) bool { return !named(node) })

@@ -8,7 +8,7 @@ import (
 // Lag is how far a standby is behind a node of its primary.
 type Lag struct {
 	Entries uint64
-	Age     time.Duration // of the oldest entry that it lacks
+	Age     time.Duration // the age of the oldest entry that the standby is missing
 }
 
 // Progress records when a primary's node had applied which entries of one group, so that the
@@ -34,7 +34,7 @@ func (p Progress) With(now time.Time, applied, reached uint64) Progress {
 		return p
 	}
 	var half Progress
-	for pair := range slices.Chunk(p, 2) { // the later index with the earlier time: never too low
+	for pair := range slices.Chunk(p, 2) { // keep the later index and the earlier time, so that lag is never understated
 		half = append(half, mark{pair[len(pair)-1].index, pair[0].at})
 	}
 	return half

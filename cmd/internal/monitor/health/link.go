@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// disconnectedAfter is for how long the other cluster may be silent. A standby calls four times
-	// a second; a node of the primary that it does not call hears of it every two seconds.
+	// disconnectedAfter is the time without contact after which the other cluster counts as
+	// disconnected. A standby sends four requests a second to one node of the primary, whose other
+	// nodes learn of them every two seconds.
 	disconnectedAfter = 4 * time.Second
 	// laggingAfter is the replication lag that is a problem.
 	laggingAfter = 5 * time.Second
@@ -72,7 +73,7 @@ func fencedCluster(f *Facts) []api.Problem {
 	return []api.Problem{p}
 }
 
-// Alert returns the problem that the other cluster of a pair is told, or nil for none.
+// Alert returns the problem to send to the other cluster of a pair, or nil.
 func (v *Verdict) Alert() *wire.Alert {
 	for _, p := range v.Problems {
 		if kinds[p.ID].relayed && !(v.Role == api.RoleStandby && aboutConfirms(p.ID)) {

@@ -12,7 +12,7 @@ import (
 const (
 	// unreachableAfter is for how long a member's answer is trusted. Members are asked every second.
 	unreachableAfter = 3 * time.Second
-	// outdatedAfter is the age at which a member's own assessment no longer says anything.
+	// outdatedAfter is the age at which a member's own assessment is too old to be used.
 	outdatedAfter = 5 * time.Second
 )
 
@@ -249,7 +249,7 @@ func unreadyNodes(f *Facts) (found []api.Problem) {
 		})
 	}
 	drained := slices.ContainsFunc(f.Members, func(m Member) bool { return m.ID == f.Self && f.drained(&m) })
-	if f.NotReady != "" && !drained { // also if it is no member
+	if f.NotReady != "" && !drained { // even if this node is not a member
 		add(f.name(), f.NotReady)
 	}
 	for _, m := range f.in(api.NodeNotReady) {

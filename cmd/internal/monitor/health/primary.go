@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// roomLeftPercent is the share of the room for retained log at which it is running out.
+// roomLeftPercent is the free share of the log retention budget below which that is a problem.
 const roomLeftPercent = 10
 
 const lagRemedy = "Check the bandwidth between the sites, and the disks and load of the standby's nodes."
@@ -29,7 +29,7 @@ func (l *Link) standbys() []*Reader {
 	return byKind[KindFormerPrimary]
 }
 
-// Connected reports whether the reader is calling.
+// Connected reports whether the reader has sent a request recently.
 func (r *Reader) Connected() bool {
 	return r.Kind != KindFormerPrimary && duration(r.Silent) <= disconnectedAfter
 }

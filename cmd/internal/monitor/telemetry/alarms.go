@@ -2,13 +2,13 @@ package telemetry
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Alarms are what a node is short of, and its limits in bytes (0 for none).
+// Alarms has a node's resource alarms, and their limits in bytes (0 for none).
 type Alarms struct {
 	Memory, Disk, PublishersWait     bool
 	MemoryLimitBytes, DiskLimitBytes uint64
 }
 
-// alarmRows have RabbitMQ's names where it has some.
+// alarmRows returns the alarm metrics, under RabbitMQ's names where those exist.
 func alarmRows() []row {
 	gauge := func(name, help string, labels prometheus.Labels, value func(*Alarms) float64) row {
 		return row{prometheus.NewDesc(name, help, nil, labels), prometheus.GaugeValue, func(r *reading) float64 { return value(&r.alarms) }}

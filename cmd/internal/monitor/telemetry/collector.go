@@ -15,7 +15,7 @@ type row struct {
 	value func(*reading) float64
 }
 
-// reading is what one scrape reads once.
+// reading holds the values that are read once per scrape.
 type reading struct {
 	messages Messages
 	totals   Totals
@@ -150,7 +150,8 @@ func totalRows() []row {
 	}
 }
 
-// sessionRows count what each replica has applied: they are not to be summed over nodes.
+// sessionRows returns the session counters. Every replica counts the same events, so they must not
+// be summed over nodes.
 func sessionRows() []row {
 	counter := func(name, help string, value func(*Sessions) uint64) row {
 		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total", help+" Every node counts all.", nil, nil),
@@ -182,7 +183,8 @@ func logRows() []row {
 	}
 }
 
-// groupRows have the names of RabbitMQ 4's and of 3's dashboards where both have the thing.
+// groupRows returns the metrics of a Raft group. A metric that RabbitMQ 3 and 4 both have is
+// exported under both names, for their dashboards.
 func groupRows() []groupRow {
 	labelled := func(name, help string, kind prometheus.ValueType, value func(Group) float64) groupRow {
 		return groupRow{prometheus.NewDesc(name, help, []string{"group"}, nil), kind, value}

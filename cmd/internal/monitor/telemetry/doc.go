@@ -1,10 +1,10 @@
-// Package telemetry is what a node tells its operators: its log lines and its metrics.
+// Package telemetry provides a node's logger and its Prometheus metrics.
 //
-// Guarantees: one registry per Metrics, handed in, never the library's global one. Names that
-// RabbitMQ has mean what RabbitMQ means by them; what we cannot fill truthfully is absent, not
+// Guarantees: each Metrics has its own registry, and never uses the library's global one. A metric
+// with a RabbitMQ name has RabbitMQ's meaning; if there is no true value for it, it is absent, not
 // zero. A scrape reads counters and the groups' status; it never waits for a disk or another node.
 //
-// Not guaranteed: that the numbers of one scrape are of one moment.
+// Not guaranteed: that the values of one scrape are a consistent snapshot.
 //
 // Concurrency: everything may be called from any goroutine.
 package telemetry

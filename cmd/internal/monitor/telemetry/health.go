@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Values of labels that are shown with 0 and 1.
+// The label values of the state metrics. The current state has the value 1, and the others 0.
 var (
 	verdicts          = []string{api.VerdictOK, api.VerdictUnknown, api.Warning, api.Critical}
 	nodeStates        = []string{api.NodeRunning, api.NodeNotReady, api.NodeExcluded, api.NodeUnreachable, api.NodeUnknown}

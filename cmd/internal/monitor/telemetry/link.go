@@ -6,28 +6,28 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Link is a node's part in the standby link.
+// Link is a node's state of replication between clusters.
 type Link struct {
 	Role       string // primary, standby, promoted
 	Generation uint64
 	Fenced     bool
 	SplitBrain bool
-	Waiting    int     // vhosts whose publishers wait at this node, for a standby or a switch
-	Seed       float64 // of a seed under way: from 0 to 1
+	Waiting    int     // vhosts whose publishers on this node wait for a standby or a switchover
+	Seed       float64 // the progress of a running initial snapshot, from 0 to 1
 	Groups     []LinkGroup
 	Readers    []LinkReader
 	Holds      []LinkHold
 	Confirms   []LinkConfirms
 }
 
-// LinkGroup is a group of a standby.
+// LinkGroup is the replication state of one Raft group on a standby.
 type LinkGroup struct {
 	Group       uint64
 	State       string
 	Position    uint64
 	LagEntries  uint64
 	LagSeconds  float64
-	ContactAge  float64 // negative: there was none
+	ContactAge  float64 // negative if the primary has never replied
 	CompleteAge float64 // negative: not known
 	Mismatches  uint64
 }
@@ -38,21 +38,21 @@ type LinkReader struct {
 	Group, Behind uint64
 }
 
-// LinkHold is what the log keeps for a standby.
+// LinkHold describes the log that is retained for a standby.
 type LinkHold struct {
 	Name, State string
 	Bytes, Left int64
 }
 
-// LinkConfirms says how a data group's confirms wait for a standby: off, up, degraded; and for how
-// long they were degraded.
+// LinkConfirms describes a data group's synchronous replication: its mode (off, up or degraded),
+// and the time that it has spent degraded.
 type LinkConfirms struct {
 	Group           uint64
 	Mode            string
 	DegradedSeconds float64
 }
 
-// Words of labels that are shown with 0 and 1.
+// The label values of the state metrics. The current state has the value 1, and the others 0.
 var (
 	linkRoles    = []string{"primary", "standby", "promoted"}
 	linkStates   = []string{"idle", "seeding", "following", "waiting", "halted"}
@@ -60,7 +60,7 @@ var (
 	confirmModes = []string{"off", "up", "degraded"}
 )
 
-// linkCollector reads a node's part in the standby link at each scrape.
+// linkCollector reads the state of replication between clusters at each scrape.
 type linkCollector struct {
 	read func() Link
 
@@ -101,7 +101,7 @@ func newLinkCollector(read func() Link) *linkCollector {
 	}
 }
 
-// WatchLink adds a node's part in the standby link.
+// WatchLink adds the metrics of replication between clusters.
 func (m *Metrics) WatchLink(read func() Link) error {
 	return m.registry.Register(contained{newLinkCollector(read), m.logger})
 }

@@ -26,8 +26,8 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, error) {
 	return nil, fmt.Errorf("log format %q is neither text nor json", format)
 }
 
-// plainly has errors say what is wrong, and not where in the program they were made, which some of
-// a library's do. It also removes the passwords of URLs.
+// plainly reduces an error to its message, because some libraries' errors also print a stack trace.
+// It also removes the passwords of URLs.
 func plainly(_ []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindAny {
 		if err, is := a.Value.Any().(error); is {

@@ -31,7 +31,7 @@ type counterRow struct {
 	value      func(*Messages) uint64
 }
 
-// globalRows are of this node's clients.
+// globalRows count the messages of this node's clients.
 var globalRows = []counterRow{
 	{"received", "Messages published.", func(m *Messages) uint64 { return m.Published }},
 	{"received_confirm", "Messages published on channels that confirm.", func(m *Messages) uint64 { return m.PublishedConfirm }},
@@ -53,9 +53,9 @@ var globalRows = []counterRow{
 	{"get_empty", "Gets that found nothing.", func(m *Messages) uint64 { return m.GotEmpty }},
 }
 
-// letterRows are of the groups that this node leads. A dead letter is in its queues in the same
-// step in which the message leaves its own: the strategy can only be at-least-once, whatever the
-// queue asks for.
+// letterRows count the dead letters of the groups that this node leads. A message leaves its queue
+// and enters the dead-letter queues in one step, so the strategy is always at-least-once, whatever
+// the queue's setting.
 var letterRows = []counterRow{
 	{"rejected", "Dead letters that a client rejected.", func(m *Messages) uint64 { return m.Rejected }},
 	{"expired", "Dead letters that expired.", func(m *Messages) uint64 { return m.Expired }},
@@ -64,7 +64,8 @@ var letterRows = []counterRow{
 	{"confirmed", "Dead letters that reached a queue.", func(m *Messages) uint64 { return m.Arrived }},
 }
 
-// churnRows are of this node's clients, but for queues deleted: those of the groups that it leads.
+// churnRows count the objects that this node's clients create and close. Deleted queues are the
+// exception: the group's leader counts them.
 var churnRows = []counterRow{
 	{"rabbitmq_connections_opened", "Connections opened.", func(m *Messages) uint64 { return m.SessionsOpened }},
 	{"rabbitmq_connections_closed", "Connections closed.", func(m *Messages) uint64 { return m.SessionsClosed }},
@@ -77,7 +78,7 @@ var churnRows = []counterRow{
 	{"understudy_sessions_attached", "Sessions attached.", func(m *Messages) uint64 { return m.SessionsAttached }},
 }
 
-// sizes is the histogram of what was published.
+// sizes returns the histogram of the sizes of published messages.
 func sizes(desc *prometheus.Desc, m *Messages) prometheus.Metric {
 	buckets := make(map[float64]uint64, len(core.SizeBounds))
 	below := uint64(0)

@@ -12,16 +12,16 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Identity is what does not change while a node runs.
+// Identity has the facts about a node that are constant while it runs.
 type Identity struct {
-	Node     string // as listings name it
+	Node     string // the node's name in listings
 	Version  string
-	RabbitMQ string // the RabbitMQ version that clients may take it for
+	RabbitMQ string // the RabbitMQ version that the node reports to clients
 	Data     string // data directory: its disk's free space is reported
 }
 
-// Messages count what has crossed the node's connections since its start, and what the groups that
-// it leads did by themselves, so that a sum over all nodes counts each once.
+// Messages counts, since the node's start, the traffic on its connections and the broker's own
+// actions in the groups that it leads. A sum over all nodes therefore counts each event once.
 type Messages struct {
 	core.Counters
 	core.Buried
@@ -33,15 +33,15 @@ type Messages struct {
 type Totals struct {
 	Queues, Ready, Unacked, Consumers uint64
 	Connections, Channels             uint64
-	Sockets, SocketsMax               uint64 // of clients, logged in or not, and how many there may be
+	Sockets, SocketsMax               uint64 // client sockets, logged in or not, and their limit
 	Publishers                        uint64 // channels of the node's clients that have published
-	OwnConsumers                      uint64 // of the node's clients
-	// Of named sessions, in the groups that the node leads.
+	OwnConsumers                      uint64 // the consumers of this node's clients
+	// The numbers of named sessions in the groups that the node leads.
 	SessionsAttached, SessionsDetached uint64
 }
 
-// Sessions count what became of named sessions since the node's start, in all groups: every node
-// counts the same.
+// Sessions counts the events of named sessions in all groups since the node's start. Every node
+// counts the same events.
 type Sessions struct{ Resumed, TakenOver, Expired, Redelivered, Duplicates uint64 }
 
 // Group is one raft group on this node.
@@ -60,7 +60,7 @@ type Log struct {
 	SegmentBytes         int64
 }
 
-// Sources answer the numbers of the moment; none may block.
+// Sources are the functions that return current values to a scrape. None may block.
 type Sources struct {
 	Messages  func() Messages
 	Totals    func() Totals
@@ -83,11 +83,11 @@ type Metrics struct {
 	steps                      *prometheus.HistogramVec
 	examples                   []example
 	logger                     *slog.Logger
-	scraped                    chan struct{} // holds one while objects are
+	scraped                    chan struct{} // a semaphore that admits one per-object scrape at a time
 }
 
-// NewMetrics makes the metrics that are counted by calls; Watch adds those that are read from the
-// node.
+// NewMetrics returns Metrics with the counters and histograms that callers update. Watch adds the
+// metrics that are read from the node at each scrape.
 func NewMetrics(logger *slog.Logger) *Metrics {
 	m := &Metrics{
 		registry: prometheus.NewRegistry(),
@@ -143,8 +143,8 @@ func (m *Metrics) Watch(id Identity, s Sources) error {
 	return m.registry.Register(contained{newCollector(id, s), m.logger})
 }
 
-// Handler serves /metrics. Where messages are traced, who asks for OpenMetrics gets it: its
-// exemplars name traces.
+// Handler serves /metrics. If traced is set it also offers the OpenMetrics format, whose exemplars
+// carry trace ids.
 func (m *Metrics) Handler(traced bool) http.Handler {
 	return promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{
 		ErrorLog:          slog.NewLogLogger(m.logger.Handler(), slog.LevelWarn),

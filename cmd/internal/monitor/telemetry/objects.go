@@ -14,8 +14,9 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// Objects are the single things that have metrics: queues and exchanges of the groups that the node
-// leads, so that over all nodes each is there once, and its own clients' channels and connections.
+// Objects lists the objects that have their own metrics: the queues and exchanges of the groups
+// that the node leads, and the channels and connections of its clients. Each object therefore
+// appears on exactly one node.
 type Objects interface {
 	Vhosts() []string
 	Queues(vhost string) []*core.QueueInfo
@@ -25,26 +26,26 @@ type Objects interface {
 	Connections() []Connection
 }
 
-// Connection is a client's.
+// Connection has the counters of a client connection.
 type Connection struct {
 	Name           string
 	Received, Sent uint64 // bytes
 	Channels       int
 }
 
-// The beginnings of names, as RabbitMQ's endpoints have them.
+// The metric name prefixes of RabbitMQ's endpoints.
 const (
 	prefixPlain    = "rabbitmq_"
 	prefixDetailed = "rabbitmq_detailed_"
 	prefixCluster  = "rabbitmq_cluster_"
 )
 
-// selection is what of the objects one scrape asks for.
+// selection is the subset of objects that one scrape requests.
 type selection struct {
 	Objects
 	vhosts []string
 	queue  func(name string) bool
-	queues []*core.QueueInfo // once they are read
+	queues []*core.QueueInfo // cached after the first read
 	read   bool
 }
 
@@ -58,7 +59,7 @@ func (s *selection) allQueues() []*core.QueueInfo {
 	return s.queues
 }
 
-// each lists something of the vhosts that are asked for.
+// each returns a function that calls list for every selected vhost and joins the results.
 func each[T any](list func(Objects, string) []T) func(*selection) []*T {
 	return func(s *selection) (all []*T) {
 		for _, vhost := range s.vhosts {
@@ -77,13 +78,13 @@ func appendPointers[T any](all []*T, rows []T) []*T {
 	return all
 }
 
-// metric is a number that each of some objects has.
+// metric is a per-object metric for objects of type T.
 type metric[T any] struct {
 	name, help string // a name that ends in _total is a counter's
 	value      func(*T) uint64
 }
 
-// family writes the metrics that RabbitMQ has under one name in ?family=.
+// family is a set of metrics that RabbitMQ's query parameter family selects by one name.
 type family struct {
 	name    string
 	metrics []string
@@ -97,7 +98,7 @@ func familyOf[T any](name string, rows func(*selection) []*T, labels func(*T) []
 	}
 	f.write = func(out *bufio.Writer, prefix string, s *selection) {
 		all := rows(s)
-		texts := make([]string, len(all)) // each is written once for each metric
+		texts := make([]string, len(all)) // each object's labels, formatted once for all metrics
 		for i := range all {
 			texts[i] = labelled(labels(all[i]))
 		}
@@ -106,7 +107,7 @@ func familyOf[T any](name string, rows func(*selection) []*T, labels func(*T) []
 			head(out, name, m.help)
 			for i := range all {
 				b := append(append(out.AvailableBuffer(), name...), texts[i]...)
-				_, _ = out.Write(append(strconv.AppendUint(b, m.value(all[i]), 10), '\n')) // an error is out's from then on
+				_, _ = out.Write(append(strconv.AppendUint(b, m.value(all[i]), 10), '\n')) // out keeps the first error
 			}
 		}
 	}
@@ -119,13 +120,13 @@ func head(out *bufio.Writer, name, help string) {
 		kind = "counter"
 	}
 	for _, s := range []string{"# HELP ", name, " ", help, "\n# TYPE ", name, " ", kind, "\n"} {
-		_, _ = out.WriteString(s) // an error is out's from then on
+		_, _ = out.WriteString(s) // out keeps the first error
 	}
 }
 
 var escaped = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// labelled writes labels, which are names and values by turns.
+// labelled formats a label set from alternating names and values.
 func labelled(labels []string) string {
 	b, ahead := make([]byte, 0, 256), byte('{')
 	for i := 0; i < len(labels); i += 2 {
@@ -152,8 +153,8 @@ func ofChannel(h *core.ChannelInfo) []string {
 
 var consumers = metric[queue]{"queue_consumers", "Consumers on a queue.", func(q *queue) uint64 { return uint64(q.Consumers) }}
 
-// objectFamilies are those of /metrics/per-object and /metrics/detailed. What could not be filled
-// truthfully is absent.
+// objectFamilies are the families of /metrics/per-object and /metrics/detailed. RabbitMQ's metrics
+// that have no true value here are omitted.
 var objectFamilies = []family{
 	familyOf("queue_coarse_metrics", (*selection).allQueues, ofQueue,
 		metric[queue]{"queue_messages_ready", "Messages that are ready.", func(q *queue) uint64 { return uint64(q.Ready) }},
@@ -227,14 +228,13 @@ var objectFamilies = []family{
 
 func connections(s *selection) []*Connection { return appendPointers(nil, s.Connections()) }
 
-// ofConnection has the name of the label from RabbitMQ, where a connection's process is labelled as
-// a channel's.
+// ofConnection returns a connection's labels. As in RabbitMQ, the label is named "channel".
 func ofConnection(c *Connection) []string { return []string{"channel", c.Name} }
 
-// consumerCount is part of queue_metrics, for those who want no more of it.
+// consumerCount is a subset of queue_metrics, for scrapers that need only the number of consumers.
 var consumerCount = familyOf("queue_consumer_count", (*selection).allQueues, ofQueue, consumers)
 
-// clusterFamilies are those of /metrics/detailed that do not begin with its prefix.
+// clusterFamilies are the families of /metrics/detailed whose metrics start with prefixCluster.
 var clusterFamilies = []family{
 	familyOf("vhost_status", func(s *selection) []*string {
 		return appendPointers(nil, s.vhosts)
@@ -266,8 +266,8 @@ func boundExchanges(s *selection) (all []*bound) {
 	return all
 }
 
-// nodeFamilies are names of /metrics itself by the family that they belong to, without their
-// prefix.
+// nodeFamilies maps a family to its node-wide metrics, which are named as in /metrics but without
+// the prefix.
 var nodeFamilies = map[string][]string{
 	"connection_churn_metrics": {"connections_opened_total", "connections_closed_total", "channels_opened_total", "channels_closed_total",
 		"queues_declared_total", "queues_created_total", "queues_deleted_total"},
@@ -275,8 +275,8 @@ var nodeFamilies = map[string][]string{
 	"node_metrics":        {"process_max_fds", "resident_memory_limit_bytes", "disk_space_available_limit_bytes", "erlang_uptime_seconds"},
 }
 
-// PerObject serves /metrics/per-object: what /metrics has, with each object's own numbers in the
-// place of their sums.
+// PerObject serves /metrics/per-object: the metrics of /metrics, with a series for each object
+// instead of sums.
 func (m *Metrics) PerObject(o Objects) http.Handler {
 	return m.objects(func(_ http.ResponseWriter, _ *http.Request, out *bufio.Writer) {
 		s := &selection{Objects: o, vhosts: o.Vhosts(), queue: func(string) bool { return true }}
@@ -341,10 +341,10 @@ func (m *Metrics) Detailed(o Objects) http.Handler {
 	})
 }
 
-const patternBytesMax = 2000 // RabbitMQ's
+const patternBytesMax = 2000 // the same limit as in RabbitMQ
 
-// objects serves numbers of objects, to one caller after the other: of 100,000 queues they take
-// some 30 MB meanwhile.
+// objects returns a handler that serves one per-object scrape at a time, because a scrape of
+// 100,000 queues needs about 30 MB.
 func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out *bufio.Writer)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
@@ -360,16 +360,17 @@ func (m *Metrics) objects(write func(w http.ResponseWriter, r *http.Request, out
 	})
 }
 
-// nodeWide writes what /metrics has, under the names that rename answers; "" leaves one out.
+// nodeWide writes the metrics of /metrics under the names that rename returns. It omits a metric if
+// rename returns "".
 func (m *Metrics) nodeWide(out *bufio.Writer, rename func(name string) string) {
 	families, err := m.registry.Gather()
-	if err != nil { // what there is besides is good
+	if err != nil { // the metrics that were gathered are still valid
 		m.logger.Warn("metrics of the node", "error", err)
 	}
 	for _, f := range families {
 		if name := rename(f.GetName()); name != "" {
 			f.Name = &name
-			_, _ = expfmt.MetricFamilyToText(out, f) // an error is out's from then on
+			_, _ = expfmt.MetricFamilyToText(out, f) // out keeps the first error
 		}
 	}
 }

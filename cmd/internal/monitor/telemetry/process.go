@@ -11,15 +11,15 @@ import (
 	"github.com/understudy-mq/understudy/amqp/listener"
 )
 
-// Process is what the operating system says of this process; 0 where it does not.
+// Process has the operating system's statistics for this process. Unavailable values are 0.
 type Process struct {
 	ResidentBytes       int64
 	OpenFiles, MaxFiles int
-	DiskFreeBytes       int64 // where the data directory is
+	DiskFreeBytes       int64 // on the data directory's file system
 	Runnable            int   // goroutines that wait for a processor
 }
 
-// ReadProcess asks the operating system.
+// ReadProcess returns the current statistics. data is the data directory.
 func ReadProcess(data string) Process {
 	resident, _ := residentBytes()
 	open, _ := openFiles()

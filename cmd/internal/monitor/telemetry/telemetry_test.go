@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// scrape is what /metrics says of a node with these sources.
+// scrape returns the output of /metrics for a node with these sources.
 func scrape(t *testing.T, m *Metrics, s Sources) string {
 	t.Helper()
 	if err := m.Watch(Identity{Node: "n@1", Version: "v", RabbitMQ: "3", Data: t.TempDir()}, s); err != nil {
@@ -171,13 +171,13 @@ func TestMetricsSayWhatTheNodeSays(t *testing.T) {
 	}
 }
 
-// traced is an error as libraries make them that keep where it came from.
+// traced imitates a library's error that prints a stack trace.
 type traced struct{}
 
 func (traced) Error() string              { return "no room" }
 func (traced) Format(s fmt.State, _ rune) { fmt.Fprint(s, "no room at file.go:7") }
 
-// Exemplars are OpenMetrics' alone, and that has rules of its own for names.
+// Only the OpenMetrics format has exemplars, and it has its own rules for metric names.
 func TestOpenMetricsHasTheSameNamesAndTraces(t *testing.T) {
 	m := NewMetrics(slog.New(slog.DiscardHandler))
 	plain := scrape(t, m, emptySources)

@@ -8,11 +8,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Spans count what became of the spans of traced messages, and the publishers' contexts that are
-// none.
+// Spans counts the spans of traced messages by outcome, and the malformed trace contexts that
+// publishers sent.
 type Spans struct{ Sent, Failed, Dropped, Malformed uint64 }
 
-// WatchSpans adds them.
+// WatchSpans adds the span counters.
 func (m *Metrics) WatchSpans(spans func() Spans) {
 	for result, value := range map[string]func(Spans) uint64{
 		"sent":    func(s Spans) uint64 { return s.Sent },
@@ -30,8 +30,8 @@ func (m *Metrics) WatchSpans(spans func() Spans) {
 	}, func() float64 { return float64(spans().Malformed) }))
 }
 
-// newSteps makes the metric that leads from a number to a trace: for each range of times it has the
-// newest as an exemplar.
+// newSteps returns the latency histogram of traced messages. Each bucket has a recent trace as its
+// exemplar, which links the metric to traces.
 func newSteps() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "understudy_trace_step_seconds",
@@ -40,11 +40,11 @@ func newSteps() *prometheus.HistogramVec {
 	}, []string{"step"})
 }
 
-// Step notes that a traced message has come to a step of its way, so long after its publish. One
-// goroutine calls it.
+// Step records that a traced message has reached a step. age is the time since its publish. Only
+// one goroutine may call Step.
 //
-// An exemplar costs more than a span does, and a scrape shows one for each bucket. So there is one
-// a second, and one for each step that is twice as late as that.
+// An exemplar costs more than a span, and a scrape shows only one per bucket. Step therefore
+// records one a second, and another whenever age is twice that of the last exemplar.
 func (m *Metrics) Step(step string, age time.Duration, trace [16]byte) {
 	at := slices.IndexFunc(m.examples, func(x example) bool { return x.step == step })
 	if at < 0 {

@@ -12,23 +12,23 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The headers in which a publisher says whose trace a message belongs to: W3C's, as OpenTelemetry's
-// instrumentations write it, and MassTransit's, which has the same form.
+// The headers that carry a publisher's trace context: the W3C header, which OpenTelemetry's
+// instrumentations write, and MassTransit's, which has the same format.
 const (
 	headerParent   = endpoint.HeaderTrace
 	headerActivity = "MT-Activity-Id"
 	parentBytesMax = 128
 )
 
-// parent is what a publisher says of its span; the zero one is nothing.
+// parent is the publisher's span context. The zero value means that there is none.
 type parent struct {
 	trace   trace.TraceID
 	span    trace.SpanID
 	sampled bool
 }
 
-// read reads the headers of a message. What is no context counts as none; malformed says that there
-// was one.
+// read finds the trace context in a message's headers. An invalid context is treated as absent, and
+// sets malformed.
 func (p *parent) read(properties []byte) (found, malformed bool) {
 	if !message.HasAny(properties, message.PropHeaders) {
 		return false, false
@@ -44,8 +44,8 @@ func (p *parent) read(properties []byte) (found, malformed bool) {
 	return found, !found
 }
 
-// parse reads 00-TRACE-SPAN-FLAGS. Of later versions, which may say more behind that, it takes the
-// same.
+// parse parses a traceparent, 00-TRACE-SPAN-FLAGS. It ignores any fields that later versions
+// append.
 func (p *parent) parse(b []byte) bool {
 	const length = 2 + 1 + 32 + 1 + 16 + 1 + 2
 	if len(b) < length || b[2] != '-' || b[35] != '-' || b[52] != '-' {
@@ -65,28 +65,28 @@ func (p *parent) parse(b []byte) bool {
 	if strays(t1)|strays(t2)|strays(t3)|strays(t4)|strays(s1)|strays(s2) != 0 || t1|t2|t3|t4 == zeros || s1|s2 == zeros {
 		return false
 	}
-	if p.sampled = flags&1 != 0; p.sampled { // the ids of others are of no use
+	if p.sampled = flags&1 != 0; p.sampled { // the ids are needed only for sampled messages
 		_, _ = hex.Decode(p.trace[:], b[3:35])
 		_, _ = hex.Decode(p.span[:], b[36:52])
 	}
 	return true
 }
 
-// Every message of an instrumented publisher has its ids checked, so they are looked at in words of
-// eight characters.
+// The ids of every message from an instrumented publisher are validated, so for speed they are
+// checked eight characters at a time.
 const each, zeros = 0x0101010101010101, each * '0'
 
 func word(b []byte) uint64 { return binary.LittleEndian.Uint64(b) }
 
-// strays is 0 for a word of lower-case digits. Adding 0x80-c to an ASCII character sets its high
-// bit if it is c or above.
+// strays returns 0 if all eight bytes of x are lower-case hex digits. Adding 0x80-c to an ASCII
+// character sets its high bit if it is c or above.
 func strays(x uint64) uint64 {
 	digit := (x + each*(0x80-'0')) &^ (x + each*(0x7f-'9'))
 	letter := (x + each*(0x80-'a')) &^ (x + each*(0x7f-'f'))
 	return (^(digit | letter) | x) & (each * 0x80)
 }
 
-// digits are the values of characters, 0xff for those that are none.
+// digits maps a lower-case hex digit to its value, and any other character to 0xff.
 var digits = func() (of [256]byte) {
 	for c := range of {
 		of[c] = 0xff
@@ -97,15 +97,16 @@ var digits = func() (of [256]byte) {
 	return of
 }()
 
-// origin is what a publish's command says of its trace, for whoever tells of the message later.
+// origin is the trace context that is stored in a publish command, so that any node can export the
+// message's later spans.
 type origin struct {
 	trace  trace.TraceID
-	parent trace.SpanID // the publisher's, zero for a trace that begins here
-	began  time.Time    // when the message had come in
-	node   uint64       // that took it in
+	parent trace.SpanID // the publisher's span; zero if the broker started the trace
+	began  time.Time    // when the broker received the message
+	node   uint64       // the node that received the message
 }
 
-// format is the first octet of an encoded origin. Of others nothing is told.
+// format is the version byte of an encoded origin. Origins of other versions produce no spans.
 const format = 1
 
 func (o *origin) encode() []byte {
@@ -127,8 +128,8 @@ func decode(text string) (o origin, ok bool) {
 	return o, o.trace.IsValid()
 }
 
-// ID is the id of the trace that a publish has named so (entry.Publish.Trace), "" where a newer
-// version has said it.
+// ID returns the trace id in an encoded origin (entry.Publish.Trace), or "" if a newer version
+// encoded it.
 func ID(text string) string {
 	o, ok := decode(text)
 	if !ok {

@@ -30,12 +30,12 @@ import (
 
 // destination is where spans go.
 type destination struct {
-	url  *url.URL // nil: OpenTelemetry's variables say it, and the exporter reads them
+	url  *url.URL // nil if the client takes the URL from OpenTelemetry's environment variables
 	grpc bool
-	name string // for people
+	name string // for log messages
 }
 
-// CheckEndpoint says what is wrong with the URL of a collector.
+// CheckEndpoint validates the URL of a collector.
 func CheckEndpoint(text string) error {
 	u, err := url.Parse(text)
 	invalid := err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"
@@ -48,7 +48,7 @@ func CheckEndpoint(text string) error {
 	return nil
 }
 
-// destinationOf is nil where spans go nowhere.
+// destinationOf returns the configured collector, or nil if spans are not exported.
 func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 	if strings.EqualFold(os.Getenv("OTEL_SDK_DISABLED"), "true") || keyword("OTEL_TRACES_EXPORTER") == "none" {
 		return nil, nil
@@ -81,7 +81,7 @@ func destinationOf(setting string, log *slog.Logger) (*destination, error) {
 	return d, nil
 }
 
-// timeout is how long a collector may take for an answer, unless OpenTelemetry's variables say it.
+// timeout limits a request to the collector, unless OpenTelemetry's variables set another limit.
 const timeout = 5 * time.Second
 
 func (d *destination) client() otlptrace.Client {
@@ -108,13 +108,13 @@ func (d *destination) client() otlptrace.Client {
 	return otlptracehttp.NewClient(options...)
 }
 
-// exporter sends spans, tries again, counts, and says in the log when trouble begins and ends. It
-// belongs to one goroutine.
+// exporter sends spans with retries, counts them, and logs when failures begin and end. Only one
+// goroutine may use it.
 type exporter struct {
 	client         otlptrace.Client
-	about          *tracepb.ResourceSpans // the node, without spans
-	defaultTimeout time.Duration          // with the same spans
-	stop           context.Context        // ends with the patience of who stops the node
+	about          *tracepb.ResourceSpans // describes this node; the template for each request
+	defaultTimeout time.Duration          // how long one batch is retried
+	stop           context.Context        // done when the shutdown's deadline has passed
 	to             string
 	log            *slog.Logger
 
@@ -151,14 +151,15 @@ func newExporter(ctx context.Context, to *destination, o *Options) (*exporter, e
 	return e, nil
 }
 
-// What OpenTelemetry's variables may ask for at most: an hour, in milliseconds, and spans in
-// memory.
+// Upper bounds for OpenTelemetry's variables: delays in milliseconds (an hour), and the number of
+// spans in memory.
 const (
 	delayMax = 3_600_000
 	spansMax = 1 << 16
 )
 
-// batching is what OpenTelemetry's variable of that name says of batches, OTEL_BSP_..., or usual.
+// batching returns the value of the variable OTEL_BSP_<name>, capped at limit, or usual if it is
+// unset or invalid.
 func batching(name string, usual, limit int) int {
 	if n, err := strconv.Atoi(os.Getenv("OTEL_BSP_" + name)); err == nil && n > 0 {
 		return min(n, limit)
@@ -166,7 +167,7 @@ func batching(name string, usual, limit int) int {
 	return usual
 }
 
-// The time between two tries, and how often a collector may refuse the same spans.
+// The first and the longest delay between attempts to send a batch.
 const (
 	retryFirst = 250 * time.Millisecond
 	retryMax   = 4 * time.Second
@@ -243,8 +244,9 @@ func withoutHeaders(err error) string {
 	return text
 }
 
-// plain leaves out of an error what a URL may say, and says what helps where the collector speaks
-// gRPC. That one greets and hangs up: what net/http makes of it depends on how far the request was.
+// plain removes the URL, which may contain secrets, from an error, and adds a hint if the collector
+// seems to speak gRPC. A gRPC server sends its preface and closes, which net/http reports as one of
+// several errors, depending on timing.
 func plain(err error) error {
 	const remedy = "if the port serves gRPC, set OTEL_EXPORTER_OTLP_PROTOCOL=grpc"
 	switch text := err.Error(); {

@@ -9,31 +9,30 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// The ids of spans are hashes, so that every node can name those that another one has made, or
-// should have.
+// Span ids are hashes, so every node can compute the id of a span that another node exports.
 
-// span is the id of the span that a step is.
+// span returns the span id of a step.
 func span(of trace.TraceID, x *core.Step) trace.SpanID {
 	switch x.Kind {
 	case core.StepPublished:
 		return hashed(of, x.Vhost, 0, x.Origin)
-	case core.StepDeadLettered: // it is the publish of the new message
+	case core.StepDeadLettered: // this step acts as the publish of the dead letter
 		return hashed(of, x.Vhost, 0, x.Letter)
 	case core.StepDelivered:
 		return attempt(of, x, x.Attempt)
-	case core.StepReplicated: // nobody names it, and there may be several standbys
+	case core.StepReplicated: // no span refers to this one, and several standbys may each export it
 		return trace.SpanID(randomBytes(8))
 	}
 	return hashed(of, x.Vhost, 1+uint64(x.Kind), x.Origin, x.Number, uint64(x.QueueID), uint64(x.Attempt))
 }
 
-// attempt is the id of a delivery of the message by the same queue.
+// attempt returns the span id of the message's nth delivery from the step's queue.
 func attempt(of trace.TraceID, x *core.Step, n uint32) trace.SpanID {
 	return hashed(of, x.Vhost, 1+uint64(core.StepDelivered), x.Number, uint64(x.QueueID), uint64(n))
 }
 
-// above is the id of a step's parent: a delivery's is the publish; all else is about the newest
-// attempt, if there was one.
+// above returns the id of a step's parent span. A delivery's parent is the publish. Any other
+// step's parent is the latest delivery, or the publish if there was none.
 func above(of trace.TraceID, x *core.Step) trace.SpanID {
 	if x.Kind == core.StepDelivered || x.Attempt == 0 {
 		return hashed(of, x.Vhost, 0, x.Origin)

@@ -2,9 +2,9 @@ package tracing
 
 import "github.com/understudy-mq/understudy/core"
 
-// The names of OpenTelemetry's conventions, which are those of clients, as far as they fit a
-// broker. messaging.operation.type is left out: dashboards count clients by it. All messaging.* are
-// in development; schema says of which version they are.
+// Attribute names from OpenTelemetry's semantic conventions, which are written for clients, as far
+// as they fit a broker. messaging.operation.type is omitted, because dashboards count clients by
+// it. The messaging.* names are not stable yet; schema identifies their version.
 const (
 	schema = "https://opentelemetry.io/schemas/1.45.0"
 
@@ -19,27 +19,27 @@ const (
 	keyPeer        = "network.peer.address"
 	keyPeerPort    = "network.peer.port"
 
-	system  = "rabbitmq" // as the spans of clients say
+	system  = "rabbitmq" // the value that clients' spans have
 	service = "understudy"
 )
 
-// Our own.
+// Attribute names that are specific to Understudy.
 const (
 	keyVhost       = "understudy.vhost"
 	keyNumber      = "understudy.message.number"
-	keyQueues      = "understudy.queues" // how many a message came to
+	keyQueues      = "understudy.queues" // the number of queues that the message was routed to
 	keyAttempt     = "understudy.attempt"
 	keyMultiple    = "understudy.multiple"
 	keyPublishedAt = "understudy.published_at"
-	keyPublishedBy = "understudy.published_by" // a node
-	keyGeneration  = "understudy.generation"   // of the cluster: how often it was promoted
+	keyPublishedBy = "understudy.published_by" // the node that received the publish
+	keyGeneration  = "understudy.generation"   // the number of the cluster's promotions
 	keyNode        = "understudy.node"
 
 	eventLogged    = "logged"
 	eventCommitted = "committed"
 )
 
-// operations are what spans are called, before the name of a queue or exchange.
+// operations has the first word of each step's span name. A queue or exchange name follows it.
 var operations = [...]string{
 	core.StepPublished:    "publish",
 	core.StepDelivered:    "deliver",

@@ -9,16 +9,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// wire is one of OTLP's protocol buffers, written as they go over the wire. The SDK's spans and
-// their way to the wire cost some hundred allocations each: with one message of a hundred traced
-// that was a third of all that the broker did.
+// wire is an encoded OTLP protocol buffer. Spans are encoded directly, because the SDK needs about
+// a hundred allocations for each. That was a third of the broker's CPU time with 1 % of messages
+// traced.
 type wire []byte
 
 func (m *wire) octets(field protowire.Number, b []byte) {
 	*m = protowire.AppendBytes(protowire.AppendTag(*m, field, protowire.BytesType), b)
 }
 
-// text leaves out what is not UTF-8: a collector would refuse the whole request for it.
+// text appends a string field. It replaces invalid UTF-8, for which a collector would reject the
+// whole request.
 func (m *wire) text(field protowire.Number, s string) {
 	if !utf8.ValidString(s) {
 		s = strings.ToValidUTF8(s, "\ufffd")
@@ -38,7 +39,7 @@ func (m *wire) time(field protowire.Number, at time.Time) {
 	*m = protowire.AppendFixed64(protowire.AppendTag(*m, field, protowire.Fixed64Type), uint64(at.UnixNano()))
 }
 
-// within makes a field of what write appends.
+// within wraps the bytes that write appends in a length-delimited field.
 func (m *wire) within(field protowire.Number, write func()) {
 	from := len(*m)
 	write()
@@ -46,7 +47,7 @@ func (m *wire) within(field protowire.Number, write func()) {
 	*m = slices.Insert(*m, from, protowire.AppendVarint(protowire.AppendTag(head[:0], field, protowire.BytesType), uint64(len(*m)-from))...)
 }
 
-// The fields of a span, and of what it has.
+// The field numbers of a span and of its nested messages.
 const (
 	spansOfScope protowire.Number = 2
 
@@ -61,14 +62,14 @@ const (
 	valueOfText, valueOfTruth, valueOfWord protowire.Number = 1, 2, 3
 )
 
-// Values of such fields.
+// OTLP's values for a span's kind, status and flags.
 const (
 	kindInternal, kindProducer, kindConsumer = 1, 4, 5
 	statusError                              = 2
-	flagSampled, flagKnown, flagRemote       = 1, 0x100, 0x200 // known is whether the parent is remote
+	flagSampled, flagKnown, flagRemote       = 1, 0x100, 0x200 // flagKnown means that flagRemote is valid
 )
 
-// attributes are appended to a span.
+// attributes appends attributes to an encoded span.
 type attributes struct{ *wire }
 
 func (a attributes) add(key string, value func()) {
@@ -78,12 +79,12 @@ func (a attributes) add(key string, value func()) {
 	})
 }
 
-// shortMax is how long a key and its value may be together, for all lengths in an attribute to take
-// one octet.
+// shortMax is the largest combined size of a key and a value for which every length prefix in the
+// attribute takes one byte.
 const shortMax = 120
 
-// short is add for an attribute of that size, up to its value. Nearly all are, and they are most of
-// a span.
+// short is the fast path of add for attributes within shortMax. It appends everything before the
+// value. Such attributes make up most of a span.
 func (a attributes) short(key string, valueBytes int) []byte {
 	const long = byte(protowire.BytesType)
 	b := append(*a.wire, byte(spanAttributes)<<3|long, byte(4+len(key)+valueBytes), byte(attributeKey)<<3|long, byte(len(key)))

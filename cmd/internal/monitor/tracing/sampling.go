@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// CheckSampling says what is wrong with a setting that is to say which messages are traced.
+// CheckSampling validates the setting that selects which messages are traced.
 func CheckSampling(text string) error {
 	if _, ok := core.ParseSampling(text); !ok {
 		return fmt.Errorf("%q must be follow, off, or a ratio from 0 to 1 such as 0.01", text)
@@ -49,7 +49,7 @@ func samplingOf(setting string, log *slog.Logger) (s core.Sampling, err error) {
 // keyword returns a variable whose values are case-insensitive.
 func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
 
-// limit lets through so many a second, and what it let nobody have for up to a second.
+// limit is a token bucket with a rate per second, and a burst of one second's tokens.
 type limit struct {
 	mu     sync.Mutex
 	limit  float64

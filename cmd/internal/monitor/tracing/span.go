@@ -13,8 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// span writes the span of a step, as a field of its scope's; false for one that cannot be told.
-func (t *Tracer) span(m *wire, x *told) bool {
+// span appends the span of a step to an encoded ScopeSpans. It returns false if the step's trace
+// context cannot be decoded.
+func (t *Tracer) span(m *wire, x *finished) bool {
 	o, ok := decode(x.Trace)
 	if !ok {
 		return false
@@ -30,7 +31,7 @@ func (t *Tracer) span(m *wire, x *told) bool {
 	return true
 }
 
-func (x *told) write(m *wire, o *origin, parent trace.SpanID) {
+func (x *finished) write(m *wire, o *origin, parent trace.SpanID) {
 	own, began := span(o.trace, x.Step), x.began(o)
 	m.octets(spanTrace, o.trace[:])
 	m.octets(spanID, own[:])
@@ -73,8 +74,8 @@ func (m *wire) event(name string, at time.Time) {
 	})
 }
 
-// between is at, or the nearest time from first to last: clocks of nodes differ, and an entry's
-// stamp has milliseconds.
+// between clamps at to the range from first to last. This is needed because the nodes' clocks
+// differ, and an entry's timestamp has only millisecond precision.
 func between(first, at, last time.Time) time.Time {
 	switch {
 	case at.Before(first):
@@ -85,7 +86,7 @@ func between(first, at, last time.Time) time.Time {
 	return at
 }
 
-func (x *told) began(o *origin) time.Time {
+func (x *finished) began(o *origin) time.Time {
 	switch x.Kind {
 	case core.StepPublished:
 		return o.began
@@ -95,9 +96,9 @@ func (x *told) began(o *origin) time.Time {
 	return between(o.began, time.UnixMilli(x.Stamp), x.over)
 }
 
-// name says what was done, and to what. Names that the broker has generated stay out: there may be
-// any number of them.
-func (x *told) name() string {
+// name returns the span's name: the operation, and the queue or exchange. It omits names that the
+// broker has generated, because their number is unbounded.
+func (x *finished) name() string {
 	to := x.Queue
 	if x.Kind == core.StepPublished {
 		to = cmp.Or(x.Exchange, x.RoutingKey)
@@ -112,9 +113,9 @@ func generated(name string) bool {
 	return strings.HasPrefix(name, "amq.gen") || strings.HasPrefix(name, "amq.rabbitmq.reply-to")
 }
 
-// destination is exchange:key:queue without what is empty, and without a queue whose name is the
-// key.
-func (x *told) destination() string {
+// destination returns "exchange:key:queue". It omits empty parts, and the queue if its name equals
+// the key.
+func (x *finished) destination() string {
 	queue := x.Queue
 	if queue == x.RoutingKey {
 		queue = ""
@@ -123,18 +124,18 @@ func (x *told) destination() string {
 	return cmp.Or(strings.Join(parts, ":"), "amq.default")
 }
 
-func (x *told) kind() uint64 {
+func (x *finished) kind() uint64 {
 	switch x.Kind {
 	case core.StepPublished:
-		return kindConsumer // of what the publisher has produced
+		return kindConsumer // the broker consumes the publisher's message
 	case core.StepDelivered:
 		return kindProducer
 	}
 	return kindInternal
 }
 
-// describe tells what is known of a step.
-func (x *told) describe(a attributes, o *origin) {
+// describe appends a step's attributes.
+func (x *finished) describe(a attributes, o *origin) {
 	a.text(keySystem, system)
 	a.text(keyOperation, operations[x.Kind])
 	a.text(keyVhost, x.Vhost)
@@ -168,8 +169,8 @@ func (x *told) describe(a attributes, o *origin) {
 	}
 }
 
-// describeClient tells of the message that a client has published or got.
-func (x *told) describeClient(a attributes) {
+// describeClient appends the attributes of a message that a client has published or received.
+func (x *finished) describeClient(a attributes) {
 	a.number(keyBodySize, x.BodySize)
 	if x.RoutingKey != "" {
 		a.text(keyRoutingKey, x.RoutingKey)

@@ -21,15 +21,15 @@ import (
 
 // Options configure a Tracer.
 type Options struct {
-	Endpoint     string // URL of a collector; "" for what OpenTelemetry's variables say
-	Trace        string // core.ParseSampling; "" for what those say, else follow
-	PerSecondMax int64  // messages that are begun to be traced
+	Endpoint     string // the collector's URL; "" to use OpenTelemetry's variables
+	Trace        string // see core.ParseSampling; "" to use OpenTelemetry's variables, or else "follow"
+	PerSecondMax int64  // the maximum number of newly traced messages per second
 	Node         uint64
-	Name         string // of the node, as listings have it
+	Name         string // the node's name in listings
 	Version      string
 	Logger       *slog.Logger
-	// Step hears of each step of a traced message: what its span is called, how long after the publish
-	// it was over, and the trace's id.
+	// Step is called for each step of a traced message, with the step's name, the time from the
+	// publish to the step's end, and the trace id.
 	Step func(step string, age time.Duration, trace [16]byte)
 }
 
@@ -40,21 +40,21 @@ type Tracer struct {
 	step     func(string, time.Duration, [16]byte)
 	begun    limit
 
-	told   chan told
-	hurry  chan struct{} // holds one while told is half full
-	quit   chan struct{}
-	done   chan struct{}
-	giveUp context.CancelFunc
+	finished chan finished
+	hurry    chan struct{} // wakes the worker when finished is half full
+	quit     chan struct{}
+	done     chan struct{}
+	giveUp   context.CancelFunc
 
 	dropped, malformed atomic.Uint64
 	exporter           *exporter
 }
 
-// toldMax is how many steps may wait for their spans to be made, and batchMax how many spans go at
-// once, unless OpenTelemetry's variables say it.
+// finishedMax is how many steps may wait for export, and batchMax is the number of spans per
+// request. OpenTelemetry's variables override both.
 const (
-	toldMax  = 4096
-	batchMax = 512
+	finishedMax = 4096
+	batchMax    = 512
 )
 
 // New makes a Tracer, which is nil if no collector is configured. Only wrong Options are errors.
@@ -88,7 +88,7 @@ func begin(o Options) (*Tracer, error) {
 		sampling: sampling,
 		step:     o.Step,
 		begun:    limit{limit: float64(o.PerSecondMax)},
-		told:     make(chan told, batching("MAX_QUEUE_SIZE", toldMax, spansMax)),
+		finished: make(chan finished, batching("MAX_QUEUE_SIZE", finishedMax, spansMax)),
 		hurry:    make(chan struct{}, 1),
 		quit:     make(chan struct{}),
 		done:     make(chan struct{}),
@@ -102,12 +102,12 @@ func begin(o Options) (*Tracer, error) {
 	return t, nil
 }
 
-// Sampling is what the node is set to.
+// Sampling returns the node's sampling setting.
 func (t *Tracer) Sampling() core.Sampling { return t.sampling }
 
-// Begin decides whether a message that has just come in is traced, and answers what its command is
-// to say of that (entry.Publish.Trace), nil where it is not. able says whether the machine can read
-// that; it is asked last.
+// Begin decides whether a newly received message is traced. It returns the value for
+// entry.Publish.Trace, or nil if the message is not traced. able reports whether the state machine
+// can read that field; it is called only after all other checks.
 func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []byte {
 	if s.Off {
 		return nil
@@ -131,7 +131,7 @@ func (t *Tracer) Begin(s core.Sampling, r *message.Record, able func() bool) []b
 	return o.encode()
 }
 
-// randomBytes are of an id that no span has yet.
+// randomBytes returns a random id of n non-zero bytes.
 func randomBytes(n int) []byte {
 	id := make([]byte, n)
 	for i := range id {
@@ -140,14 +140,14 @@ func randomBytes(n int) []byte {
 	return id
 }
 
-// told is a step that is over, with what is known of its message.
-type told struct {
+// finished is a completed step, with the details of its message.
+type finished struct {
 	endpoint.Delivery
 	over time.Time
 }
 
-// Applied takes note of steps as they are applied, over of how many were left out. Publishes and
-// deliveries go on: Over has their end.
+// Applied queues the spans of applied steps; over is the number of steps that the state machine has
+// dropped. Publishes and deliveries end later, and are reported by Published and Delivered.
 func (t *Tracer) Applied(steps []*core.Step, over uint64) {
 	if t == nil {
 		return
@@ -157,12 +157,13 @@ func (t *Tracer) Applied(steps []*core.Step, over uint64) {
 	for _, x := range steps {
 		x.Applied = now.UnixNano()
 		if x.Kind != core.StepPublished && x.Kind != core.StepDelivered {
-			t.tell(told{endpoint.Delivery{Step: x}, now})
+			t.enqueue(finished{endpoint.Delivery{Step: x}, now})
 		}
 	}
 }
 
-// Published tells of a publish that was answered; client is its connection's name.
+// Published queues the span of a publish that was confirmed or refused. client is the connection's
+// name.
 func (t *Tracer) Published(client string, e *session.Event) {
 	d := endpoint.Delivery{Step: e.Extra.Step}
 	d.Client, _, _ = strings.Cut(client, " ")
@@ -173,8 +174,8 @@ func (t *Tracer) Published(client string, e *session.Event) {
 	t.Delivered(d)
 }
 
-// Delivered tells of a delivery that was written.
-func (t *Tracer) Delivered(d endpoint.Delivery) { t.tell(told{d, time.Now()}) }
+// Delivered queues the span of a delivery that was written to the socket.
+func (t *Tracer) Delivered(d endpoint.Delivery) { t.enqueue(finished{d, time.Now()}) }
 
 // Context is the traceparent of a delivery, "" where it is not known.
 func (t *Tracer) Context(x *core.Step) string {
@@ -185,13 +186,13 @@ func (t *Tracer) Context(x *core.Step) string {
 	return "00-" + o.trace.String() + "-" + span(o.trace, x).String() + "-01"
 }
 
-func (t *Tracer) tell(x told) {
+func (t *Tracer) enqueue(x finished) {
 	select {
-	case t.told <- x:
+	case t.finished <- x:
 	default:
 		t.dropped.Add(1)
 	}
-	if len(t.told) >= cap(t.told)/2 {
+	if len(t.finished) >= cap(t.finished)/2 {
 		select {
 		case t.hurry <- struct{}{}:
 		default:
@@ -199,8 +200,8 @@ func (t *Tracer) tell(x told) {
 	}
 }
 
-// work makes spans of what was told, and sends them. They gather for a second, for one by one each
-// takes the processor several times as long.
+// work turns the queued steps into spans and exports them. It collects them for a second, because
+// exporting them singly takes several times as much CPU.
 func (t *Tracer) work() {
 	defer close(t.done)
 	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax)) * time.Millisecond)
@@ -214,18 +215,18 @@ func (t *Tracer) work() {
 		case <-t.quit:
 			stop = true
 		}
-		for len(t.told) > 0 { // nobody else takes them
+		for len(t.finished) > 0 { // this goroutine is the only receiver
 			t.sendBatch(&spans, limit)
 		}
 	}
 }
 
-// sendBatch exports up to most spans. A panic costs that batch alone.
+// sendBatch exports up to limit spans. A panic loses only that batch.
 func (t *Tracer) sendBatch(spans *wire, limit int) {
 	defer panics.Recover(t.exporter.log, panics.Exporter, nil)
 	n := 0
-	for *spans = (*spans)[:0]; n < limit && len(t.told) > 0; {
-		x := <-t.told
+	for *spans = (*spans)[:0]; n < limit && len(t.finished) > 0; {
+		x := <-t.finished
 		if t.span(spans, &x) {
 			n++
 		}
@@ -235,7 +236,7 @@ func (t *Tracer) sendBatch(spans *wire, limit int) {
 	}
 }
 
-// Stop sends what there is, until ctx ends at the latest. It is to be called once.
+// Stop exports the remaining spans, and gives up when ctx is done. Call it only once.
 func (t *Tracer) Stop(ctx context.Context) error {
 	if t == nil {
 		return nil
@@ -250,13 +251,13 @@ func (t *Tracer) Stop(ctx context.Context) error {
 	return t.exporter.client.Stop(context.WithoutCancel(ctx))
 }
 
-// Counts are since the start.
+// Counts are the tracer's totals since it started.
 type Counts struct {
 	Sent, Failed, Dropped uint64 // spans
-	Malformed             uint64 // contexts
+	Malformed             uint64 // invalid trace contexts from publishers
 }
 
-// Counts answers how many spans were sent, refused by the collector or dropped.
+// Counts returns how many spans were sent, refused by the collector or dropped.
 func (t *Tracer) Counts() (c Counts) {
 	if t == nil {
 		return c

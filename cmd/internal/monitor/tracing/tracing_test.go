@@ -45,7 +45,7 @@ func record(headers ...any) *message.Record {
 
 func able() bool { return true }
 
-// tracer makes one that sends to r, with settings changed by change, which may be nil.
+// tracer returns a Tracer that exports to r. change, if not nil, modifies its options.
 func tracer(t *testing.T, r *spans.Receiver, change func(*Options)) *Tracer {
 	t.Helper()
 	o := Options{
@@ -110,8 +110,8 @@ func TestAPublishersContextIsFoundWhereItsLibraryWritesIt(t *testing.T) {
 	}
 }
 
-// Case 4 of the design: the share is of the messages without a context.
-func TestTracingCase04_AShareOfTheMessagesWithoutAContextIsTraced(t *testing.T) {
+// The sampling ratio applies to the messages that have no trace context.
+func TestAShareOfTheMessagesWithoutAContextIsTraced(t *testing.T) {
 	x := tracer(t, receiver(t), func(o *Options) { o.Trace = "0.01" })
 	defer x.Stop(t.Context())
 	traces := map[string]bool{}
@@ -160,8 +160,8 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 		env      map[string]string
 		endpoint string
 		trace    string
-		wrong    string // what is said of it
-		said     string // in the log, by a node that starts all the same
+		wrong    string // the expected error
+		said     string // the expected log line, if the node starts anyway
 		off      bool
 		share    float64
 	}{
@@ -255,7 +255,7 @@ func TestSettingsOfOpenTelemetryCount(t *testing.T) {
 	}
 }
 
-// steps are the way of one message: published, delivered twice, accepted.
+// steps returns the steps of a message that is published, delivered twice and accepted.
 func steps(x *Tracer) []*core.Step {
 	trace := string(x.Begin(x.Sampling(), record("traceparent", sampledParent), able))
 	of := func(kind core.StepKind, attempt uint32) *core.Step {
@@ -281,7 +281,7 @@ func steps(x *Tracer) []*core.Step {
 
 func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
 	r := receiver(t)
-	var noted []string // by the first, in its worker
+	var noted []string // appended to by the first tracer's worker
 	one := tracer(t, r, func(o *Options) {
 		o.Step = func(step string, age time.Duration, id [16]byte) {
 			trace := hex.EncodeToString(id[:])
@@ -290,7 +290,7 @@ func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
 	})
 	other := tracer(t, r, func(o *Options) { o.Node = 4 })
 	way := steps(one)
-	for i, s := range way { // two nodes tell of it, in turn
+	for i, s := range way { // two nodes take turns at exporting the steps
 		x := one
 		if i%2 == 1 {
 			x = other
@@ -339,7 +339,7 @@ func TestEverySpanNamesItsParentWhereverThatWasMade(t *testing.T) {
 	}
 }
 
-// lines are what is written to a log.
+// lines captures a log's output.
 type lines chan string
 
 func (l lines) Write(b []byte) (int, error) {
@@ -359,9 +359,9 @@ func (l lines) next(ctx context.Context, t *testing.T, want string) {
 	}
 }
 
-// Case 16 of the design: whatever the collector does, nobody waits, what is dropped is counted, and
-// spans come again soon.
-func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
+// A failing collector blocks no caller. Dropped spans are counted, and exports resume soon after it
+// recovers.
+func TestNobodyWaitsForACollector(t *testing.T) {
 	hang := func(w http.ResponseWriter, q *http.Request) { <-q.Context().Done() }
 	refuse := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }
 	for name, fault := range map[string]http.HandlerFunc{"hangs": hang, "refuses": refuse} {
@@ -374,7 +374,7 @@ func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 			x := tracer(t, r, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(said, nil)) })
 			r.Fail(fault)
 			way := steps(x)[4:]
-			for range 2 * toldMax { // at once, whatever the collector does
+			for range 2 * finishedMax { // must not block, whatever the collector does
 				x.Applied(way, 0)
 			}
 			if x.Counts().Dropped == 0 {
@@ -391,7 +391,7 @@ func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 			if err := x.Stop(ctx); err != nil {
 				t.Fatal(err)
 			}
-			for want := "cannot be sent"; len(said) > 0; { // a busy machine may take longer than the time-out again
+			for want := "cannot be sent"; len(said) > 0; { // on a busy host, another request may time out
 				said.next(ctx, t, want)
 				if want == "cannot be sent" {
 					want = "are sent again"
@@ -403,8 +403,7 @@ func TestTracingCase16_NobodyWaitsForACollector(t *testing.T) {
 	}
 }
 
-// Case 17 of the design, its second half: who stops does not wait for a collector that hangs.
-func TestTracingCase17_AStopDoesNotWaitForACollectorThatHangs(t *testing.T) {
+func TestAStopDoesNotWaitForACollectorThatHangs(t *testing.T) {
 	r := receiver(t)
 	r.Fail(http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) { <-q.Context().Done() }))
 	x := tracer(t, r, nil)
@@ -415,7 +414,7 @@ func TestTracingCase17_AStopDoesNotWaitForACollectorThatHangs(t *testing.T) {
 	if err := x.Stop(ctx); err != nil {
 		t.Error(err)
 	}
-	if took := time.Since(began); took > timeout { // that of a request
+	if took := time.Since(began); took > timeout { // the timeout of one request
 		t.Errorf("the stop took %v", took)
 	}
 }
@@ -437,7 +436,7 @@ func TestWhoNamesAPortOfGRPCHearsWhichVariableHelps(t *testing.T) {
 	defer cancel()
 	said.next(ctx, t, "OTEL_EXPORTER_OTLP_PROTOCOL=grpc")
 	gone, stop := context.WithCancel(ctx)
-	stop() // it would try on
+	stop() // or the tracer would keep retrying
 	_ = x.Stop(gone)
 }
 
@@ -464,8 +463,8 @@ func TestVariablesThatAskForTooMuchGetWhatThereIs(t *testing.T) {
 	if err := x.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n := len(r.Spans()); n != 1 || cap(x.told) != spansMax {
-		t.Errorf("%d spans came, of %d at most", n, cap(x.told))
+	if n := len(r.Spans()); n != 1 || cap(x.finished) != spansMax {
+		t.Errorf("%d spans came, of %d at most", n, cap(x.finished))
 	}
 }
 
