@@ -7,17 +7,17 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Error is the body of every answer that is no success.
+// Error is the body of every error response.
 type Error struct {
 	Error  string `json:"error"`
 	Reason string `json:"reason"`
-	// Faults are all that is wrong with a file of definitions.
+	// Faults lists every error in a definitions file.
 	Faults []string `json:"faults,omitempty"`
 }
 
-// Page is the answer to a listing with ?page=N.
+// Page is the response to a listing with ?page=N.
 type Page struct {
-	FilteredCount int `json:"filtered_count"` // rows that match name
+	FilteredCount int `json:"filtered_count"` // rows that match the name filter
 	ItemCount     int `json:"item_count"`     // rows on this page
 	Items         any `json:"items"`
 	Page          int `json:"page"`
@@ -26,7 +26,7 @@ type Page struct {
 	TotalCount    int `json:"total_count"`
 }
 
-// Health is the answer of /health/* and /api/health/checks/*.
+// Health is the response of /health/* and /api/health/checks/*.
 type Health struct {
 	Status    string     `json:"status"` // ok or failed
 	Reason    string     `json:"reason,omitempty"`
@@ -46,14 +46,14 @@ type Overview struct {
 	ExchangeTypes     []Named        `json:"exchange_types"`
 	ProductName       string         `json:"product_name"`
 	ProductVersion    string         `json:"product_version"`
-	RabbitMQVersion   string         `json:"rabbitmq_version"` // what clients may take it for
+	RabbitMQVersion   string         `json:"rabbitmq_version"` // see CompatibleVersion
 	ClusterName       string         `json:"cluster_name"`
 	ClusterTags       map[string]any `json:"cluster_tags"`
 	DisableStats      bool           `json:"disable_stats"`
 	EnableQueueTotals bool           `json:"enable_queue_totals"`
 	// UnavailableVhosts are missing from the totals, because no replica of their groups answers.
 	UnavailableVhosts []string       `json:"unavailable_vhosts,omitempty"`
-	DefaultQueueType  string         `json:"default_queue_type"`            // in vhosts that name none
+	DefaultQueueType  string         `json:"default_queue_type"`            // for vhosts without their own default
 	OperatorPolicies  bool           `json:"is_op_policy_updating_enabled"` // always true
 	Node              string         `json:"node"`
 	ObjectTotals      ObjectTotals   `json:"object_totals"`
@@ -63,35 +63,34 @@ type Overview struct {
 	Contexts  []Context  `json:"contexts"`
 }
 
-// Traffic is what has passed, since the answering node's start.
+// Traffic has an object's message counters since the responding node started.
 type Traffic struct {
 	MessageStats map[string]any `json:"message_stats"`
 	ChurnRates   map[string]any `json:"churn_rates"`
 }
 
-// Rate is how fast a counter counts.
+// Rate is the rate at which a counter increases.
 type Rate struct {
-	Rate float64 `json:"rate"` // a second
-	// Of a span that was asked for:
+	Rate float64 `json:"rate"` // per second
+	// The following fields are set only if the request specifies a Range.
 	Samples     []Sample `json:"samples,omitempty"` // the newest first
 	Average     *float64 `json:"avg,omitempty"`
 	AverageRate *float64 `json:"avg_rate,omitempty"`
 }
 
-// Sample is what a counter was at a time.
+// Sample is a counter's value at one time.
 type Sample struct {
 	Sample    uint64 `json:"sample"`
 	Timestamp int64  `json:"timestamp"` // Unix ms
 }
 
-// Range is a span of time up to now that samples are wanted of, one for each step; the zero Range
-// wants none.
+// Range requests samples of the last Age, one per Step. The zero Range requests none.
 type Range struct{ Age, Step time.Duration }
 
-// Ranges are those of numbers of messages, and of what counts them as they pass.
+// Ranges has one Range for queue lengths and one for message rates.
 type Ranges struct{ Lengths, Rates Range }
 
-// Context is a place where HTTP is served.
+// Context describes an HTTP listener.
 type Context struct {
 	Node        string `json:"node"`
 	Description string `json:"description"`
@@ -100,7 +99,7 @@ type Context struct {
 	Port        string `json:"port"`
 }
 
-// ObjectTotals counts what a cluster has.
+// ObjectTotals counts a cluster's objects by kind.
 type ObjectTotals struct {
 	Channels    int `json:"channels"`
 	Connections int `json:"connections"`
@@ -124,8 +123,8 @@ type Listener struct {
 	Port      int    `json:"port"`
 }
 
-// Node is one row of /api/nodes. Of one that does not answer there is its name, that it is not
-// running, and zeros for what typed clients do not do without.
+// Node is one row of /api/nodes. An unreachable node has only its name, running set to false, and
+// zeros in the fields that typed clients require.
 type Node struct {
 	Name            string        `json:"name"`
 	Type            string        `json:"type"`
@@ -134,32 +133,32 @@ type Node struct {
 	OSPid           string        `json:"os_pid"`
 	Uptime          int64         `json:"uptime"`                  // ms
 	FDUsed          int           `json:"fd_used,omitempty"`       // open file descriptors
-	FDTotal         int           `json:"fd_total"`                // that may be open
-	SocketsUsed     int           `json:"sockets_used,omitempty"`  // of clients, and those that listen
-	SocketsTotal    int           `json:"sockets_total,omitempty"` // that fd_total has room for
+	FDTotal         int           `json:"fd_total"`                // the limit on file descriptors
+	SocketsUsed     int           `json:"sockets_used,omitempty"`  // client and listening sockets
+	SocketsTotal    int           `json:"sockets_total,omitempty"` // the sockets that fit within fd_total
 	MemUsed         int64         `json:"mem_used,omitempty"`      // resident bytes
-	MemLimit        int64         `json:"mem_limit"`               // bytes from which there is an alarm, 0 for none
+	MemLimit        int64         `json:"mem_limit"`               // the memory alarm's threshold in bytes, 0 for none
 	MemAlarm        bool          `json:"mem_alarm"`
 	DiskFree        int64         `json:"disk_free,omitempty"` // bytes
 	DiskFreeLimit   int64         `json:"disk_free_limit"`     // 0 for none
 	DiskFreeAlarm   bool          `json:"disk_free_alarm"`
 	ProcUsed        int           `json:"proc_used,omitempty"` // goroutines
-	ProcTotal       int           `json:"proc_total"`          // ProcessesMax
+	ProcTotal       int           `json:"proc_total"`          // always ProcessesMax
 	RunQueue        int           `json:"run_queue"`           // goroutines that wait for a processor
 	Processors      int           `json:"processors"`
 	RatesMode       string        `json:"rates_mode"`
-	Partitions      []string      `json:"partitions"` // none: a cut-off minority serves nobody
+	Partitions      []string      `json:"partitions"` // always empty: a minority serves no clients
 	ExchangeTypes   []Named       `json:"exchange_types,omitempty"`
 	AuthMechanisms  []Named       `json:"auth_mechanisms,omitempty"`
 	Applications    []Application `json:"applications,omitempty"`
-	EnabledPlugins  []string      `json:"enabled_plugins"`            // of RabbitMQ's, whose work is done here
-	RabbitMQVersion string        `json:"rabbitmq_version,omitempty"` // what clients may take it for
-	DBDir           string        `json:"db_dir,omitempty"`           // the data folder
-	NotReady        string        `json:"not_ready,omitempty"`        // why clients are not served there
-	Outdated        bool          `json:"outdated,omitempty"`         // it reads less than another member, whose version is newer
+	EnabledPlugins  []string      `json:"enabled_plugins"`            // RabbitMQ plugins whose features are built in
+	RabbitMQVersion string        `json:"rabbitmq_version,omitempty"` // see CompatibleVersion
+	DBDir           string        `json:"db_dir,omitempty"`           // the data directory
+	NotReady        string        `json:"not_ready,omitempty"`        // why the node does not serve clients
+	Outdated        bool          `json:"outdated,omitempty"`         // another member supports a higher feature level
 }
 
-// Version is that of the node's own program.
+// Version returns the Understudy version that the node runs.
 func (n *Node) Version() string {
 	for _, a := range n.Applications {
 		if a.Name == Product {
@@ -172,18 +171,18 @@ func (n *Node) Version() string {
 // Product is this program's name among a node's applications.
 const Product = "understudy"
 
-// ProcessesMax is the limit of Erlang's processes that RabbitMQ has by default. Goroutines have
-// none: it is there to be divided by.
+// ProcessesMax is RabbitMQ's default limit on Erlang processes. Goroutines have no limit, but
+// monitoring tools divide proc_used by this value.
 const ProcessesMax = 1_048_576
 
-// Named is a thing that a node knows how to do.
+// Named describes a capability of a node, such as an exchange type.
 type Named struct {
 	Name        string `json:"name"`
 	Description string `json:"description"`
 	Enabled     bool   `json:"enabled"`
 }
 
-// Application is a part of a node.
+// Application is a software component of a node, as RabbitMQ lists its Erlang applications.
 type Application struct {
 	Name        string `json:"name"`
 	Description string `json:"description"`
@@ -200,20 +199,20 @@ type QueueBasics struct {
 	Exclusive  bool           `json:"exclusive"`
 	Arguments  map[string]any `json:"arguments"`
 	State      string         `json:"state"`
-	Node       string         `json:"node"`     // where its group's leader is
+	Node       string         `json:"node"`     // the leader of the queue's Raft group
 	Internal   bool           `json:"internal"` // always false
 	// Policy and OperatorPolicy are the names of the policies that apply, null for none.
 	Policy         *string `json:"policy"`
 	OperatorPolicy *string `json:"operator_policy"`
-	// EffectivePolicyDefinition is the two merged.
+	// EffectivePolicyDefinition is the policy merged with the operator policy.
 	EffectivePolicyDefinition map[string]any `json:"effective_policy_definition"`
-	Leader                    string         `json:"leader,omitempty"`         // of a quorum queue or a stream: the node
-	Members                   []string       `json:"members,omitempty"`        // of these: nodes
+	Leader                    string         `json:"leader,omitempty"`         // a node; quorum queues and streams only
+	Members                   []string       `json:"members,omitempty"`        // nodes; quorum queues and streams only
 	Online                    []string       `json:"online,omitempty"`         // the members that are running
-	DeliveryLimit             any            `json:"delivery_limit,omitempty"` // of a quorum queue: a number, or "unlimited"
+	DeliveryLimit             any            `json:"delivery_limit,omitempty"` // quorum queues only: a number, or "unlimited"
 }
 
-// QueueWithTotals is one with enable_queue_totals=true too.
+// QueueWithTotals is one row of /api/queues with disable_stats=true and enable_queue_totals=true.
 type QueueWithTotals struct {
 	QueueBasics
 	QueueTotals
@@ -227,11 +226,11 @@ type Queue struct {
 	MessagesReadyDetails          Rate `json:"messages_ready_details"`
 	MessagesUnacknowledgedDetails Rate `json:"messages_unacknowledged_details"`
 	Consumers                     int  `json:"consumers"`
-	Paused                        bool `json:"paused,omitempty"`       // it hands out nothing
-	DeadLetters                   bool `json:"dead_letters,omitempty"` // the next message is one
-	// MessagesPersistent are all: see MessageBytesPersistent.
+	Paused                        bool `json:"paused,omitempty"`       // deliveries from the queue are paused
+	DeadLetters                   bool `json:"dead_letters,omitempty"` // the next message is a dead letter
+	// MessagesPersistent counts all messages, because each is on disk whatever its delivery mode.
 	MessagesPersistent uint64 `json:"messages_persistent"`
-	MemoryBytes        uint64 `json:"memory"` // that the queue takes, about
+	MemoryBytes        uint64 `json:"memory"` // the queue's approximate memory use
 	QueueBytes
 	QueueResidence
 	// ConsumerCapacity is 1 while consumers take messages at once, otherwise 0. ConsumerUtilisation
@@ -242,10 +241,11 @@ type Queue struct {
 	HeadMessageTimestamp *int64 `json:"head_message_timestamp"`
 	// IdleSince is absent while messages pass, and if none has passed since the node's start.
 	IdleSince string `json:"idle_since,omitempty"`
-	// SingleActiveConsumerTag is of a queue that serves one consumer alone, null for none.
+	// SingleActiveConsumerTag names the active consumer of a single-active-consumer queue; null if
+	// there is none.
 	SingleActiveConsumerTag *string        `json:"single_active_consumer_tag"`
 	MessageStats            map[string]any `json:"message_stats"`
-	// Waiting describes the limit because of which its dead letters wait, and is absent otherwise.
+	// Waiting describes the limit that delays the queue's dead letters. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 	// Fragments is absent in an ordinary vhost.
 	Fragments []QueueFragment `json:"fragments,omitempty"`
@@ -263,22 +263,22 @@ type QueueFragment struct {
 	MaxLengthBytes int64 `json:"max_length_bytes"`
 }
 
-// Stream is what the row of a stream has besides.
+// Stream has the additional fields in the row of a stream.
 type Stream struct {
 	Segments       int            `json:"segments"`
-	FirstTimestamp int64          `json:"first_timestamp"` // of the oldest message, Unix ms; 0 for none
+	FirstTimestamp int64          `json:"first_timestamp"` // the oldest message's time, Unix ms; 0 for none
 	Readers        map[string]int `json:"readers"`         // consumers by node
-	FirstOffset    uint64         `json:"first_offset"`    // of the oldest message
-	NextOffset     uint64         `json:"next_offset"`     // of the message that comes next
+	FirstOffset    uint64         `json:"first_offset"`    // the oldest message's offset
+	NextOffset     uint64         `json:"next_offset"`     // the offset that the next message will get
 }
 
-// QueueBytes are what a queue's messages are kept in: bodies and what comes with them. (RabbitMQ
-// counts bodies alone.)
+// QueueBytes has the stored size of a queue's messages, including their properties. RabbitMQ counts
+// only bodies.
 type QueueBytes struct {
 	MessageBytes               uint64 `json:"message_bytes"`
 	MessageBytesReady          uint64 `json:"message_bytes_ready"`
 	MessageBytesUnacknowledged uint64 `json:"message_bytes_unacknowledged"`
-	// MessageBytesPersistent are all of them: whatever its delivery mode, a message is on disk.
+	// MessageBytesPersistent covers all messages, because each is on disk whatever its delivery mode.
 	MessageBytesPersistent uint64 `json:"message_bytes_persistent"`
 }
 
@@ -297,7 +297,7 @@ type QueueResidence struct {
 type QueueDetails struct {
 	Queue
 	ConsumerDetails      []Consumer `json:"consumer_details"`
-	May                  []string   `json:"may"`                    // what the caller may do with it: configure, write, read
+	May                  []string   `json:"may"`                    // the caller's permissions: configure, write, read
 	ExclusiveConsumerTag *string    `json:"exclusive_consumer_tag"` // null for none
 }
 
@@ -310,7 +310,7 @@ type Exchange struct {
 	AutoDelete bool           `json:"auto_delete"`
 	Internal   bool           `json:"internal"`
 	Arguments  map[string]any `json:"arguments"`
-	// Policy and OperatorPolicy are the names of those that count for it, null for none.
+	// Policy and OperatorPolicy are the names of the policies that apply, null for none.
 	Policy         *string        `json:"policy"`
 	OperatorPolicy *string        `json:"operator_policy"`
 	MessageStats   map[string]any `json:"message_stats"`
@@ -349,15 +349,15 @@ type Consumer struct {
 	Active         bool           `json:"active"`
 	ActivityStatus string         `json:"activity_status"`
 	Arguments      map[string]any `json:"arguments"`
-	TimeoutMillis  int64          `json:"consumer_timeout"` // for settling a delivery
+	TimeoutMillis  int64          `json:"consumer_timeout"` // the time allowed for settling a delivery
 	ChannelDetails ChannelRef     `json:"channel_details"`
 	*Reading
 }
 
-// Reading is what the row of a stream's consumer has besides.
+// Reading has the additional fields in the row of a stream's consumer.
 type Reading struct {
-	Offset uint64 `json:"offset"` // of the first message that it has not settled
-	Lag    uint64 `json:"lag"`    // how many there are from there on
+	Offset uint64 `json:"offset"` // the offset of the consumer's first unsettled message
+	Lag    uint64 `json:"lag"`    // the number of messages from Offset to the stream's end
 }
 
 // ChannelRef names a consumer's channel.
@@ -373,10 +373,10 @@ type ChannelRef struct {
 
 // Connection is one row of /api/connections.
 type Connection struct {
-	Type             string         `json:"type"` // network
+	Type             string         `json:"type"` // always "network"
 	Name             string         `json:"name"`
 	UserProvidedName string         `json:"user_provided_name,omitempty"`
-	ContainerID      string         `json:"container_id,omitempty"` // over AMQP 1.0
+	ContainerID      string         `json:"container_id,omitempty"` // AMQP 1.0 only
 	Node             string         `json:"node"`
 	User             string         `json:"user"`
 	Owner            string         `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
@@ -399,7 +399,7 @@ type Connection struct {
 	AuthMechanism    string         `json:"auth_mechanism,omitempty"`
 	// Group is the Raft group of its vhost, or of its fragment. It is absent during the handshake.
 	Group uint64 `json:"group,omitempty"`
-	// UserWhoPerformedAction is the user again, as RabbitMQ has it.
+	// UserWhoPerformedAction repeats User, as in RabbitMQ.
 	UserWhoPerformedAction string `json:"user_who_performed_action"`
 }
 
@@ -434,10 +434,10 @@ type Account struct {
 // Cluster is /api/cluster.
 type Cluster struct {
 	ID     string `json:"id"`
-	Node   uint64 `json:"node"` // the answering one
+	Node   uint64 `json:"node"` // the responding node
 	Groups int    `json:"groups"`
 	Ready  bool   `json:"ready"`
-	Reason string `json:"reason,omitempty"` // why it is not
+	Reason string `json:"reason,omitempty"` // why the node is not ready
 	// ReadOnly says why the node writes nothing at present (a full disk).
 	ReadOnly string   `json:"read_only,omitempty"`
 	Version  string   `json:"version"`
@@ -452,11 +452,11 @@ type Member struct {
 	ID      uint64   `json:"id"`
 	Address string   `json:"address"`
 	Role    string   `json:"role"`  // in the system group: voter or learner; or proxy
-	Leads   []uint64 `json:"leads"` // groups
+	Leads   []uint64 `json:"leads"` // the groups that the member leads
 	// Running is true if the member has just answered this node. State is as in NodeStatus.
 	Running bool   `json:"running"`
 	State   string `json:"state"`
-	// Alarms: what it is short of, memory or disk.
+	// Alarms lists the resources that the member is low on: memory or disk.
 	Alarms []string `json:"alarms"`
 
 	Zone     string   `json:"zone"`
@@ -491,16 +491,16 @@ type Group struct {
 	Learners    []uint64 `json:"learners"`
 	FirstIndex  uint64   `json:"first_index"`
 	LastIndex   uint64   `json:"last_index"`
-	Error       string   `json:"error,omitempty"` // why it has stopped
+	Error       string   `json:"error,omitempty"` // why the group has stopped
 
 	// Rule and Class (durable, memory or single) are empty for the system group.
 	Rule     string       `json:"rule"`
 	Class    string       `json:"class"`
-	Replicas int          `json:"replicas"`       // that the rule asks for
-	Move     *ReplicaMove `json:"move,omitempty"` // in progress
+	Replicas int          `json:"replicas"`       // the number that the placement rule specifies
+	Move     *ReplicaMove `json:"move,omitempty"` // the move in progress, if any
 }
 
-// Fingerprint is one row of the fingerprint verb.
+// Fingerprint is one row in the output of the fingerprint subcommand.
 type Fingerprint struct {
 	Group       uint64 `json:"group"`
 	Applied     uint64 `json:"applied"`

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// read decodes text as a T and says what came of it.
+// read decodes text as a T, and returns the result or the error as text.
 func read[T any](text string) string {
 	var v T
 	if err := json.Unmarshal([]byte(text), &v); err != nil {
@@ -70,7 +70,8 @@ func TestAVhostIsWhatItSaysAndElseWhatItsMetadataSays(t *testing.T) {
 		`{"name":"v"}`: `{}`,
 		`{"name":"v","metadata":{"description":"m","tags":["m"],"default_queue_type":"quorum"}}`:                                                             `{"description":"m","tags":["m"],"default_queue_type":"quorum"}`,
 		`{"name":"v","description":"d","tags":"t","default_queue_type":"classic","metadata":{"description":"m","tags":["m"],"default_queue_type":"quorum"}}`: `{"description":"d","tags":["t"],"default_queue_type":"classic"}`,
-		`{"name":"v","description":"","metadata":{"description":"m"}}`:                                                                                       `{"description":""}`,
+
+		`{"name":"v","description":"","metadata":{"description":"m"}}`: `{"description":""}`,
 	} {
 		var v DefinedVhost
 		if err := json.Unmarshal([]byte(text), &v); err != nil {

@@ -8,7 +8,7 @@ type AuditLine struct {
 	Node  string    `json:"node"`
 	Event string    `json:"event"` // login, login_refused, denied, or what was changed: user_put, ...
 	User  string    `json:"user,omitempty"`
-	By    string    `json:"by,omitempty"` // who changed something
+	By    string    `json:"by,omitempty"` // the user who made the change
 	Peer  string    `json:"peer,omitempty"`
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
@@ -22,5 +22,5 @@ type AuditLine struct {
 type AuditAsk struct {
 	Count   int       `json:"count"`
 	Before  time.Time `json:"before"`  // the zero time for now
-	Changes bool      `json:"changes"` // without logins, and without what was denied
+	Changes bool      `json:"changes"` // omit logins and denied requests
 }

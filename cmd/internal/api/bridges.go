@@ -4,11 +4,11 @@ package api
 type Shovel struct {
 	Name      string `json:"name"`
 	Vhost     string `json:"vhost"`
-	Type      string `json:"type"` // dynamic
-	Node      string `json:"node"` // that runs it, "" for none
+	Type      string `json:"type"` // always "dynamic"
+	Node      string `json:"node"` // the node that runs the shovel, "" for none
 	State     string `json:"state"`
-	Reason    string `json:"reason,omitempty"` // of a state that is not running
-	Timestamp string `json:"timestamp"`        // since when
+	Reason    string `json:"reason,omitempty"` // why the shovel is not running
+	Timestamp string `json:"timestamp"`        // when the state last changed
 
 	SourceProtocol         string `json:"src_protocol,omitempty"`
 	SourceURI              string `json:"src_uri,omitempty"`

@@ -28,7 +28,7 @@ type Channel struct {
 	GlobalPrefetchCount    uint32        `json:"global_prefetch_count"`
 	ConsumerCount          int           `json:"consumer_count"`
 	MessagesUnacknowledged int           `json:"messages_unacknowledged"`
-	MessagesUnconfirmed    int           `json:"messages_unconfirmed"` // 0: what this listing knows of is confirmed
+	MessagesUnconfirmed    int           `json:"messages_unconfirmed"` // always 0: listings see only confirmed publishes
 	MessagesUncommitted    int           `json:"messages_uncommitted"`
 	AcksUncommitted        int           `json:"acks_uncommitted"`
 	ConnectionDetails      ConnectionRef `json:"connection_details"`
@@ -46,14 +46,14 @@ type Alarm struct {
 	Resource string `json:"resource"` // memory or disk
 }
 
-// Expiring is a certificate of the node's and when it ends.
+// Expiring describes one of a node's certificates and its expiry.
 type Expiring struct {
 	Node     string    `json:"node"`
-	Listener string    `json:"listener"` // the protocol that it is for
+	Listener string    `json:"listener"` // the protocol that uses the certificate
 	File     string    `json:"cert_file"`
 	Subject  string    `json:"subject"`
 	NotAfter time.Time `json:"not_after"`
-	Error    string    `json:"error,omitempty"` // why it cannot be read
+	Error    string    `json:"error,omitempty"` // why the certificate cannot be read
 }
 
 // LoginAttempts is one row of /api/auth/attempts/NODE: logins since the node's start.
@@ -67,7 +67,7 @@ type LoginAttempts struct {
 // FeatureFlag is one row of /api/feature-flags.
 type FeatureFlag struct {
 	Name       string `json:"name"`
-	State      string `json:"state"` // enabled
+	State      string `json:"state"` // always "enabled"
 	Stability  string `json:"stability"`
 	ProvidedBy string `json:"provided_by"`
 	Desc       string `json:"desc"`

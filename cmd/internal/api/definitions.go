@@ -2,15 +2,15 @@ package api
 
 import "encoding/json"
 
-// Definitions are RabbitMQ's: what a cluster has but for its messages. Those of one vhost have
-// neither users nor vhosts nor permissions.
+// Definitions is RabbitMQ's export format: everything in a cluster except messages. The export of a
+// single vhost has no users, vhosts or permissions.
 type Definitions struct {
 	RabbitVersion   string `json:"rabbit_version,omitempty"`
 	RabbitMQVersion string `json:"rabbitmq_version,omitempty"`
 	ProductName     string `json:"product_name,omitempty"`
 	ProductVersion  string `json:"product_version,omitempty"`
 	Format          string `json:"rabbitmq_definition_format,omitempty"` // cluster or single_virtual_host
-	// that the exporting program reads; absent before level 3
+	// FeatureLevel is the level that the exporting program supports; absent before level 3.
 	FeatureLevel     uint64            `json:"understudy_feature_level,omitempty"`
 	Users            []DefinedUser     `json:"users,omitzero"`
 	Vhosts           []DefinedVhost    `json:"vhosts,omitzero"`
@@ -24,33 +24,33 @@ type Definitions struct {
 	Bindings         []DefinedBinding  `json:"bindings"`
 }
 
-// Imported answers an import of definitions that has left something out.
+// Imported is the response to an import of definitions that skipped some entries.
 type Imported struct {
-	LeftOut []string `json:"left_out"` // what, where it is in the file, and why
+	LeftOut []string `json:"left_out"` // each skipped entry, with its place in the file and the reason
 }
 
-// ImportPreview answers an import with ?dry-run=true: what it would do.
+// ImportPreview is the response to an import with ?dry-run=true.
 type ImportPreview struct {
-	Made    []Defined `json:"made"`     // that is not there
-	Changed []Defined `json:"changed"`  // that is there and would become another
-	Left    int       `json:"left"`     // things that are there and would stay as they are
+	Made    []Defined `json:"made"`     // objects that the import would create
+	Changed []Defined `json:"changed"`  // existing objects that it would change
+	Left    int       `json:"left"`     // the number of existing objects that would stay unchanged
 	LeftOut []string  `json:"left_out"` // as in Imported
 }
 
-// Defined names a thing of a definitions file.
+// Defined identifies an object in a definitions file.
 type Defined struct {
 	Kind  string `json:"kind"` // user, vhost, permission, policy, queue, ...
 	Vhost string `json:"vhost,omitempty"`
 	Name  string `json:"name"`
 }
 
-// DefinedUser is a user.
+// DefinedUser is a user in a definitions file.
 type DefinedUser struct {
 	NewUser
 	Limits map[string]int `json:"limits"` // max-connections, max-channels
 }
 
-// DefinedVhost is a vhost.
+// DefinedVhost is a vhost in a definitions file.
 type DefinedVhost struct {
 	Name             string    `json:"name"`
 	Description      *string   `json:"description,omitempty"`
@@ -59,10 +59,10 @@ type DefinedVhost struct {
 	Protected        *bool     `json:"protected_from_deletion,omitempty"`
 	Tracing          *bool     `json:"tracing,omitempty"`
 	Fragments        *int      `json:"fragments,omitempty"`
-	Metadata         *NewVhost `json:"metadata,omitempty"` // says the same again
+	Metadata         *NewVhost `json:"metadata,omitempty"` // repeats the fields above in nested form
 }
 
-// New is the vhost as a call of the API would put it.
+// New returns the body of the PUT request that would create the vhost.
 func (v *DefinedVhost) New() NewVhost {
 	n := NewVhost{
 		Description:      v.Description,
@@ -92,8 +92,7 @@ func (v *DefinedVhost) New() NewVhost {
 	return n
 }
 
-// Parameter is a runtime parameter of a vhost. There are vhost-limits (name limits) and
-// operator_policy.
+// Parameter is a runtime parameter of a vhost, such as its limits, an operator policy or a shovel.
 type Parameter struct {
 	Component string          `json:"component"`
 	Vhost     string          `json:"vhost"`
@@ -102,11 +101,11 @@ type Parameter struct {
 	Exact     *Exact          `json:"exact,omitempty"`
 }
 
-// The components of parameters that there are.
+// The components of the parameters for limits and operator policies.
 const (
 	ComponentLimits         = "vhost-limits"
 	ComponentOperatorPolicy = "operator_policy"
-	ParameterLimits         = "limits" // the name of the one of ComponentLimits
+	ParameterLimits         = "limits" // the name of the only parameter of ComponentLimits
 )
 
 // NewParameter is the body of PUT /api/parameters/COMPONENT/VHOST/NAME.
@@ -114,7 +113,7 @@ type NewParameter struct {
 	Value json.RawMessage `json:"value"`
 }
 
-// DefinedPolicy is a policy.
+// DefinedPolicy is a policy in a definitions file.
 type DefinedPolicy struct {
 	Vhost string `json:"vhost"`
 	Name  string `json:"name"`
@@ -122,7 +121,7 @@ type DefinedPolicy struct {
 	Exact *Exact `json:"exact,omitempty"`
 }
 
-// DefinedQueue is a queue.
+// DefinedQueue is a queue in a definitions file.
 type DefinedQueue struct {
 	Name       string                     `json:"name"`
 	Vhost      string                     `json:"vhost"`
@@ -133,7 +132,7 @@ type DefinedQueue struct {
 	Exact      *Exact                     `json:"exact,omitempty"`
 }
 
-// DefinedExchange is an exchange.
+// DefinedExchange is an exchange in a definitions file.
 type DefinedExchange struct {
 	Name       string                     `json:"name"`
 	Vhost      string                     `json:"vhost"`
@@ -145,7 +144,7 @@ type DefinedExchange struct {
 	Exact      *Exact                     `json:"exact,omitempty"`
 }
 
-// DefinedBinding is a binding.
+// DefinedBinding is a binding in a definitions file.
 type DefinedBinding struct {
 	Source          string                     `json:"source"`
 	Vhost           string                     `json:"vhost"`
@@ -165,5 +164,5 @@ type Exact struct {
 	RoutingKey  []byte `json:"routing_key,omitempty"`
 	Arguments   []byte `json:"arguments,omitempty"` // a field table
 	Owner       string `json:"owner,omitempty"`     // the user whose permissions a bridge has
-	Digest      string `json:"digest,omitempty"`    // of the value that the owner set
+	Digest      string `json:"digest,omitempty"`    // a hash of the value that the owner set
 }

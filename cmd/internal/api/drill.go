@@ -14,7 +14,7 @@ const (
 
 // NewDrill is the body of POST /api/link/drill.
 type NewDrill struct {
-	KeepSeconds float64 `json:"keep_seconds"` // for which the copy serves clients afterwards
+	KeepSeconds float64 `json:"keep_seconds"` // how long the copy serves clients after the drill
 }
 
 // Check returns an error if the time is out of range.
@@ -61,7 +61,7 @@ type DrillReport struct {
 type DrillGroup struct {
 	Group       uint64 `json:"group"`
 	Index       uint64 `json:"index"` // the last entry, in the primary's log
-	Stamp       int64  `json:"stamp"` // of that entry, Unix ms
+	Stamp       int64  `json:"stamp"` // that entry's time, Unix ms
 	Fingerprint string `json:"fingerprint"`
 	Bytes       int64  `json:"bytes"`
 }

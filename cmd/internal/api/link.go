@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Link is /api/link: the node's and its cluster's part in the standby link.
+// Link is /api/link: the state of replication between clusters, as one node sees it.
 type Link struct {
 	// Failover is absent while automatic failover is off.
 	Failover *Failover `json:"failover,omitempty"`
@@ -14,83 +14,83 @@ type Link struct {
 
 	Role              string       `json:"role"` // primary, standby, promoted
 	Cluster           string       `json:"cluster"`
-	Generation        uint64       `json:"generation"`                   // promotions up to this cluster's
-	GenerationCluster string       `json:"generation_cluster,omitempty"` // the cluster that the last of them made
-	Source            string       `json:"source,omitempty"`             // of a standby or a promoted cluster: the source's UUID
+	Generation        uint64       `json:"generation"`                   // the number of promotions in the cluster's history
+	GenerationCluster string       `json:"generation_cluster,omitempty"` // the cluster that was promoted last
+	Source            string       `json:"source,omitempty"`             // the UUID of the primary, or of the former primary
 	Fenced            bool         `json:"fenced"`
 	FencedReason      string       `json:"fenced_reason,omitempty"`
 	SplitBrain        bool         `json:"split_brain_suspected"`
 	SplitBrainReason  string       `json:"split_brain_reason,omitempty"`
 	Groups            []LinkGroup  `json:"groups"`
-	Sources           []LinkSource `json:"sources"` // the source's nodes, as this node reaches them
-	Readers           []LinkReader `json:"readers"` // the standbys that have asked this node since it started
-	Holds             []LinkHold   `json:"holds"`   // what this node's log keeps for standbys
+	Sources           []LinkSource `json:"sources"` // the primary's nodes, as this node sees them
+	Readers           []LinkReader `json:"readers"` // standbys that have contacted this node since its start
+	Holds             []LinkHold   `json:"holds"`   // the log that this node retains for standbys
 	Level             LinkLevel    `json:"level"`
-	// Switch is the switchover that is under way, or the last; null where there was none.
+	// Switch is the current or the last switchover; null if there was none.
 	Switch *LinkSwitch `json:"switch"`
 }
 
-// LinkSwitch is how far a switchover is, as far as the node has applied.
+// LinkSwitch is the progress of a switchover, according to the entries that this node has applied.
 type LinkSwitch struct {
 	ID string `json:"id"` // UUID
-	// Step of the source, and of the standby as far as it has replayed that: draining, fencing (some
-	// groups are fenced), fenced. Then of the standby alone: accepted (it promotes itself), cancelled
-	// (it never will for this switch).
+	// Step is draining, fencing (some groups are fenced) or fenced. The primary takes these steps, and
+	// the standby replays them. Two more exist only on the standby: accepted (it is promoting itself)
+	// and cancelled (this switchover will never promote it).
 	Step string `json:"step"`
 }
 
-// LinkLevel is the feature level of a cluster: what may be needed to read its log.
+// LinkLevel describes a cluster's feature level, which a node must support to read its log.
 type LinkLevel struct {
-	Now   uint64 `json:"now"`   // of the system group
-	Reads uint64 `json:"reads"` // what this node reads
-	// Members is what all members of the cluster read, and HeldBy who reads less than this node:
-	// nothing is raised above that.
+	Now   uint64 `json:"now"`   // the system group's current level
+	Reads uint64 `json:"reads"` // the highest level that this node supports
+	// Members is the highest level that all members support; the cluster's level never exceeds it.
+	// HeldBy names those that support less than this node.
 	Members uint64 `json:"members"`
 	HeldBy  string `json:"held_by,omitempty"`
 }
 
-// LinkPosition is a place in a source's log.
+// LinkPosition is a position in the primary's log.
 type LinkPosition struct {
 	Index uint64 `json:"index"`
 	Term  uint64 `json:"term"`
-	Stamp int64  `json:"stamp"` // of the entry there, Unix ms
+	Stamp int64  `json:"stamp"` // the entry's time, Unix ms
 	Hash  string `json:"hash"`  // the rolling hash of all entries up to it, 16 hexadecimal digits
 }
 
-// LinkGroup is a group of a standby: how far it is, as this node knows it.
+// LinkGroup is the replication progress of one Raft group on a standby, as this node knows it.
 type LinkGroup struct {
 	Group    uint64       `json:"group"`
 	Role     string       `json:"role"`
 	State    string       `json:"state"` // idle, seeding, following, waiting, halted
 	Position LinkPosition `json:"position"`
-	// LagEntries are known at the source and not applied here; LagSeconds is the age of the oldest of
-	// them, or for how long no node of the source has proven how far it is (it is silent, or cut off
-	// from its own cluster): since one last did, or since this node started. Both are 0 where the
-	// cluster is no standby.
+	// LagEntries counts the entries that the primary is known to have and this node has not applied.
+	// LagSeconds is the age of the oldest of them. While no node of the primary can confirm its
+	// position (it is unreachable, or cut off from its own cluster), LagSeconds is the time since one
+	// last did, or since this node started. Both are 0 unless the cluster is a standby.
 	LagEntries uint64   `json:"lag_entries"`
 	LagSeconds float64  `json:"lag_seconds"`
 	ContactAge *float64 `json:"contact_age_seconds"` // null before the first answer
-	// CompleteAge is how long ago nothing was committed at the source that is not here, as is proven:
-	// what a promotion now would name as missing_since. Null where that is not known, and where the
-	// cluster is no standby.
+	// CompleteAge is the time since this node last provably had everything that the primary had
+	// committed. A promotion now would report that moment as missing_since. It is null if unknown, or
+	// if the cluster is not a standby.
 	CompleteAge *float64 `json:"complete_age_seconds"`
 	SourceNode  string   `json:"source_node,omitempty"`
 	Mismatches  uint64   `json:"mismatches"`
 	Error       *string  `json:"error"`
 }
 
-// LinkSource is a node of the source.
+// LinkSource is a node of the primary.
 type LinkSource struct {
 	Address    string   `json:"address"`
 	ContactAge *float64 `json:"contact_age_seconds"`
 	Role       string   `json:"role,omitempty"`
 	Fenced     bool     `json:"fenced"`
 	Error      string   `json:"error,omitempty"`
-	// Hold is what the node keeps of its log for this standby, as it told last.
+	// Hold describes the log that the primary's node retains for this standby, as last reported.
 	Hold *LinkHold `json:"hold,omitempty"`
 }
 
-// LinkReader is a standby that reads here.
+// LinkReader is a standby that reads this node's log.
 type LinkReader struct {
 	Name      string           `json:"name"`
 	Standby   string           `json:"standby,omitempty"`
@@ -98,14 +98,14 @@ type LinkReader struct {
 	Positions []ReaderPosition `json:"positions"`
 }
 
-// ReaderPosition is how far a reader is in a group.
+// ReaderPosition is a standby's position in the log of one group.
 type ReaderPosition struct {
 	Group  uint64 `json:"group"`
 	Index  uint64 `json:"index"`
 	Behind uint64 `json:"behind_entries"`
 }
 
-// LinkHold is what a node's log keeps for a standby.
+// LinkHold describes the log that a node retains for a standby.
 type LinkHold struct {
 	Name    string  `json:"name"`
 	State   string  `json:"state"` // reserved, extended, lost
@@ -117,8 +117,8 @@ type LinkHold struct {
 	Level   uint64  `json:"level"`      // the feature level that all members of the standby read
 }
 
-// Promotion is /api/link/promotion and the answer of both kinds of promotion: what this node knew
-// at the cut.
+// Promotion is /api/link/promotion, and the response to a forced or planned promotion. It records
+// this node's knowledge at the moment when replication ended.
 type Promotion struct {
 	Kind              string           `json:"kind"` // forced, planned or automatic
 	Cluster           string           `json:"cluster"`
@@ -127,8 +127,8 @@ type Promotion struct {
 	At                int64            `json:"at"` // Unix ms, this node's clock
 	Groups            []PromotionGroup `json:"groups"`
 	SessionsLive      int              `json:"sessions_live"`
-	FencesDelivered   map[string]bool  `json:"fence_delivered,omitempty"` // by address of the former source
-	NothingCanMissing bool             `json:"nothing_can_be_missing"`    // a switchover, proven by the fences
+	FencesDelivered   map[string]bool  `json:"fence_delivered,omitempty"` // by address of the former primary
+	NothingCanMissing bool             `json:"nothing_can_be_missing"`    // a switchover's fences prove that nothing was lost
 	// FragmentedVhosts may have lost or duplicated messages of any age that were last pulled between
 	// their fragments, unless their confirms waited for this standby.
 	FragmentedVhosts []string `json:"fragmented_vhosts,omitempty"`
@@ -143,36 +143,37 @@ func (p *Promotion) PullWarning() string {
 		"Fragmented vhosts: " + strings.Join(p.FragmentedVhosts, ", ") + "."
 }
 
-// PromotionGroup is a group's cut, and a bound for what may be missing beyond it.
+// PromotionGroup has the last entry that a group replicated before the promotion, and bounds on the
+// data that was lost after it.
 type PromotionGroup struct {
 	Group    uint64       `json:"group"`
 	Position LinkPosition `json:"position"`
-	// Fingerprint is the state's at the cut, before the promotion changed it: equal on all nodes, and
-	// the source's there.
+	// Fingerprint is the hash of the state just before the promotion. It is the same on all nodes, and
+	// equals the primary's at that entry.
 	Fingerprint string `json:"fingerprint"`
-	// LagEntries were known at the source at the last contact and are missing.
+	// LagEntries counts the missing entries that the primary was known to have at the last contact.
 	LagEntries  uint64   `json:"lag_entries"`
 	LastContact *int64   `json:"last_contact"` // Unix ms; null if there was none since the node started
 	ContactAge  *float64 `json:"contact_age_seconds"`
-	// MissingSince: all that the source confirmed before is here. Unix ms of this node's clock:
-	// whoever compares it with another machine's takes off what the two clocks differ by. Null if this
-	// node cannot tell; after a switchover nothing is missing at all.
+	// MissingSince is the time before which everything that the primary confirmed is present here. It
+	// is in Unix ms on this node's clock, so allow for clock skew when comparing it with another
+	// host's time. It is null if unknown. After a switchover nothing is missing.
 	MissingSince *int64 `json:"missing_since"`
 	Sessions     int    `json:"sessions_live"`
 }
 
-// Switchover asks for a switchover.
+// Switchover is the body of a request for a switchover.
 type Switchover struct {
 	DrainSeconds float64 `json:"drain_seconds"` // from 0 to DrainSecondsMax
 }
 
-// DrainSecondsMax leaves the rest of the two minutes that a switch is waited for to what comes
-// after the drain.
+// DrainSecondsMax limits the drain, so that the later steps fit into a switchover's timeout of two
+// minutes.
 const DrainSecondsMax = 100
 
-// Check refuses a drain that no switch can have.
+// Check returns an error if the drain time is out of range.
 func (s Switchover) Check() error {
-	if !(s.DrainSeconds >= 0 && s.DrainSeconds <= DrainSecondsMax) { // neither is NaN
+	if !(s.DrainSeconds >= 0 && s.DrainSeconds <= DrainSecondsMax) { // this form also rejects NaN
 		return fmt.Errorf("the drain time is %v seconds, and must be from 0 to %d", s.DrainSeconds, DrainSecondsMax)
 	}
 	return nil
@@ -184,32 +185,31 @@ type LinkPlan struct {
 	Failover *Failover `json:"failover,omitempty"`
 
 	Role string `json:"role"`
-	// Source is the cluster that would hand over, by the name that people gave it, else by the
-	// beginning of its id.
+	// Source is the primary's cluster name or, if it has none, the beginning of its id.
 	Source string `json:"source"`
-	// Planned says that a switchover can be done, which loses nothing; else Missing says what it
-	// lacks.
+	// Planned reports whether a lossless switchover is possible. If not, Missing lists the unmet
+	// conditions.
 	Planned bool     `json:"planned"`
 	Missing []string `json:"missing"`
-	// Silent is for how many seconds no node of the source has answered; null before the first answer.
+	// Silent is the number of seconds since any node of the primary replied; null if none ever has.
 	Silent *float64 `json:"silent_seconds"`
 	// Refused says that the primary is running, but refuses this standby.
 	Refused bool `json:"refused,omitempty"`
-	// Loss is what a promotion without the source loses at most: what was confirmed there in the last
-	// so many seconds. Null where nobody can tell.
+	// Loss bounds the loss of a forced promotion: the messages that the primary confirmed in the last
+	// Loss seconds. It is null if unknown.
 	Loss   *float64   `json:"loss_seconds"`
 	Groups []LinkLoss `json:"groups"`
-	// Running says that this node carries out what was asked for with wait=false; Error is why the
-	// last such call has failed.
+	// Running reports whether this node is executing a request made with wait=false. Error is the
+	// failure of the last such request.
 	Running bool        `json:"running"`
 	Error   string      `json:"error,omitempty"`
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link
 }
 
-// LinkLoss is what a promotion without the source would lose of one group.
+// LinkLoss is the data of one group that a forced promotion would lose.
 type LinkLoss struct {
 	Group      uint64   `json:"group"`
 	State      string   `json:"state"`
-	LagEntries uint64   `json:"lag_entries"`  // known at the source, and missing here
-	Seconds    *float64 `json:"loss_seconds"` // null where nobody can tell
+	LagEntries uint64   `json:"lag_entries"`  // entries that the primary is known to have and this node does not
+	Seconds    *float64 `json:"loss_seconds"` // null if unknown
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 )
 
-// Bool is a truth value that tools send as JSON's or as text.
+// Bool is a boolean that tools may send as a JSON boolean or as a string.
 type Bool bool
 
 // UnmarshalJSON reads true, false, "true" and "false". null leaves the value as it is.
@@ -26,7 +26,7 @@ func (b *Bool) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// Int is a whole number that tools send as JSON's or as text.
+// Int is an integer that tools may send as a JSON number or as a string.
 type Int int
 
 // UnmarshalJSON reads 5 and "5".
@@ -39,17 +39,17 @@ func (n *Int) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-// The ways in which messages that were got are settled.
+// The ack modes of GetMessages, which decide how the fetched messages are settled.
 const (
-	AckRequeue    = "ack_requeue_true"  // they return, as if never delivered
-	AckRemove     = "ack_requeue_false" // they are gone
+	AckRequeue    = "ack_requeue_true"  // requeue the messages, as if never delivered
+	AckRemove     = "ack_requeue_false" // remove the messages
 	RejectRequeue = "reject_requeue_true"
-	RejectRemove  = "reject_requeue_false" // to the dead letters, where the queue has them
+	RejectRemove  = "reject_requeue_false" // reject the messages, which dead-letters them if configured
 )
 
 // The forms of a payload in JSON.
 const (
-	EncodingAuto   = "auto" // text where it is UTF-8, base64 else
+	EncodingAuto   = "auto" // text if the payload is valid UTF-8, otherwise base64
 	EncodingString = "string"
 	EncodingBase64 = "base64"
 )
@@ -58,18 +58,18 @@ const (
 type GetMessages struct {
 	Count    Int    `json:"count"`
 	AckMode  string `json:"ackmode"`
-	Requeue  *Bool  `json:"requeue,omitempty"`  // what older tools send for an ackmode
+	Requeue  *Bool  `json:"requeue,omitempty"`  // older tools send this instead of ackmode
 	Encoding string `json:"encoding"`           // auto or base64
-	Truncate *Int   `json:"truncate,omitempty"` // bytes of a payload that are wanted
+	Truncate *Int   `json:"truncate,omitempty"` // the maximum bytes to return of each payload
 }
 
-// Message is one message of the answer.
+// Message is one message in the response to GetMessages.
 type Message struct {
 	PayloadBytes    uint64         `json:"payload_bytes"`
 	Redelivered     bool           `json:"redelivered"`
 	Exchange        string         `json:"exchange"`
 	RoutingKey      string         `json:"routing_key"`
-	MessageCount    uint32         `json:"message_count"` // ready ones left in the queue
+	MessageCount    uint32         `json:"message_count"` // ready messages left in the queue
 	Properties      map[string]any `json:"properties"`
 	Payload         string         `json:"payload"`
 	PayloadEncoding string         `json:"payload_encoding"`
@@ -83,8 +83,8 @@ type PublishMessage struct {
 	Properties      MessageProperties `json:"properties"`
 }
 
-// MessageProperties are a message's, by AMQP's names with underscores. No property is an empty
-// object, or as RabbitMQ has it an empty list.
+// MessageProperties has a message's AMQP properties, named with underscores. A message without
+// properties has an empty object or, as in RabbitMQ, an empty list.
 type MessageProperties struct {
 	ContentType     *string                    `json:"content_type"`
 	ContentEncoding *string                    `json:"content_encoding"`
@@ -111,43 +111,43 @@ func (p *MessageProperties) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(p))
 }
 
-// Published is the answer of a publish.
+// Published is the response to a publish.
 type Published struct {
-	Routed bool `json:"routed"` // to a queue at least
+	Routed bool `json:"routed"` // the message reached at least one queue
 }
 
 // Peek is the query of GET /api/queues/VHOST/NAME/messages.
 type Peek struct {
-	From     int // the place of the first message, from 0
+	From     int // the queue position of the first message, from 0
 	Count    int
-	Truncate int // bytes of a payload that are wanted
+	Truncate int // the maximum bytes to return of each payload
 }
 
-// Peeked is the answer: ready messages in the order in which they are served.
+// Peeked is the response to Peek: ready messages in delivery order.
 type Peeked struct {
 	Total    int             `json:"total"` // ready messages of the queue
 	Messages []PeekedMessage `json:"messages"`
 }
 
-// PeekedMessage is one of them. Its message_count is of those behind it.
+// PeekedMessage is one message of Peeked. Its message_count is the number of messages after it.
 type PeekedMessage struct {
 	Place  int    `json:"place"`
-	Number uint64 `json:"number"` // the message's own for as long as it is in the queue
+	Number uint64 `json:"number"` // identifies the message while it is in the queue
 	Message
 }
 
 // Delivery is a message that a client has and has not settled: one row of
 // /api/queues/VHOST/NAME/unacked and /api/sessions/VHOST/ID/deliveries.
 type Delivery struct {
-	Number         uint64     `json:"number"` // the message's
+	Number         uint64     `json:"number"` // identifies the message
 	Queue          QueueRef   `json:"queue"`
 	Since          int64      `json:"since"` // Unix ms, to the second
-	Size           uint64     `json:"size"`  // bytes that the message is kept in
+	Size           uint64     `json:"size"`  // the message's stored size in bytes
 	Redelivered    bool       `json:"redelivered"`
 	DeliveryTag    uint64     `json:"delivery_tag"`
-	ConsumerTag    string     `json:"consumer_tag"` // "" where it was got without a consumer
+	ConsumerTag    string     `json:"consumer_tag"` // "" for basic.get
 	User           string     `json:"user"`
 	Owner          string     `json:"owner,omitempty"` // identifies an OAuth 2 or LDAP user
-	Session        *string    `json:"session"`         // the id of a named one, where the caller may see it
+	Session        *string    `json:"session"`         // the named session's id, if the caller may see it
 	ChannelDetails ChannelRef `json:"channel_details"`
 }

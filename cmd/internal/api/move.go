@@ -1,34 +1,33 @@
 package api
 
-// Move is the body of POST /api/queues/VHOST/NAME/move: what to do with ready messages of the
-// queue. All that it says has to hold for a message that moves.
+// Move is the body of POST /api/queues/VHOST/NAME/move. It gives a destination (To or Back) for the
+// queue's ready messages. A message moves only if it matches all the other fields.
 type Move struct {
-	To      string   `json:"to"`      // another queue of the vhost, or
-	Back    bool     `json:"back"`    // each to the queue that it first died in
-	Numbers []uint64 `json:"numbers"` // those messages; none for all
-	Reason  string   `json:"reason"`  // dead letters that first died of that; "" for any
-	From    string   `json:"from"`    // dead letters that first died in that queue; "" for any
-	Until   uint64   `json:"until"`   // messages up to that number; 0 for those that are there now
+	To      string   `json:"to"`      // move to this queue of the same vhost
+	Back    bool     `json:"back"`    // return each message to the queue that first dead-lettered it
+	Numbers []uint64 `json:"numbers"` // only these messages; empty for all
+	Reason  string   `json:"reason"`  // only messages first dead-lettered for this reason; "" for any
+	From    string   `json:"from"`    // only messages first dead-lettered by this queue; "" for any
+	Until   uint64   `json:"until"`   // only messages up to this number; 0 for all that are queued now
 }
 
 // NumbersMax bounds Move.Numbers.
 const NumbersMax = 10_000
 
-// Moved is the answer. With ?dry-run=true it says what would be, and nothing has moved.
+// Moved is the response to Move. With ?dry-run=true it predicts the result, and nothing is moved.
 type Moved struct {
 	Messages int       `json:"messages"`
 	Queues   []MovedTo `json:"queues"`
-	// More says that there was no time for all: the same may be asked again, with Until, until it is
-	// false.
+	// More means that the request ran out of time. Repeat it with Until set, until More is false.
 	More  bool   `json:"more"`
 	Until uint64 `json:"until"`
 }
 
-// MovedTo is what has gone to one queue, of the messages that first died of one thing.
+// MovedTo counts the messages with one destination queue and one first dead-letter reason.
 type MovedTo struct {
-	Name     string `json:"name"`   // "" of messages that are no dead letters, and have nowhere to go back to
-	Reason   string `json:"reason"` // "" of those, too
+	Name     string `json:"name"`   // "" for messages that cannot go back because they are not dead letters
+	Reason   string `json:"reason"` // "" for messages that are not dead letters
 	Messages int    `json:"messages"`
-	Left     int    `json:"left"`          // that stay where they are
-	Why      string `json:"why,omitempty"` // they do
+	Left     int    `json:"left"`          // messages that were not moved
+	Why      string `json:"why,omitempty"` // why those messages were not moved
 }

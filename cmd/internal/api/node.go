@@ -18,5 +18,5 @@ type AlarmLimits struct {
 // Amount is a size, given by exactly one of its fields.
 type Amount struct {
 	Bytes         *uint64  `json:"bytes,omitempty"`
-	ShareOfMemory *float64 `json:"share_of_memory,omitempty"` // of the host's or cgroup's
+	ShareOfMemory *float64 `json:"share_of_memory,omitempty"` // a fraction of the host's or cgroup's memory
 }

@@ -28,7 +28,7 @@ type Invitation struct {
 
 // Pair lists the pinned keys of two paired sites. It holds no secret.
 type Pair struct {
-	Nodes []PairNode `json:"nodes"` // of this site
+	Nodes []PairNode `json:"nodes"` // this site's nodes
 	Other PairSite   `json:"other"`
 	// Follows is set once this site has been the standby.
 	Follows bool `json:"follows"`

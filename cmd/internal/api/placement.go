@@ -8,7 +8,7 @@ type Placement struct {
 	Balance bool `json:"balance"` // the planner moves replicas and leaders by itself
 	// Held says why nothing can move now, such as an unfinished upgrade.
 	Held  string        `json:"held,omitempty"`
-	Moves []ReplicaMove `json:"moves"` // in progress
+	Moves []ReplicaMove `json:"moves"` // the moves in progress
 	// Plan has the moves that would follow with balancing on, in order.
 	Plan  []ReplicaMove `json:"plan"`
 	Unmet []UnmetRule   `json:"unmet"`
@@ -59,14 +59,14 @@ type NewGroups struct {
 	Total int    `json:"total"`
 }
 
-// Drain is /api/cluster/members/ID/drain: everything that a node still has.
+// Drain is /api/cluster/members/ID/drain: the roles, replicas and clients that a node still has.
 type Drain struct {
 	Node     uint64        `json:"node"`
 	Draining bool          `json:"draining"`
 	Done     bool          `json:"done"`     // it is draining, and has nothing left
 	Voter    bool          `json:"voter"`    // in the system group
-	Leads    []uint64      `json:"leads"`    // groups
-	Replicas []uint64      `json:"replicas"` // data groups
+	Leads    []uint64      `json:"leads"`    // the groups that the node leads
+	Replicas []uint64      `json:"replicas"` // the data groups with a replica on the node
 	Clients  int           `json:"clients"`  // 0 if the node does not answer
 	Moves    []ReplicaMove `json:"moves"`    // in progress, away from the node
 }

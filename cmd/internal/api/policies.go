@@ -17,8 +17,8 @@ type Policy struct {
 type NewPolicy struct {
 	Pattern    *string                    `json:"pattern"`
 	Definition map[string]json.RawMessage `json:"definition"`
-	ApplyTo    string                     `json:"apply-to,omitempty"` // "" is all
-	Priority   int64                      `json:"priority"`           // in definitions RabbitMQ insists on it
+	ApplyTo    string                     `json:"apply-to,omitempty"` // "" means "all"
+	Priority   int64                      `json:"priority"`           // never omitted: RabbitMQ requires it in definitions
 }
 
 // VhostLimits is one row of /api/vhost-limits. Value has max-queues and max-connections, those that
@@ -28,7 +28,8 @@ type VhostLimits struct {
 	Value map[string]int64 `json:"value"`
 }
 
-// NewLimits is the body of PUT /api/parameters/vhost-limits/VHOST/limits: all that a vhost has.
+// NewLimits is the body of PUT /api/parameters/vhost-limits/VHOST/limits. It replaces all limits of
+// the vhost.
 type NewLimits struct {
 	Value map[string]int64 `json:"value"`
 }

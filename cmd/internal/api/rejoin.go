@@ -9,7 +9,8 @@ const (
 	RejoinDone    = "done"
 )
 
-// Rejoin is /api/link/rejoin: how far this cluster's former primary is with becoming its standby.
+// Rejoin is /api/link/rejoin: the progress of turning this cluster's former primary into its
+// standby.
 type Rejoin struct {
 	State   string `json:"state"`
 	Reason  string `json:"reason,omitempty"`  // what it waits for, why it is blocked, or what it could not export

@@ -1,14 +1,13 @@
 package api
 
-// Route is the answer of POST /api/exchanges/VHOST/NAME/route: how a message would go that was
-// published there now. Its body is that of a publish.
+// Route is the response of POST /api/exchanges/VHOST/NAME/route: the path that a message would take
+// if it were published now. The request has the same body as a publish.
 type Route struct {
 	Queues    []string  `json:"queues"`
-	Exchanges []string  `json:"exchanges"` // that it comes by, in this order
-	Bindings  []Binding `json:"bindings"`  // by which it does
-	// Alternates are exchanges that lead it nowhere, each with its alternate exchange, which gets it
-	// then.
+	Exchanges []string  `json:"exchanges"` // the exchanges that the message passes, in order
+	Bindings  []Binding `json:"bindings"`  // the bindings that match
+	// Alternates maps each exchange that cannot route the message to its alternate exchange.
 	Alternates map[string]string `json:"alternates"`
-	Delayed    []string          `json:"delayed"`   // exchanges that hold it back first
-	ByChance   bool              `json:"by_chance"` // an exchange chooses: the next message may go another way
+	Delayed    []string          `json:"delayed"`   // the exchanges that delay the message
+	ByChance   bool              `json:"by_chance"` // an exchange routes at random, so the next message may differ
 }

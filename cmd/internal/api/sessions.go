@@ -8,12 +8,12 @@ type Session struct {
 	Vhost      string `json:"vhost"`
 	State      string `json:"state"`      // attached or detached
 	Node       string `json:"node"`       // where it is, or was last, attached
-	Connection string `json:"connection"` // the same
+	Connection string `json:"connection"` // the current or the last connection
 	Epoch      uint64 `json:"epoch"`
-	InFlight   int    `json:"in_flight"` // deliveries
+	InFlight   int    `json:"in_flight"` // unsettled deliveries
 	Channels   int    `json:"channels"`
 	Expiry     uint32 `json:"expiry"`     // seconds that it outlives its connection
 	ExpiresAt  *int64 `json:"expires_at"` // Unix ms, null while attached
-	// Waiting describes the limit because of which its deliveries wait, and is absent otherwise.
+	// Waiting describes the limit that delays the session's deliveries. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 }

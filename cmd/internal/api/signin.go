@@ -2,7 +2,7 @@ package api
 
 // SignInOption is one row of GET /api/sign-in: a provider at which users of the web UI can sign in.
 type SignInOption struct {
-	ID    string `json:"id"` // of the resource server
+	ID    string `json:"id"` // the resource server's id
 	Label string `json:"label"`
 }
 

@@ -85,8 +85,8 @@ const (
 
 // Replication is the state of replication to or from another cluster.
 type Replication struct {
-	Name  string `json:"name"`  // of a standby as in /api/link; the cluster id of a primary
-	Role  string `json:"role"`  // of the other cluster: primary or standby
+	Name  string `json:"name"`  // a standby's name as in /api/link, or a primary's cluster id
+	Role  string `json:"role"`  // the other cluster's role: primary or standby
 	State string `json:"state"` // replicating, lagging, disconnected, refused, halted or unknown
 	// LagSeconds is the age of the oldest entry that the standby lacks; null if that is not known.
 	LagSeconds *float64 `json:"lag_seconds"`

@@ -21,10 +21,10 @@ type User struct {
 	Limits           map[string]int `json:"limits"`
 }
 
-// Tags are a user's. They are read from a list or from one string with commas.
+// Tags are a user's tags. In JSON they are a list or a comma-separated string.
 type Tags []string
 
-// UnmarshalJSON reads both forms.
+// UnmarshalJSON accepts a list or a comma-separated string.
 func (t *Tags) UnmarshalJSON(b []byte) error {
 	var list []string
 	if err := json.Unmarshal(b, &list); err != nil {
@@ -43,14 +43,14 @@ func (t *Tags) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// NewUser is the body of PUT /api/users/NAME. With neither Password nor PasswordHash a user that is
-// there keeps its password; with an empty PasswordHash nobody logs in with one.
+// NewUser is the body of PUT /api/users/NAME. Without Password and PasswordHash, an existing user
+// keeps its password. An empty PasswordHash disables login by password.
 type NewUser struct {
 	Name             string  `json:"name,omitempty"` // as in the path
 	Password         *string `json:"password,omitempty"`
 	PasswordHash     *string `json:"password_hash,omitempty"`
-	HashingAlgorithm string  `json:"hashing_algorithm,omitempty"` // of PasswordHash
-	Tags             *Tags   `json:"tags,omitempty"`              // none where left out, as in RabbitMQ
+	HashingAlgorithm string  `json:"hashing_algorithm,omitempty"` // the algorithm of PasswordHash
+	Tags             *Tags   `json:"tags,omitempty"`              // if omitted, the user has no tags, as in RabbitMQ
 }
 
 // BulkDelete is the body of POST /api/users/bulk-delete.

@@ -3,8 +3,8 @@ package api
 // Vhost is one row of /api/vhosts.
 type Vhost struct {
 	Name  string `json:"name"`
-	ID    string `json:"id"`    // another one for a vhost that was deleted and made anew
-	Group uint64 `json:"group"` // that holds it
+	ID    string `json:"id"`    // changes if the vhost is deleted and created again
+	Group uint64 `json:"group"` // the Raft group that holds the vhost
 	Class string `json:"class"` // its group's durability class: durable, memory or single
 	// Fragments is the number of fragments of a fragmented vhost, and Groups has the group of each.
 	Fragments int      `json:"fragments,omitempty"`
@@ -20,29 +20,29 @@ type Vhost struct {
 	MessagesReadyDetails          Rate              `json:"messages_ready_details"`
 	MessagesUnacknowledgedDetails Rate              `json:"messages_unacknowledged_details"`
 	MessageStats                  map[string]any    `json:"message_stats"`
-	// Waiting describes the limit because of which its commands wait, and is absent otherwise.
+	// Waiting describes the limit that delays the vhost's commands. It is absent if none does.
 	Waiting string `json:"waiting,omitempty"`
 	// Move is its present or last move, without the progress.
 	Move *VhostMove `json:"move,omitempty"`
 }
 
-// VhostMetadata is what people say of a vhost.
+// VhostMetadata has a vhost's description, tags and default queue type.
 type VhostMetadata struct {
 	Description      string   `json:"description"`
 	Tags             []string `json:"tags"`
-	DefaultQueueType string   `json:"default_queue_type"` // of queues that are declared without x-queue-type
+	DefaultQueueType string   `json:"default_queue_type"` // for queues that are declared without x-queue-type
 	Protected        bool     `json:"protected_from_deletion"`
 }
 
-// NewVhost is the body of PUT /api/vhosts/NAME, which may be empty. What is left out stays as it
-// is.
+// NewVhost is the body of PUT /api/vhosts/NAME, which may be empty. Omitted fields keep their
+// values.
 type NewVhost struct {
 	Name             string  `json:"name,omitempty"` // as in the path
 	Description      *string `json:"description,omitempty"`
 	Tags             *Tags   `json:"tags,omitempty"`
 	DefaultQueueType *string `json:"default_queue_type,omitempty"`
 	Protected        *bool   `json:"protected_from_deletion,omitempty"`
-	Fragments        *int    `json:"fragments,omitempty"` // of a new vhost; it never changes
+	Fragments        *int    `json:"fragments,omitempty"` // can be set only when the vhost is created
 	Tracing          bool    `json:"tracing,omitempty"`   // turns the firehose on
 	TracingOff       bool    `json:"-"`                   // the request said "tracing": false
 }
@@ -52,5 +52,5 @@ func (v *NewVhost) SetTracing(on *bool) {
 	v.Tracing, v.TracingOff = on != nil && *on, on != nil && !*on
 }
 
-// ChangesTracing reports whether v changes the firehose of a vhost where it is on, or is not.
+// ChangesTracing reports whether v turns the firehose on or off. on is its current state.
 func (v *NewVhost) ChangesTracing(on bool) bool { return on && v.TracingOff || !on && v.Tracing }

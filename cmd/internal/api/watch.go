@@ -6,7 +6,7 @@ type Problem struct {
 	Severity string   `json:"severity"` // critical: clients wait, or data is in danger; or warning
 	Since    int64    `json:"since"`    // Unix ms
 	Node     string   `json:"node,omitempty"`
-	About    string   `json:"about,omitempty"` // the group, certificate or standby that has it
+	About    string   `json:"about,omitempty"` // the affected group, certificate or standby
 	Nodes    []string `json:"nodes,omitempty"` // all nodes concerned; Node is the first of them, or empty
 	What     string   `json:"what"`
 	Why      string   `json:"why"`
@@ -63,7 +63,8 @@ type History struct {
 // HistoryTotalFields are the fields of History.Totals. From publish on they are rates per second.
 var HistoryTotalFields = []string{"messages_ready", "messages_unacknowledged", "publish", "deliver_get", "redeliver", "unroutable"}
 
-// HistoryFields are what a sample has behind its time. From publish on they are rates a second.
+// HistoryFields name the values that follow the time in a node's sample. From publish on they are
+// rates per second.
 var HistoryFields = []string{
 	"messages_ready", "messages_unacknowledged", "queues", "consumers", "connections", "channels", "sessions_attached", "sessions_detached",
 	"mem_used", "disk_free", "fd_used", "commit_ms",
