@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Alarms is a set of what a node is short of. The numbers are written to the log of the system
-// group.
+// Alarms is the set of resources that a node is low on. The bit values are stored in the system
+// group's log.
 type Alarms uint8
 
 // The alarms.
@@ -18,7 +18,7 @@ const (
 	Disk
 )
 
-// names are RabbitMQ's, and how it words the reason of connection.blocked.
+// names has RabbitMQ's name for each alarm, and its reason text for connection.blocked.
 var names = []struct {
 	alarm        Alarms
 	name, reason string
@@ -35,7 +35,8 @@ func (a Alarms) Names() []string {
 	return list
 }
 
-// Reason is what clients hear of the alarms, in RabbitMQ's words; "" for none.
+// Reason returns the text that blocked clients receive, in RabbitMQ's wording, or "" without
+// alarms.
 func (a Alarms) Reason() string {
 	var reasons []string
 	for _, n := range names {
@@ -46,27 +47,28 @@ func (a Alarms) Reason() string {
 	return strings.Join(reasons, " & ")
 }
 
-// Reading is what the gauges of a node show, in bytes. What cannot be read is 0 out of 0.
+// Reading is a node's memory and disk usage in bytes. If a resource cannot be measured, both of its
+// values are 0.
 type Reading struct {
-	MemoryUsed, MemoryTotal uint64 // of the process, and what it may have at most
-	DiskFree, DiskTotal     uint64 // where the data folder is
-	DiskFull                bool   // the log has found no room
+	MemoryUsed, MemoryTotal uint64 // the process's use, and the memory available to it
+	DiskFree, DiskTotal     uint64 // the data directory's file system
+	DiskFull                bool   // a log write has failed for lack of space
 }
 
-// Gauges reads a node's gauges.
+// Gauges measures a node's memory and disk usage.
 type Gauges func() Reading
 
-// Floor is how much of a disk has to stay free: a number of bytes, or a share of all.
+// Floor is the disk space that must stay free, in bytes or as a percentage of the disk.
 type Floor struct {
 	Bytes   uint64
 	Percent float64
 }
 
-// Limits say when there is an alarm.
+// Limits are the thresholds of the alarms.
 type Limits struct {
 	MemoryHigh  float64 // the share of MemoryTotal that may be used; 0 is no limit
 	MemoryFixed uint64  // bytes; unless it is 0, it replaces MemoryHigh
-	DiskFree    []Floor // the lowest counts; none is no limit
+	DiskFree    []Floor // the lowest floor applies; empty for no limit
 }
 
 // MemoryBytes is how much memory may be used, 0 for no limit.
@@ -86,10 +88,11 @@ func (l Limits) DiskBytes(r Reading) uint64 {
 	return lowest
 }
 
-// slackPart is by what part of its limit a gauge has to be clear of it for an alarm to go off.
+// slackPart sets the hysteresis: an alarm clears once its reading is 1/slackPart of the limit on
+// the safe side.
 const slackPart = 20
 
-// Evaluate answers the alarms that there are now, where there were some before.
+// Evaluate returns the alarms for a reading. before has the previous alarms, for hysteresis.
 func (l Limits) Evaluate(before Alarms, r Reading) Alarms {
 	var now Alarms
 	memory, disk := l.MemoryBytes(r), l.DiskBytes(r)
@@ -108,7 +111,7 @@ func (l Limits) Evaluate(before Alarms, r Reading) Alarms {
 	return now
 }
 
-// units of sizes, as people write them.
+// units maps a size suffix to its number of bytes.
 var units = map[string]uint64{
 	"": 1, "B": 1, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "KIB": 1 << 10, "MIB": 1 << 20, "GIB": 1 << 30, "TIB": 1 << 40,
 }

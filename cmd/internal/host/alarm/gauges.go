@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// System reads the process's memory and the disk of a folder.
+// System returns Gauges that measure this process's memory and the file system of a directory.
 func System(folder string) Gauges {
 	total := systemMemory()
 	return func() Reading {
@@ -22,8 +22,8 @@ func System(folder string) Gauges {
 	}
 }
 
-// memoryUsed is the process's resident memory without mapped files, which go when room is needed.
-// Where the system does not tell it, it is what the Go runtime has of it.
+// memoryUsed returns the process's resident memory without mapped files, which the kernel can
+// evict. If statm is unavailable, it returns the Go runtime's own figure.
 func memoryUsed(statm string) uint64 {
 	b, err := os.ReadFile(statm)
 	if f := strings.Fields(string(b)); err == nil && len(f) > 2 {
@@ -38,8 +38,8 @@ func memoryUsed(statm string) uint64 {
 	return s[0].Value.Uint64() - s[1].Value.Uint64()
 }
 
-// memoryTotal is the machine's memory, or less where a control group allows less; 0 if neither is
-// known. root is "/", or a folder that stands for it.
+// memoryTotal returns the host's memory or the cgroup limit, whichever is lower; 0 if neither is
+// known. root is "/" except in tests.
 func memoryTotal(root string) uint64 {
 	total := memoryLimit(root)
 	for line := range linesOf(root, "/proc/meminfo") {

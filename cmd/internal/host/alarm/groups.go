@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// limitNames are the files of a control group that bound its memory: those of cgroup v2, where a
-// group over memory.high is slowed down until it is of no use, and that of v1.
+// limitNames are the files that limit a cgroup's memory, in v2 and v1. memory.high counts as a
+// limit, because a process above it is throttled until it is useless.
 var limitNames = []string{"memory.max", "memory.high", "memory.limit_in_bytes"}
 
-// memoryLimit is the least that any control group allows this process: its own, which may be a
-// service's, or one above. root is "/", or a folder that stands for it. 0 is no limit.
+// memoryLimit returns the lowest memory limit of this process's cgroup and its ancestors, or 0 if
+// there is none. root is "/" except in tests.
 func memoryLimit(root string) (minimum uint64) {
 	for _, folder := range controlGroups(root) {
 		for _, name := range limitNames {
@@ -23,7 +23,7 @@ func memoryLimit(root string) (minimum uint64) {
 			if err != nil {
 				continue
 			}
-			n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64) // "max" is none
+			n, err := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64) // "max" means no limit, and does not parse
 			if err == nil && n > 0 && (minimum == 0 || n < minimum) {
 				minimum = n
 			}
@@ -32,15 +32,15 @@ func memoryLimit(root string) (minimum uint64) {
 	return minimum
 }
 
-// controlGroups are the folders of the groups that this process is in for its memory, as far up as
-// they are mounted.
+// controlGroups returns the directories of this process's memory cgroups and of their mounted
+// ancestors.
 func controlGroups(root string) (folders []string) {
 	groups := ownGroups(root)
 	for _, m := range memoryMounts(root) {
 		group, known := groups[m.unified]
 		within, err := filepath.Rel(m.root, group)
 		if !known || err != nil || within == ".." || strings.HasPrefix(within, "../") {
-			within = "." // in a container the group may go by the machine's path for it: then it is what is mounted
+			within = "." // a container may see the host's path for its cgroup, which is then the mount's root
 		}
 		for folder := path.Join(m.point, within); ; folder = path.Dir(folder) {
 			folders = append(folders, folder)
@@ -52,8 +52,8 @@ func controlGroups(root string) (folders []string) {
 	return folders
 }
 
-// ownGroups are the paths of this process's groups, as /proc/self/cgroup has them: that of cgroup
-// v2 (true), and that of v1 for memory.
+// ownGroups returns this process's cgroup paths from /proc/self/cgroup. The key is true for cgroup
+// v2, and false for the memory controller of v1.
 func ownGroups(root string) map[bool]string {
 	groups := map[bool]string{}
 	for line := range linesOf(root, "/proc/self/cgroup") {
@@ -68,7 +68,7 @@ func ownGroups(root string) map[bool]string {
 	return groups
 }
 
-// mount is a hierarchy of control groups, from its group root on, at a folder.
+// mount is a mounted cgroup hierarchy. root is the cgroup that appears at the mount point.
 type mount struct {
 	unified     bool // cgroup v2
 	root, point string
@@ -78,7 +78,7 @@ type mount struct {
 func memoryMounts(root string) (mounts []mount) {
 	for line := range linesOf(root, "/proc/self/mountinfo") {
 		left, right, _ := strings.Cut(line, " - ")
-		// kind: file system, source, options
+		// The fields after the dash are the file system type, the source and the options.
 		f := strings.Fields(left)
 		kind := strings.Fields(right)
 		if len(f) < 5 || len(kind) < 3 {

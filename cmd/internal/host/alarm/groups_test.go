@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// What /proc/self/mountinfo says of control groups, as systemd and containers' runtimes mount them.
+// Lines of /proc/self/mountinfo for cgroups, as systemd and container runtimes mount them.
 const (
 	mountsV2 = "29 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 - cgroup2 cgroup2 rw,nsdelegate\n"
 	mountsV1 = "33 32 0:30 / /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu\n" +
@@ -70,7 +70,7 @@ func TestMemoryIsWhatTheMachineHasAndEveryControlGroupAboveAllows(t *testing.T) 
 	}
 }
 
-// tree writes files into a folder that stands for the root.
+// tree writes files into a directory that stands for the root.
 func tree(t *testing.T, files map[string]string) string {
 	t.Helper()
 	root := t.TempDir()

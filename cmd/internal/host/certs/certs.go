@@ -15,14 +15,14 @@ import (
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
-// Files names the PEM files of one side.
+// Files names the PEM files for one side of a TLS connection.
 type Files struct {
-	Cert, Key string // "" for none, on the dialling side of Client
-	CA        string // authorities for the other side's certificate; "" for none
+	Cert, Key string // "" for a client without a certificate
+	CA        string // verifies the peer's certificate; "" for none
 }
 
-// Server is TLS for a listener: clients need no certificate, but one that they show must come from
-// CA (if there is one). Errors: files that cannot be read or do not fit each other.
+// Server returns the TLS configuration for a listener. Client certificates are optional, but are
+// verified against f.CA if that is set. It fails if the files cannot be read or do not match.
 func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 	s, err := newSource(f, log)
 	if err != nil {
@@ -41,9 +41,9 @@ func Server(f Files, log *slog.Logger) (*tls.Config, error) {
 	return base, nil
 }
 
-// Mutual is TLS between nodes, for both the dialling and the accepting side: each proves itself to
-// CA. Host names are not checked: the authority is the cluster's own, and nodes tell each other who
-// they are.
+// Mutual returns the mutual TLS configuration for dialling and accepting connections between nodes.
+// Both certificates must come from f.CA. Host names are not checked: the CA is private to the
+// cluster, and nodes identify themselves in their own protocol.
 func Mutual(f Files, log *slog.Logger) (*tls.Config, error) {
 	if f.CA == "" {
 		return nil, errors.New("TLS between nodes needs a CA certificate")
@@ -56,15 +56,15 @@ func Mutual(f Files, log *slog.Logger) (*tls.Config, error) {
 		MinVersion:             tls.VersionTLS13,
 		GetCertificate:         func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &s.current().pair, nil },
 		GetClientCertificate:   func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &s.current().pair, nil },
-		ClientAuth:             tls.RequireAnyClientCert, // checked below, against the authority of the moment
-		InsecureSkipVerify:     true,                     // likewise
+		ClientAuth:             tls.RequireAnyClientCert, // verified below, against the current CA file
+		InsecureSkipVerify:     true,                     // the server is verified below too
 		VerifyConnection:       func(c tls.ConnectionState) error { return verify(c, s.current().pool) },
 		SessionTicketsDisabled: true,
 	}, nil
 }
 
-// Client is TLS for the dialling side that shows no certificate: the other side proves itself to
-// the authority ca. Host names are not checked, as for Mutual.
+// Client returns the TLS configuration for a client without a certificate. The server's certificate
+// must come from the CA in the file ca. Host names are not checked, as with Mutual.
 func Client(ca string, log *slog.Logger) (*tls.Config, error) {
 	s, err := newSource(Files{CA: ca}, log)
 	if err != nil {
@@ -72,7 +72,7 @@ func Client(ca string, log *slog.Logger) (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, // checked below, against the authority of the moment
+		InsecureSkipVerify: true, // verified below, against the current CA file
 		VerifyConnection:   func(c tls.ConnectionState) error { return verify(c, s.current().pool) },
 	}, nil
 }
@@ -143,7 +143,8 @@ func newSource(f Files, log *slog.Logger) (*source, error) {
 	return &source{files: f, log: log, last: first}, nil
 }
 
-// current answers what the files hold now, or what they last held in good order.
+// current returns the files' content, reloaded if they have changed. If they are invalid, it
+// returns the last valid content.
 func (s *source) current() *loaded {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,7 +165,7 @@ func (s *source) current() *loaded {
 	return next
 }
 
-// Leaf answers the certificate of a PEM file that its key is for: the first. Errors name the file.
+// Leaf returns the first certificate of a PEM file. Errors name the file.
 func Leaf(file string) (*x509.Certificate, error) {
 	text, err := textfile.ReadPEM(file)
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// shake does a handshake over loopback and answers the server's certificate's serial number.
+// shake does a handshake over loopback, and returns the serial number of the server's certificate.
 func shake(server, client *tls.Config) (int64, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -43,7 +43,7 @@ func shake(server, client *tls.Config) (int64, error) {
 	go func() {
 		err := s.Handshake()
 		if err == nil {
-			_, err = s.Write([]byte("x")) // TLS 1.3 tells a client of its refusal with the first read
+			_, err = s.Write([]byte("x")) // with TLS 1.3, a client learns of a rejection only at its first read
 		}
 		served <- err
 		a.Close()
@@ -102,7 +102,7 @@ func TestBrokenFilesLeaveTheFormerOnesInUse(t *testing.T) {
 	}
 }
 
-// touch makes sure that files differ from before, whatever the file system's clock resolves.
+// touch changes the files' modification times by more than any file system's resolution.
 func touch(t *testing.T, f certs.Files, hours int) {
 	at := time.Now().Add(time.Duration(hours) * time.Hour)
 	for _, name := range []string{f.Cert, f.Key} {

@@ -10,14 +10,14 @@ import (
 	"strings"
 )
 
-// What of a client's certificate names its user, as RabbitMQ's ssl_cert_login_from has it.
+// The parts of a client certificate that can name its user, as in RabbitMQ's ssl_cert_login_from.
 const (
 	DistinguishedName = "distinguished_name"
 	CommonName        = "common_name"
 )
 
-// attributes are the short names that RabbitMQ has for what a subject is made of; others go by
-// their numbers.
+// attributes maps the OIDs of subject attributes to RabbitMQ's short names. Other attributes are
+// written as OIDs.
 var attributes = map[string]string{
 	"2.5.4.3":                    "CN",
 	"2.5.4.4":                    "SN",
@@ -38,10 +38,10 @@ var attributes = map[string]string{
 	"1.2.840.113549.1.9.1":       "EMAILADDRESS",
 }
 
-// UsersOf answers the user that a certificate names: its common name, or the whole subject as
-// RabbitMQ writes it (CN=bob,OU=x,O=org: the reverse of how it stands in the certificate, with
-// octets beyond ASCII as \C3\BC). A second one is how version 0.1.0 wrote the subject, where that
-// differs: users may have been made by that name. There are none if the certificate has no subject.
+// UsersOf returns the user names that a certificate may stand for. The first is its common name, or
+// its subject in RabbitMQ's format (CN=bob,OU=x,O=org: in reverse order, with non-ASCII bytes as
+// \C3\BC). If version 0.1.0 formatted the subject differently, that form follows, because users may
+// have been created under it. A certificate without a subject has no names.
 func UsersOf(cert *x509.Certificate, from string) []string {
 	if from == CommonName {
 		if cert.Subject.CommonName == "" {
@@ -49,7 +49,7 @@ func UsersOf(cert *x509.Certificate, from string) []string {
 		}
 		return []string{cert.Subject.CommonName}
 	}
-	var subject pkix.RDNSequence // as it stands; pkix.Name has an order of its own
+	var subject pkix.RDNSequence // keeps the certificate's order, unlike pkix.Name
 	if rest, err := asn1.Unmarshal(cert.RawSubject, &subject); err != nil || len(rest) > 0 || len(subject) == 0 {
 		return nil
 	}
@@ -73,8 +73,8 @@ func written(subject pkix.RDNSequence) string {
 	return strings.Join(sets, ",")
 }
 
-// escaped is a value as RFC 4514 has it, with all that is not printable ASCII as hexadecimal
-// octets.
+// escaped escapes a value as in RFC 4514, with every byte that is not printable ASCII in
+// hexadecimal.
 func escaped(value string) string {
 	var b strings.Builder
 	for i := range len(value) {

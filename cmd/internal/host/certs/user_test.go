@@ -30,7 +30,8 @@ func TestUsersOfCertificates(t *testing.T) {
 	}
 }
 
-// What RabbitMQ's rabbit_cert_info makes of the same subjects, and what version 0.1.0 made of them.
+// want is the output of RabbitMQ's rabbit_cert_info for a subject, and former that of version
+// 0.1.0.
 func TestSubjectsAreWrittenAsRabbitMQWritesThem(t *testing.T) {
 	for _, c := range []struct {
 		id           asn1.ObjectIdentifier

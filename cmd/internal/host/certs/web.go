@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// Web is for asking the admin ports of nodes, whose certificates have to name the host that is
-// asked, and to come from the authority of a file; from one that the system trusts where ca is "".
-// It goes past any proxy that the environment names: what it asks carries passwords.
+// Web returns an HTTP client for the nodes' admin ports. A server's certificate must match its host
+// name and come from the CA in the file ca, or from a system CA if ca is "". The client ignores the
+// proxy variables of the environment, because its requests carry passwords.
 func Web(ca string) (*http.Client, error) { return WebOn(platform.System{}, ca) }
 
 // WebOn is Web on a given network.
@@ -25,7 +25,7 @@ func WebOn(network platform.Network, ca string) (*http.Client, error) {
 	return &http.Client{Transport: &http.Transport{DialContext: network.DialContext, TLSClientConfig: secure}}, nil
 }
 
-// Advise adds to the error of a call by HTTPS what may help.
+// Advise adds a hint about --admin-ca to a certificate verification error.
 func Advise(err error) error {
 	if errors.As(err, new(*tls.CertificateVerificationError)) {
 		return fmt.Errorf("%w (pass its CA certificate with --admin-ca)", err)
@@ -33,7 +33,7 @@ func Advise(err error) error {
 	return err
 }
 
-// WantsTLS says whether a port that was asked in the clear speaks HTTPS alone, by its answer.
+// WantsTLS reports whether the response to a plain HTTP request shows that the port requires HTTPS.
 func WantsTLS(answer *http.Response, body []byte) bool {
 	return answer.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server"))
 }

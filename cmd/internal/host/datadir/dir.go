@@ -50,7 +50,7 @@ type Identity struct {
 	Level   uint64 `json:"level,omitempty"`
 	// Made is the version that created the directory, "" if 0.1.0 has written here.
 	Made string `json:"made,omitempty"`
-	// AddedGroups of the Groups came after the directory was created.
+	// AddedGroups is how many of the Groups were added after the directory was created.
 	AddedGroups int `json:"added_groups,omitempty"`
 	// Balance is set on the first members of a cluster that begins with balancing on.
 	Balance bool `json:"balance,omitempty"`
@@ -66,7 +66,7 @@ type Program struct {
 
 // Dir is a locked data directory.
 type Dir struct {
-	fs        vfs.FS     // crypt, or else raw
+	fs        vfs.FS     // crypt if that is set, otherwise raw
 	raw       vfs.FS     // without encryption
 	crypt     *atrest.FS // nil unless keys are configured
 	path      string

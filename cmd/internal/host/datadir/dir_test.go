@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// tested opens the folders of tests.
+// tested is the Program with which the tests open data directories.
 var tested = Program{Version: "0.2.0", Level: entry.Level}
 
 func openDir(t *testing.T, path string) *Dir {
@@ -29,7 +29,7 @@ func openDir(t *testing.T, path string) *Dir {
 	return d
 }
 
-// claimed makes a folder of node 2 with three groups, closed again.
+// claimed creates a data directory for node 2 with three groups, closes it and returns its path.
 func claimed(t *testing.T, clusterID string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "data")
@@ -43,7 +43,7 @@ func claimed(t *testing.T, clusterID string) string {
 	return path
 }
 
-// wantError checks that an error names what it is about.
+// wantError checks that err contains all the given texts.
 func wantError(t *testing.T, err error, parts ...string) {
 	t.Helper()
 	if err == nil {
@@ -106,7 +106,7 @@ func TestADamagedIdentityIsRefused(t *testing.T) {
 	wantError(t, err, IdentityFile, "damaged")
 }
 
-// A log whose owner is unknown must not be taken for nobody's: two nodes would vote with one log.
+// A log without an identity must not be claimed, or two nodes could vote with the same log.
 func TestALogWithoutAnIdentityIsRefused(t *testing.T) {
 	path := claimed(t, "")
 	if err := os.Mkdir(filepath.Join(path, LogDir), 0o700); err != nil {
@@ -154,7 +154,7 @@ func TestAFolderThatCannotBeWrittenIsNamedWithWhatHelps(t *testing.T) {
 		"permission denied", fmt.Sprintf("user id %d", os.Getuid()), "--data")
 }
 
-// A version that has begun on a folder stands in it, and one that is older than this knows of none.
+// The directory records the version that last started in it, even after a downgrade.
 func TestAFolderTellsWhichVersionBeganOnItLast(t *testing.T) {
 	path := claimed(t, "")
 	for _, version := range []string{"0.4.0", "0.3.0"} {

@@ -23,7 +23,7 @@ var encryptedNames = []string{
 	"rejoin-export", "rejoin-next", "rejoin.json",
 }
 
-// exemptNames are the node's files that do not follow its keys.
+// exemptNames are the node's files that are never encrypted with the directory's keys.
 var exemptNames = []string{
 	IdentityFile, KeyringFile, // read before there is a key
 	lockFile, SocketFile, restoringFile, // no content
@@ -46,10 +46,10 @@ func isEncryptedName(name string) bool {
 	})
 }
 
-// Knows reports whether it is decided if a name in a data directory is encrypted.
+// Knows reports whether a name in a data directory is listed as either encrypted or exempt.
 func Knows(name string) bool { return isEncryptedName(name) || slices.Contains(exemptNames, name) }
 
-// File is a file that follows the directory's keys.
+// File is a file that is subject to the directory's encryption.
 type File struct {
 	Paths []string // more than one for hard links
 	Bytes int64
@@ -70,8 +70,8 @@ func idOf(info vfs.FileInfo) fileID {
 // Is reports whether info describes this file.
 func (f *File) Is(info vfs.FileInfo) bool { return idOf(info) == f.id && info.Size() == f.Bytes }
 
-// Files lists the non-empty files that follow the directory's keys. It needs no key. While a node
-// runs, it may miss a file that is being renamed.
+// Files lists the non-empty files that are subject to the directory's encryption. It needs no key.
+// While a node runs, it may miss a file that is being renamed.
 func (d *Dir) Files() (files []*File, err error) {
 	linked := map[fileID]*File{}
 	err = d.walk(func(path string, info vfs.FileInfo, listed bool) error {
@@ -86,7 +86,8 @@ func (d *Dir) Files() (files []*File, err error) {
 			return err
 		}
 		f := &File{Paths: []string{path}, Bytes: info.Size(), Key: key, id: idOf(info)}
-		// Only tables never change. Other files may share an inode number by its reuse.
+		// Only the store's immutable tables are treated as hard links. For other files, an equal inode
+		// number may just have been reused.
 		if first := linked[f.id]; first != nil && filepath.Base(first.Paths[0]) == filepath.Base(path) {
 			first.Paths = append(first.Paths, path)
 			return nil

@@ -115,8 +115,8 @@ func (d *Dir) refuseEncrypted(s *keyring.Stored) error {
 	return err
 }
 
-// PrepareToWrite makes the directory follow the master keys that it was opened with, and removes
-// the remains of an interrupted rewrite. Programs that only read do not call it.
+// PrepareToWrite applies the master keys that the directory was opened with, and removes the
+// temporary files of an interrupted rewrite. Programs that only read do not call it.
 func (d *Dir) PrepareToWrite() error {
 	if err := d.UseKeys(d.masters); err != nil {
 		return err
@@ -141,8 +141,8 @@ func (d *Dir) PrepareToWrite() error {
 	return nil
 }
 
-// UseKeys makes new files follow the master keys. The keyring and the format are on disk before any
-// file depends on them. After an error the former key stays in use.
+// UseKeys applies the master keys to files that are created from now on. The keyring and the format
+// are on disk before any file depends on them. After an error the former key stays in use.
 func (d *Dir) UseKeys(m keyring.Masters) error {
 	d.changing.Lock()
 	defer d.changing.Unlock()

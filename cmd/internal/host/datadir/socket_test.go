@@ -17,7 +17,7 @@ func TestTheSocketIsPrivateAtAnyPathAndLeavesNothingBehind(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for range 2 { // the second finds the file of a node that crashed
+		for range 2 { // the second round finds a stale socket file, as after a crash
 			l, err := d.Listen(platform.System{})
 			if err != nil {
 				t.Fatal(err)

@@ -1,22 +1,22 @@
 package descriptors
 
 const (
-	storeMax = 1000 // what the store's library takes unless it is told otherwise
-	storeMin = 74   // it takes as many whatever it is told
+	storeMax = 1000 // Pebble's default for open files
+	storeMin = 74   // Pebble uses at least this many, whatever its setting
 	adminMax = 1024
 	peersMax = 1024
 	linkMax  = 256
-	fewFiles = 64 // listeners, locks, calls to others, files that are open for a moment
+	fewFiles = 64 // for listeners, locks, outgoing connections and briefly opened files
 )
 
-// Shares are parts of a limit of open files.
+// Shares divides the limit on open files among a node's components.
 type Shares struct {
 	Store, Admin, Peers, Link int
 	rest                      int // for clients and the log
 	limit                     int
 }
 
-// Of shares out a limit of open files; 0 stands for one that is not known, and takes nothing away.
+// Of divides a limit on open files. 0 means that the limit is unknown, and is treated as unlimited.
 func Of(limit int) Shares {
 	if limit == 0 {
 		limit = 1 << 30
@@ -28,11 +28,11 @@ func Of(limit int) Shares {
 		Link:  max(1, min(linkMax, limit/32)),
 		limit: limit,
 	}
-	growth := limit / 16 // what the log may open while no client goes
+	growth := limit / 16 // reserved so that the log can grow while all clients stay connected
 	s.rest = limit - s.Store - s.Admin - s.Peers - s.Link - fewFiles - growth
 	return s
 }
 
-// Clients is how many clients may be connected while the log has some files open. A few may always:
-// with a limit as low as that, the log and the store have as a rule less open than they might.
+// Clients returns how many clients may be connected while the log has logFiles open. It always
+// allows a few: under a very low limit, the log and the store usually need less than their shares.
 func (s Shares) Clients(logFiles int) int { return max(s.rest-logFiles, s.limit/16, 1) }

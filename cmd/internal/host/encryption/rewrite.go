@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// passPause separates two passes over the files. The log leaves its outdated files meanwhile.
+	// passPause separates two passes over the files. It gives the log time to stop writing to files
+	// with an outdated key.
 	passPause = 250 * time.Millisecond
 	// busyTimeout is how long the same files may stay in use before a rewrite gives up.
 	busyTimeout = 2 * time.Minute

@@ -34,7 +34,7 @@ type Options struct {
 // Service is one node's encryption.
 type Service struct {
 	o      Options
-	wanted chan struct{} // a rewrite
+	wanted chan struct{} // signals that a rewrite was requested
 
 	reloading sync.Mutex
 	counting  sync.Mutex
@@ -146,7 +146,8 @@ type usage struct {
 	err   error
 }
 
-// count lists the files. It keeps the result only if Run keeps it current.
+// count lists the files and sums their sizes by key. It caches the result only if Run will refresh
+// it.
 func (s *Service) count() ([]*datadir.File, usage) {
 	s.counting.Lock()
 	defer s.counting.Unlock()

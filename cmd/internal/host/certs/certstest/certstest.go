@@ -26,7 +26,7 @@ type Authority struct {
 	lifetime time.Duration
 }
 
-// New makes an authority of its own.
+// New creates a CA whose certificates are valid for an hour.
 func New(t testing.TB) *Authority { return NewLasting(t, time.Hour) }
 
 // NewLasting is New for certificates that are valid for the given time.
@@ -53,7 +53,7 @@ func (a *Authority) Pool() *x509.CertPool {
 	return pool
 }
 
-// Issue writes a new certificate with its key, over a former one of that name, and answers its
+// Issue writes a new certificate and key, replacing any of that name, and returns the files and the
 // serial number.
 func (a *Authority) Issue(name string) (f certs.Files, serial int64) {
 	return a.IssueFor(name, "localhost")
