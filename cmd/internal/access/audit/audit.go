@@ -17,15 +17,15 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Name is the file's; older lines are in Name.1 and so on.
+// Name is the audit log's file name. Rotated files are Name.1, Name.2 and so on.
 const Name = "audit.jsonl"
 
-// Event is one line. What does not concern it is left out.
+// Event is one line of the audit log. Fields that do not apply are omitted.
 type Event struct {
 	Time  time.Time `json:"time"`
 	Event string    `json:"event"` // login, login_refused, denied, user_put, ...
 	User  string    `json:"user,omitempty"`
-	By    string    `json:"by,omitempty"` // who changed something
+	By    string    `json:"by,omitempty"` // the user who made the change
 	Peer  string    `json:"peer,omitempty"`
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
@@ -37,38 +37,38 @@ type Event struct {
 }
 
 const (
-	textBytesMax    = 1024    // of what comes from outside, in one line
-	waitingBytesMax = 1 << 20 // of lines that wait for the disk
-	// pause is how long after a sync the next one begins at the earliest, unless somebody waits for
-	// it: clients that are denied one thing after another must not keep the disk from the log.
+	textBytesMax    = 1024    // limits each text that a client supplies
+	waitingBytesMax = 1 << 20 // limits the lines that wait to be written
+	// pause is the minimum time between two syncs, unless a caller is waiting. It keeps a flood of
+	// denied requests from slowing down the Raft log's disk.
 	pause = 100 * time.Millisecond
 )
 
 // cutMark ends a text that was longer than textBytesMax.
 const cutMark = " [cut at 1024 bytes]"
 
-// Options bound a Log.
+// Options configure a Log.
 type Options struct {
-	FS           vfs.FS // has the folder; nil is the system's
-	FileBytesMax int64  // 8 MiB
-	Files        int    // kept, the current one included; 4
+	FS           vfs.FS // nil for the operating system's
+	FileBytesMax int64  // the size at which the file is rotated; 8 MiB by default
+	Files        int    // how many files are kept, including the current one; 4 by default
 	Now          func() time.Time
 	Logger       *slog.Logger
 }
 
-// Log is an open record.
+// Log is an open audit log.
 type Log struct {
 	o     Options
 	dir   string
-	wake  chan struct{} // lines wait; closed by Close
-	hurry chan struct{} // somebody waits for them
+	wake  chan struct{} // signals pending lines; closed by Close
+	hurry chan struct{} // signals that a caller waits for the pending lines
 	done  chan struct{} // closed when run has ended
 
 	mu     sync.Mutex
 	next   *batch
 	closed bool
 
-	// These are run's.
+	// These fields belong to the goroutine of run.
 	file vfs.File
 	size int64
 }
@@ -82,7 +82,7 @@ type batch struct {
 
 func newBatch() *batch { return &batch{over: make(chan struct{})} }
 
-// Open opens the record in a folder, to append to it.
+// Open opens the audit log in dir for appending.
 func Open(dir string, o Options) (*Log, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -107,9 +107,9 @@ func Open(dir string, o Options) (*Log, error) {
 	return l, nil
 }
 
-// renew writes the current file anew, without the lines that a power cut tore. Of the others a sync
-// may have failed: they can be read and are not on the disk, and what is put behind them in the
-// same file may not get there either.
+// renew rewrites the current file without any lines that a power cut left incomplete. Rewriting
+// also repairs a failed sync, after which lines are readable but not on disk, and later appends to
+// the same file may be lost too.
 func (l *Log) renew() error {
 	b, err := durable.Read(l.o.FS, l.numbered(0), 2*l.o.FileBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -133,7 +133,7 @@ func (l *Log) renew() error {
 	return durable.Replace(l.o.FS, l.numbered(0), whole)
 }
 
-// open opens the current file, whose name is on disk then.
+// open opens the current file, and makes its directory entry durable.
 func (l *Log) open() error {
 	if err := l.renew(); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (l *Log) open() error {
 	return nil
 }
 
-// Note appends a line, soon. Its time is now.
+// Note appends a line with the current time, without waiting for the disk.
 func (l *Log) Note(e Event) { l.add(e) }
 
 // Keep appends a line, and returns once it is on disk, with all before it.
@@ -167,7 +167,8 @@ func nudge(c chan struct{}) {
 	}
 }
 
-// add puts a line into the next batch, and answers what is closed when that is over.
+// add puts a line into the next batch. It returns a channel that is closed once that batch is
+// written or lost.
 func (l *Log) add(e Event) (over <-chan struct{}) {
 	e.Time = l.o.Now().UTC()
 	e.Principal = e.principal() // not redacted: an issuer's URL and an address look like credentials
@@ -207,7 +208,7 @@ func (l *Log) run() {
 	}
 }
 
-// flush writes what waits.
+// flush writes the pending lines.
 func (l *Log) flush() {
 	l.mu.Lock()
 	b := l.next
@@ -216,7 +217,7 @@ func (l *Log) flush() {
 	l.settle(b, panics.Try(l.o.Logger, panics.Exporter, func() error { return l.write(b.lines) }))
 }
 
-// settle ends a batch: it was written, or there is a reason why not.
+// settle wakes the callers that wait for a batch. If err is not nil, its lines count as lost.
 func (l *Log) settle(b *batch, err error) {
 	defer close(b.over)
 	if err != nil {
@@ -275,7 +276,7 @@ func (l *Log) fitting(lines []byte) int {
 	return n
 }
 
-// rotate makes room: each file takes the place of the one before it, and the oldest goes.
+// rotate renames each file to the next higher number, which drops the oldest.
 func (l *Log) rotate() error {
 	err := errors.Join(l.file.Sync(), l.file.Close())
 	l.file = nil
@@ -303,8 +304,8 @@ func (l *Log) numbered(n int) string {
 	return fmt.Sprintf("%s.%d", name, n)
 }
 
-// Close writes what waits and closes the file; a second one does nothing. Lines that come later are
-// lost.
+// Close writes the pending lines and closes the file. Lines added later are lost. Further calls do
+// nothing.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	was := l.closed
@@ -313,7 +314,7 @@ func (l *Log) Close() error {
 	if was {
 		return nil
 	}
-	close(l.wake) // add is done with it
+	close(l.wake) // add no longer sends once closed is set
 	nudge(l.hurry)
 	<-l.done
 	if l.file == nil {

@@ -35,7 +35,7 @@ func open(t *testing.T, fs vfs.FS, o Options) *Log {
 	return l
 }
 
-// lines are those of a file, none if it is not there.
+// lines returns the events in a file, or none if it does not exist.
 func lines(t *testing.T, disk vfs.FS, name string) (all []Event) {
 	t.Helper()
 	f, err := disk.Open(name)
@@ -56,7 +56,7 @@ func lines(t *testing.T, disk vfs.FS, name string) (all []Event) {
 	return all
 }
 
-// users are those of all lines, the oldest first.
+// users returns the user of every line in all files, oldest first.
 func users(t *testing.T, disk vfs.FS) (all []string) {
 	t.Helper()
 	var events []Event
@@ -120,7 +120,7 @@ func TestALineLongerThanAFileHasOneOfItsOwn(t *testing.T) {
 	}
 }
 
-// What was noted before a kept line is on disk with it, also where files were changed in between.
+// Keep also makes earlier lines from Note durable, even across a rotation.
 func TestAKeptLineOutlastsAPowerCutAndThoseBeforeItToo(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	l := open(t, mem, Options{FileBytesMax: 300, Files: 50})
@@ -139,7 +139,7 @@ func TestAKeptLineOutlastsAPowerCutAndThoseBeforeItToo(t *testing.T) {
 func TestANotedLineComesToTheDiskByItself(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	l := open(t, mem, Options{})
-	for _, user := range []string{"a", "b"} { // the second one during the pause
+	for _, user := range []string{"a", "b"} { // the second line arrives during the pause between syncs
 		l.Note(Event{Event: "login", User: user})
 	}
 	deadline := time.Now().Add(time.Minute)
@@ -193,7 +193,7 @@ func TestLinesAfterAFailedSyncOutlastAPowerCut(t *testing.T) {
 // stuckFS has files whose syncs wait.
 type stuckFS struct {
 	vfs.FS
-	syncs chan struct{} // one is let through for each value
+	syncs chan struct{} // each value lets one sync proceed
 }
 
 type stuckFile struct {

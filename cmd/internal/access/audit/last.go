@@ -20,7 +20,7 @@ func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err err
 	for n := range l.o.Files {
 		text, err := durable.Read(l.o.FS, l.numbered(n), 2*l.o.FileBytesMax)
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // the files may move up meanwhile
+			continue // a rotation may be renaming the files
 		}
 		if err != nil {
 			return events, err

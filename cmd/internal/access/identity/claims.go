@@ -111,7 +111,7 @@ func (s *server) checkTimes(c claims, t *Trace) (time.Time, error) {
 func (s *server) scopesAt(value any, path []string) (list []string) {
 	object, isObject := value.(map[string]any)
 	switch items, isList := value.([]any); {
-	case len(path) == 0 && isObject: // by resource server
+	case len(path) == 0 && isObject: // the object is keyed by resource server
 		for _, scope := range words(object[s.id]) {
 			list = append(list, s.id+"."+scope)
 		}
@@ -131,7 +131,7 @@ func (s *server) scopesAt(value any, path []string) (list []string) {
 func (s *server) scopesOf(c claims, t *Trace) (*Scopes, error) {
 	all := slices.Concat(words(c["scope"]), s.scopesAt(map[string]any(c), []string{"authorization", "permissions", "scopes"}))
 	for _, path := range s.moreScopes {
-		if value, whole := c[path]; whole { // such as a URL
+		if value, whole := c[path]; whole { // the claim's own name may contain dots, as a URL does
 			all = append(all, s.scopesAt(value, nil)...)
 		} else {
 			all = append(all, s.scopesAt(map[string]any(c), strings.Split(path, "."))...)

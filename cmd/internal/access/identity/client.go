@@ -21,7 +21,7 @@ import (
 
 const (
 	requestTimeout   = 10 * time.Second
-	documentBytesMax = 1 << 20 // of a provider's response
+	documentBytesMax = 1 << 20 // limits a provider's response
 )
 
 var (

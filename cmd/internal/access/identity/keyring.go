@@ -17,7 +17,7 @@ import (
 const (
 	fetchInterval   = 5 * time.Minute  // between the fetches of the system group's leader
 	unknownInterval = 10 * time.Second // between fetches for unknown key ids, and after a failure
-	fetchWait       = 3 * time.Second  // for which a fetch may keep logins waiting
+	fetchWait       = 3 * time.Second  // how long logins wait for a fetch
 	// raceInterval is the time after a change of the keys in which the log may still bring older
 	// ones.
 	raceInterval = time.Minute
@@ -34,13 +34,13 @@ type keyring struct {
 	mu         sync.Mutex
 	replicated map[string]keySet
 	sources    map[string]*fetchState
-	versions   map[string]version // of sets
+	versions   map[string]version // the version of each source's key set
 }
 
 // version orders the sets of one source.
 type version struct {
 	fetched int64     // Unix ms at which the fetch began, by the clock of its node
-	adopted time.Time // by this node
+	adopted time.Time // when this node began to use the set
 }
 
 // storedSet is one source's part of KeysParameter.
@@ -53,7 +53,7 @@ type fetchState struct {
 	running   *fetch
 	last      time.Time // when the last fetch began
 	err       error     // its result
-	notBefore time.Time // of the next fetch for an unknown key id
+	notBefore time.Time // the earliest time of the next fetch for an unknown key id
 }
 
 // fetch is one request for a provider's keys.
@@ -145,7 +145,7 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 	}
 	s.running = nil
 	s.err = err
-	if f.wanted.id != "" && !suits(set[f.wanted.id], f.wanted.alg) { // only a provider can cause a fetch that finds its key
+	if f.wanted.id != "" && !suits(set[f.wanted.id], f.wanted.alg) { // pause only after a miss: a client cannot fake a key that is found
 		s.notBefore = time.Now().Add(unknownInterval)
 	}
 	known := k.versions[p.source]
@@ -271,6 +271,6 @@ func (k *keyring) unreplicated(used func() []*provider) (value string, differs b
 	for source, set := range sets {
 		stored[source] = storedSet{set.encode(), k.versions[source].fetched}
 	}
-	text, _ := json.Marshal(stored) // JSON and strings
+	text, _ := json.Marshal(stored) // raw JSON and strings always encode
 	return string(text), true
 }

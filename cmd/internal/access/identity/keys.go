@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	keysMax         = 100  // of one provider
+	keysMax         = 100  // per provider
 	rsaBitsMin      = 2048 // as RFC 7518 requires
 	rsaBitsMax      = 8192
 	symmetricKeyMin = 32 // bytes, as RFC 7518 requires for HS256
@@ -166,7 +166,7 @@ func readKey(value json.RawMessage) (*key, error) {
 		for _, field := range []*string{&bare.N, &bare.E, &bare.X, &bare.Y, &bare.K} {
 			*field = toRawURL.Replace(*field)
 		}
-		reduced, _ := json.Marshal(bare) // strings
+		reduced, _ := json.Marshal(bare) // strings always encode
 		err = jwk.UnmarshalJSON(reduced)
 	}
 	if err != nil {

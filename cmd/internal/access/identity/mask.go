@@ -20,7 +20,7 @@ func Masked(name string, value json.RawMessage) json.RawMessage {
 	if d.Decode(&tree) != nil || !mask(tree) {
 		return value
 	}
-	text, _ := json.Marshal(tree) // it was JSON
+	text, _ := json.Marshal(tree) // the tree was decoded from JSON, so it encodes
 	return text
 }
 

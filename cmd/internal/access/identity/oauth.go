@@ -19,7 +19,7 @@ const (
 	// can set a parameter whose name has a control character.
 	KeysParameter = "\x00oauth2-keys"
 
-	tendInterval = 500 * time.Millisecond // between looks for a fetch or a commit that is due
+	tendInterval = 500 * time.Millisecond // how often Run checks whether a fetch or a commit is due
 )
 
 // KeyStore replicates the providers' keys.
@@ -38,7 +38,7 @@ type OAuth struct {
 	keys    *keyring
 	invalid atomic.Pointer[error] // why the stored rules cannot be used, if there are any
 	rules   atomic.Pointer[Rules]
-	tokens  *shared[digest, tokenOrigin] // in use, by the digest of their text
+	tokens  *shared[digest, tokenOrigin] // the tokens in use, by the digest of their text
 	turns   turns
 }
 

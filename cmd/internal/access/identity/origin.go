@@ -23,7 +23,7 @@ type tokenOrigin struct {
 	oauth *OAuth
 
 	mu     sync.Mutex
-	rules  *Rules         // that were applied last
+	rules  *Rules         // the rules that were applied last
 	server *server        // the token's resource server under those rules
 	who    *auth.Identity // nil if those rules refuse the token
 }

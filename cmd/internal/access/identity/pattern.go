@@ -14,7 +14,7 @@ const instructionsMax = 100_000
 
 // matcher is a pattern whose variables all have values.
 type matcher struct {
-	parts []string       // of a wildcard pattern: the texts between its stars
+	parts []string       // the texts between the stars of a wildcard pattern
 	re    *regexp.Regexp // in place of parts
 }
 
@@ -58,7 +58,7 @@ type pieceKind uint8
 const (
 	pieceLiteral pieceKind = iota
 	pieceStar
-	pieceSyntax // of a regular expression
+	pieceSyntax // regular expression syntax
 	pieceVhost
 )
 

@@ -45,9 +45,9 @@ const (
 // shape is one provider's way to publish keys and to write tokens.
 type shape struct {
 	rules     string // without braces
-	issuer    string // below which the discovery document is
+	issuer    string // the base URL of the discovery document
 	announced string // the issuer in that document, if it differs
-	iss       string // of the tokens, if it differs from the announced one
+	iss       string // the tokens' issuer, if it differs from the announced one
 	keysURL   string
 	// keys are the members of the key set. KEY, OTHER and PEM stand for key material.
 	keys   string
@@ -186,7 +186,7 @@ func (m mock) node(t *testing.T, rules string) func(token string) api.Explanatio
 			if attempt == 10 || !strings.Contains(fmt.Sprint(e.Checks), "does not answer in time") {
 				return e
 			}
-			_ = s.OAuth().Probe(t.Context()) // which waits for that fetch
+			_ = s.OAuth().Probe(t.Context()) // Probe waits for that fetch
 		}
 	}
 }

@@ -106,10 +106,10 @@ type provider struct {
 	// source is the URL of the keys or of the discovery document; "" if no keys are fetched.
 	source string
 	client *http.Client
-	all    []*provider // of the same rules, including this one
+	all    []*provider // all providers of the same rules, including this one
 
-	lastRequest atomic.Pointer[documentRequest] // of a sign-in
-	warned      sync.Once                       // of an issuer that the rules do not accept
+	lastRequest atomic.Pointer[documentRequest] // the latest discovery request of a sign-in
+	warned      sync.Once                       // for the warning about an issuer that the rules do not accept
 }
 
 // CheckOAuth returns an error if a new value of the parameter oauth2 is invalid. Unlike ParseRules,

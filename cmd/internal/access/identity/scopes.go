@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	scopesMax     = 2048 // of one login, as in RabbitMQ
+	scopesMax     = 2048 // per login, as in RabbitMQ
 	scopeBytesMax = 2048
-	nameBytesMax  = 255 // of a user, an owner or a vhost
+	nameBytesMax  = 255 // limits the name of a user, an owner or a vhost
 )
 
 // ScopeOptions say how scopes are read.

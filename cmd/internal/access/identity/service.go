@@ -46,7 +46,7 @@ type Service struct {
 
 	version     atomic.Uint64
 	configuring sync.Mutex
-	values      map[string]string // of the parameters, as last seen
+	values      map[string]string // the global parameters' values, as last seen
 }
 
 // New returns a Service whose backends have no rules yet.

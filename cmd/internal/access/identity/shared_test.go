@@ -63,7 +63,8 @@ func TestScopesAreSharedExactlyIfTheyMeanTheSame(t *testing.T) {
 	}
 }
 
-// A token that is in use is admitted by its digest. Whatever ends it must also end that.
+// A token that is in use is admitted by its digest alone. Anything that invalidates the token must
+// also disable that shortcut.
 func TestAKnownTokenIsRefusedOnceItHasEnded(t *testing.T) {
 	for name, end := range map[string]func(*site){
 		"expiry": func(*site) { time.Sleep(time.Hour) },

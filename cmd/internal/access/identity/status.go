@@ -41,7 +41,7 @@ type Status struct {
 
 // probes are the results of the last probes.
 type probes struct {
-	wake chan struct{} // holds one
+	wake chan struct{} // triggers a probe; has capacity 1
 
 	mu      sync.Mutex
 	results map[string]string

@@ -12,7 +12,7 @@ import (
 type Trace struct {
 	backend string
 	checks  []api.LoginCheck
-	ignored []api.IgnoredScope // before ParseScopes saw them
+	ignored []api.IgnoredScope // scopes that were discarded before ParseScopes
 }
 
 // Pass records a check that succeeded.

@@ -113,7 +113,7 @@ func (c *conn) close() {
 	_ = c.ldap.Close()
 }
 
-// begin gives the next request its time and its bytes.
+// begin resets the deadline and the read limit for the next request.
 func (c *conn) begin() {
 	c.socket.budget.Store(answerBytesMax)
 	_ = c.socket.SetDeadline(time.Now().Add(c.dialer.timeout))

@@ -321,7 +321,7 @@ func (d *Directory) store(r *Rules, key string, c cachedLogin, e entry, err erro
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if err != nil {
-		if isRefusal(err) && d.logins[key].digest == c.digest { // somebody else's guess evicts nothing
+		if isRefusal(err) && d.logins[key].digest == c.digest { // a wrong guess must not evict the cached password
 			delete(d.logins, key)
 		}
 		return nil, err

@@ -61,7 +61,7 @@ func TestOfflineSecondsExtendTheCacheOnlyWhileNoServerAnswers(t *testing.T) {
 func TestConnectedUsersFollowTheDirectoryWithinFiveMinutes(t *testing.T) {
 	simulated(t, standard, func(t *testing.T, w *world) {
 		alice, bob := w.attach("alice"), w.attach("bob")
-		for i := range 20 { // at every phase of the rounds
+		for i := range 20 { // try every offset within the refresh cycle
 			group := []string{"cn=admins,dc=x", "cn=ops,dc=x"}[i%2]
 			tag := []string{"administrator", "monitoring"}[i%2]
 			before := 0

@@ -29,7 +29,7 @@ const (
 // entry is what the directory has about a user.
 type entry struct {
 	name   string   // as the directory spells it
-	dn     string   // likewise
+	dn     string   // as the directory spells it
 	groups []string // normalized DNs
 	state  accountState
 }

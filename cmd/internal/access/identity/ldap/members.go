@@ -105,7 +105,7 @@ func (m *member) Record() []byte {
 
 var errReplaced = refuse("the name now belongs to another entry of the directory")
 
-// update stores an entry whose reading began at a time. The caller holds d.mu.
+// update stores a user's directory entry. began is when the lookup started. The caller holds d.mu.
 func (d *Directory) update(r *Rules, e entry, began time.Time) (*member, error) {
 	if d.rules == nil || d.rules.Lookup != r.Lookup {
 		return nil, &Unavailable{"its rules have just changed"}
@@ -221,7 +221,7 @@ func (d *Directory) Run(ctx context.Context) {
 	var notifier sync.WaitGroup
 	defer notifier.Wait()
 	changed := make(chan struct{}, 1)
-	notifier.Go(func() { // apart from the rounds, so that a slow round delays no revocation
+	notifier.Go(func() { // in its own goroutine, so that a slow refresh delays no revocation
 		panics.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) { d.notify(ctx, changed) })
 	})
 	panics.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) {

@@ -14,8 +14,8 @@ import (
 // accountsMax bounds the names whose entries a node remembers for Account.
 const accountsMax = 16384
 
-// lower returns the lower case of a letter that is also its upper case. It keeps letters such as İ
-// and the Kelvin sign, which a directory may tell from i and k.
+// lower returns a letter's lower case if that converts back to the same letter. It keeps letters
+// such as İ and the Kelvin sign, which a directory may distinguish from i and k.
 func lower(r rune) rune {
 	if small := unicode.ToLower(r); unicode.ToUpper(small) == r {
 		return small
@@ -124,7 +124,7 @@ func (d *Directory) noteAccount(name, dn string) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.accounts) >= accountsMax { // each name then costs one guess that its account does not pay for
+	if len(d.accounts) >= accountsMax { // a forgotten name gets one guess that is not charged to its account
 		clear(d.accounts)
 	}
 	d.accounts[foldName(name)] = dn

@@ -49,7 +49,7 @@ type server struct {
 	ldaps              bool
 
 	// The following fields are guarded by servers.mu.
-	failure  error // of the last request; nil if it was answered
+	failure  error // the last request's error; nil if the server replied
 	failedAt time.Time
 	trial    chan struct{} // open while a request tries the server after a failure
 	trialAt  time.Time

@@ -140,7 +140,7 @@ func (t *Translation) ldapServers() {
 	t.tlsOptions("auth_ldap.ssl_options")
 }
 
-// tlsOptions answers the remaining options of Erlang's TLS client below a key.
+// tlsOptions records the outcome of the remaining options of Erlang's TLS client below a key.
 func (t *Translation) tlsOptions(prefix string) {
 	for _, key := range t.keys(prefix) {
 		switch value := t.values[key]; strings.TrimPrefix(key, prefix) {

@@ -28,7 +28,7 @@ type Translation struct {
 	// Lines says, for each key of the file that concerns logins, what became of it.
 	Lines map[string]string `json:"-"`
 
-	values  map[string]string // of those keys
+	values  map[string]string // the file's login settings, by key
 	secrets map[string]json.RawMessage
 	ask     AskIssuer // may be nil
 }
@@ -142,7 +142,7 @@ func (t *Translation) take(key, where string) (value string, set bool) {
 	return value, set
 }
 
-// dismiss gives the same answer for all the remaining keys with a prefix.
+// dismiss records the same outcome for all keys with a prefix that have none yet.
 func (t *Translation) dismiss(prefix, answer string) {
 	for _, key := range t.keys(prefix) {
 		t.Lines[key] = cmp.Or(t.Lines[key], answer)

@@ -90,7 +90,7 @@ func FuzzEveryLoginKeyIsAnswered(f *testing.F) {
 	f.Add("auth_backends.1.authz = ldap\nauth_ldap.servers. = '\nauth_oauth2.resource_servers..id =\nauth_backends.. = x\nauth_oauth2.scope_aliases.\\ = \"")
 	f.Fuzz(func(t *testing.T, text string) {
 		if strings.Contains(text, "signing_keys") || strings.Contains(text, "cacertfile") {
-			return // they would read any file
+			return // these settings would make the test read arbitrary files
 		}
 		x := Translate(text)
 		if got, want := slices.Sorted(maps.Keys(x.Lines)), slices.Sorted(maps.Keys(parse(text))); !slices.Equal(got, want) {

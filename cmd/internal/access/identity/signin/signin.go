@@ -154,7 +154,7 @@ func parameters(from map[string]string, more ...oauth2.AuthCodeOption) (all []oa
 func (f *Flow) enter(ctx context.Context) (_ context.Context, leave func(), err error) {
 	select {
 	case f.slots <- struct{}{}:
-	case <-time.After(time.Second): // in turn, so that a flood of sign-ins does not shut out the others
+	case <-time.After(time.Second): // queue briefly, so that a flood of sign-ins does not shut out others
 		return nil, nil, fmt.Errorf("%w: %d sign-ins are waiting for a provider already", ErrUnavailable, requestsMax)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
