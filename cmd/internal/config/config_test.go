@@ -158,7 +158,7 @@ func TestAPrintedConfigurationReadsBackAsTheSame(t *testing.T) {
 	}
 }
 
-// valueOf is what a configuration has for a key.
+// valueOf returns the value of the setting with a YAML key.
 func valueOf(t *testing.T, c Config, key string) any {
 	t.Helper()
 	v := reflect.ValueOf(c)
@@ -231,7 +231,7 @@ func TestAnEmptyValueOfWhatIsMeasuredIsNotSet(t *testing.T) {
 func TestNumbersAreTakenAsYAMLWritesThemOrRefused(t *testing.T) {
 	for _, c := range []struct {
 		key, text string
-		want      any // nil: a fault
+		want      any // nil if an error is expected
 	}{
 		{"max-message-bytes", "1e6", int64(1_000_000)},
 		{"max-message-bytes", "1_000", int64(1000)},

@@ -226,7 +226,7 @@ func (l *loader) suggest(key string) string {
 	best, fewest := "", 4
 	l.known.VisitAll(func(f *pflag.Flag) {
 		edits := distance(key[:min(len(key), 64)], f.Name)
-		if strings.HasPrefix(key, f.Name) && strings.Contains(f.Name, "-") { // default-password
+		if strings.HasPrefix(key, f.Name) && strings.Contains(f.Name, "-") { // such as default-password for default-pass
 			edits = min(edits, 3)
 		}
 		if edits < fewest && edits < len(f.Name)/2+1 {

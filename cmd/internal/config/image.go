@@ -39,7 +39,7 @@ func (l *loader) rabbitMQEnvironment(environ []string) {
 			l.warnings = append(l.warnings,
 				"RABBITMQ_DEFAULT_PASS is not set, so a new cluster's user "+user+" has the password guest, as in RabbitMQ")
 		}
-	case named && env[ImageVariable] != "" && !has("loopback-users"): // its clients are in other containers
+	case named && env[ImageVariable] != "" && !has("loopback-users"): // in the image, clients connect from other containers
 		l.given["loopback-users"] = given{NoLoopbackUsers, ImageVariable}
 	}
 }

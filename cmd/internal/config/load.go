@@ -121,8 +121,8 @@ func (l *loader) fail(f *pflag.Flag, origin, format string, args ...any) {
 // measured reports whether a setting is a number, a size or a switch.
 func measured(f *pflag.Flag) bool { return f.Value.Type() != "string" || kindName(f) == "floors" }
 
-// put takes the text of a setting. An empty text leaves a measured setting as it was; it switches
-// many others off. A setting with several values also takes YAML's [a, b] and {1: a}.
+// put records the text of a setting. An empty text is ignored for a number, a size or a switch; it
+// turns many other settings off. A setting with several values also takes YAML's [a, b] and {1: a}.
 func (l *loader) put(f *pflag.Flag, text, origin string) {
 	trimmed := strings.TrimSpace(text)
 	if trimmed == "" && measured(f) {

@@ -11,7 +11,7 @@ import (
 
 // YAML returns c as a file for --config. Unless secrets is true, passwords are left out or masked.
 func (c Config) YAML(secrets bool) ([]byte, error) {
-	var settings yaml.Node // keys and values in turn
+	var settings yaml.Node // its content alternates between keys and values
 	if err := settings.Encode(c); err != nil {
 		return nil, fmt.Errorf("print settings: %w", err)
 	}

@@ -13,7 +13,7 @@ import (
 // equivalent maps a key of rabbitmq.conf to one of our settings, or to advice. The value is kept
 // unless convert is set. docs/reference.md has the same table.
 type equivalent struct {
-	theirs  string // * stands for the rest
+	theirs  string // RabbitMQ's key; * matches any suffix
 	ours    string
 	convert func(string) string
 }
@@ -116,7 +116,7 @@ func ofRabbitMQ(text string) string {
 	if len(logins.Parameters) > 0 {
 		fmt.Fprintf(&b, "\n%s", logins)
 		for _, f := range slices.Concat(logins.Blockers, logins.Differences) {
-			if key, _, _ := strings.Cut(f.What, " "); logins.Lines[key] != f.Remedy { // or it is shown above
+			if key, _, _ := strings.Cut(f.What, " "); logins.Lines[key] != f.Remedy { // otherwise the remedy was already printed
 				fmt.Fprintf(&b, "Note: %s: %s\n", f.What, f.Remedy)
 			}
 		}

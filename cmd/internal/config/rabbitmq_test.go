@@ -39,7 +39,7 @@ func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
 	}
 }
 
-// Each row names a setting that there is, and stands in the manual.
+// Each row must name an existing setting, and appear in the manual.
 func TestTheManualHasTheTableOfEquivalents(t *testing.T) {
 	var rows [][]string
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

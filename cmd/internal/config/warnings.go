@@ -82,7 +82,7 @@ func (s Settings) Warnings() []string {
 	return all
 }
 
-// regular reports whether a path names a file that can be read without taking its content away.
+// regular reports whether a path names a regular file. Reading a pipe would consume its content.
 func regular(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()
