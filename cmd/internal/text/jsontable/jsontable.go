@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Decode renders a field table for JSON; empty for none. The machine holds only tables that it
-// could read.
+// Decode converts an encoded field table to JSON values. It returns an empty map for an absent or
+// invalid table; the state machine stores only valid ones.
 func Decode(b []byte) map[string]any {
 	t, err := message.ParseTable(b)
 	if err != nil {
@@ -38,13 +38,13 @@ func Listed(b []byte) map[string]any {
 
 func plainTable(t message.Table) map[string]any {
 	out := make(map[string]any, len(t))
-	for _, f := range slices.Backward(t) { // of duplicate keys the first counts, as in the machine
+	for _, f := range slices.Backward(t) { // the first of duplicate keys wins, as in the state machine
 		out[f.Key] = plain(f.Value)
 	}
 	return out
 }
 
-// plain makes a table's value one that JSON has.
+// plain converts a table's value to a type that JSON can represent.
 func plain(v any) any {
 	switch v := v.(type) {
 	case message.Table:
@@ -75,7 +75,7 @@ func DecodeRaw(b []byte) map[string]json.RawMessage {
 	for key, v := range Decode(b) {
 		text, err := json.Marshal(withFractions(v))
 		if err != nil {
-			continue // plain leaves nothing that JSON has not
+			continue // unreachable: plain returns only JSON types
 		}
 		out[key] = text
 	}
@@ -101,8 +101,9 @@ func withFractions(v any) any {
 	return v
 }
 
-// Encode makes a field table of a JSON object, its keys in order: whole numbers become 64-bit
-// integers, others doubles. Errors name the key that no table holds, or the limit that is exceeded.
+// Encode converts a JSON object to a field table with sorted keys. Whole numbers become 64-bit
+// integers, and other numbers doubles. An error names the key that cannot be encoded, or the limit
+// that is exceeded.
 func Encode(object map[string]json.RawMessage) ([]byte, error) {
 	values := make(map[string]any, len(object))
 	for key, raw := range object {

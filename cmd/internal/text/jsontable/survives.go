@@ -35,7 +35,7 @@ func Sorted(b []byte) []byte {
 
 // throughJSON returns the table that an import would read from an export of b, or nil.
 func throughJSON(b []byte) []byte {
-	text, _ := json.Marshal(DecodeRaw(b)) // pieces of JSON
+	text, _ := json.Marshal(DecodeRaw(b)) // valid raw JSON always encodes
 	var object map[string]json.RawMessage
 	if json.Unmarshal(text, &object) != nil {
 		return nil

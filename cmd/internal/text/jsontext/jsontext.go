@@ -13,10 +13,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
-// depthMax bounds how deep lists and objects may lie in each other.
+// depthMax limits the nesting of lists and objects.
 const depthMax = 200
 
-// Fault is what is wrong with a text. Lines and columns count from 1, columns in characters.
+// Fault is a syntax error with its position. Lines and columns count from 1, columns in characters.
 type Fault struct {
 	Line, Column int
 	Text         string
@@ -26,10 +26,10 @@ func (f *Fault) Error() string {
 	return fmt.Sprintf("line %d, column %d: %s", f.Line, f.Column, f.Text)
 }
 
-// Line is the line that the octet at a place is in.
+// Line returns the line number of a byte offset.
 func Line(text []byte, at int) int { return bytes.Count(text[:at], []byte("\n")) + 1 }
 
-// Read makes JSON of a file's text. An error is a Fault.
+// Read converts a file's lenient JSON to standard JSON. An error is a Fault.
 func Read(text []byte) ([]byte, error) {
 	s := scanner{text: textfile.Decode(text)}
 	s.space()
@@ -46,9 +46,9 @@ func Read(text []byte) ([]byte, error) {
 // secretName matches the names of members whose values a fault must not quote.
 var secretName = regexp.MustCompile(`(?i)password|secret|token|uri"`)
 
-// scanner goes through a text, and writes spaces over what JSON does not have.
+// scanner validates a text, and overwrites comments and other extensions of JSON with spaces.
 type scanner struct {
-	name  []byte // of the last member, with its quotes
+	name  []byte // the name of the last object member, with its quotes
 	text  []byte
 	at    int
 	fault *Fault
@@ -65,7 +65,7 @@ func (s *scanner) fail(at int, format string, args ...any) {
 	s.at = len(s.text)
 }
 
-// here is what stands at the present place, for a fault.
+// here describes the text at the current position, for an error message.
 func (s *scanner) here() string {
 	if s.at >= len(s.text) {
 		return "the end of the file"
@@ -87,7 +87,7 @@ func notUTF8(b byte) string {
 	return fmt.Sprintf("invalid UTF-8 (byte %02X): save the file as UTF-8", b)
 }
 
-// blank writes spaces over what lies from a place up to here, and leaves its lines.
+// blank overwrites the text from an offset to the current position with spaces, but keeps newlines.
 func (s *scanner) blank(from int) {
 	for i := from; i < s.at; i++ {
 		if s.text[i] != '\n' {
@@ -96,7 +96,7 @@ func (s *scanner) blank(from int) {
 	}
 }
 
-// space passes over what stands between values.
+// space skips white space and comments.
 func (s *scanner) space() {
 	for s.at < len(s.text) {
 		from, rest := s.at, s.text[s.at:]
@@ -105,7 +105,7 @@ func (s *scanner) space() {
 		case r == ' ' || r == '\t' || r == '\n' || r == '\r':
 			s.at++
 			continue
-		case unicode.IsSpace(r) || unicode.Is(unicode.Cf, r): // no-break spaces, byte-order marks and others that nobody sees
+		case unicode.IsSpace(r) || unicode.Is(unicode.Cf, r): // no-break spaces, byte order marks and other invisible characters
 			s.at += n
 		case bytes.HasPrefix(rest, []byte("//")), r == '#':
 			if n = bytes.IndexByte(rest, '\n'); n < 0 {
@@ -141,7 +141,7 @@ func (s *scanner) value(depth int) {
 	}
 }
 
-// next is the octet at the present place, 0 at the end.
+// next returns the byte at the current position, or 0 at the end.
 func (s *scanner) next() byte {
 	if s.at < len(s.text) {
 		return s.text[s.at]
@@ -149,7 +149,7 @@ func (s *scanner) next() byte {
 	return 0
 }
 
-// entries passes over a list or an object.
+// entries scans a list or an object.
 func (s *scanner) entries(depth int, end byte, entry func()) {
 	from := s.at
 	s.at++
@@ -158,7 +158,7 @@ func (s *scanner) entries(depth int, end byte, entry func()) {
 		switch c := s.next(); {
 		case c == end:
 			if comma >= 0 {
-				s.text[comma] = ' ' // behind the last entry
+				s.text[comma] = ' ' // remove the trailing comma
 			}
 			s.at++
 			return
@@ -236,7 +236,7 @@ func (s *scanner) escape() {
 	s.at += n
 }
 
-// word passes over a number, true, false or null.
+// word scans a number, true, false or null.
 func (s *scanner) word() {
 	from := s.at
 	for s.at < len(s.text) && (s.text[s.at] >= 0x80 || strings.IndexByte(" \t\r\n,:{}[]\"", s.text[s.at]) < 0) {
