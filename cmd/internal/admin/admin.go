@@ -13,46 +13,47 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// State lists what the vhosts hold. vhost "" means all.
+// State lists the objects in the vhosts. A vhost of "" means all vhosts.
 type State interface {
 	Vhosts() []api.Vhost
 	VhostNames() []string
 	HasVhost(name string) bool
 	Queue(vhost, name string, spans api.Ranges) (api.Queue, bool)
-	// PickQueues answers the first queues of those that p keeps, in its order, and counts those that
-	// it keeps and all; QueuesAt makes rows of those that are still there, one after the other as they
-	// are asked for, each with its ref's place.
+	// PickQueues returns the first queues that match p, in p's order, with the numbers of matching and
+	// of all queues. QueuesAt lazily builds the row of each queue that still exists, and yields it
+	// with its index in refs.
 	PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int)
 	QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue]
 	Exchanges(vhost string) []api.Exchange
 	Bindings(vhost string) []api.Binding
 	Consumers(vhost string) []api.Consumer
 	Channels(vhost string) []api.Channel
-	// ObjectTotals counts what some vhosts have, without connections and channels.
+	// ObjectTotals counts the objects in the given vhosts, except connections and channels.
 	ObjectTotals(vhosts []string) api.ObjectTotals
-	// Traffic is what has passed through some vhosts, with rates.
+	// Traffic returns the message counters and rates of the given vhosts.
 	Traffic(vhosts []string, spans api.Ranges) api.Traffic
-	// Totals are the numbers of messages in some vhosts, with rates, by the names of api.QueueTotals.
+	// Totals returns the numbers of queued messages in the given vhosts and their rates, keyed by the
+	// JSON names of api.QueueTotals.
 	Totals(vhosts []string, spans api.Ranges) map[string]any
 }
 
-// Cluster is the node's view of its cluster, and the verbs that change it.
+// Cluster is the node's view of its cluster, and the operations that change the cluster.
 type Cluster interface {
-	Name() string // of this node, as listings give it
+	Name() string // this node's name in listings
 	Cluster() api.Cluster
 	Groups() []api.Group
 	Listeners() []api.Listener
-	// Certificates are this node's.
+	// Certificates returns this node's certificates with their expiry.
 	Certificates() []api.Expiring
-	// Nodes are the members; what only a node itself knows is missing of one that does not answer.
+	// Nodes lists the members. The row of an unreachable member has no statistics.
 	Nodes(ctx context.Context) []api.Node
-	// History has the nodes' totals after a time in Unix ms; 0 is an hour ago.
+	// History returns the nodes' samples since from, in Unix ms; 0 means the last hour.
 	History(ctx context.Context, from int64) api.History
-	// Audit lists what the nodes have on record of who did what, the newest first.
+	// Audit returns lines from all nodes' audit logs, newest first.
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
 	// Record writes a line without details to the audit log.
 	Record(ctx context.Context, by, event string)
-	// LoginAttempts are those at the node of that name. Errors: NotFound, Unavailable.
+	// LoginAttempts returns the login counters of the named node. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
 	AddMember(ctx context.Context, by string, m api.NewMember) error
 	PromoteMember(ctx context.Context, by string, id uint64) error
@@ -60,8 +61,8 @@ type Cluster interface {
 	TransferLeader(ctx context.Context, by string, group, id uint64) error
 }
 
-// Login answers who a caller is. An Unavailable error says that this cannot be judged now, and is
-// told; any other one's text goes to the log, never to the caller.
+// Login authenticates a caller. An Unavailable error means that the password cannot be checked now,
+// and is sent to the caller. The text of any other error is only logged.
 type Login func(user, password string, peer net.Addr) (api.Whoami, error)
 
 // Options configure a Handler.
@@ -93,12 +94,14 @@ type Options struct {
 	Explain Explainer
 	Logins  Logins
 	SignIn  SignIn
-	// Nobody says who callers are that show nothing, where they are let in.
+	// Nobody returns the identity of a caller without credentials, or false if such a caller is not
+	// admitted from peer.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
 
-	// Reader replaces the fields of the same types during a request. May be nil.
+	// Reader, if not nil, returns a per-request Reader. It replaces State and the other fields whose
+	// interfaces it embeds.
 	Reader  func(context.Context) Reader
-	Metrics http.Handler // by path, below /metrics too
+	Metrics http.Handler // serves /metrics and the paths below it
 	Version string
 	Logger  *slog.Logger
 }
@@ -107,13 +110,13 @@ type Options struct {
 type Handler struct {
 	o    Options
 	root http.Handler
-	asks chan struct{} // full while the nodes are asked for somebody without a password
+	asks chan struct{} // lets one unauthenticated request at a time query the other nodes
 }
 
 // Bounds of a request's body.
 const (
 	bodyBytesMax    = 1 << 20
-	bigBodyBytesMax = 24 << 20 // of those that carry messages or definitions
+	bigBodyBytesMax = 24 << 20 // for requests that carry messages or definitions
 )
 
 // New makes a Handler.
@@ -149,14 +152,14 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var _ http.Handler = (*Handler)(nil)
 
-// Plain answers what needs no password where it may be asked in the clear: /health, and metrics of
-// all kinds.
+// Plain returns the handler for the metrics port, which has no TLS and no authentication. It serves
+// /health and all metrics.
 func (h *Handler) Plain() http.Handler {
 	return append(h.watchRoutes(), route{"GET", "/metrics/per-object", h.o.Metrics.ServeHTTP},
 		route{"GET", "/metrics/detailed", h.o.Metrics.ServeHTTP})
 }
 
-// watchRoutes are for whoever watches over the node.
+// watchRoutes returns the routes for health checks and monitoring.
 func (h *Handler) watchRoutes() router {
 	return router{
 		{"GET", "/health/live", h.live},
@@ -190,7 +193,7 @@ func (h *Handler) apiRoutes() router {
 		h.nodeRoutes(), h.placementRoutes())
 }
 
-// stateRoutes show what there is, and change the cluster.
+// stateRoutes returns the routes that list objects and manage the cluster.
 func (h *Handler) stateRoutes() router {
 	return router{
 		{"GET", "/api/overview", h.overview},
@@ -221,7 +224,7 @@ func (h *Handler) stateRoutes() router {
 		{"GET", "/api/problems", h.monitors(h.problems)},
 		{"GET", "/api/history", h.monitors(h.history)},
 		{"GET", "/api/audit", h.administrators(h.audit)},
-		{"GET", "/metrics/per-object", h.monitors(h.o.Metrics.ServeHTTP)}, // they name queues, which only the totals of /metrics do not
+		{"GET", "/metrics/per-object", h.monitors(h.o.Metrics.ServeHTTP)}, // needs a login: unlike /metrics, it names queues
 		{"GET", "/metrics/detailed", h.monitors(h.o.Metrics.ServeHTTP)},
 	}
 }

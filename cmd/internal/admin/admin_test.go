@@ -30,17 +30,17 @@ type fake struct {
 	globals      []api.GlobalParameter
 	groups       []api.Group
 	member       []api.Member
-	nodes        []api.Node // nil: one runs, one does not
+	nodes        []api.Node // nil means one running and one stopped node
 	ready        error
-	full         string   // why it is read-only
-	verb         error    // what the verbs answer
-	vhost        string   // that others than administrators and monitors may see
-	calls        []string // verbs called
+	full         string   // why the node is read-only
+	verb         error    // the result of every operation that changes something
+	vhost        string   // the vhost that ordinary users may see
+	calls        []string // the operations that were called
 	certificates []api.Expiring
 	sessions     []api.Session
-	made         int      // rows of queues made one by one
-	ended        []string // secrets of logins
-	open         bool     // nobody needs a password
+	made         int      // the number of queue rows that were built
+	ended        []string // the secrets of the logins that were ended
+	open         bool     // admit callers without a password
 }
 
 func (f *fake) Vhosts() []api.Vhost       { return []api.Vhost{{Name: "/", Group: 1}} }
@@ -61,7 +61,8 @@ func (f *fake) Queue(vhost, name string, _ api.Ranges) (api.Queue, bool) {
 	return api.Queue{}, false
 }
 
-// PickQueues sorts by fields of rows. What a queue is kept for is its state.
+// PickQueues sorts by the fields of the rows. This fake matches the filters in p.Only against a
+// queue's state.
 func (f *fake) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) {
 	var rows []api.Queue
 	for _, vhost := range p.Vhosts {
@@ -221,7 +222,7 @@ func (f *fake) login(user, password string, peer net.Addr) (api.Whoami, error) {
 		return api.Whoami{}, api.Unavailable{Err: errors.New("users are not known yet")}
 	case user == "plain" && password == "p":
 		return api.Whoami{Name: user, Tags: []string{"impersonator"}}, nil
-	case user != "guest" && password == "p": // named after its tag
+	case user != "guest" && password == "p": // the user's name is also its tag
 		return api.Whoami{Name: user, Tags: []string{user}}, nil
 	case user != "guest" || password != "guest":
 		return api.Whoami{}, errors.New("bad password")
@@ -378,7 +379,8 @@ func TestWhatABrowserSendsFromAnotherPageChangesNothing(t *testing.T) {
 }
 
 func TestABodyIsTakenWhateverItsTypeIsCalled(t *testing.T) {
-	for _, kind := range []string{"", "application/json", "application/x-www-form-urlencoded", "text/plain"} { // the third is curl's
+	// curl sends the third by default
+	for _, kind := range []string{"", "application/json", "application/x-www-form-urlencoded", "text/plain"} {
 		f := &fake{}
 		w := f.call("POST", "/api/cluster/members", `{"id":2,"address":"h:1"}`, func(r *http.Request) {
 			r.Header.Set("Content-Type", kind)
@@ -563,7 +565,7 @@ func TestAQueuesBindingsAreItsOwn(t *testing.T) {
 	}
 }
 
-// crowd counts how many ask the nodes at once.
+// crowd counts how many requests query the nodes at the same time.
 type crowd struct {
 	*fake
 	at, limit atomic.Int32
@@ -624,7 +626,8 @@ func TestANodeThatAloneHoldsAGroupOfAClusterMayNotStop(t *testing.T) {
 	}
 }
 
-// voters is a cluster of which some nodes serve clients; the first is asked.
+// voters returns a fake cluster in which serving selects the ready nodes. Requests go to the first
+// node.
 func voters(serving ...bool) fake {
 	f := fake{groups: []api.Group{{Group: 1, Leader: 1}}}
 	for i, serves := range serving {

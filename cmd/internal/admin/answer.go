@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
-// answerBytes of a long answer are gathered before they are sent.
+// answerBytes is the buffer size for a streamed response.
 const answerBytes = 64 << 10
 
 // answer writes a JSON body. No newline follows it, because some tools compare the bytes. An error
@@ -20,7 +20,7 @@ const answerBytes = 64 << 10
 func answer(w http.ResponseWriter, status int, body any) {
 	beginJSON(w)
 	w.WriteHeader(status)
-	text, _ := json.Marshal(body) // the API's types
+	text, _ := json.Marshal(body) // the API's types always encode
 	_, _ = w.Write(text)
 }
 
@@ -34,12 +34,12 @@ func fail(w http.ResponseWriter, status int, name, reason string) {
 	answer(w, status, api.Error{Error: name, Reason: reason})
 }
 
-// notFound is what RabbitMQ answers, word for word: its tools compare.
+// notFound writes RabbitMQ's 404 response word for word, because its tools compare the text.
 func notFound(w http.ResponseWriter, _ *http.Request) {
 	fail(w, http.StatusNotFound, "Object Not Found", "Not Found")
 }
 
-// done answers a verb: 204, or what the error stands for.
+// done writes the response to an operation: 204, or the status that corresponds to err.
 func done(w http.ResponseWriter, err error) {
 	switch {
 	case err == nil:
@@ -55,7 +55,7 @@ func done(w http.ResponseWriter, err error) {
 	}
 }
 
-// unavailable answers for what the cluster may do a moment later.
+// unavailable writes a 503 response that invites a retry after a second.
 func unavailable(w http.ResponseWriter, err error) {
 	w.Header().Set("Retry-After", "1")
 	fail(w, http.StatusServiceUnavailable, "unavailable", oneLine(err))
@@ -66,8 +66,8 @@ func oneLine(err error) string {
 	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
 }
 
-// decode reads a JSON body into v; false if it has answered the caller already. As RabbitMQ does it
-// looks at no field that it does not know: its tools repeat there what the path says, and more.
+// decode reads a JSON body into v. On failure it writes the error response and returns false. Like
+// RabbitMQ it ignores unknown fields, which RabbitMQ's tools send.
 func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	var text json.RawMessage
 	if !decodeWith(w, json.NewDecoder(r.Body), &text) {
@@ -83,7 +83,8 @@ func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return err == nil
 }
 
-// decodeStrictly is decode for bodies of our own making, where a field that is not known is a slip.
+// decodeStrictly is like decode, but rejects unknown fields. It is for requests that only
+// Understudy has, where such a field is a mistake.
 func decodeStrictly(w http.ResponseWriter, r *http.Request, v any) bool {
 	d := json.NewDecoder(r.Body)
 	d.DisallowUnknownFields()
@@ -92,7 +93,7 @@ func decodeStrictly(w http.ResponseWriter, r *http.Request, v any) bool {
 
 func decodeWith(w http.ResponseWriter, d *json.Decoder, v any) bool {
 	err := d.Decode(v)
-	if err == io.EOF { // no body says what {} does, as in RabbitMQ
+	if err == io.EOF { // an empty body counts as {}, as in RabbitMQ
 		return true
 	}
 	if err == nil && d.Decode(new(json.RawMessage)) != io.EOF {
@@ -105,7 +106,7 @@ func decodeWith(w http.ResponseWriter, d *json.Decoder, v any) bool {
 	return false
 }
 
-// unreadable answers for a body that is too long, or not what it should be.
+// unreadable writes the error response for a body that is too long or malformed.
 func unreadable(w http.ResponseWriter, err error) {
 	var big *http.MaxBytesError
 	if errors.As(err, &big) {
@@ -115,11 +116,12 @@ func unreadable(w http.ResponseWriter, err error) {
 	fail(w, http.StatusBadRequest, "bad_request", "body: "+jsontext.Explain(err).Error())
 }
 
-// heldAnswer calls check before it sends a status, and sends the error of check instead.
+// heldAnswer is a ResponseWriter that calls check before it sends a status. If check fails, its
+// error replaces the response.
 type heldAnswer struct {
 	http.ResponseWriter
 	check    func(status int) error
-	status   int // that was sent, or 0
+	status   int // the status that was sent, or 0
 	replaced bool
 }
 

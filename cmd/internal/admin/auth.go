@@ -19,8 +19,7 @@ import (
 
 type callerKey struct{}
 
-// authenticated lets requests through that come with a good password or token, or with a login of
-// the web page.
+// authenticated admits the requests that have a valid password, token or web UI login.
 func (h *Handler) authenticated(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if api.IsLocal(r.Context()) {
@@ -53,7 +52,8 @@ func by(r *http.Request, caller api.Whoami) *http.Request {
 	return r.WithContext(context.WithValue(ctx, callerKey{}, caller))
 }
 
-// byHeader is authenticate for the Authorization header. A caller without one is checked as nobody.
+// byHeader is like authenticate, with the token or password of the Authorization header. Without
+// that header, the user and the password are empty.
 func (h *Handler) byHeader(w http.ResponseWriter, r *http.Request) (api.Whoami, bool) {
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && h.o.Bearer != nil {
 		caller, err := h.o.Bearer(strings.TrimSpace(token), peerOf(r))
@@ -63,18 +63,19 @@ func (h *Handler) byHeader(w http.ResponseWriter, r *http.Request) (api.Whoami, 
 	return h.authenticate(w, r, user, password)
 }
 
-// authenticate lets in whose password is good and who has a tag; false if it has answered the
-// caller.
+// authenticate checks a caller's password and tags. On failure it writes the error response and
+// returns false.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, password string) (api.Whoami, bool) {
 	caller, err := h.o.Login(user, password, peerOf(r))
 	return h.admit(w, r, auth.Loggable(user), caller, err)
 }
 
-// admit takes the result of a login; false if it has answered the caller.
+// admit handles the result of a login. If the caller is refused, it writes the error response and
+// returns false.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, user string, caller api.Whoami, err error) (api.Whoami, bool) {
 	switch {
 	case errors.As(err, new(api.Unavailable)):
-		if s := h.o.Health.Service(); s.Excluded() { // nobody can log in to read that problem
+		if s := h.o.Health.Service(); s.Excluded() { // report the exclusion here, since nobody can log in to see it
 			err = fmt.Errorf("no login is possible on this node (%s): %s", api.ProblemNodeExcluded, s.Reason)
 		}
 		unavailable(w, err)
@@ -87,7 +88,7 @@ func (h *Handler) admit(w http.ResponseWriter, r *http.Request, user string, cal
 	return api.Whoami{}, false
 }
 
-// tagged lets nobody in who has no tag.
+// tagged reports whether the caller has a tag that allows use of the API, and writes 401 if not.
 func tagged(w http.ResponseWriter, r *http.Request, caller api.Whoami) bool {
 	if hasManagementTag(caller) {
 		return true
@@ -103,7 +104,8 @@ func hasManagementTag(caller api.Whoami) bool {
 // challenge names RabbitMQ's realm: Nagios' plugins send their password to no other.
 const challenge = `Basic realm="RabbitMQ Management"`
 
-// unauthorized has a browser ask for a password, but for the web page, which asks itself.
+// unauthorized writes 401 with a challenge that makes a browser prompt for a password. Requests of
+// the web UI get no challenge, because the UI has its own login form.
 func unauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	if !fromPage(r) {
 		w.Header().Set("WWW-Authenticate", challenge)
@@ -111,8 +113,8 @@ func unauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 	fail(w, http.StatusUnauthorized, "not_authorized", reason)
 }
 
-// peerOf is the caller's address. It is one of this machine's only if the caller is there, and
-// nobody else behind it.
+// peerOf returns the caller's address. The result is a loopback address only if the request really
+// originates on this host, and was not forwarded by a local proxy or browser.
 func peerOf(r *http.Request) net.Addr {
 	at, err := netip.ParseAddrPort(r.RemoteAddr)
 	switch {
@@ -124,22 +126,22 @@ func peerOf(r *http.Request) net.Addr {
 	return net.TCPAddrFromAddrPort(at)
 }
 
-// behind is the address of somebody on this machine through whom another one calls. Nobody takes it
-// for a loopback address.
+// behind is the address of a local proxy that forwards a remote caller's request. It has its own
+// type so that it is never treated as a loopback address.
 type behind struct{ relay netip.AddrPort }
 
 func (behind) Network() string  { return "tcp" }
 func (b behind) String() string { return "behind " + b.relay.String() }
 
-// relayed says whether a proxy has passed the request on.
+// relayed reports whether a proxy has passed the request on.
 func relayed(r *http.Request) bool {
 	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
 		return r.Header[name] != nil
 	})
 }
 
-// namesThisMachine says whether a Host header can be trusted to mean this machine: a foreign page
-// may have a name of its own lead here, and have the browser of somebody here ask.
+// namesThisMachine reports whether a Host header is an IP address, localhost or this host's name.
+// Any other name may belong to a foreign page that reaches this port by DNS rebinding.
 func namesThisMachine(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name

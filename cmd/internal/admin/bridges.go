@@ -10,18 +10,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 )
 
-// Bridges are shovels and what else moves messages between brokers by a vhost's parameters.
+// Bridges manages shovels and federation, which are configured by a vhost's parameters.
 type Bridges interface {
-	// SetParameter sets a parameter of a component that bridge.Known knows, and without a value
-	// removes it. Errors: NotFound (no such vhost), Unavailable, or else what is wrong with the value.
-	// by is who does it: a bridge has that user's rights in this cluster.
+	// SetParameter sets a parameter of a component that bridge.Known accepts, or removes it if value
+	// is empty. by is the caller, whose rights the bridge gets in this cluster. Errors: NotFound (no
+	// such vhost), Unavailable, or a validation error.
 	SetParameter(ctx context.Context, by, component, vhost, name string, value json.RawMessage) error
-	// Shovels lists those of a vhost, of all vhosts with "".
+	// Shovels lists the shovels of a vhost, or of all vhosts if vhost is "".
 	Shovels(ctx context.Context, vhost string) []api.Shovel
-	// FederationLinks lists the links of a vhost's exchanges and queues to their upstreams, of all
-	// vhosts with "".
+	// FederationLinks lists the federation links of a vhost, or of all vhosts if vhost is "".
 	FederationLinks(ctx context.Context, vhost string) []api.FederationLink
-	// RestartBridge has one connect anew. Errors: NotFound.
+	// RestartBridge makes a shovel or a federation link reconnect. Errors: NotFound.
 	RestartBridge(ctx context.Context, component, vhost, name string) error
 }
 

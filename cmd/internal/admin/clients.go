@@ -9,14 +9,14 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Connections are the clients of all nodes. Those of a node that does not answer are missing.
+// Connections lists and closes the client connections of all reachable nodes.
 type Connections interface {
 	Connections(ctx context.Context) []api.Connection
-	// ConnectionsByUser counts them; those that are not opened yet are nobody's ("").
+	// ConnectionsByUser counts connections by user. Those still in the handshake count under "".
 	ConnectionsByUser(ctx context.Context) map[string]int
-	// CloseConnection closes one by its name, wherever it is; false if there is none.
+	// CloseConnection closes the named connection on any node, and reports whether it existed.
 	CloseConnection(ctx context.Context, name, reason string) (bool, error)
-	// CloseConnectionsOf closes those with a user name and, unless it is "", a principal.
+	// CloseConnectionsOf closes the connections of a user name. A non-empty principal must match too.
 	CloseConnectionsOf(ctx context.Context, user, principal, reason string) error
 }
 
@@ -53,7 +53,7 @@ func (h *Handler) countClients(r *http.Request) (count int) {
 		if caller(r).External == nil && byUser[caller(r).Name] == 0 { // an external user may have several names
 			return 0
 		}
-		return len(h.clients(r)) // without those of another user with the same name
+		return len(h.clients(r)) // this excludes the connections of other users with the same name
 	}
 	for _, connections := range byUser {
 		count += connections
@@ -70,7 +70,7 @@ func (h *Handler) openChannels(r *http.Request, vhost string) []api.Channel {
 	return slices.DeleteFunc(all, func(c api.Channel) bool { return !caller(r).Is(c.User, c.Owner) })
 }
 
-// connections answers all, or those of the path's vhost or user.
+// connections lists all connections, or those of the vhost or user in the path.
 func (h *Handler) connections(w http.ResponseWriter, r *http.Request) {
 	if _, ok := h.inVhost(w, r); ok {
 		rows := slices.DeleteFunc(h.clients(r), func(c api.Connection) bool { return !of(r, c.User, c.Vhost) })
@@ -132,7 +132,7 @@ func (h *Handler) closeConnectionsOf(w http.ResponseWriter, r *http.Request) {
 	done(w, h.o.Connections.CloseConnectionsOf(r.Context(), user, principal, closeReason(r)))
 }
 
-// closeReason is what a client is told.
+// closeReason returns the text that a client receives when the request closes its connection.
 func closeReason(r *http.Request) string {
 	if reason := r.Header.Get("X-Reason"); reason != "" {
 		return reason
@@ -151,7 +151,7 @@ func (h *Handler) channel(w http.ResponseWriter, r *http.Request) {
 		notFound(w, r)
 		return
 	}
-	unread(r) // other vhosts do not matter
+	unread(r) // succeed even if other vhosts cannot be read
 	row := api.ChannelDetails{Channel: all[i], ConsumerDetails: []api.Consumer{}}
 	for _, c := range h.state(r).Consumers(row.Vhost) {
 		if c.ChannelDetails.Name == row.Name {

@@ -59,7 +59,7 @@ func TestConnectionsAndChannelsByTheirPaths(t *testing.T) {
 		{"/api/connections?search=billing", as("monitoring"), 200, "a -> b"},
 		{"/api/connections?page=1&search=SHOP", as("monitoring"), 200, "c -> d"},
 		{"/api/connections?search=maker", as("monitoring"), 200, "c -> d"},
-		{"/api/connections?search=b&name=c", as("monitoring"), 200, "a -> b"}, // pages alone heed names
+		{"/api/connections?search=b&name=c", as("monitoring"), 200, "a -> b"}, // the name filter applies only with ?page=
 		{"/api/connections?search=nobody", as("monitoring"), 200, ""},
 		{"/api/connections/username/u", as("monitoring"), 200, "a -> b"},
 		{"/api/vhosts/%2F/connections", as("monitoring"), 200, "a -> b"},
@@ -217,7 +217,7 @@ func TestAQueueIsLookedInto(t *testing.T) {
 		{"queues/%2F/q0/unacked?count=x", "guest", 400, "must be an integer"},
 		{"queues/%2F/none/unacked", "guest", 404, "Not Found"},
 		{"sessions/%2F/s/deliveries?count=3", "guest", 200, "[]"},
-		{"sessions/%2F/s/deliveries", "management", 404, "Not Found"}, // another user's
+		{"sessions/%2F/s/deliveries", "management", 404, "Not Found"}, // the session belongs to another user
 	} {
 		edit := as(c.as)
 		if c.as == "guest" {

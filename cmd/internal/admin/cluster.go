@@ -53,8 +53,8 @@ func (h *Handler) nodes(w http.ResponseWriter, r *http.Request) {
 	list(w, r, h.o.Cluster.Nodes(r.Context()), func(n api.Node) string { return n.Name })
 }
 
-// called says whether a node has a name. Each answers to the one that RabbitMQ would give it, too:
-// tools have that built in.
+// called returns a predicate that matches the node with a name. It also accepts rabbit@ID, because
+// some tools hard-code that prefix.
 func called(name string) func(api.Node) bool {
 	if id, theirs := strings.CutPrefix(name, "rabbit@"); theirs {
 		name = api.NodePrefix + id
@@ -66,8 +66,8 @@ func (h *Handler) node(w http.ResponseWriter, r *http.Request) {
 	one(h, w, r, func(string) []api.Node { return h.o.Cluster.Nodes(r.Context()) }, called(r.PathValue("name")))
 }
 
-// memoryParts are those that RabbitMQ's virtual machine tells apart. A node here is one process
-// without such parts.
+// memoryParts are the categories in RabbitMQ's memory breakdown. Understudy does not measure them
+// separately.
 var memoryParts = []string{
 	"connection_readers", "connection_writers", "connection_channels", "connection_other",
 	"queue_procs", "quorum_queue_procs", "quorum_queue_dlx_procs",
@@ -77,14 +77,14 @@ var memoryParts = []string{
 	"quorum_ets", "metadata_store_ets", "other_ets", "binary", "msg_index", "code", "atom", "allocated_unused", "reserved_unallocated",
 }
 
-// nodeMemory says how much a node has in all.
+// nodeMemory serves a node's total memory use.
 func (h *Handler) nodeMemory(w http.ResponseWriter, r *http.Request) {
 	nodes := h.o.Cluster.Nodes(r.Context())
 	at := slices.IndexFunc(nodes, called(r.PathValue("name")))
 	switch {
 	case at < 0:
 		notFound(w, r)
-	case nodes[at].MemUsed == 0: // it does not answer
+	case nodes[at].MemUsed == 0: // the node is unreachable
 		answer(w, http.StatusOK, map[string]any{"memory": "not_available"})
 	default:
 		used := nodes[at].MemUsed
@@ -100,7 +100,8 @@ func (h *Handler) nodeMemory(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// rebalance has nothing to do: nodes hand on what they lead beyond their share by themselves.
+// rebalance succeeds without doing anything, because the nodes balance their Raft leaders
+// automatically.
 func (h *Handler) rebalance(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
@@ -131,7 +132,7 @@ func (h *Handler) history(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// auditDefault and auditMax are how many lines of the record one answer has.
+// auditDefault and auditMax are the default and the maximum number of audit lines in a response.
 const auditDefault, auditMax = 100, 1000
 
 // record writes the caller's request to the audit log, before it is carried out.
@@ -157,7 +158,7 @@ func (h *Handler) addMember(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// memberID reads {id}; false if it has answered 404.
+// memberID parses {id} in the path. On failure it writes 404 and returns false.
 func memberID(w http.ResponseWriter, r *http.Request) (uint64, bool) {
 	id, err := strconv.ParseUint(r.PathValue("id"), 10, 64)
 	if err != nil {

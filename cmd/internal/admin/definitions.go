@@ -13,23 +13,24 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
-// Definitions are all that a cluster has but for messages; vhost "" is the whole cluster.
+// Definitions exports and imports everything except messages. A vhost of "" means the whole
+// cluster.
 type Definitions interface {
 	Definitions(vhost string) api.Definitions
-	// ImportDefinitions has the cluster become what files say, on top of what it has. Errors:
-	// definitions.Faults, all that is wrong with the files, and then nothing has changed; Unavailable,
-	// and then a part of it may have come, and the files may be imported again. With skip what is
-	// refused is left out, and told. by is who does it.
+	// ImportDefinitions merges files into the cluster on behalf of the user by. With skip, invalid
+	// entries are omitted and returned in leftOut. Errors: definitions.Faults lists all errors in the
+	// files, and nothing has changed; after Unavailable the import may be partial, and can be
+	// repeated.
 	ImportDefinitions(ctx context.Context, by, vhost string, skip bool,
 		sources ...definitions.Source) (leftOut definitions.Faults, err error)
 	// PreviewDefinitions says what ImportDefinitions would do, and does nothing. Errors:
 	// definitions.Faults.
 	PreviewDefinitions(vhost string, skip bool, sources ...definitions.Source) (api.ImportPreview, error)
-	// GlobalParameters are the parameters of the whole cluster that somebody has set;
-	// SetGlobalParameter without a value removes one.
+	// GlobalParameters returns the cluster-wide parameters that were set explicitly.
+	// SetGlobalParameter with an empty value removes one.
 	GlobalParameters() []api.GlobalParameter
 	SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error
-	// Parameters lists what RabbitMQ keeps as runtime parameters.
+	// Parameters lists a vhost's runtime parameters, in RabbitMQ's form.
 	Parameters(vhost string) []api.Parameter
 }
 
@@ -96,7 +97,7 @@ func (h *Handler) importDefinitions(w http.ResponseWriter, r *http.Request) {
 // sourcesOf are the files that a request carries: its body, or those of a form.
 func sourcesOf(r *http.Request) (sources []definitions.Source, err error) {
 	form, err := r.MultipartReader()
-	if err != nil { // it is no form
+	if err != nil { // the request is not a multipart form
 		text, err := io.ReadAll(r.Body)
 		return []definitions.Source{{Text: text}}, err
 	}

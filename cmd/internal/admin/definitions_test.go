@@ -87,7 +87,7 @@ func TestAFormsFilesAreImported(t *testing.T) {
 		!strings.Contains(w.Body.String(), "no file") {
 		t.Errorf("a form without a file: %d %s", w.Code, w.Body)
 	}
-	for _, kind := range []string{"", "application/x-www-form-urlencoded", "text/plain"} { // as curl has them
+	for _, kind := range []string{"", "application/x-www-form-urlencoded", "text/plain"} { // content types that curl users send
 		f = &fake{}
 		if w := f.call("POST", "/api/definitions", "{}", with(kind)); w.Code != 204 {
 			t.Errorf("content type %q: %d %s", kind, w.Code, w.Body)

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// absentStandby never has what this node has applied.
+// absentStandby simulates a standby that never catches up.
 type absentStandby struct{ Failover }
 
 func (absentStandby) AwaitStandby(context.Context) error { return context.DeadlineExceeded }

@@ -6,12 +6,11 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// passwordBytesMax bounds what is hashed.
+// passwordBytesMax limits the length of a password to be hashed.
 const passwordBytesMax = 1024
 
-// hashPassword answers the hash of the {password} of the path, for a user's password_hash.
-// (RabbitMQ has it as a GET; POST is taken too, for whom the password should not be a page to go
-// back to.)
+// hashPassword serves the hash of the {password} in the path, for use as a user's password_hash.
+// RabbitMQ uses GET. POST is accepted too, which keeps the password out of a browser's history.
 func (h *Handler) hashPassword(w http.ResponseWriter, r *http.Request) {
 	password := r.PathValue("password")
 	if len(password) > passwordBytesMax {

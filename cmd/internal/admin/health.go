@@ -131,7 +131,7 @@ func (h *Handler) mayStop(w http.ResponseWriter, r *http.Request) {
 	healthy(w)
 }
 
-// listeners are this node's own.
+// checkPort passes if this node listens on the port in the path.
 func (h *Handler) checkPort(w http.ResponseWriter, r *http.Request) {
 	port, err := strconv.Atoi(r.PathValue("port"))
 	if err != nil {
@@ -149,7 +149,7 @@ func (h *Handler) checkPort(w http.ResponseWriter, r *http.Request) {
 	failed(w, api.Health{Reason: "No active listener", Missing: port, Ports: ports})
 }
 
-// protocolNames are other names of protocols of ours.
+// protocolNames maps aliases to the protocol names that listeners have.
 var protocolNames = map[string]string{"amqp091": "amqp", "amqp0.9.1": "amqp", "amqp10": "amqp", "amqp1.0": "amqp", "amqps": "amqp/ssl"}
 
 // checkProtocol passes if this node listens for each of the protocols, which commas separate.
@@ -172,9 +172,9 @@ func (h *Handler) checkProtocol(w http.ResponseWriter, r *http.Request) {
 	passed(w, api.Health{Protocol: strings.Join(found, ","), Protocols: found})
 }
 
-// whileRunning fails if the path's vhost, or else any, is stopped. A ready node may have one: its
-// group has no leader, and its replicas are on other nodes. A node that is not ready lets next say
-// why.
+// whileRunning fails a health check if the vhost in the path, or without one any vhost, is stopped.
+// That can happen on a ready node, if the vhost's group is on other nodes and has no leader. On a
+// node that is not ready, next reports the reason.
 func (h *Handler) whileRunning(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		vhost, ok := h.inVhost(w, r)

@@ -7,23 +7,25 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Link is the cluster's part in the standby link.
+// Link reports and controls replication between clusters.
 type Link interface {
 	Link() api.Link
-	// Promote and Switchover answer once the promoted cluster serves. Errors: Conflict, Unavailable.
+	// Promote and Switchover return once the promoted cluster serves clients. Errors: Conflict,
+	// Unavailable.
 	Promote(ctx context.Context) (api.Promotion, error)
 	// ForcePromote is Promote without the consent of automatic failover.
 	ForcePromote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
-	// Begin has a promotion, or with a Switchover that, go on without its caller; the plan has its
-	// progress. Errors: Conflict.
+	// Begin starts a promotion in the background, or a switchover if planned is not nil. Health.Plan
+	// reports the progress. Errors: Conflict.
 	Begin(planned *api.Switchover) error
-	// Cancel ends a switchover that is under way, whichever node was asked for it; the source goes on
-	// serving. Errors: Conflict, Unavailable.
+	// Cancel aborts a running switchover, whichever node started it. The primary keeps serving.
+	// Errors: Conflict, Unavailable.
 	Cancel(ctx context.Context) error
-	// Promotion is the report; false if there was none.
+	// Promotion returns the report of this cluster's promotion, or false if there was none.
 	Promotion() (api.Promotion, bool)
-	// HasPublish says whether this cluster has taken a publish of a lost tail: api.Yes, No or Unknown.
+	// HasPublish returns whether this cluster has also accepted a publish that the former primary did
+	// not replicate: api.Yes, api.No or api.Unknown.
 	HasPublish(api.LostPublish) string
 }
 
@@ -59,7 +61,7 @@ func (h *Handler) cancelSwitchover(w http.ResponseWriter, r *http.Request) {
 	done(w, h.o.Link.Cancel(r.Context()))
 }
 
-// begin has a promotion go on without its caller, who need not wait for it.
+// begin starts a promotion in the background, and responds with 202 and the current plan.
 func (h *Handler) begin(w http.ResponseWriter, r *http.Request, planned *api.Switchover) {
 	if err := h.o.Link.Begin(planned); err != nil {
 		done(w, err)
@@ -68,7 +70,7 @@ func (h *Handler) begin(w http.ResponseWriter, r *http.Request, planned *api.Swi
 	answer(w, http.StatusAccepted, h.o.Health.Plan(r.Context()))
 }
 
-// waits says whether the caller waits for the end.
+// waits reports whether the caller wants the response only after the promotion has finished.
 func waits(r *http.Request) bool { return r.URL.Query().Get("wait") != "false" }
 
 func (h *Handler) promotion(w http.ResponseWriter, r *http.Request) {

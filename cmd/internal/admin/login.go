@@ -10,23 +10,24 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Logins are those of people at the web page. Each has a secret, which its browser keeps in a
-// cookie and every node takes.
+// Logins manages the logins of the web UI. Each has a secret, which the browser keeps in a cookie
+// and every node accepts.
 type Logins interface {
 	// BeginLogin returns the secret of a new login of an authenticated caller; "" for one who needs
 	// none. grant is that of a sign-in at a provider, or nil.
 	BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) (secret string)
 	// BeginPasswordLogin is BeginLogin for a caller who has given a password.
 	BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) (secret string)
-	// LoggedIn answers whose login a secret is; false where it is over, or never was.
+	// LoggedIn returns the user that a secret belongs to, or false if the login is unknown or has
+	// ended.
 	LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool)
 	EndLogin(ctx context.Context, secret string) (grant []byte)
 }
 
 const (
 	loginPath = "/api/login"
-	// pageHeader is on every call of the web page. What the browser remembers of passwords does not
-	// count there.
+	// pageHeader marks every request of the web UI. Basic credentials that the browser has cached are
+	// ignored on such requests.
 	pageHeader = "Understudy-Page"
 	typeJSON   = "application/json"
 	typeForm   = "application/x-www-form-urlencoded"
@@ -34,10 +35,11 @@ const (
 
 func fromPage(r *http.Request) bool { return r.Header.Get(pageHeader) != "" }
 
-// cookieName tells clusters apart that share a host: to a browser their ports are one.
+// cookieName returns the login cookie's name. It contains the cluster id, because a browser shares
+// cookies among all ports of a host.
 func (h *Handler) cookieName() string { return "understudy-" + h.o.Cluster.Cluster().ID }
 
-// secretOf is the login that a request shows, "" for none.
+// secretOf returns the secret in a request's login cookie, or "".
 func (h *Handler) secretOf(r *http.Request) string {
 	if len(r.Header["Cookie"]) == 0 {
 		return ""
@@ -49,7 +51,8 @@ func (h *Handler) secretOf(r *http.Request) string {
 	return c.Value
 }
 
-// loggedIn answers whose login a request shows; false if it has answered the caller.
+// loggedIn returns the user of a request's login cookie. If the caller is refused, it writes the
+// error response and returns false.
 func (h *Handler) loggedIn(w http.ResponseWriter, r *http.Request) (api.Whoami, bool) {
 	if secret := h.secretOf(r); secret != "" {
 		if caller, ok := h.o.Logins.LoggedIn(r.Context(), secret, peerOf(r)); ok {
@@ -63,8 +66,8 @@ func (h *Handler) loggedIn(w http.ResponseWriter, r *http.Request) (api.Whoami, 
 	return api.Whoami{}, false
 }
 
-// onlyJSON refuses changes that a browser could be made to send by a form: its cookie comes by
-// itself.
+// onlyJSON refuses a change unless its content type is JSON. This prevents cross-site request
+// forgery by a form, to which a browser would add the login cookie.
 func onlyJSON(w http.ResponseWriter, r *http.Request) bool {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead || mediaType(r) == typeJSON {
 		return true
@@ -78,8 +81,8 @@ func mediaType(r *http.Request) string {
 	return kind
 }
 
-// login begins a login. Forms are RabbitMQ's way: version 3 takes name and password in one, and 4
-// leads all others to the page.
+// login begins a web UI login. It also accepts forms: one with a user name and a password logs in,
+// as in RabbitMQ 3, and any other redirects to the UI, as in RabbitMQ 4.
 func (h *Handler) login(w http.ResponseWriter, r *http.Request) {
 	var l api.Login
 	form := mediaType(r) == typeForm
@@ -127,8 +130,8 @@ func (h *Handler) logout(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// setCookie sets it for the API alone. Without a path it is for the folder of the call as the
-// browser sees it, behind whatever proxy.
+// setCookie sets the login cookie. It has no Path, so the browser limits it to the request's
+// directory, which is the API's path even behind a proxy.
 func (h *Handler) setCookie(w http.ResponseWriter, secret string, lasts time.Duration, secure bool) {
 	http.SetCookie(w, &http.Cookie{
 		Name:     h.cookieName(),
@@ -140,7 +143,7 @@ func (h *Handler) setCookie(w http.ResponseWriter, secret string, lasts time.Dur
 	})
 }
 
-// home leads to the page, which is one folder up.
+// home redirects to the web UI, which is one directory above the API.
 func home(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Location", "../")
 	w.WriteHeader(http.StatusFound)

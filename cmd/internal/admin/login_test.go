@@ -33,7 +33,7 @@ func (f *fake) nobody(net.Addr) (api.Whoami, bool) {
 	return api.Whoami{Name: "anyone", Tags: []string{"monitoring"}}, f.open
 }
 
-// browser sends what the web page does: no password, and the cookie if there is one.
+// browser makes a request look like the web UI's: no password, and the cookie if there is one.
 func browser(cookie string) func(*http.Request) {
 	return func(r *http.Request) {
 		r.Header.Del("Authorization")

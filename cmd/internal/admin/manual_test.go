@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
-// told is what the manual says of routes that RabbitMQ does not have.
+// told has the manual's description of each route that RabbitMQ does not have.
 var told = map[string]string{
 	"/":                                 "the web UI",
 	"/health/live":                      "200 while the process responds",
@@ -101,20 +101,20 @@ var told = map[string]string{
 	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "the same",
 }
 
-// caller is who a route lets in, by what it says to a user without a tag.
+// callers maps a route's refusal of an unprivileged user to the tag that the route requires.
 var callers = map[string]string{
 	"Not administrator user": "administrator", "Not policymaker user": "policymaker", "Not monitor user": "monitoring",
 }
 
 func TestTheManualHasEveryRoute(t *testing.T) {
 	h := (&fake{}).handler()
-	h.o.Link = nil // a route that is let in to it shows by what it says
+	h.o.Link = nil // only the access check matters, not the handler's result
 	open := h.openRoutes()
 	own, known := map[string][]route{}, map[string][]route{}
 	for _, r := range slices.Concat(open, h.apiRoutes(), h.accountRoutes(), h.linkRoutes(), h.failoverRoutes(),
 		h.rejoinRoutes(), h.upgradeRoutes(), h.encryptionRoutes()) {
 		switch {
-		case strings.HasPrefix(r.path, "/static/"): // what the web page consists of
+		case strings.HasPrefix(r.path, "/static/"): // the web UI's files
 		case inRabbitMQ(t, r.path):
 			known[r.path] = append(known[r.path], r)
 		default:
@@ -147,7 +147,7 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 
 var variable = regexp.MustCompile(`\{[^}]*\}`)
 
-// inRabbitMQ says whether RabbitMQ's reference has the path.
+// inRabbitMQ reports whether RabbitMQ's reference has the path.
 func inRabbitMQ(t *testing.T, path string) bool {
 	segments, _ := segmentsOf(variable.ReplaceAllString(path, "x"))
 	return slices.ContainsFunc(referenceRoutes(t), func(r route) bool {
@@ -164,7 +164,7 @@ func methods(routes []route) string {
 	return strings.Join(all, " ")
 }
 
-// whoMay says which tags a path's methods want: one word if all want the same.
+// whoMay returns the tags that a path's methods require: a single tag if it is the same for all.
 func whoMay(routes []route) string {
 	var all []string
 	for _, r := range routes {
@@ -178,7 +178,7 @@ func whoMay(routes []route) string {
 
 func wants(r route) (who string) {
 	who = "any tag"
-	defer func() { _ = recover() }() // it was let in, and found nothing to work with
+	defer func() { _ = recover() }() // a panic means that the request was admitted and hit a nil dependency
 	w := httptest.NewRecorder()
 	r.serve(w, httptest.NewRequest(r.method, "/", http.NoBody))
 	for reason, tag := range callers {
@@ -203,7 +203,7 @@ func TestTheManualInventsNoRoute(t *testing.T) {
 			segments, _ := segmentsOf(variable.ReplaceAllString(placeholder.ReplaceAllString(m[1], "/x"), "x"))
 			if !slices.ContainsFunc(all, func(r route) bool {
 				_, ok := match(r.path, segments)
-				return ok || strings.HasPrefix(r.path, strings.TrimSuffix(m[1], "/")+"/") // all below it
+				return ok || strings.HasPrefix(r.path, strings.TrimSuffix(m[1], "/")+"/") // a path also stands for the routes below it
 			}) {
 				t.Errorf("%s tells of %s, which is no route", page, m[1])
 			}

@@ -11,24 +11,24 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Messages gets and publishes messages on behalf of a user, by the rules for clients. Errors: as
-// those of Objects.
+// Messages gets and publishes messages on behalf of a user, with the same permission checks as for
+// AMQP clients. It returns the same errors as Objects.
 type Messages interface {
 	// GetMessages gets up to q.Count messages from the head of a queue and settles them as q.AckMode
 	// says; fewer if they are very big.
 	GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error)
-	// PublishMessage answers once the message is confirmed; routed says that it went to a queue. The
-	// default exchange is "".
+	// PublishMessage returns once the message is confirmed, and reports whether it reached a queue.
+	// The default exchange is "".
 	PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error)
-	// RouteMessage says how a message would go; nothing is published.
+	// RouteMessage returns the route that a message would take, without publishing it.
 	RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error)
 	// PeekMessages shows ready messages and leaves them as they are; fewer if they are very big.
 	PeekMessages(ctx context.Context, user, vhost, queue string, p api.Peek) (api.Peeked, error)
-	// MoveMessages moves ready messages to another queue, or would: with dry it counts them. It may
-	// end before all have moved, and says so.
+	// MoveMessages moves ready messages to another queue; with dry it only counts them. It may stop
+	// early, and then sets More in the result.
 	MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error)
-	// Unacked lists up to so many of a queue's deliveries that await their settlement, and
-	// SessionDeliveries of a session's: the oldest first.
+	// Unacked lists up to limit unsettled deliveries of a queue, oldest first. SessionDeliveries does
+	// the same for a session.
 	Unacked(vhost, queue string, limit int) []api.Delivery
 	SessionDeliveries(s api.Session, limit int) []api.Delivery
 }
@@ -45,7 +45,7 @@ func (h *Handler) messageRoutes() router {
 	}
 }
 
-// Bounds of what one look shows.
+// The defaults and maximums for requests that list messages or deliveries.
 const (
 	peekedDefault, peekedMax         = 20, 100
 	truncateDefault, truncateMax     = 1000, 1 << 20
@@ -83,7 +83,7 @@ func (h *Handler) sessionDeliveries(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// deliveries answers them, without the ids of sessions that the caller may not see.
+// deliveries serves a list of deliveries, without the session ids that the caller may not see.
 func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(limit int) []api.Delivery) {
 	q := numbers{query: r.URL.Query()}
 	limit := q.read("count", deliveriesDefault, 1, deliveriesMax)
@@ -99,7 +99,7 @@ func (h *Handler) deliveries(w http.ResponseWriter, r *http.Request, list func(l
 	answer(w, http.StatusOK, rows)
 }
 
-// numbers reads whole numbers of a query, each with its bounds.
+// numbers parses integer query parameters and checks their ranges.
 type numbers struct {
 	query url.Values
 	fault string
@@ -117,7 +117,7 @@ func (n *numbers) read(name string, unless, minimum, limit int) int {
 	return x
 }
 
-// refused answers for a number that is none, or out of its bounds.
+// refused writes 400 and returns true if a parameter was malformed or out of range.
 func (n *numbers) refused(w http.ResponseWriter) bool {
 	if n.fault != "" {
 		fail(w, http.StatusBadRequest, "bad_request", n.fault)
@@ -184,8 +184,8 @@ func (h *Handler) routeMessage(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, way)
 }
 
-// exchangeName is the exchange that a path means: the default exchange's name is empty, which no
-// path can say.
+// exchangeName converts an exchange's name in a path to its real name. The default exchange's name
+// is empty, so paths call it amq.default.
 func exchangeName(name string) string {
 	if name == "amq.default" {
 		return ""

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// frontPage is for whoever asks without a browser.
+// frontPage is the plain text that / serves to clients other than browsers.
 const frontPage = `Understudy %s
 
 This is the admin port. Open it in a browser for the web UI. It also serves:
@@ -40,7 +40,8 @@ func (h *Handler) front(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintf(w, frontPage, h.o.Version, scheme, r.Host)
 }
 
-// minorRoutes are what tools ask for and we have next to nothing to say to.
+// minorRoutes returns routes that RabbitMQ's tools request, most of which have trivial responses
+// here.
 func (h *Handler) minorRoutes() router {
 	return router{
 		{"GET", "/api/cluster-name", func(w http.ResponseWriter, _ *http.Request) {
@@ -66,7 +67,7 @@ func fixed(body any) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { answer(w, http.StatusOK, body) }
 }
 
-// clusterName is the name that somebody has given the cluster, else its id.
+// clusterName returns the cluster's configured name, or else its id.
 func (h *Handler) clusterName() (name string) {
 	for _, p := range h.globals() {
 		if p.Name == clusterNameParameter && json.Unmarshal(p.Value, &name) == nil {
@@ -76,7 +77,7 @@ func (h *Handler) clusterName() (name string) {
 	return name
 }
 
-// clusterTags are what operators say of the cluster in the global parameter cluster_tags.
+// clusterTags returns the value of the global parameter cluster_tags.
 func (h *Handler) clusterTags() map[string]any {
 	for _, p := range h.globals() {
 		var tags map[string]any
@@ -96,7 +97,7 @@ func (h *Handler) setClusterName(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad_request", `the body must be {"name": "..."}`)
 		return
 	}
-	text, _ := json.Marshal(name.Name) // a string
+	text, _ := json.Marshal(name.Name) // a string always encodes
 	made(w, true, h.o.Definitions.SetGlobalParameter(r.Context(), caller(r).Name, clusterNameParameter, text))
 }
 
@@ -109,7 +110,7 @@ func (h *Handler) loginAttempts(w http.ResponseWriter, r *http.Request) {
 	answer(w, http.StatusOK, rows)
 }
 
-// featureFlags are those of RabbitMQ's that say something of this broker.
+// featureFlags are the RabbitMQ feature flags that apply to this broker.
 var featureFlags = []api.FeatureFlag{
 	flag("detailed_queues_endpoint", "/api/queues/detailed"),
 	flag("drop_unroutable_metric", "Counts dropped unroutable messages"),
@@ -150,17 +151,17 @@ func deprecated(name string, permitted bool, desc string) api.DeprecatedFeature 
 	return api.DeprecatedFeature{Name: name, State: "denied", Phase: "removed", ProvidedBy: "rabbit", Desc: desc}
 }
 
-// enableFeature has nothing to do for what is always enabled.
+// enableFeature accepts any known feature flag without a change, because all are always enabled.
 func enableFeature(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	if !slices.ContainsFunc(featureFlags, func(f api.FeatureFlag) bool { return f.Name == name }) {
-		fail(w, http.StatusBadRequest, "bad_request", "unsupported") // in RabbitMQ's word
+		fail(w, http.StatusBadRequest, "bad_request", "unsupported") // RabbitMQ's wording
 		return
 	}
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// The global parameters that are there without anybody having set them.
+// The global parameters that exist even if they were never set.
 const (
 	clusterNameParameter = "cluster_name"
 	clusterIDParameter   = "internal_cluster_id"
@@ -172,7 +173,7 @@ func (h *Handler) globals() []api.GlobalParameter {
 	for i, p := range rows {
 		rows[i].Value = identity.Masked(p.Name, p.Value)
 	}
-	id, _ := json.Marshal(h.o.Cluster.Cluster().ID) // a string
+	id, _ := json.Marshal(h.o.Cluster.Cluster().ID) // a string always encodes
 	for _, name := range []string{clusterNameParameter, clusterIDParameter} {
 		if !slices.ContainsFunc(rows, func(p api.GlobalParameter) bool { return p.Name == name }) {
 			rows = append(rows, api.GlobalParameter{Name: name, Value: id})

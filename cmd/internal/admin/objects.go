@@ -8,16 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Objects declare, bind and delete what clients do, on behalf of a user and by the rules for
-// clients. A call that answers nil is applied and shows in the node's listings. Errors: NotFound,
-// Forbidden, Unavailable, or else what is wrong with the call.
+// Objects declares, binds and deletes queues and exchanges on behalf of a user, with the same
+// checks as for AMQP clients. After a nil error the change is applied, and visible in this node's
+// listings. Errors: NotFound, Forbidden, Unavailable, or a validation error.
 type Objects interface {
-	// DeclareQueue says in created that the queue was not there before; so does DeclareExchange.
+	// DeclareQueue and DeclareExchange report whether they created the object.
 	DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error)
 	DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error
 	PurgeQueue(ctx context.Context, user, vhost, name string) error
-	// PauseQueue has a queue hand out nothing, or go on. It may be a Conflict, as may MoveMessages:
-	// older nodes know neither.
+	// PauseQueue pauses or resumes a queue's deliveries. Like MoveMessages, it returns Conflict while
+	// the cluster has older nodes that do not support it.
 	PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error
 	DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error)
 	DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error
@@ -49,7 +49,7 @@ func (h *Handler) objectRoutes() router {
 	return routes
 }
 
-// asked says whether the query has name=true.
+// asked reports whether the query has name=true.
 func asked(r *http.Request, name string) bool { return r.URL.Query().Get(name) == "true" }
 
 func (h *Handler) declareQueue(w http.ResponseWriter, r *http.Request) {
@@ -100,7 +100,8 @@ func (h *Handler) deleteExchange(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// bindingRef reads which ends the path names; the default exchange is called amq.default there.
+// bindingRef returns the source and destination in the path, where the default exchange is called
+// amq.default.
 func (h *Handler) bindingRef(w http.ResponseWriter, r *http.Request, toQueue bool) (api.BindingRef, bool) {
 	vhost, ok := h.inVhost(w, r)
 	at := api.BindingRef{Vhost: vhost, Source: r.PathValue("source"), Destination: r.PathValue("destination"), ToQueue: toQueue}
@@ -139,7 +140,7 @@ func (h *Handler) bind(w http.ResponseWriter, r *http.Request, toQueue bool) {
 	}
 	key, err := h.on(r).Objects.Bind(r.Context(), caller(r).Name, at, b)
 	if err == nil {
-		w.Header().Set("Location", url.PathEscape(at.Destination)+"/"+url.PathEscape(key)) // from the call's own path
+		w.Header().Set("Location", url.PathEscape(at.Destination)+"/"+url.PathEscape(key)) // relative to the request's path
 	}
 	made(w, false, err)
 }

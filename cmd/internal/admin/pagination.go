@@ -26,22 +26,22 @@ const (
 	pageSizeMax     = 500
 )
 
-// filterBytesMax bounds the pattern of a filter, whose matcher takes memory by its length. Matching
-// takes time in proportion to the name, whatever the pattern.
+// filterBytesMax limits the length of a filter pattern, and so the memory of its matcher. Matching
+// time is linear in the name for any pattern.
 const filterBytesMax = 1000
 
-// rowsOf makes rows of keys as they are asked for, each with its key's place. A key of which there
-// is nothing any more has none.
+// rowsOf lazily builds the row for each key, and yields it with the key's index. It skips keys
+// whose objects no longer exist.
 type rowsOf[K, T any] func(keys []K) iter.Seq2[int, T]
 
-// picker answers the first so many keys, in the order that the query asks for, of those whose names
-// match; and how many match, and how many there are.
+// picker returns the first limit keys whose names match, in the query's order, with the numbers of
+// matching and of all keys.
 type picker[K any] func(match func(name string) bool, limit int) (keys []K, matching, all int)
 
-// list answers rows as the query asks: filtered by name and cut into pages (page, page_size, name,
-// use_regex), sorted (sort, sort_reverse) and with chosen fields (columns). Without page the answer
-// is the bare list. People who look for a row often know it by another text than its name: search
-// finds it by what known answers.
+// list writes rows as the query specifies: filtered by name and paginated (page, page_size, name,
+// use_regex), sorted (sort, sort_reverse) and with selected fields (columns). Without page, the
+// response is a bare list. If known is given, the parameter search matches a row's name or any text
+// that those functions return.
 func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) string, known ...func(T) string) {
 	itself := func(rows []T) iter.Seq2[int, T] { return slices.All(rows) }
 	q := r.URL.Query()
@@ -56,8 +56,8 @@ func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) 
 	}, itself)
 }
 
-// listPicked is list of rows that are made of keys, of one at a time: however many there are, no
-// more than a page of them is held.
+// listPicked is like list, but builds the rows from keys one at a time, so that at most one page of
+// rows is in memory.
 func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], rows rowsOf[K, T]) {
 	if q.Get("page") == "" {
 		keys, _, _ := pick(func(string) bool { return true }, math.MaxInt)
@@ -70,7 +70,7 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		fail(w, http.StatusBadRequest, "invalid_regex", err.Error())
 		return
 	}
-	reach, from, err := cut(math.MaxInt32, q) // as if there were no end of rows
+	reach, from, err := cut(math.MaxInt32, q) // the total is not known yet, so assume unlimited rows
 	if err != nil {
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
 		return
@@ -86,7 +86,7 @@ func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], r
 		fail(w, http.StatusBadRequest, "page_out_of_range", err.Error())
 		return
 	}
-	keys = keys[min(from, len(keys)):min(from+page.ItemCount, len(keys))] // one may have gone meanwhile
+	keys = keys[min(from, len(keys)):min(from+page.ItemCount, len(keys))] // an object may have been deleted meanwhile
 	items := make([]any, 0, len(keys))
 	selected := columnsOf(q)
 	for _, row := range rows(keys) {
@@ -113,8 +113,8 @@ func answerRow[T any](w http.ResponseWriter, r *http.Request, row T) {
 	answer(w, http.StatusOK, item)
 }
 
-// answerRows answers the list of rows, encoding one at a time. One that JSON cannot say ends the
-// answer, and spoils it.
+// answerRows streams rows as a JSON list. If a row cannot be encoded, the response ends there as
+// invalid JSON.
 func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected columns) {
 	beginJSON(w)
 	out := bufio.NewWriterSize(w, answerBytes)
@@ -127,7 +127,7 @@ func answerRows[T any](w http.ResponseWriter, rows iter.Seq2[int, T], selected c
 		if err != nil || encoder.Encode(item) != nil {
 			return
 		}
-		_, _ = out.WriteString(ahead) // an error is out's from then on
+		_, _ = out.WriteString(ahead) // out keeps the first error
 		if _, err := out.Write(bytes.TrimSuffix(one.Bytes(), []byte("\n"))); err != nil {
 			return // the caller is gone
 		}
@@ -150,7 +150,7 @@ func matcher(q url.Values, gaveUp *atomic.Bool) (func(string) bool, error) {
 	case len(name) > filterBytesMax:
 		return nil, fmt.Errorf("name has %d bytes, at most %d are allowed", len(name), filterBytesMax)
 	case q.Get("use_regex") == "true":
-		re, err := pattern.Compile("(?i)" + name) // as RabbitMQ has it
+		re, err := pattern.Compile("(?i)" + name) // case-insensitive, as in RabbitMQ
 		if err != nil {
 			return nil, err
 		}
@@ -168,14 +168,14 @@ func matcher(q url.Values, gaveUp *atomic.Bool) (func(string) bool, error) {
 	return containing(name), nil
 }
 
-// containing finds a part of a text, in capitals or not.
+// containing returns a case-insensitive test for a substring.
 func containing(part string) func(string) bool {
 	part = strings.ToLower(part)
 	return func(s string) bool { return strings.Contains(strings.ToLower(s), part) }
 }
 
-// sorted sorts keys by the field of their rows that the query names, if it does; keys without a row
-// are left out then.
+// sorted sorts keys by the row field that the parameter sort names, if any. Sorting drops the keys
+// that have no row.
 func sorted[K, T any](keys []K, rows rowsOf[K, T], q url.Values) []K {
 	by := q.Get("sort")
 	if by == "" {
@@ -202,11 +202,11 @@ func sorted[K, T any](keys []K, rows rowsOf[K, T], q url.Values) []K {
 	return inOrder
 }
 
-// members are the fields of types by their names in JSON, those that were asked for.
+// members caches the indexes of struct fields by type and JSON name.
 type members map[reflect.Type]map[string][]int
 
-// read reads what a dotted path names in JSON off the value itself: to encode 100,000 rows for one
-// number of each would take longer than all else. Numbers are float64s.
+// read returns the value at a dotted JSON path, with numbers as float64. It uses reflection,
+// because encoding 100,000 rows to get one field of each would dominate the request.
 func (m members) read(v reflect.Value, path string) any {
 	for v.IsValid() && (v.Kind() == reflect.Pointer || v.Kind() == reflect.Interface) {
 		v = v.Elem()
@@ -226,7 +226,7 @@ func (m members) read(v reflect.Value, path string) any {
 	return nil
 }
 
-// find answers a field's index, nil for none.
+// find returns the index of the field with a JSON name, or nil.
 func (m members) find(t reflect.Type, name string) []int {
 	if m[t] == nil {
 		m[t] = map[string][]int{}
@@ -266,7 +266,7 @@ func orderOf(q url.Values) int {
 	return 1
 }
 
-// compare orders numbers by size and all else as text; what a row lacks comes before that.
+// compare orders numbers numerically and other values as text. Missing values come first.
 func compare(a, b any) int {
 	if a == nil || b == nil {
 		return cmp.Compare(order(a), order(b))
@@ -286,7 +286,7 @@ func order(v any) int {
 	return 1
 }
 
-// cut answers the page of so many rows that q asks for, and which row is its first.
+// cut returns the page that q requests out of a number of rows, and the index of its first row.
 func cut(rows int, q url.Values) (p api.Page, from int, err error) {
 	page, err := strconv.Atoi(q.Get("page"))
 	if err != nil || page < 1 {
@@ -299,7 +299,7 @@ func cut(rows int, q url.Values) (p api.Page, from int, err error) {
 		}
 	}
 	count := (rows + size - 1) / size
-	if page > rows/size+1 { // behind a last page that is full there is an empty one, as RabbitMQ has it
+	if page > rows/size+1 { // as in RabbitMQ, one empty page may follow a full last page
 		return p, 0, fmt.Errorf("page %d of %d: page_size %d, %d rows", page, count, size, rows)
 	}
 	from = (page - 1) * size

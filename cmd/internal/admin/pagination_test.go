@@ -28,7 +28,7 @@ func queueRow(name string, messages uint64) api.Queue {
 	}
 }
 
-// page asks for a page of 250 queues.
+// pageOf requests a page from a listing of 250 queues.
 func pageOf(t *testing.T, query string) (p api.Page, names []string) {
 	t.Helper()
 	w := (&fake{queues: queues(250)}).call("GET", "/api/queues?"+query, "")
@@ -57,7 +57,7 @@ func TestPages(t *testing.T) {
 		{"page=2&page_size=200", 250, 50, 2, 200, "q200", "q249"},
 		{"page=1&name=Q24", 11, 11, 1, 100, "q24", "q249"},
 		{"page=1&use_regex=true&pagination=false&name=%5EQ.$", 10, 10, 1, 100, "q0", "q9"},
-		{"page=51&page_size=5", 250, 0, 50, 5, "", ""}, // behind a last page that is full
+		{"page=51&page_size=5", 250, 0, 50, 5, "", ""}, // the empty page after a full last page
 		{"page=1&page_size=1&sort=messages", 250, 1, 250, 1, "q249", "q249"},
 		{"page=1&page_size=1&sort=messages&sort_reverse=true", 250, 1, 250, 1, "q0", "q0"},
 		{"page=2&page_size=3&sort=name", 250, 3, 84, 3, "q100", "q102"},
@@ -83,7 +83,7 @@ func TestOnlyTheRowsOfAPageAreMade(t *testing.T) {
 		"page=1&name=q24&disable_stats=true":  11,
 		"page=1&page_size=9&columns=messages": 9,
 		"page=1&sort=messages":                100,
-		"page=1&sort=state":                   350, // all, to sort them, and those of the page
+		"page=1&sort=state":                   350, // 250 rows for sorting, and 100 for the page
 	} {
 		f := &fake{queues: queues(250)}
 		if w := f.call("GET", "/api/queues?"+query, ""); w.Code != 200 || f.made != want {

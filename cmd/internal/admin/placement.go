@@ -9,15 +9,15 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Placement says where the replicas are, and moves them. by is the caller's name. Errors of
-// changes: Conflict, Unavailable.
+// Placement reports where the replicas are, and moves them. by is the caller's name. Changes can
+// fail with Conflict or Unavailable.
 type Placement interface {
 	Placement(ctx context.Context) api.Placement
 	SetBalance(ctx context.Context, by string, on bool) error
 	StartMove(ctx context.Context, by string, m api.NewMove) error
 	CancelMove(ctx context.Context, by string, group uint64) error
 	AddGroups(ctx context.Context, by string, g api.NewGroups) error
-	// Drain fails for a node that is no member.
+	// Drain returns the progress of a node's drain. It fails if the node is not a member.
 	Drain(ctx context.Context, id uint64) (api.Drain, error)
 	SetDraining(ctx context.Context, by string, id uint64, draining bool) error
 	DrainReplaced(ctx context.Context, by string, id, successor uint64) error

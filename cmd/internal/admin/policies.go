@@ -10,21 +10,22 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Policies are the vhosts' policies, operator policies and limits, and the verbs that change them.
-// A change that answers nil is applied and shows in the node's listings. Errors: NotFound (no such
-// vhost), Unavailable, or else what is wrong with the change. by is who makes it.
+// Policies lists and changes the vhosts' policies, operator policies and limits. by is the caller's
+// name. After a nil error the change is applied, and visible in this node's listings. Errors:
+// NotFound (no such vhost), Unavailable, or a validation error.
 type Policies interface {
-	// Policies lists those of a vhost, of all vhosts with "".
+	// Policies lists the policies of a vhost, or of all vhosts if vhost is "".
 	Policies(vhost string, operator bool) []api.Policy
 	SetPolicy(ctx context.Context, by string, operator bool, vhost, name string, p api.NewPolicy) error
 	DeletePolicy(ctx context.Context, by string, operator bool, vhost, name string) error
-	// VhostLimits lists the vhosts that have any, of one vhost or with "" of all.
+	// VhostLimits lists the limits of a vhost, or of all vhosts if vhost is "". It omits vhosts
+	// without limits.
 	VhostLimits(vhost string) []api.VhostLimits
 	// SetVhostLimit sets max-queues or max-connections; a negative value is no limit.
 	SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error
 }
 
-// policyRoutes are those of policies, or with operator of operator policies.
+// policyRoutes returns the routes for policies or, if operator is set, for operator policies.
 func (h *Handler) policyRoutes(operator bool) router {
 	path := "/api/policies"
 	if operator {
@@ -87,8 +88,8 @@ func (h *Handler) hasPolicy(r *http.Request, operator bool, vhost, name string) 
 	return slices.ContainsFunc(h.on(r).Policies.Policies(vhost, operator), func(p api.Policy) bool { return p.Name == name })
 }
 
-// made answers a PUT or DELETE: 204 for a thing that was there before, 201 for a new one, or what
-// the error stands for.
+// made writes the response to a PUT or DELETE: 204 if the object existed, 201 if it is new, or the
+// status that corresponds to err.
 func made(w http.ResponseWriter, there bool, err error) {
 	switch {
 	case errors.As(err, new(api.NotFound)):
@@ -131,8 +132,8 @@ func (h *Handler) setVhostLimit(w http.ResponseWriter, r *http.Request) {
 	made(w, true, h.on(r).Policies.SetVhostLimit(r.Context(), caller(r).Name, vhost, r.PathValue("limit"), *l.Value))
 }
 
-// setVhostLimits sets all limits of a vhost: those that values does not name are none. One that
-// nobody knows changes nothing.
+// setVhostLimits replaces all limits of a vhost, so it removes those that values omits. An unknown
+// limit fails the request without any change.
 func (h *Handler) setVhostLimits(w http.ResponseWriter, r *http.Request, values map[string]int64) {
 	vhost, ok := h.inVhost(w, r)
 	if !ok {

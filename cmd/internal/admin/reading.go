@@ -27,7 +27,7 @@ type readingKey struct{}
 type reading struct {
 	Options
 	reader  Reader
-	partial bool  // the answer names the vhosts that it lacks
+	partial bool  // the response may omit unreadable vhosts, and names them
 	broken  error // why the body is incomplete
 }
 
@@ -99,7 +99,8 @@ func (h *Handler) on(r *http.Request) *Options {
 	return &h.o
 }
 
-// unread lets a request succeed without some vhosts, and returns them.
+// unread allows a request to succeed although some vhosts could not be read, and returns those
+// vhosts.
 func unread(r *http.Request) []string {
 	x, ok := r.Context().Value(readingKey{}).(*reading)
 	if !ok {

@@ -32,7 +32,7 @@ func Relay(ctx context.Context, handler http.Handler, x Relayed) (status int, bo
 	r, err := http.NewRequestWithContext(context.WithValue(ctx, relayedKey{}, x.Caller), x.Method, x.Path, bytes.NewReader(x.Body))
 	_, overTCP := x.Peer.(*net.TCPAddr)
 	switch {
-	case !overTCP: // the messages of a shovel would act with the rights of its owner
+	case !overTCP: // an in-process bridge: its messages would act with its owner's rights
 		fail(w, http.StatusForbidden, "not_authorized", "shovels and federation links may not use the admin API")
 	case x.Method == "":
 		fail(w, http.StatusBadRequest, "bad_request", "a request needs a subject, such as GET")

@@ -9,11 +9,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// What callers may do is told by their tags, as in RabbitMQ. Each of the four lets a caller in, to
-// see the vhosts that it has permissions in and its own connections there; monitoring sees all, and
-// what belongs to the whole cluster; an administrator may do everything.
+// A caller's tags decide its rights, as in RabbitMQ. Any of the four management tags lets it see
+// the vhosts in which it has permissions, and its own connections there. The monitoring tag shows
+// all vhosts and cluster-wide data. An administrator may do everything.
 
-// caller is who made a request.
+// caller returns the authenticated user of a request.
 func caller(r *http.Request) api.Whoami {
 	c, _ := r.Context().Value(callerKey{}).(api.Whoami)
 	return c
@@ -23,10 +23,10 @@ func has(c api.Whoami, tags ...string) bool {
 	return slices.ContainsFunc(c.Tags, func(tag string) bool { return slices.Contains(tags, tag) })
 }
 
-// seesAll says whether the caller sees every vhost and connection.
+// seesAll reports whether the caller sees every vhost and connection.
 func seesAll(r *http.Request) bool { return has(caller(r), api.TagAdministrator, api.TagMonitoring) }
 
-// administrators lets only them through.
+// administrators restricts a handler to administrators.
 func (h *Handler) administrators(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !has(caller(r), api.TagAdministrator) {
@@ -37,7 +37,7 @@ func (h *Handler) administrators(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// policymakers lets those through who may change the policies of the vhosts that they see.
+// policymakers restricts a handler to policymakers and administrators.
 func (h *Handler) policymakers(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !has(caller(r), api.TagAdministrator, api.TagPolicymaker) {
@@ -48,7 +48,7 @@ func (h *Handler) policymakers(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// monitors lets those through who may see what belongs to the whole cluster.
+// monitors restricts a handler to users with the monitoring or administrator tag.
 func (h *Handler) monitors(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		if !seesAll(r) {
@@ -69,7 +69,7 @@ func (h *Handler) forbidden(w http.ResponseWriter, r *http.Request, reason strin
 	fail(w, http.StatusForbidden, "not_authorized", reason)
 }
 
-// state is what the caller may see of the vhosts.
+// state returns the State, restricted to the vhosts that the caller may see.
 func (h *Handler) state(r *http.Request) State {
 	if seesAll(r) {
 		return h.on(r).State
@@ -81,7 +81,7 @@ func (h *Handler) state(r *http.Request) State {
 	return scoped{h.on(r).State, func(vhost string) bool { return h.o.Accounts.MayEnter(name, vhost) }}
 }
 
-// scoped is a State of some of the vhosts.
+// scoped is a State that shows only the vhosts for which may returns true.
 type scoped struct {
 	all State
 	may func(vhost string) bool
@@ -100,8 +100,8 @@ func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	return s.all.Queue(vhost, name, spans)
 }
 
-// PickQueues, Traffic, Totals and ObjectTotals are of vhosts that have been looked up here already,
-// QueuesAt is of what PickQueues has answered.
+// PickQueues, Traffic, Totals and ObjectTotals need no filter, because their callers get the vhosts
+// from this State. Likewise, QueuesAt gets its queues from PickQueues.
 func (s scoped) PickQueues(p api.QueuePick) ([]api.QueueRef, int, int) { return s.all.PickQueues(p) }
 
 func (s scoped) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {
@@ -138,7 +138,8 @@ func visible[T any](h *Handler, r *http.Request, list func(vhost string) []T) fu
 	return func(vhost string) []T { return within(s, vhost, list) }
 }
 
-// within lists something of one vhost, or with "" of all, as far as they may be seen.
+// within returns the rows of a vhost, or of all vhosts if vhost is "", skipping vhosts that s
+// hides.
 func within[T any](s scoped, vhost string, list func(string) []T) []T {
 	rows := []T{}
 	if vhost != "" {

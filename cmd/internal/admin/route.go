@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// route is a method and a path of segments; one like {name} takes any segment, and the handler
-// reads it by PathValue.
+// route is a method and a path pattern. A segment such as {name} matches any segment, which the
+// handler reads with PathValue.
 type route struct {
 	method, path string
 	serve        http.HandlerFunc
 }
 
-// router finds the route of a request. (http.ServeMux cannot: to it a segment %2F, the name of the
-// vhost "/", is the end of a path.)
+// router dispatches a request to its route. http.ServeMux is unsuitable, because it treats the
+// segment %2F, the name of the vhost "/", as the end of the path.
 type router []route
 
 func (rs router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -50,9 +50,9 @@ func (rs router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	fail(w, http.StatusMethodNotAllowed, "Method Not Allowed", "use "+strings.Join(allowed, " or "))
 }
 
-// segmentsOf splits an escaped path; a slash at its end makes no segment. The names "." and ".."
-// are written ".;" and "..;", since browsers and other programs resolve such segments, escaped ones
-// too, before they ask.
+// segmentsOf splits and unescapes a path, ignoring a trailing slash. The names "." and ".." are
+// written ".;" and "..;", because clients resolve such segments, even escaped ones, before sending
+// a request.
 func segmentsOf(path string) ([]string, bool) {
 	parts := strings.Split(strings.TrimSuffix(strings.TrimPrefix(path, "/"), "/"), "/")
 	for i, p := range parts {
@@ -69,7 +69,7 @@ func segmentsOf(path string) ([]string, bool) {
 	return parts, true
 }
 
-// match answers the values of a route's {name} segments.
+// match reports whether segments fit a route's path, and returns the values of its {name} segments.
 func match(path string, segments []string) (values map[string]string, ok bool) {
 	pattern := strings.Split(strings.TrimPrefix(path, "/"), "/")
 	if len(pattern) != len(segments) {

@@ -12,7 +12,7 @@ import (
 // Sessions lists the named sessions of a vhost ("" for all), and ends them.
 type Sessions interface {
 	Sessions(vhost string) []api.Session
-	// CloseSession ends a session, attached or not: what it holds goes back to its queues. Errors:
+	// CloseSession ends a session, attached or not, and requeues its unsettled deliveries. Errors:
 	// NotFound, Unavailable.
 	CloseSession(ctx context.Context, by string, s api.Session) error
 }
@@ -26,8 +26,8 @@ func (h *Handler) sessionRoutes() router {
 	}
 }
 
-// seenSessions are those that the caller may see: its own, and with the tag all. An id is as good
-// as a password, but for the same user only.
+// seenSessions returns the caller's own sessions, or all sessions for monitors and administrators.
+// An id is enough to take over a session, but only for that session's user.
 func (h *Handler) seenSessions(r *http.Request, vhost string) []api.Session {
 	all := h.on(r).Sessions.Sessions(vhost)
 	if seesAll(r) {
@@ -42,8 +42,8 @@ func (h *Handler) sessions(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// namedSession finds the one session that path and query name: {id}, and ?user= and ?owner= where
-// several users have it.
+// namedSession returns the session with the {id} in the path. If several users have that id, ?user=
+// and ?owner= select one.
 func (h *Handler) namedSession(w http.ResponseWriter, r *http.Request) (api.Session, bool) {
 	vhost, ok := h.inVhost(w, r)
 	if !ok {

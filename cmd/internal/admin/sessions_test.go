@@ -44,7 +44,7 @@ func TestSessionsAreClosedByTheirUserAndByAdministrators(t *testing.T) {
 	}{
 		{"/api/sessions/%2F/a", "administrator", 204, "administrator closes a of guest in /"},
 		{"/api/sessions/%2F/b", "management", 204, "management closes b of management in /"},
-		{"/api/sessions/%2F/a", "management", 404, ""}, // as if there were none
+		{"/api/sessions/%2F/a", "management", 404, ""}, // another user's session appears not to exist
 		{"/api/sessions/%2F/a", "monitoring", 403, ""},
 		{"/api/sessions/%2F/c", "administrator", 404, ""},
 		{"/api/sessions/%2F/b", "administrator", 400, ""},

@@ -9,10 +9,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-const samplesMax = 500 // that one span may ask for, as in RabbitMQ
+const samplesMax = 500 // per requested range, as in RabbitMQ
 
-// spansOf reads lengths_age, lengths_incr, msg_rates_age and msg_rates_incr, in seconds; false if
-// it has answered 400.
+// spansOf parses lengths_age, lengths_incr, msg_rates_age and msg_rates_incr, in seconds. If they
+// are out of range, it writes 400 and returns false.
 func spansOf(w http.ResponseWriter, r *http.Request) (spans api.Ranges, ok bool) {
 	q := r.URL.Query()
 	for _, x := range []struct {

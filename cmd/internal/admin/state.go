@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// inVhost answers the {vhost} of the path, "" where the path has none; false if it has answered
-// 404.
+// inVhost returns the {vhost} in the path, or "" if the route has none. For an unknown or hidden
+// vhost it writes 404 and returns false.
 func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool) {
 	name := r.PathValue("vhost")
 	if name == "" {
@@ -27,14 +27,14 @@ func (h *Handler) inVhost(w http.ResponseWriter, r *http.Request) (string, bool)
 	return name, true
 }
 
-// inList answers rows of the path's vhost, or of all.
+// inList serves the rows of the vhost in the path, or of all vhosts.
 func inList[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(string) []T, name func(T) string) {
 	if vhost, ok := h.inVhost(w, r); ok {
 		list(w, r, rows(vhost), name)
 	}
 }
 
-// one answers the row called {name} of the path's vhost.
+// one serves the first matching row of the vhost in the path, or 404.
 func one[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(string) []T, is func(T) bool) {
 	vhost, ok := h.inVhost(w, r)
 	if !ok {
@@ -48,8 +48,7 @@ func one[T any](h *Handler, w http.ResponseWriter, r *http.Request, rows func(st
 	notFound(w, r)
 }
 
-// queues lists queues; with disable_stats=true without what takes time to gather in RabbitMQ, and
-// what tools then do not read.
+// queues lists queues. As in RabbitMQ, disable_stats=true omits their statistics.
 func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	if r.PathValue("vhost") == "detailed" && !h.state(r).HasVhost("detailed") {
 		r.SetPathValue("vhost", "") // RabbitMQ's listing of all queues with all fields
@@ -91,8 +90,8 @@ func (h *Handler) queues(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// pickQueues picks queues by their numbers. To make rows of all takes seconds where there are
-// 100,000: that is for orders that only rows know.
+// pickQueues returns a picker for queues. Building 100,000 rows takes seconds, so it builds them
+// all only to sort by a field that is not in api.QueueOrders.
 func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.QueueRef, api.Queue]) picker[api.QueueRef] {
 	return func(match func(string) bool, limit int) ([]api.QueueRef, int, int) {
 		p.Match = match
@@ -108,7 +107,7 @@ func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.Queu
 	}
 }
 
-// convert makes other rows of the rows that are made of keys.
+// convert returns a rowsOf that maps each row through the function to.
 func convert[K, T, R any](rows rowsOf[K, T], to func(T) R) rowsOf[K, R] {
 	return func(keys []K) iter.Seq2[int, R] {
 		return func(yield func(int, R) bool) {
@@ -149,8 +148,8 @@ func (h *Handler) queue(w http.ResponseWriter, r *http.Request) {
 	answerRow(w, r, row)
 }
 
-// queueThere is the queue that the path names; false if there is none and the caller has been
-// answered.
+// queueThere returns the queue in the path. If it does not exist, queueThere writes 404 and returns
+// false.
 func (h *Handler) queueThere(w http.ResponseWriter, r *http.Request) (vhost, name string, ok bool) {
 	if vhost, ok = h.inVhost(w, r); !ok {
 		return "", "", false
@@ -191,7 +190,8 @@ func (h *Handler) exchange(w http.ResponseWriter, r *http.Request) {
 	one(h, w, r, details, func(api.ExchangeDetails) bool { return true })
 }
 
-// exchangeBindings answers the bindings that the exchange of the path is the {end} of.
+// exchangeBindings lists the bindings in which the path's exchange is the source or the
+// destination, as {end} selects.
 func (h *Handler) exchangeBindings(w http.ResponseWriter, r *http.Request) {
 	name := exchangeName(r.PathValue("name"))
 	end := r.PathValue("end")

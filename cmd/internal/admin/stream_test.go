@@ -47,8 +47,8 @@ func TestABareListIsByteForByteWhatItWouldBeEncodedAsAWhole(t *testing.T) {
 	}
 }
 
-// lossy is a caller that takes so many octets and is gone then. It notes how many rows were made
-// when the first came.
+// lossy is a client that disconnects after a number of bytes. It records how many rows had been
+// built when the first byte arrived.
 type lossy struct {
 	*httptest.ResponseRecorder
 	rows    *fake
@@ -66,7 +66,7 @@ func (l *lossy) Write(b []byte) (int, error) {
 	return l.ResponseRecorder.Write(b)
 }
 
-// get has the rows of all queues listed for a caller.
+// get lists all queues, with l as the client.
 func (l *lossy) get() {
 	pick := func(match func(string) bool, limit int) ([]api.QueueRef, int, int) {
 		return l.rows.PickQueues(api.QueuePick{Vhosts: []string{"/"}, Match: match, Max: limit})

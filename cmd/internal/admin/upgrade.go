@@ -7,10 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Upgrades are how a cluster comes to a newer version.
+// Upgrades reports and finalizes a rolling upgrade.
 type Upgrades interface {
 	Upgrade(ctx context.Context) api.Upgrade
-	// FinishUpgrade ends the time in which nodes can go back. Errors: Conflict, Unavailable.
+	// FinishUpgrade finalizes the upgrade, after which nodes cannot be downgraded. Errors: Conflict,
+	// Unavailable.
 	FinishUpgrade(ctx context.Context) error
 }
 

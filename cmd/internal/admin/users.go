@@ -12,23 +12,24 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Accounts are the users of the cluster and what they may do. Changes are in force on this node
-// when they answer, and on the others soon after. by is who makes them.
+// Accounts manages the cluster's users and their permissions. A change is in force on this node
+// when the method returns, and on the others soon after. by is the caller's name.
 type Accounts interface {
 	MayEnter(user, vhost string) bool
-	// MayUse are the permissions that a user has for a queue: configure, write, read.
+	// MayUse returns the permissions that a user has for a queue: configure, write, read.
 	MayUse(ctx context.Context, user, vhost, queue string) []string
 	Users() []api.User
 	Permissions() []api.Permission
 	TopicPermissions() []api.TopicPermission
 	PutUser(ctx context.Context, by, name string, u api.NewUser) error
 	DeleteUser(ctx context.Context, by, name string) error
-	// SetUserLimit sets one of the limits; a value below 0 takes it away.
+	// SetUserLimit sets one of a user's limits. A negative value removes it.
 	SetUserLimit(ctx context.Context, by, user, limit string, value int) error
 	SetPermission(ctx context.Context, by string, p api.Permission) error
 	ClearPermission(ctx context.Context, by, user, vhost string) error
 	SetTopicPermission(ctx context.Context, by string, p api.TopicPermission) error
-	// ClearTopicPermission clears one exchange's, or with "" all of the vhost.
+	// ClearTopicPermission removes a user's topic permission for an exchange, or for all exchanges of
+	// the vhost if exchange is "".
 	ClearTopicPermission(ctx context.Context, by, user, vhost, exchange string) error
 }
 
@@ -67,8 +68,8 @@ func (h *Handler) accountRoutes() router {
 	return routes
 }
 
-// changed answers a change: 201 for what is new, 204 for what was there, 404 for what a change
-// needs and is not there.
+// changed writes the response to a change: 201 for a new object, 204 for an existing one, and 404
+// if the user does not exist.
 func changed(w http.ResponseWriter, r *http.Request, isNew bool, err error) {
 	switch {
 	case errors.Is(err, api.ErrNoUser):
@@ -158,7 +159,7 @@ func (h *Handler) deleteUser(w http.ResponseWriter, r *http.Request) {
 	changed(w, r, false, h.o.Accounts.DeleteUser(r.Context(), caller(r).Name, r.PathValue("user")))
 }
 
-// deleteUsers deletes those that are there.
+// deleteUsers deletes the listed users, and ignores those that do not exist.
 func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 	var b api.BulkDelete
 	if !decode(w, r, &b) {
@@ -173,14 +174,15 @@ func (h *Handler) deleteUsers(w http.ResponseWriter, r *http.Request) {
 	done(w, nil)
 }
 
-// of says whether a row is of the path's user and vhost, as far as the path names them.
+// of reports whether user and vhost match the request's path. A part that the path omits matches
+// anything.
 func of(r *http.Request, user, vhost string) bool {
 	u := r.PathValue("user")
 	v := r.PathValue("vhost")
 	return (u == "" || u == user) && (v == "" || v == vhost)
 }
 
-// known answers 404 and false if the path names a user or vhost that is not there.
+// known writes 404 and returns false if the path names a user or a vhost that does not exist.
 func (h *Handler) known(w http.ResponseWriter, r *http.Request) bool {
 	if name := r.PathValue("user"); name != "" {
 		if _, ok := h.findUser(name); !ok {

@@ -7,17 +7,17 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Vhosts makes and deletes vhosts. A call that answers nil has come to the groups that it concerns,
-// and shows in the node's listings. Errors: NotFound, Conflict, Unavailable, or else what is wrong
-// with the call. by is who makes it.
+// Vhosts creates, changes and deletes vhosts. by is the caller's name. After a nil error the
+// affected Raft groups have the change, and it is visible in this node's listings. Errors:
+// NotFound, Conflict, Unavailable, or a validation error.
 type Vhosts interface {
-	// PutVhost makes a vhost in which by may do everything, or changes what is said of one. created
-	// says which.
+	// PutVhost creates a vhost and gives the caller all permissions in it, or updates an existing
+	// vhost's metadata. It reports whether it created the vhost.
 	PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error)
 	// DeleteVhost deletes a vhost, its permissions and all that is in it; its connections are closed.
 	DeleteVhost(ctx context.Context, by, name string) error
-	// ProtectVhost says whether a vhost may be deleted: DeleteVhost of one that may not is a
-	// Precondition error.
+	// ProtectVhost turns deletion protection on or off. DeleteVhost returns a Precondition error for a
+	// protected vhost.
 	ProtectVhost(ctx context.Context, by, name string, protected bool) error
 	// MoveVhost begins a move to other groups, CancelVhostMove cancels it, and VhostMove describes
 	// it.

@@ -18,10 +18,11 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// State is what a cluster has, and its rules for what is not rehearsed by a machine.
+// State is the cluster's current content, and the checks for entries that the dry run on a state
+// machine does not cover.
 type State struct {
 	Users []string
-	// Vhost answers what a vhost has; false for one that there is not.
+	// Vhost returns the content of a vhost, or false if it does not exist.
 	Vhost func(name string) (Vhost, bool)
 	// CheckUser, CheckVhost and CheckExchange apply the API's rules. CheckExchange is for the
 	// exchanges of topic permissions.
@@ -34,16 +35,16 @@ type State struct {
 	Level uint64
 }
 
-// Vhost is what one vhost has.
+// Vhost is the current content of one vhost.
 type Vhost struct {
 	Exchanges []core.ExchangeInfo
 	Queues    []core.QueueInfo
 	Limits    entry.VhostLimit
-	QueueType string // the default
+	QueueType string // the default queue type
 	Fragments int    // 0 for an ordinary vhost
 }
 
-// Plan is what a good file asks for, in the order in which it is carried out.
+// Plan has the changes that a valid file requires, in the order in which they are applied.
 type Plan struct {
 	Users            []api.DefinedUser
 	Vhosts           []api.DefinedVhost
@@ -51,20 +52,20 @@ type Plan struct {
 	TopicPermissions []api.TopicPermission
 	Globals          []api.GlobalParameter
 	Within           []Within // by vhost
-	LeftOut          Faults   // what is not in the plan, and why
+	LeftOut          Faults   // the skipped entries, with the reasons
 	Restores         bool     // the file is Understudy's own export, so the result must equal it
 }
 
-// Within is what a file asks for in one vhost.
+// Within is the part of a Plan that applies to one vhost.
 type Within struct {
 	Vhost      string
 	Policies   []*entry.PolicySet
 	Objects    []entry.Addressed // declarations and bindings, on channel Channel
 	Limits     map[string]int64  // max-queues, max-connections
-	Parameters []api.Parameter   // of bridges
+	Parameters []api.Parameter   // shovel and federation parameters
 	queueType  string            // the default after the import
 	fragmented bool
-	Present    int // exchanges and queues of the file that are there, and not among Objects
+	Present    int // counts the file's exchanges and queues that already exist; Objects omits them
 }
 
 // refusal returns an error if the vhost is fragmented and does not support a command.
@@ -81,26 +82,26 @@ func (w *Within) refusal(cmd entry.Command) error {
 // Channel is the channel of a Plan's commands.
 const Channel = 1
 
-// check is a file under examination.
+// check holds the state of one file's validation.
 type check struct {
 	faults  Faults
-	place   string          // of the entry that is looked at
-	places  map[any]string  // of commands
-	skip    bool            // what is refused is left out, and all that follows from it told
-	partly  map[string]bool // a thing that is not found may stand where the file could not be read: of those nothing is said
-	faulty  map[string]bool // what is refused itself, as vhost and called: nor is of what is bound to it
+	place   string          // the position of the current entry in the file
+	places  map[any]string  // the position of each command's entry
+	skip    bool            // omit invalid entries, and also report the entries that depend on them
+	partly  map[string]bool // sections with unreadable entries; failed references into them are not reported
+	faulty  map[string]bool // invalid objects, by vhost+called(cmd); their bindings are not reported
 	earlier bool            // File.earlier
 	have    State
 	users   map[string]bool
 	vhosts  map[string]*Within
-	seen    map[string]bool // queues and exchanges
+	seen    map[string]bool // the queues and exchanges that the file has declared so far
 	plan    Plan
 }
 
-// Check judges a file by what a cluster has. An error is Faults, all of them, but for what follows
-// from another. What is there already stays as it is where it is a queue, an exchange or a binding;
-// all else is to become as the file says. With skip nothing is an error: the plan is of the rest,
-// and says what it leaves out.
+// Check validates a file against the cluster's state, and returns the plan for importing it.
+// Existing queues, exchanges and bindings stay unchanged; everything else is overwritten. An error
+// is a Faults with all errors except those caused by another. With skip, Check never fails: the
+// plan has the valid entries, and lists the others in LeftOut.
 func Check(d *File, have State, skip bool) (Plan, error) {
 	c := &check{
 		faults: slices.Clone(d.faults), places: map[any]string{}, skip: skip, partly: d.partly, faulty: map[string]bool{}, have: have,
@@ -136,7 +137,7 @@ func Check(d *File, have State, skip bool) (Plan, error) {
 	return c.plan, c.faults.or()
 }
 
-// each judges the entries of a list.
+// each validates the entries of one section of the file.
 func each[T any](c *check, d *File, section string, entries []T, validate func(T)) {
 	for i, x := range entries {
 		c.place = d.places[section][i]
@@ -144,12 +145,12 @@ func each[T any](c *check, d *File, section string, entries []T, validate func(T
 	}
 }
 
-// fault notes what is wrong with the entry that is looked at.
+// fault records an error in the current entry.
 func (c *check) fault(format string, args ...any) {
 	c.faults = append(c.faults, c.place+": "+fmt.Sprintf(format, args...))
 }
 
-// sound says whether an entry had no fault since there were so many.
+// sound reports whether no fault was added since len(c.faults) was before.
 func (c *check) sound(before int) bool { return len(c.faults) == before }
 
 func (c *check) user(u api.DefinedUser) {
@@ -199,8 +200,8 @@ func (c *check) vhost(v api.DefinedVhost) {
 	c.plan.Vhosts = append(c.plan.Vhosts, v)
 }
 
-// within is what the file asks for in a vhost; nil, and a fault, if there is no such vhost (or nil
-// alone, if that follows from another fault).
+// within returns the plan for a vhost. If the vhost does not exist it returns nil, and records a
+// fault unless an earlier fault may be the cause.
 func (c *check) within(section, name, vhost string) *Within {
 	if w := c.vhosts[vhost]; w != nil {
 		return w
@@ -219,7 +220,7 @@ func (c *check) within(section, name, vhost string) *Within {
 	return w
 }
 
-// granted judges what permissions of both kinds have.
+// granted validates the user, vhost and patterns of a permission or a topic permission.
 func (c *check) granted(section, user, vhost string, patterns ...string) (sound bool) {
 	before := len(c.faults)
 	if !c.users[user] && !c.partly["users"] {
@@ -236,7 +237,7 @@ func (c *check) granted(section, user, vhost string, patterns ...string) (sound 
 	return w != nil && c.sound(before)
 }
 
-// tooNew is the fault of what only nodes of a newer version than some of the cluster can read.
+// tooNew is the fault of an entry that needs a higher feature level than the cluster has.
 const tooNew = "older versions cannot read this: finalize the upgrade first (understudy upgrade finish)"
 
 func (c *check) permission(p api.Permission) {
@@ -303,7 +304,8 @@ func (c *check) limits(p api.Parameter) {
 	}
 }
 
-// global: those that nobody here knows are kept for who does. A cluster has an id of its own.
+// global adds a global parameter to the plan. Unknown parameters are kept for other tools. The
+// file's cluster id is ignored, because each cluster has its own.
 func (c *check) global(p api.GlobalParameter) {
 	switch err := c.have.CheckGlobal(p); {
 	case p.Name == "internal_cluster_id", err == nil && len(p.Value) == 0: // setting no value would delete it
@@ -338,7 +340,7 @@ func (c *check) policy(section, vhost, name string, p api.NewPolicy, operator bo
 	w.Policies = append(w.Policies, cmd)
 }
 
-// PolicyCommand makes the command that sets a policy. Errors say what is wrong with it.
+// PolicyCommand validates a policy, and returns the command that sets it.
 func PolicyCommand(vhost, name string, p api.NewPolicy, operator bool) (*entry.PolicySet, error) {
 	return policyCommand(vhost, name, p, operator, false)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// plan checks a file by a cluster that has the vhost "/", with the exchange "x" and the queue "q",
-// and the user "guest".
+// plan checks a file against a cluster that has the vhost "/", with the exchange "x" and the queue
+// "q", and the user "guest".
 func plan(t *testing.T, text, vhost string) (Plan, Faults) {
 	t.Helper()
 	return planOf(t, text, vhost, false)
@@ -103,7 +103,7 @@ func TestAVhostsOwnLimitCountsInTheRehearsal(t *testing.T) {
 	}
 }
 
-// place is where a fault is said to be.
+// place matches the position at the start of a fault.
 var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {
@@ -152,8 +152,8 @@ func TestUsersAndVhostsOfTheSameFileAreThere(t *testing.T) {
 	}
 }
 
-// Files are put together by hand.
-func TestOfWhatIsThereTwiceTheLaterCountsButOfQueuesAndExchangesTheFirst(t *testing.T) {
+// Files that were merged by hand often contain duplicates.
+func TestTheLastDuplicateWinsExceptForQueuesAndExchanges(t *testing.T) {
 	p, faults := plan(t, `{"users":[{"name":"u","tags":"a"},{"name":"u","tags":"b"}],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":1}}],
 		"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":2}}],
 		"queues":[{"vhost":"/","name":"a","durable":true}],"queues":[{"vhost":"/","name":"a"},{"vhost":"/","name":"b"}]}`, "")

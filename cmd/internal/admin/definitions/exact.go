@@ -60,8 +60,9 @@ func ExactOfPolicy(name string, definition []byte) *api.Exact {
 	return &api.Exact{Legacy: true, Name: notUTF8(name)}
 }
 
-// predates reports whether the file is older than the rule by which err refuses a route into an
-// exchange of reports, and so could not mark that entry as legacy. The route carries nothing.
+// predates reports whether err refuses a route into a report exchange (events, log or firehose),
+// and the file was exported before that rule existed. Such a file could not mark the entry as
+// legacy. The imported route carries no messages.
 func (c *check) predates(err error) bool {
 	var refusal *session.Error
 	return c.earlier && errors.As(err, &refusal) && slices.ContainsFunc(core.BuiltinExchanges(), func(x core.BuiltinExchange) bool {
@@ -121,7 +122,7 @@ func exactText(plain string, exact []byte) string {
 // exactTable returns the exact table if JSON shows it as plain, and otherwise plain as a table.
 func exactTable(plain map[string]json.RawMessage, exact []byte) ([]byte, error) {
 	if exact != nil && len(plain) > 0 {
-		shown, _ := json.Marshal(jsontable.DecodeRaw(exact)) // pieces of JSON
+		shown, _ := json.Marshal(jsontable.DecodeRaw(exact)) // valid raw JSON always encodes
 		if given, _ := json.Marshal(plain); SameJSON(shown, given) {
 			return exact, nil
 		}

@@ -13,12 +13,12 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// at is the address of a Plan's commands, but for the session.
+// at returns the Ref of a Plan's commands. The session is filled in when they are submitted.
 func at() entry.Ref { return entry.Ref{Channel: Channel} }
 
-// What a file declares becomes commands: exchanges, queues, and then bindings. Whether the machines
-// take them is for the rehearsal to find out. Of what is there twice the first counts, as what a
-// vhost has already does.
+// A file's exchanges, queues and bindings become commands, in that order. The dry run (rehearse)
+// finds those that the state machine would refuse. Of duplicate declarations the first wins, just
+// as an existing object does.
 
 func (c *check) exchange(x api.DefinedExchange) {
 	exact := exactIn(x.Exact)
@@ -32,7 +32,7 @@ func (c *check) exchange(x api.DefinedExchange) {
 }
 
 func (c *check) queue(q api.DefinedQueue) {
-	var unsupported []string // earlier versions took what the type lacks, as RabbitMQ's import does
+	var unsupported []string // arguments that the queue type lacks; earlier versions and RabbitMQ's import accept them
 	exact := exactIn(q.Exact)
 	q.Name = session.CleanName(exactText(q.Name, exact.Name))
 	c.declare("queues", q.Vhost, q.Name, q.Arguments, exact, func(arguments []byte) entry.Addressed {
@@ -66,7 +66,7 @@ func (c *check) binding(b api.DefinedBinding) {
 		return
 	}
 	if b.Source == "" && b.DestinationType == "queue" && b.RoutingKey == b.Destination {
-		return // that each queue has from the default exchange by itself
+		return // every queue is bound to the default exchange implicitly
 	}
 	name := fmt.Sprintf("%s -> %s %s by '%s'", b.Source, b.DestinationType, b.Destination, b.RoutingKey)
 	exact := exactIn(b.Exact)
@@ -96,7 +96,7 @@ func (c *check) object(
 	}
 	cmd := make(b)
 	if err := session.Validate(cmd); err != nil && !exact.Legacy && !c.predates(err) {
-		kind := strings.TrimSuffix(section, "s") // the section says it already
+		kind := strings.TrimSuffix(section, "s") // the section's name already gives the kind
 		c.fault("%s: %s", section, strings.Replace(oneLine(err), kind+" name", "name", 1))
 	}
 	if err := w.refusal(cmd); err != nil && !reserved(cmd) {
@@ -110,7 +110,7 @@ func (c *check) object(
 	w.Objects = append(w.Objects, cmd)
 }
 
-// generated says that the broker made a queue's name: no client could declare it.
+// generated reports whether a name has the prefix "amq.", which only the broker may use.
 func generated(name string) bool { return strings.HasPrefix(name, "amq.") }
 
 // KeepType returns a queue's arguments with its type added, if they name none and a vhost with the
@@ -126,8 +126,8 @@ func KeepType(arguments []byte, kind, vhostDefault string) []byte {
 	return message.AppendTable(nil, append(t, message.Field{Key: "x-queue-type", Value: kind}))
 }
 
-// rehearse has a machine carry out what the file asks for in a vhost, after what the vhost has.
-// What is there already is taken out of the plan.
+// rehearse does the dry run for a vhost: it loads the existing objects into a scratch state
+// machine, and applies the file's commands. It removes objects that already exist from the plan.
 func (c *check) rehearse(w *Within) {
 	have, _ := c.have.Vhost(w.Vhost)
 	there, all := have.names(), len(w.Objects)
@@ -162,8 +162,8 @@ func reserved(cmd entry.Addressed) bool {
 	return ok && generated(x.Name)
 }
 
-// follows says that a fault of a binding would follow from another: what it binds may be what could
-// not be read, or is refused.
+// follows reports whether a binding's failure may result from another fault, because its source or
+// destination was unreadable or refused.
 func (c *check) follows(vhost string, cmd entry.Addressed) bool {
 	var source, destination string
 	switch x := cmd.(type) {
@@ -178,7 +178,7 @@ func (c *check) follows(vhost string, cmd entry.Addressed) bool {
 		c.faulty[vhost+called(&entry.ExchangeDeclare{Name: source})] || c.faulty[vhost+destination]
 }
 
-// called is what a command is called in a fault.
+// called returns the text that identifies a command in a fault.
 func called(cmd entry.Addressed) string {
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
@@ -193,8 +193,8 @@ func called(cmd entry.Addressed) string {
 	return fmt.Sprintf("%T", cmd)
 }
 
-// names are what a vhost has already of exchanges and queues: of those a file changes nothing,
-// whatever it says. (Bindings are made again, which does nothing.)
+// names returns the vhost's existing exchanges and queues, which an import never changes. Bindings
+// are not included, because repeating one has no effect.
 func (v Vhost) names() map[string]bool {
 	has := map[string]bool{}
 	for _, x := range v.Exchanges {
@@ -206,7 +206,7 @@ func (v Vhost) names() map[string]bool {
 	return has
 }
 
-// present is what a vhost has, as commands.
+// present returns the commands that recreate a vhost's existing objects.
 func present(have Vhost) (cmds []entry.Addressed) {
 	for _, x := range have.Exchanges {
 		cmds = append(cmds, &entry.ExchangeDeclare{
@@ -228,7 +228,7 @@ func present(have Vhost) (cmds []entry.Addressed) {
 	return cmds
 }
 
-// rehearsal is a machine with one vhost, one session and one channel.
+// rehearsal is a scratch state machine with one vhost, one session and one channel.
 type rehearsal struct {
 	machine *core.Machine
 	index   uint64
@@ -260,7 +260,7 @@ func newRehearsal(vhost string, level uint64) *rehearsal {
 
 func (r *rehearsal) open() { r.do(&entry.ChannelOpen{Ref: at()}) }
 
-// do answers why the machine refuses a command; "" if it takes it.
+// do applies a command, and returns the state machine's reason for refusing it, or "".
 func (r *rehearsal) do(cmd entry.Addressed) string {
 	cmd.Address(r.session, r.epoch)
 	for _, e := range r.apply(rehearsalNode, cmd) {
@@ -284,7 +284,7 @@ func (r *rehearsal) apply(node uint64, cmd entry.Command) []core.Effect {
 	data := entry.AppendBatch(entry.AppendHeader(nil, 1), node, incarnation, seq, entry.Append(nil, cmd))
 	fx := &core.Effects{}
 	if err := r.machine.Apply(r.index, data, fx); err != nil {
-		return []core.Effect{{Kind: core.EffectRefused, Text: err.Error()}} // an entry of our own making: cannot be
+		return []core.Effect{{Kind: core.EffectRefused, Text: err.Error()}} // unreachable: the entry was encoded just above
 	}
 	return fx.List
 }

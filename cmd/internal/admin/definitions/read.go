@@ -17,14 +17,14 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Faults are all that is wrong with a file, each a line.
+// Faults lists the errors in a file, one line each.
 type Faults []string
 
 func (f Faults) Error() string { return strings.Join(f, "\n") }
 
 func (f *Faults) add(format string, args ...any) { *f = append(*f, fmt.Sprintf(format, args...)) }
 
-// or answers nil where there is no fault.
+// or returns f as an error, or nil if it is empty.
 func (f Faults) or() error {
 	if len(f) == 0 {
 		return nil
@@ -38,8 +38,8 @@ type Source struct {
 	Text []byte
 }
 
-// lists are those of a file; each entry is read by itself, so that a fault in one does not hide
-// those of the next.
+// lists returns a function for each section of a file, which decodes one entry into d. Entries are
+// decoded separately, so that an error in one does not hide those in others.
 func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
 	return map[string]func(json.RawMessage) error{
 		"users":             into(&d.Users),
@@ -55,7 +55,7 @@ func lists(d *api.Definitions) map[string]func(json.RawMessage) error {
 	}
 }
 
-// into reads an entry of a list.
+// into returns a function that decodes an entry and appends it to a list.
 func into[T any](to *[]T) func(json.RawMessage) error {
 	var zero T
 	return intoWith(to, zero)
@@ -87,16 +87,16 @@ func intoTopicPermissions(to *[]api.TopicPermission) func(json.RawMessage) error
 	}
 }
 
-// File is what could be read of one or more files.
+// File holds the readable entries of one or more definitions files.
 type File struct {
 	api.Definitions
-	places  map[string][]string          // where each entry of a list is
-	texts   map[string][]json.RawMessage // of the entries
-	faults  Faults                       // what could not be read, among others
-	partly  map[string]bool              // the lists that are not wholly here: nobody knows what else they define
+	places  map[string][]string          // the position of each entry, by section
+	texts   map[string][]json.RawMessage // the JSON of each entry, by section
+	faults  Faults                       // the errors found while reading
+	partly  map[string]bool              // the sections with unreadable entries
 	ours    bool                         // Understudy has exported one of the files
-	earlier bool                         // and did so before entry.LevelReports
-	scanned int                          // bytes that countLines has read: the measure of work that must stay linear
+	earlier bool                         // that export predates entry.LevelReports
+	scanned int                          // bytes that countLines has read; this must grow linearly with the file
 }
 
 func (f *File) countLines(text []byte) int {
@@ -104,16 +104,16 @@ func (f *File) countLines(text []byte) int {
 	return bytes.Count(text, []byte("\n"))
 }
 
-// Text is all that was read, as one file.
+// Text returns all entries that were read, as one definitions file.
 func (f *File) Text() []byte {
-	text, _ := json.Marshal(f.texts) // pieces of JSON
+	text, _ := json.Marshal(f.texts) // valid raw JSON always encodes
 	return text
 }
 
-// Read reads files; with a vhost all that they define is of that vhost, whatever they say. Texts
-// and numbers that RabbitMQ's later versions add beside the lists are not looked at; a list that is
-// not known is a fault, as leaving it out would lose what it defines. An error is Faults, for a
-// text that is no file of definitions at all; other faults are for Check to tell with its own.
+// Read parses definitions files. If vhost is not empty, all entries go into that vhost, whichever
+// they name. Unknown top-level strings and numbers, which later RabbitMQ versions may add, are
+// ignored. An unknown list is a fault, because ignoring it would lose its objects. Read returns
+// Faults only for a text that is not a definitions file at all; Check reports the other faults.
 func Read(vhost string, sources ...Source) (*File, error) {
 	f := &File{places: map[string][]string{}, texts: map[string][]json.RawMessage{}, partly: map[string]bool{}}
 	for _, s := range sources {
@@ -170,7 +170,7 @@ func (f *File) read(vhost string, s Source) error {
 		ours = ours || name == "product_name" && string(value) == `"Understudy"`
 		if name == "understudy_feature_level" {
 			hasLevel = true
-			level, _ = strconv.Atoi(string(value)) // anything else counts as the oldest
+			level, _ = strconv.Atoi(string(value)) // a malformed level counts as 0, the oldest
 		}
 		read := known[name]
 		switch {
@@ -179,7 +179,7 @@ func (f *File) read(vhost string, s Source) error {
 		case read != nil && string(value) != "null":
 			f.partly[name] = true
 			f.faults.add("%s: %s must be a list", place(begin), name)
-		case read != nil, vhost != "" && name == "metadata", vhost != "" && name == "limits": // of an export of one vhost of RabbitMQ 4
+		case read != nil, vhost != "" && name == "metadata", vhost != "" && name == "limits": // RabbitMQ 4 exports these for one vhost
 		case value[0] == '{' && string(value) != "{}", value[0] == '[' && string(value) != "[]":
 			f.faults.add("%s: %s: unknown section", place(begin), name)
 		}
@@ -221,11 +221,11 @@ func (f *File) upgradeBridges(vhost string, first int) {
 // list reads the entries of a list.
 func (f *File) list(name string, text json.RawMessage, read func(json.RawMessage) error, place func(int64) string) {
 	d := json.NewDecoder(bytes.NewReader(text))
-	_, _ = d.Token() // [
+	_, _ = d.Token() // skip the opening bracket
 	for d.More() {
 		var entry json.RawMessage
 		if err := d.Decode(&entry); err != nil {
-			return // what has been read as a whole is JSON
+			return // unreachable: the whole text was validated as JSON
 		}
 		at := place(d.InputOffset() - int64(len(entry)))
 		if err := read(entry); err != nil {
@@ -238,7 +238,7 @@ func (f *File) list(name string, text json.RawMessage, read func(json.RawMessage
 	}
 }
 
-// within makes all that is defined vhost's.
+// within assigns all entries to vhost. Cluster-wide sections are reported as faults and dropped.
 func within(d *api.Definitions, vhost string, faults *Faults) {
 	for name, n := range map[string]int{
 		"users": len(d.Users), "vhosts": len(d.Vhosts), "permissions": len(d.Permissions), "topic_permissions": len(d.TopicPermissions),

@@ -39,7 +39,7 @@ var packed = sync.OnceValue(func() map[string][]byte {
 		}
 		all[name] = b.Bytes()
 		return err
-	}) // embedded files can be read, and a buffer written
+	}) // reading embedded files and writing to a buffer cannot fail
 	return all
 })
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 )
 
-// bytesMax is what all that a browser loads may have as it is sent.
+// bytesMax limits the total transferred size of the web UI's files.
 const bytesMax = 125_000
 
 func get(path, accept string) *httptest.ResponseRecorder {
@@ -74,7 +74,7 @@ func TestWhoTakesGzipGetsTheSameInFewerBytes(t *testing.T) {
 	}
 }
 
-// eachFile visits what is embedded.
+// eachFile calls visit for each embedded file.
 func eachFile(t *testing.T, visit func(name, text string)) {
 	t.Helper()
 	err := fs.WalkDir(files, "static", func(name string, d fs.DirEntry, err error) error {
@@ -90,8 +90,8 @@ func eachFile(t *testing.T, visit func(name, text string)) {
 	}
 }
 
-// forbidden would make code of text, or load from elsewhere. (Elements are made by preact, of which
-// text stays text.)
+// forbidden matches constructs that could run text as code or load from another site. Elements must
+// be created with Preact, which escapes text.
 var forbidden = regexp.MustCompile(`(?i)innerHTML|outerHTML|insertAdjacent|document\.write|\beval\b|new Function|\bstyle="|https?://|["'(]//`)
 
 func TestNothingMakesCodeOfTextOrLoadsFromElsewhere(t *testing.T) {

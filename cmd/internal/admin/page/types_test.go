@@ -32,7 +32,7 @@ func TestTheTypesAreThoseOfTheAPI(t *testing.T) {
 	}
 }
 
-// declarations are the types of a package as TypeScript has them.
+// declarations returns TypeScript declarations for the types of a Go package.
 func declarations(t *testing.T, dir string) string {
 	t.Helper()
 	paths, err := filepath.Glob(filepath.Join(dir, "*.go"))
