@@ -9,12 +9,6 @@ import (
 	"unicode/utf8"
 )
 
-// Read returns the decoded content of a file.
-func Read(path string) ([]byte, error) {
-	raw, err := os.ReadFile(path)
-	return Decode(raw), err
-}
-
 // Decode returns a copy of raw in UTF-8, without a byte order mark and with LF line ends.
 func Decode(raw []byte) []byte {
 	text := bytes.TrimLeft(toUTF8(raw), "\ufeff")
@@ -56,8 +50,8 @@ func fromUTF32(raw []byte, order binary.ByteOrder) (text []byte) {
 	return text
 }
 
-// ReadPEM is Read for certificates and keys. It also removes the indentation of each line, which
-// encoding/pem does not accept.
+// ReadPEM returns the decoded content of a certificate or key file. It also removes the indentation
+// of each line, which encoding/pem does not accept.
 func ReadPEM(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	return DecodePEM(raw), err
@@ -66,7 +60,7 @@ func ReadPEM(path string) ([]byte, error) {
 // DecodePEM is ReadPEM for content that has been read already.
 func DecodePEM(raw []byte) (text []byte) {
 	for line := range bytes.Lines(Decode(raw)) {
-		line = bytes.TrimSpace(bytes.TrimLeft(line, "\ufeff")) // concatenated files keep their marks
+		line = bytes.TrimSpace(bytes.TrimLeft(line, "\ufeff")) // each of several concatenated files may have a byte order mark
 		text = append(append(text, line...), '\n')
 	}
 	return text
