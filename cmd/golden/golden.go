@@ -17,8 +17,8 @@ import (
 
 var write = flag.Bool("golden", false, "add new samples to the golden files")
 
-// Check fails the test unless file says what a format looks like now. With -golden it writes what
-// is new there.
+// Check fails the test unless file equals now, the current sample of a format. With -golden it adds
+// the new lines to the file.
 func Check(t testing.TB, file, now string) {
 	t.Helper()
 	before, err := os.ReadFile(file)
@@ -40,7 +40,7 @@ func Check(t testing.TB, file, now string) {
 	}
 }
 
-// Missing is the first line of before that is not among those of now, in the same order.
+// Missing returns the first line of before that does not appear in now in the same order.
 func Missing(before, now string) (line string, gone bool) {
 	left := slices.Collect(strings.Lines(now))
 	for line := range strings.Lines(before) {
@@ -53,7 +53,7 @@ func Missing(before, now string) (line string, gone bool) {
 	return "", false
 }
 
-// first is the first line of now that before has not in its place.
+// first returns the first line of now that differs from the same line of before.
 func first(now, before string) string {
 	old := slices.Collect(strings.Lines(before))
 	for i, line := range slices.Collect(strings.Lines(now)) {
@@ -64,7 +64,7 @@ func first(now, before string) string {
 	return ""
 }
 
-// Hex prints bytes; zeros at their end are counted.
+// Hex formats bytes in hexadecimal. A long run of trailing zeros is given as a count.
 func Hex(b []byte) string {
 	rest := bytes.TrimRight(b, "\x00")
 	if zeros := len(b) - len(rest); zeros > 16 {
@@ -73,15 +73,15 @@ func Hex(b []byte) string {
 	return fmt.Sprintf("%x", b)
 }
 
-// Fields prints what x points at as JSON, a field a line, after it has made every field say
-// something. Fields are added to such forms only: who does not know one passes over it.
+// Fields fills every field of *x with a sample value, and returns it as JSON with one field per
+// line. Such formats may only gain fields, which older readers ignore.
 func Fields(x any) string {
 	fill(reflect.ValueOf(x).Elem())
 	b, err := json.MarshalIndent(x, "", "  ")
 	if err != nil {
 		panic(err)
 	}
-	text := strings.ReplaceAll(string(b), ",\n", "\n") // the last field is the last one of today
+	text := strings.ReplaceAll(string(b), ",\n", "\n") // without commas, appending a field changes no line
 	return text + "\n"
 }
 

@@ -18,14 +18,14 @@ const (
 	portCount = 14000
 )
 
-// Held are addresses that are kept for whoever asked.
+// Held is a set of reserved loopback addresses.
 type Held struct {
 	Addresses []string // host:port
 	locks     []*os.File
 	once      sync.Once
 }
 
-// Hold keeps n addresses that nothing listens on now, until Release or the end of the process.
+// Hold reserves n free addresses until Release or the end of the process.
 func Hold(n int) (*Held, error) {
 	dir := filepath.Join(os.TempDir(), fmt.Sprintf("understudy-ports-%d", os.Getuid()))
 	h := &Held{}
@@ -42,7 +42,7 @@ func Hold(n int) (*Held, error) {
 	return nil, fmt.Errorf("fewer than %d free loopback ports from %d to %d", n, firstPort, firstPort+portCount-1)
 }
 
-// TB is what Addresses needs of a test.
+// TB is the part of testing.TB that Addresses needs.
 type TB interface {
 	Helper()
 	Fatal(...any)

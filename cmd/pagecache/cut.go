@@ -5,10 +5,11 @@ import (
 	"slices"
 )
 
-// survives draws whether something reaches the disk that need not. d.mu is held.
+// survives decides at random whether an unsynced change reaches the disk. d.mu is held.
 func (d *Disk) survives() bool { return d.Keep > 0 && d.rng.IntN(100) < d.Keep }
 
-// Evict takes the clean pages from the cache: what a failed sync has lost cannot be read any more.
+// Evict drops the clean pages from the cache, so data that a failed sync has lost is no longer
+// readable.
 func (d *Disk) Evict() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -17,7 +18,7 @@ func (d *Disk) Evict() {
 	}
 }
 
-// Restart is the disk as it is for a process that starts after this one was killed.
+// Restart returns the disk as the next process finds it after this one is killed.
 func (d *Disk) Restart() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -29,7 +30,7 @@ func (d *Disk) Restart() *Disk {
 	return out
 }
 
-// Cut is the disk after a power cut.
+// Cut returns the disk as it is after a power cut.
 func (d *Disk) Cut() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -52,7 +53,8 @@ func cloneAll(in []map[string]*node) (out []map[string]*node) {
 	return out
 }
 
-// copy makes a disk of copies of the nodes, each copied once. d.mu is held.
+// copy returns a new disk, in which each file and directory is copied once by the function of. d.mu
+// is held.
 func (d *Disk) copy(of func(*node) *node) *Disk {
 	out := New(d.rng.Uint64())
 	out.Keep = d.Keep
@@ -71,7 +73,8 @@ func (d *Disk) copy(of func(*node) *node) *Disk {
 	return out
 }
 
-// nodes are all that have a name, or may have one again after a cut. d.mu is held.
+// nodes returns all files and directories that are linked, or that a power cut could bring back.
+// d.mu is held.
 func (d *Disk) nodes() []*node {
 	list := []*node{d.root}
 	seen := map[*node]bool{d.root: true}

@@ -18,8 +18,7 @@ import (
 
 // Disk is a disk and its page cache. See the package's documentation.
 type Disk struct {
-	// Keep is how many percent of the pages reach the disk that no successful sync has written. Set it
-	// before use.
+	// Keep is the percentage of unsynced pages that reach the disk anyway. Set it before use.
 	Keep int
 
 	mu       sync.Mutex // guards what follows, and all nodes
@@ -32,12 +31,12 @@ type Disk struct {
 
 var _ vfs.FS = (*Disk)(nil)
 
-// New is an empty disk. What it keeps, where it may choose, follows from the seed.
+// New returns an empty disk. The seed determines which unsynced data survives.
 func New(seed uint64) *Disk {
 	return &Disk{rng: rand.New(rand.NewPCG(seed, 3)), root: newFolder(), locks: map[*node]bool{}}
 }
 
-// FailWith has every call fail for which f answers an error; nil mends the disk. f may be called by
+// FailWith fails every call for which f returns an error. nil ends the failures. f may be called by
 // several goroutines at once.
 func (d *Disk) FailWith(f func(errorfs.Op) error) {
 	d.mu.Lock()
@@ -53,7 +52,7 @@ func (d *Disk) Repair() {
 	d.readOnly = false
 }
 
-// ask is what is to become of a call, before it is carried out.
+// ask returns the error to inject into a call, or nil.
 func (d *Disk) ask(kind errorfs.OpKind, name string, offset int64) error {
 	d.mu.Lock()
 	f, readOnly := d.fail, d.readOnly
@@ -70,7 +69,7 @@ func (d *Disk) ask(kind errorfs.OpKind, name string, offset int64) error {
 	return nil
 }
 
-// do carries a call out, unless it is to fail.
+// do runs f under d.mu, unless an error is injected into the call.
 func (d *Disk) do(kind errorfs.OpKind, name string, f func() error) error {
 	if err := d.ask(kind, name, 0); err != nil {
 		return err
@@ -83,7 +82,7 @@ func (d *Disk) do(kind errorfs.OpKind, name string, f func() error) error {
 	return nil
 }
 
-// find answers what has a name, nil for nothing. d.mu is held.
+// find returns the node at a path, or nil. d.mu is held.
 func (d *Disk) find(name string) *node {
 	n := d.root
 	for part := range strings.SplitSeq(name, "/") {
@@ -97,7 +96,7 @@ func (d *Disk) find(name string) *node {
 	return n
 }
 
-// parent answers the folder that has a name or is to have it. d.mu is held.
+// parent returns a path's directory and its last element. d.mu is held.
 func (d *Disk) parent(name string) (folder *node, base string, err error) {
 	if folder = d.find(path.Dir(name)); folder == nil || folder.names == nil {
 		return nil, "", syscall.ENOENT
@@ -105,7 +104,7 @@ func (d *Disk) parent(name string) (folder *node, base string, err error) {
 	return folder, path.Base(name), nil
 }
 
-// put gives a node a name; nil takes the name away. d.mu is held.
+// put links a node at a path, or unlinks the path if n is nil. d.mu is held.
 func (d *Disk) put(name string, n *node) error {
 	folder, base, err := d.parent(name)
 	if err != nil {

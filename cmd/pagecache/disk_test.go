@@ -40,7 +40,7 @@ func reads(t *testing.T, d *Disk, name, want string) {
 	}
 }
 
-// made is a disk with a synced file of two pages.
+// made returns a disk with a synced file of two pages.
 func made(t *testing.T) (*Disk, vfs.File) {
 	t.Helper()
 	d := New(1)
@@ -67,7 +67,7 @@ func syncRoot(t *testing.T, d *Disk) {
 	must(t, dir.Sync())
 }
 
-// failing has calls of one kind fail.
+// failing makes all calls of one kind fail with err.
 func failing(d *Disk, kind errorfs.OpKind, err error) {
 	d.FailWith(func(op errorfs.Op) error {
 		if op.Kind == kind {
@@ -91,7 +91,7 @@ func TestWhatAFailedSyncHasLostIsReadAndNotOnTheDisk(t *testing.T) {
 	must(t, err)
 	must(t, f.Sync())
 	reads(t, d.Cut(), "/f", "ab0")
-	write(t, f, 1, 'c', 'd', 'e') // the first two again, in the same place
+	write(t, f, 1, 'c', 'd', 'e') // the first two of these pages were written before
 	must(t, f.Sync())
 	reads(t, d, "/f", "acde")
 	reads(t, d.Cut(), "/f", "ab0e")

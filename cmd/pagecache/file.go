@@ -12,12 +12,12 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// file is a handle.
+// file is an open file of a Disk.
 type file struct {
 	disk *Disk
 	node *node
-	name string // when it was opened
-	at   int64  // where Read and Write go on
+	name string // the path by which it was opened
+	at   int64  // the offset of the next Read or Write
 }
 
 // Read implements vfs.File, as do the following.
@@ -113,7 +113,7 @@ func (f *file) Prefetch(int64, int64) error { return nil }
 
 func (f *file) Fd() uintptr { return vfs.InvalidFd }
 
-// info is what Stat answers.
+// info is the result of Stat.
 type info struct {
 	name   string
 	size   int64

@@ -5,16 +5,16 @@ import (
 	"slices"
 )
 
-// node is a file or a folder, however many names it has.
+// node is the inode of a file or a directory.
 type node struct {
 	data content // a file's bytes as processes read them
-	disk content // as a power cut leaves them
-	// dirty pages are written by the next sync. Those that a failed sync has lost are deaf: no sync
-	// writes them any more.
+	disk content // the bytes that survive a power cut
+	// dirty has the pages that the next sync writes. unregistered has the pages that a failed sync has
+	// lost, which no later sync writes.
 	dirty, unregistered map[int]bool
 
-	names map[string]*node // of a folder; nil for a file
-	// past is what the names were since the folder's last sync, beginning with that.
+	names map[string]*node // a directory's entries; nil for a file
+	// past has the earlier versions of names, starting with that of the directory's last sync.
 	past []map[string]*node
 }
 
@@ -22,13 +22,14 @@ func newFile() *node { return &node{dirty: map[int]bool{}, unregistered: map[int
 
 func newFolder() *node { return &node{names: map[string]*node{}} }
 
-// change changes a folder's names in one step, of which a power cut leaves all or nothing.
+// change changes a directory's names in one step, of which a power cut leaves all or nothing.
 func (n *node) change(f func(names map[string]*node)) {
 	n.past = append(n.past, maps.Clone(n.names))
 	f(n.names)
 }
 
-// everyNames are a folder's names since its last sync, as they are now last.
+// everyNames returns every version of a directory's entries since its last sync, ending with the
+// current one.
 func (n *node) everyNames() []map[string]*node { return append(slices.Clone(n.past), n.names) }
 
 func (n *node) write(b []byte, at int64) {
@@ -42,7 +43,8 @@ func (n *node) write(b []byte, at int64) {
 	}
 }
 
-// writeBack is what a sync does. Pages that do not survive are lost.
+// writeBack writes the dirty pages to the disk, as a sync does. A page is lost if survives returns
+// false.
 func (n *node) writeBack(survives func() bool) {
 	whole := true
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {
@@ -76,7 +78,7 @@ func (n *node) evict() {
 	clear(n.unregistered)
 }
 
-// cut is what a power cut leaves of a file.
+// cut returns the file as it is after a power cut.
 func (n *node) cut(survives func() bool) *node {
 	kept := &node{data: n.data, disk: n.disk.clone()}
 	for _, page := range slices.Sorted(maps.Keys(n.dirty)) {

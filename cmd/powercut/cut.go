@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Loss is what a cut took.
+// Loss counts the changes that a simulated power cut has undone.
 type Loss struct {
 	Names  int // changes of names that were undone
-	Blocks int // pieces of files that were put back, counted once for each write to them
+	Blocks int // file blocks that were reverted, counted once per write
 }
 
-// Cut takes from everything below root what was not synced: keepPercent of it stays, more or less,
-// as the seed has it; 0 takes all that can be taken. Nothing may run on root. It is an error where
-// no FS ever was: such a power cut would take nothing.
+// Cut undoes the unsynced changes below root. About keepPercent of them survive, chosen by the
+// seed; with 0, none does. No process may be using root. Cut fails if root was never written
+// through an FS, since it would have no effect.
 func Cut(root string, seed uint64, keepPercent int) (Loss, error) {
 	c := &cutter{home: homeOf(root), keep: keepPercent, rng: rand.New(rand.NewPCG(seed, 5))}
 	if _, err := os.Stat(c.home.path); err != nil {
@@ -53,7 +53,7 @@ type cutter struct {
 	loss Loss
 }
 
-// survivors draws how many of n changes, from the first one on, are kept.
+// survivors chooses at random how many of n changes survive. They are always the earliest ones.
 func (c *cutter) survivors(n int) int {
 	switch {
 	case n == 0 || c.keep == 0:
@@ -64,8 +64,8 @@ func (c *cutter) survivors(n int) int {
 	return c.rng.IntN(n)
 }
 
-// undoNames undoes changes in a folder, and then in those that are in it: that what was removed
-// with all that was in it is there again.
+// undoNames undoes the unsynced changes of a directory's entries, and then those of its
+// subdirectories. In that order, a removed tree is restored with its contents.
 func (c *cutter) undoNames(dir string) error {
 	info, err := os.Stat(dir)
 	if err != nil {
@@ -118,7 +118,7 @@ func (c *cutter) undo(dir string, g change) error {
 	return nil
 }
 
-// each visits what is in a folder, in order, but for what is written down here.
+// each visits a directory's entries in order, except the directory of undo records.
 func (c *cutter) each(dir string, visit func(path string, d os.DirEntry) error) error {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -134,7 +134,7 @@ func (c *cutter) each(dir string, visit func(path string, d os.DirEntry) error) 
 	return nil
 }
 
-// undoBytes puts back what was overwritten in the files below a folder.
+// undoBytes undoes unsynced writes in the files below a directory.
 func (c *cutter) undoBytes(dir string) error {
 	return c.each(dir, func(path string, d os.DirEntry) error {
 		if d.IsDir() {
@@ -161,15 +161,14 @@ func (c *cutter) undoBytes(dir string) error {
 		if err := c.restore(path, info.Size(), notes); err != nil {
 			return err
 		}
-		return os.Remove(c.home.dataOf(number(info))) // it may have another name yet
+		return os.Remove(c.home.dataOf(number(info))) // or a second hard link would be reverted again
 	})
 }
 
-// blockSizes are what disks, and kernels, write as a whole.
+// blockSizes are the units that disks and kernels write atomically.
 var blockSizes = []int64{512, 4096}
 
-// restore puts back, block by block, what was in a file before the writes that are noted, or before
-// some of them.
+// restore reverts each block of a file to its content before some or all of the recorded writes.
 func (c *cutter) restore(path string, size int64, notes []note) (err error) {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -177,8 +176,8 @@ func (c *cutter) restore(path string, size int64, notes []note) (err error) {
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	block := blockSizes[c.rng.IntN(len(blockSizes))]
-	kept := map[int64]int{} // how many of the writes, from the first one on, are kept of a block
-	length := notes[0].size // without them
+	kept := map[int64]int{} // by block: how many of the earliest writes survive
+	length := notes[0].size // the file's length before all these writes
 	for i := len(notes) - 1; i >= 0; i-- {
 		w := notes[i]
 		for b := w.at / block; b*block < w.at+w.length; b++ {
@@ -188,7 +187,7 @@ func (c *cutter) restore(path string, size int64, notes []note) (err error) {
 			from := max(w.at, b*block)
 			to := min(w.at+w.length, (b+1)*block)
 			if i < kept[b] {
-				length = max(length, min(to, size)) // a write that the process died in may not have got there
+				length = max(length, min(to, size)) // the process may have died before it completed the write
 				continue
 			}
 			if _, err := f.WriteAt(w.before(from, to), from); err != nil {

@@ -20,8 +20,8 @@ type inode struct {
 	handles int // guarded by FS.mu
 
 	mu     sync.Mutex // held while the file is written to or synced
-	record *os.File   // of what was overwritten; nil until something is
-	gone   bool       // it has no name and cannot come back
+	record *os.File   // the undo record of overwritten bytes; nil until the first write
+	gone   bool       // the file is unlinked, and no power cut can restore it
 	buf    []byte
 }
 
@@ -29,11 +29,11 @@ type inode struct {
 type file struct {
 	vfs.File
 	inode *inode
-	at    int64 // where Read and Write go on
+	at    int64 // the offset of the next Read or Write
 }
 
-// wrap makes a handle. Of a fresh file nothing may be written down yet: another may have had its
-// inode number.
+// wrap returns a handle that records its writes. For a new file it discards any undo record, which
+// would be from an earlier file with the same inode number.
 func (s *FS) wrap(f vfs.File, fresh bool) (vfs.File, error) {
 	info, err := f.Stat()
 	if err != nil {
@@ -56,7 +56,7 @@ func (s *FS) wrap(f vfs.File, fresh bool) (vfs.File, error) {
 	return &file{File: f, inode: n}, nil
 }
 
-// forget drops what is written down of an inode that has no name any more.
+// forget deletes the undo records of an unlinked inode.
 func (s *FS) forget(ino uint64) error {
 	s.mu.Lock()
 	n := s.files[ino]
@@ -120,7 +120,7 @@ func (f *file) sync(do func() error) error {
 
 func (f *file) Close() error { return errors.Join(f.File.Close(), f.inode.release()) }
 
-// release gives back a handle; the record stays for as long as there is something in it.
+// release drops one handle of the inode. A non-empty undo record stays on disk.
 func (n *inode) release() error {
 	n.fs.mu.Lock()
 	defer n.fs.mu.Unlock()
@@ -140,22 +140,23 @@ func (n *inode) release() error {
 	return errors.Join(err, n.record.Close())
 }
 
-// settle forgets what was overwritten. n.mu is held.
+// settle discards the file's undo record, which makes its writes permanent. n.mu is held.
 func (n *inode) settle() error {
 	if n.record == nil {
 		if n.gone {
 			return nil
 		}
-		return removeAny(n.fs.home.dataOf(n.ino)) // an earlier process's
+		return removeAny(n.fs.home.dataOf(n.ino)) // an earlier process may have left a record
 	}
 	return n.record.Truncate(0)
 }
 
-// A note is what a write is about to overwrite: where, the file's length before, how long the write
-// is, how many bytes were there, and those.
+// noteBytes is the size of a note's header: the write's offset, the file's previous length, the
+// write's length, and the number of overwritten bytes. Those bytes follow the header.
 const noteBytes = 8 + 8 + 4 + 4
 
-// note writes that down. The inode's mu is held.
+// note saves the bytes that a write is about to overwrite in the undo record. The inode's mu is
+// held.
 func (f *file) note(at int64, length int) error {
 	n := f.inode
 	if n.gone || length == 0 {
@@ -183,8 +184,7 @@ func (f *file) note(at int64, length int) error {
 	return nil
 }
 
-// open opens the record, without the half of a note that the end of an earlier process may have
-// left.
+// open opens the undo record, and drops any incomplete note that a killed process left at its end.
 func (n *inode) open() error {
 	if n.record != nil {
 		return nil
@@ -204,14 +204,15 @@ func (n *inode) open() error {
 	return nil
 }
 
-// note is one that was written down.
+// note has the information that is needed to undo one write.
 type note struct {
 	at, size int64
 	length   int64
 	was      []byte
 }
 
-// before is what was between two places of the write; zero where nothing was.
+// before returns the file's bytes between two offsets as they were before the write, with zeros
+// beyond the old end.
 func (n note) before(from, to int64) []byte {
 	b := make([]byte, to-from)
 	if skip := from - n.at; skip < int64(len(n.was)) {
@@ -220,7 +221,7 @@ func (n note) before(from, to int64) []byte {
 	return b
 }
 
-// readNotes reads a record, and answers how long it is without the half of a note at its end.
+// readNotes parses an undo record. whole is its length without any incomplete note at the end.
 func readNotes(r io.Reader) (notes []note, whole int64, err error) {
 	b, err := io.ReadAll(r)
 	for err == nil && len(b[whole:]) >= noteBytes {

@@ -12,14 +12,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS is a file system that keeps what is needed to undo what is not synced. See the package's
+// FS is a file system that records how to undo its unsynced changes. See the package's
 // documentation.
 type FS struct {
-	vfs.FS // the real one
+	vfs.FS // the operating system's file system
 	home   home
 
 	names sync.Mutex // held while a folder changes or is synced
-	trash uint64     // the number of what was kept last
+	trash uint64     // the number of the newest entry in the trash directory
 
 	mu    sync.Mutex // guards what follows
 	files map[uint64]*inode
@@ -110,7 +110,7 @@ func (s *FS) Link(from, to string) error {
 	defer s.names.Unlock()
 	link := func() error { return s.FS.Link(from, to) }
 	if _, err := os.Lstat(to); err == nil {
-		return link() // which refuses it
+		return link() // the real file system reports the error
 	}
 	return s.change(to, change{}, link)
 }
@@ -136,7 +136,7 @@ func (s *FS) Remove(name string) error {
 	s.names.Lock()
 	defer s.names.Unlock()
 	if left, err := os.ReadDir(name); err == nil && len(left) > 0 {
-		return s.FS.Remove(name) // which refuses it
+		return s.FS.Remove(name) // the real file system reports the error
 	}
 	return s.drop(name)
 }
@@ -150,7 +150,7 @@ func (s *FS) RemoveAll(name string) error {
 	return nil
 }
 
-// drop takes a file, or a folder with all that is in it, from its folder. s.names is held.
+// drop moves a file or a directory tree to the trash. s.names is held.
 func (s *FS) drop(name string) error {
 	if _, err := os.Lstat(name); err != nil {
 		return err
@@ -179,8 +179,8 @@ func (s *FS) mkdirAll(dir string, perm os.FileMode) error {
 // Unwrap implements vfs.FS.
 func (s *FS) Unwrap() vfs.FS { return s.FS }
 
-// keep keeps what has a name that is to be replaced, and answers as what; "" if there is nothing.
-// s.names is held.
+// keep saves a file that is about to be replaced in the trash. It returns the file's name there, or
+// "" if there is no such file. s.names is held.
 func (s *FS) keep(name string) (string, error) {
 	if _, err := os.Lstat(name); errors.Is(err, os.ErrNotExist) {
 		return "", nil
@@ -190,7 +190,7 @@ func (s *FS) keep(name string) (string, error) {
 	return as, os.Link(name, s.home.trash(as))
 }
 
-// change writes down what is to happen to a name, and has it happen. s.names is held.
+// change records a change of a directory entry, and then calls do to make it. s.names is held.
 func (s *FS) change(name string, c change, do func() error) error {
 	info, err := os.Stat(filepath.Dir(name))
 	if err != nil {
@@ -207,14 +207,14 @@ func (s *FS) change(name string, c change, do func() error) error {
 	return nil
 }
 
-// folder is a folder that can be synced.
+// folder is an open directory that can be synced.
 type folder struct {
 	vfs.File
 	fs  *FS
 	ino uint64
 }
 
-// Sync makes the folder's names durable.
+// Sync makes the directory's names durable.
 func (d *folder) Sync() error {
 	d.fs.names.Lock()
 	defer d.fs.names.Unlock()
@@ -227,7 +227,8 @@ func (d *folder) Sync() error {
 // SyncData is Sync.
 func (d *folder) SyncData() error { return d.Sync() }
 
-// settle forgets how to undo changes of a folder's names. s.names is held.
+// settle discards a directory's undo record, which makes the changes of its entries permanent.
+// s.names is held.
 func (s *FS) settle(ino uint64) error {
 	changes, _, err := s.home.changes(ino)
 	if err != nil {

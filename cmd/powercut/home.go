@@ -10,11 +10,11 @@ import (
 	"strconv"
 )
 
-// homeName is the folder, below the root, of what is written down.
+// homeName is the directory below the root that holds the undo records.
 const homeName = ".power"
 
-// home is that folder: names/N has the changes of the names in the folder with inode N, data/N what
-// was overwritten in the file with inode N, trash/N what had a name and has it no more.
+// home is the directory of undo records. names/N has the changes of the directory with inode N,
+// data/N the overwritten bytes of the file with inode N, and trash/N a removed or replaced file.
 type home struct{ path string }
 
 func homeOf(root string) home { return home{filepath.Join(root, homeName)} }
@@ -33,15 +33,15 @@ func (h home) make() error {
 	return errors.Join(errs...)
 }
 
-// change is what happened to a name of a folder: it came to be, or is Gone.
+// change records that a directory entry was created or, if Gone is set, removed.
 type change struct {
 	Name  string
 	Gone  bool   `json:",omitempty"`
-	From  string `json:",omitempty"` // the name that it had before, of what came to be
-	Trash string `json:",omitempty"` // what had the name before; "" for nothing
+	From  string `json:",omitempty"` // the old name, for a rename
+	Trash string `json:",omitempty"` // the trash entry of the file that had this name, or ""
 }
 
-// append writes a change of a folder down; undo takes that back.
+// append adds a change to a directory's undo record. undo removes it again.
 func (h home) append(folder uint64, c change) (undo func() error, err error) {
 	name := h.namesOf(folder)
 	f, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
@@ -61,8 +61,8 @@ func (h home) append(folder uint64, c change) (undo func() error, err error) {
 	return func() error { return os.Truncate(name, info.Size()) }, err
 }
 
-// changes are those of a folder that are not synced, oldest first; they take the first whole bytes
-// of the list. One that was being written down when the process ended has not happened.
+// changes returns a directory's unsynced changes, oldest first, and the bytes that they take in its
+// record. An incomplete last entry is ignored, because the process died before making that change.
 func (h home) changes(folder uint64) (list []change, whole int64, err error) {
 	b, err := os.ReadFile(h.namesOf(folder))
 	if errors.Is(err, os.ErrNotExist) {
@@ -79,7 +79,7 @@ func (h home) changes(folder uint64) (list []change, whole int64, err error) {
 	return list, whole, err
 }
 
-// purge removes something for good, and has every inode that ends with it forgotten.
+// purge deletes an entry of the trash, and calls forget for each inode that loses its last link.
 func (h home) purge(as string, forget func(ino uint64) error) error {
 	err := filepath.WalkDir(h.trash(as), func(_ string, d fs.DirEntry, err error) error {
 		if err != nil {
@@ -97,7 +97,7 @@ func (h home) purge(as string, forget func(ino uint64) error) error {
 	return os.RemoveAll(h.trash(as))
 }
 
-// sweep makes good what the end of an earlier process left half done, and answers the greatest
+// sweep cleans up after a process that was killed during an operation. It returns the highest
 // number in the trash.
 func (h home) sweep() (last uint64, err error) {
 	needed := map[string]bool{}
@@ -143,7 +143,7 @@ func (h home) sweep() (last uint64, err error) {
 	return last, nil
 }
 
-// forget drops what is written down of an inode.
+// forget deletes the undo records of an inode.
 func (h home) forget(ino uint64) error {
 	return errors.Join(removeAny(h.namesOf(ino)), removeAny(h.dataOf(ino)))
 }

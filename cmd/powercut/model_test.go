@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// content is a file of the model: what it had when it was synced last, and after each write since.
+// content models a file: its bytes at the last sync, and after each later write.
 type content struct {
 	versions [][]byte
 	handle   vfs.File
@@ -30,12 +30,13 @@ func (c *content) write(at int64, b []byte) {
 	c.versions = append(c.versions, next)
 }
 
-// names is a folder of the model: its names when it was synced last, and after each change since.
+// names is a directory of the model: its names when it was synced last, and after each change
+// since.
 type names []map[string]*content
 
 func (n names) now() map[string]*content { return n[len(n)-1] }
 
-// disk is the file system beside its model.
+// disk pairs the file system under test with its model.
 type disk struct {
 	fs      *FS
 	root    string
@@ -52,7 +53,7 @@ func newDisk(t *rapid.T, root string) *disk {
 	return d
 }
 
-// restart is a new process, after a kill -9.
+// restart simulates a new process after a kill -9.
 func (d *disk) restart(t *rapid.T) {
 	var err error
 	if d.fs, err = Open(d.root); err != nil {
@@ -80,7 +81,7 @@ func (d *disk) folder(t *rapid.T) string {
 	return rapid.SampledFrom(slices.Sorted(maps.Keys(d.folders))).Draw(t, "folder")
 }
 
-// file draws a name that is there, made now if there is none.
+// file picks a random existing file, and creates one if the directory is empty.
 func (d *disk) file(t *rapid.T) (dir, name string, c *content) {
 	dir = d.folder(t)
 	if len(d.folders[dir].now()) == 0 {
@@ -92,14 +93,14 @@ func (d *disk) file(t *rapid.T) (dir, name string, c *content) {
 
 func freeName(t *rapid.T) string { return fmt.Sprint(rapid.IntRange(0, 4).Draw(t, "to")) }
 
-// change follows a change of names.
+// change applies a change of a directory's entries to the model.
 func (d *disk) change(dir string, how func(map[string]*content)) {
 	next := maps.Clone(d.folders[dir].now())
 	how(next)
 	d.folders[dir] = append(d.folders[dir], next)
 }
 
-// open answers the file's handle, some of which were opened long ago.
+// open returns a handle of the file: at random, a new one or one opened earlier.
 func (d *disk) open(t *rapid.T, dir, name string, c *content) vfs.File {
 	if c.handle != nil && rapid.Bool().Draw(t, "an old handle") {
 		return c.handle
@@ -210,7 +211,7 @@ func (d *disk) cut(t *rapid.T) {
 	d.restart(t)
 }
 
-// look says whether a living process reads all that it has written, synced or not.
+// look checks that a running process reads everything that it has written, synced or not.
 func (d *disk) look(t *rapid.T) {
 	for dir, n := range d.folders {
 		if !same(d.read(t, dir), n.now(), 100) {
@@ -219,13 +220,13 @@ func (d *disk) look(t *rapid.T) {
 	}
 }
 
-// found is a file of the real folder.
+// found is a file of the real directory.
 type found struct {
 	bytes []byte
 	ino   uint64
 }
 
-// read is what a folder has.
+// read returns the files in a real directory.
 func (d *disk) read(t *rapid.T, dir string) map[string]found {
 	list, err := os.ReadDir(dir)
 	if err != nil {
@@ -249,7 +250,8 @@ func (d *disk) read(t *rapid.T, dir string) map[string]found {
 	return files
 }
 
-// validate says whether what a cut has left may be, and goes on from there.
+// validate checks that the model allows the state after a power cut, and resets the model to that
+// state.
 func (d *disk) validate(t *rapid.T, keep int) {
 	for _, dir := range slices.Sorted(maps.Keys(d.folders)) {
 		files, may := d.read(t, dir), d.folders[dir]
@@ -270,7 +272,7 @@ func (d *disk) validate(t *rapid.T, keep int) {
 	}
 }
 
-// same says whether files can be those of the model.
+// same reports whether the real files are a state that the model allows.
 func same(files map[string]found, n map[string]*content, keep int) bool {
 	if len(files) != len(n) {
 		return false
@@ -280,7 +282,7 @@ func same(files map[string]found, n map[string]*content, keep int) bool {
 		if !ok || !possible(f.bytes, c.versions, keep) {
 			return false
 		}
-		for other, o := range n { // names of one file are so still
+		for other, o := range n { // hard links must still share their inode
 			if (c == o) != (f.ino == files[other].ino) {
 				return false
 			}
@@ -289,7 +291,7 @@ func same(files map[string]found, n map[string]*content, keep int) bool {
 	return true
 }
 
-// possible says whether each block of b is that of a version.
+// possible reports whether each block of b equals that block in one of the versions.
 func possible(b []byte, versions [][]byte, keep int) bool {
 	switch keep {
 	case 0:
@@ -309,7 +311,7 @@ func possible(b []byte, versions [][]byte, keep int) bool {
 	return true
 }
 
-// piece is a part of v, zero behind its end.
+// piece returns a range of v, padded with zeros beyond its end.
 func piece(v []byte, at, length int) []byte {
 	p := make([]byte, length)
 	_, _ = bytes.NewReader(v).ReadAt(p, int64(at))

@@ -39,7 +39,7 @@ func (r *rig) start() {
 
 func (r *rig) path(name string) string { return filepath.Join(r.root, name) }
 
-// put makes a file, which is on disk where it says so.
+// put creates a file, and syncs it if synced is true.
 func (r *rig) put(name, text string, synced bool) {
 	r.t.Helper()
 	f, err := r.Create(r.path(name), "")
@@ -66,7 +66,7 @@ func (r *rig) cut() Loss {
 	return loss
 }
 
-// has says what a file has; "-" for none.
+// has checks a file's content. want is "-" if the file must not exist.
 func (r *rig) has(name, want string) {
 	r.t.Helper()
 	b, err := os.ReadFile(r.path(name))
@@ -108,7 +108,7 @@ func TestAFolderThatWasRemovedWithAllInItComesBackWithAllInIt(t *testing.T) {
 	}
 	r.put("a/b/fresh", "text", true) // its name is not synced
 	r.must(r.RemoveAll(r.path("a")))
-	r.must(r.MkdirAll(r.path("a/b"), 0o755)) // others of the same names
+	r.must(r.MkdirAll(r.path("a/b"), 0o755)) // new directories with the same names
 	r.put("a/b/file", "another", true)
 	r.sync("a/b")
 	r.cut()

@@ -16,10 +16,10 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// bodyMax bounds a request, unpacked.
+// bodyMax limits the decompressed size of a request.
 const bodyMax = 64 << 20
 
-// Receiver takes spans.
+// Receiver is an OTLP server that keeps spans in memory.
 type Receiver struct {
 	server *http.Server
 	url    string
@@ -27,7 +27,7 @@ type Receiver struct {
 	mu    sync.Mutex
 	spans []Span
 	raw   [][]byte
-	more  chan struct{} // closed when the next ones have come
+	more  chan struct{} // closed when more spans arrive
 	fault http.Handler
 }
 
@@ -45,18 +45,18 @@ func Listen(address string) (*Receiver, error) {
 	mux.HandleFunc("POST /opentelemetry.proto.collector.trace.v1.TraceService/Export", rpc.ServeHTTP)
 	r.server = &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second, Protocols: new(http.Protocols)}
 	r.server.Protocols.SetHTTP1(true)
-	r.server.Protocols.SetUnencryptedHTTP2(true) // gRPC's
+	r.server.Protocols.SetUnencryptedHTTP2(true) // for gRPC
 	go func() { _ = r.server.Serve(l) }()        // it ends with Close
 	return r, nil
 }
 
-// URL is what a node's --otlp-endpoint is to say.
+// URL returns the value for a node's --otlp-endpoint.
 func (r *Receiver) URL() string { return r.url }
 
-// Close ends it, and whoever is being answered.
+// Close stops the server, and aborts running requests.
 func (r *Receiver) Close() error { return r.server.Close() }
 
-// Fail has requests answered by h and nothing taken, until Fail(nil).
+// Fail passes all requests to h instead of storing their spans, until Fail(nil).
 func (r *Receiver) Fail(h http.Handler) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,7 +89,7 @@ func (r *Receiver) take(w http.ResponseWriter, q *http.Request) {
 		return
 	}
 	r.add(raw, &x)
-	w.Header().Set("Content-Type", "application/x-protobuf") // the answer without a field is no octets
+	w.Header().Set("Content-Type", "application/x-protobuf") // an empty response message has no bytes
 }
 
 // service takes spans over gRPC.
@@ -123,21 +123,22 @@ func (r *Receiver) add(raw []byte, x *collector.ExportTraceServiceRequest) {
 	r.more = make(chan struct{})
 }
 
-// Spans are all so far, in the order in which they came.
+// Spans returns all received spans, in order of arrival.
 func (r *Receiver) Spans() []Span {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.spans)
 }
 
-// Raw are the requests as they came, unpacked.
+// Raw returns the decompressed bodies of the received requests.
 func (r *Receiver) Raw() [][]byte {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.raw)
 }
 
-// Await waits until enough says so of all spans so far, and answers them; an error is ctx's.
+// Await waits until enough returns true for the received spans, and returns them. It fails only if
+// ctx ends.
 func (r *Receiver) Await(ctx context.Context, enough func([]Span) bool) ([]Span, error) {
 	for {
 		r.mu.Lock()

@@ -9,9 +9,9 @@ import (
 	trace "go.opentelemetry.io/proto/otlp/trace/v1"
 )
 
-// Span is one that was received.
+// Span is a received span.
 type Span struct {
-	Trace, ID, Parent string // hexadecimal; Parent is "" for a trace's first
+	Trace, ID, Parent string // hexadecimal; Parent is "" for a root span
 	Name, Kind        string
 	Start, End        time.Time
 	Attributes        map[string]any // string, int64, float64 or bool
@@ -21,7 +21,7 @@ type Span struct {
 	Resource          map[string]any
 }
 
-// Text is an attribute as text, "" where there is none.
+// Text returns an attribute as text, or "" if the span does not have it.
 func (s *Span) Text(key string) string {
 	if v, ok := s.Attributes[key]; ok {
 		return fmt.Sprint(v)

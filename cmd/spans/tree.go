@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Tree shows spans, a line each: under their parent, with the node that made them, when they began
-// after the first, how long they took, and what else there is to say.
+// Tree formats spans as a tree, one per line, with the exporting node, the start relative to the
+// first span, the duration and further details.
 func Tree(all []Span) string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)

@@ -18,12 +18,12 @@ type inode struct {
 	handles int
 
 	writing   sync.Mutex    // guards the following fields
-	end       int64         // the keystream is unused from here on; foreign if that is unknown
+	end       int64         // the offset from which the keystream is unused, or the constant foreign
 	stream    cipher.Stream // the keystream at end, or nil
 	headed    bool          // the header is in the file
 	continued bool          // end is remembered after the last Close
 	failed    *failedWrite
-	lowest    int64 // offset written since the last rewrite began
+	lowest    int64 // the lowest offset written since the last rewrite began
 	inUse     bool  // between Recycle and Seal
 
 	swap     sync.RWMutex // held for reading during I/O, and for writing to change the following fields
@@ -33,8 +33,9 @@ type inode struct {
 	broken   error  // a rewrite could not make its rename durable
 }
 
-// foreign is the end of a file that another process has written, or that this one has closed for
-// good. Its size says nothing: the bytes behind it may have been on the disk before a crash.
+// foreign is the value of inode.end for a file that another process has written, or that this one
+// has closed permanently. The file's size does not show how much keystream was used, because a
+// crash may have discarded later bytes.
 const foreign = -1
 
 // mode is how a handle was opened.
@@ -51,7 +52,7 @@ const (
 type File struct {
 	*inode
 	mode     mode
-	position int64 // of Read and Write
+	position int64 // the offset of the next Read or Write
 	closed   bool
 }
 

@@ -178,7 +178,7 @@ func TestARewriteYieldsToWhatHappensToTheFileMeanwhile(t *testing.T) {
 	for name, c := range map[string]struct {
 		meanwhile func(fs *atrest.FS, f vfs.File) error
 		busy      bool
-		want      string // of /f, or "" if it is gone
+		want      string // the content of /f, or "" if it is gone
 	}{
 		"appended": {func(_ *atrest.FS, f vfs.File) error {
 			_, err := f.Write([]byte("+"))

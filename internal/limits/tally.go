@@ -15,7 +15,7 @@ const logEvery = 10 * time.Minute
 type Summary struct {
 	Count   uint64
 	Last    time.Time
-	Subject string // of the last time
+	Subject string // the object that last reached the limit
 	logged  time.Time
 }
 

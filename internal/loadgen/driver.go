@@ -15,13 +15,13 @@ import (
 // StampBytes is the size of the stamp that begins every body.
 const StampBytes = 8
 
-// sampledOneOf messages have their latency recorded at full speed. At a fixed rate all do.
+// At full speed, one message in sampledOneOf has its latency recorded. At a fixed rate, all do.
 const sampledOneOf = 7
 
 // Traffic describes the messages of one producer or consumer.
 type Traffic struct {
 	Exchange string
-	Bytes    int // of a body, StampBytes at least
+	Bytes    int // the size of a body; at least StampBytes
 	Window   int // unconfirmed publishes
 	Prefetch int
 	AckEvery int                         // deliveries per ack

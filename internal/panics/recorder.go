@@ -12,7 +12,7 @@ import (
 type Summary struct {
 	Count uint64
 	Last  time.Time
-	Value string // of the last panic
+	Value string // the value of the last panic
 }
 
 // Recording returns a logger that writes to log and counts the panics that are logged to it.

@@ -17,7 +17,7 @@ type conn struct {
 
 	readDeadline, writeDeadline time.Time
 	writing                     bool  // a Write is in progress, and others wait for their turn
-	failure                     error // of every further call; net.ErrClosed after Close
+	failure                     error // returned by every further call; net.ErrClosed after Close
 }
 
 // fail makes this end unusable.
@@ -71,7 +71,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	}
 	for {
 		now := time.Now()
-		next := c.in.advance(now) // the peer's reset comes that way
+		next := c.in.advance(now) // a reset from the peer arrives on the incoming stream
 		switch {
 		case c.failure != nil:
 			return written, c.opError("write", c.failure)

@@ -56,7 +56,8 @@ func (h *Host) SetSendBuffer(bytes int) {
 // process's goroutines may still use the Host, but they reach nobody.
 func (h *Host) Crash() { h.end(false) }
 
-// PowerOff is Crash without an answer: peers hear nothing until the machine has a Host again.
+// PowerOff is like Crash, but sends no resets: peers receive nothing until the machine has a Host
+// again.
 func (h *Host) PowerOff() { h.end(true) }
 
 func (h *Host) end(off bool) {

@@ -12,9 +12,9 @@ type Network struct {
 	machines map[string]*machine
 	byIP     map[netip.Addr]*machine
 	paths    map[[2]*machine]*path
-	streams  map[*stream]struct{} // whose receiver is open
-	changed  signal               // of the paths
-	delay    time.Duration        // of new paths
+	streams  map[*stream]struct{} // the streams whose receiving end is open
+	changed  signal               // notified when a path opens or closes
+	delay    time.Duration        // the initial delay of new paths
 }
 
 // machine outlasts the Hosts that run on it.

@@ -16,19 +16,19 @@ type stream struct {
 	path     *path
 	sender   *conn
 	receiver *conn
-	capacity int    // of the sender's buffer, in bytes
+	capacity int    // the size of the sender's buffer, in bytes
 	changed  signal // for the reader and for the writer
 
-	readers int         // that wait
-	alarm   *time.Timer // wakes one of them; a sender sets it, so that the reader wakes only once
+	readers int         // the number of waiting readers
+	alarm   *time.Timer // wakes a waiting reader; a sender sets it, so that the reader wakes only once
 
 	underWay       []segment
 	arrived        bytes.Buffer
-	end            error // that has arrived: io.EOF or errReset
+	end            error // io.EOF or errReset, once the stream's end has arrived
 	finished       bool  // the sender has sent an end
 	refused        bool  // the sender knows that the receiver is gone
 	unacknowledged int   // bytes that were written and still occupy the sender's buffer
-	read           int   // of those, the bytes whose acknowledgement is held back by a cut
+	read           int   // bytes that were read, but whose acknowledgement a cut holds back
 }
 
 // segment is data, or else the end of a stream.

@@ -16,28 +16,29 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// channel is the one that clients use.
+// channel is the number of the only channel that test clients use.
 const channel = 1
 
 var errLeft = errors.New("the client's session is over")
 
-// arrival is a message that was delivered or got, unsettled.
+// arrival is an unsettled message from a delivery or a get.
 type arrival struct {
 	tag         uint64
 	id          uint64
 	redelivered bool
 }
 
-// client is an endpoint that keeps a ledger. Its command methods belong to one goroutine.
+// client is a session endpoint that records its commands and confirms in a ledger. Only one
+// goroutine may call its command methods.
 type client struct {
 	ledger
 	ctx     context.Context
 	broker  *session.Broker
 	session *session.Session
 
-	changed sync.Cond // on ledger.mu, as are the following
+	changed sync.Cond // uses ledger.mu, which also guards the following fields
 	events  []session.Event
-	empty   int // Gets answered with nothing
+	empty   int // the number of gets that found the queue empty
 	closed  error
 }
 
@@ -101,8 +102,8 @@ func (c *client) Ending() bool {
 	return c.closed != nil
 }
 
-// attach opens a session and a confirming channel. What was asked for before in another session is
-// committed then.
+// attach opens a session and a channel in confirm mode. Once it returns, the commands of the
+// client's earlier session are committed.
 func (c *client) attach() error {
 	s, err := c.broker.Attach(c.ctx, session.Attach{Vhost: c.vhost, User: "guest", Connection: c.owner}, c)
 	if err != nil {
@@ -117,7 +118,7 @@ func (c *client) attach() error {
 	return c.callAndWait(&entry.ConfirmSelect{Ref: ref})
 }
 
-// ask notes a change that is about to be sent.
+// ask records a change in the ledger before it is sent.
 func (c *client) ask(x change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +128,7 @@ func (c *client) ask(x change) {
 	}
 }
 
-// call sends a command that is answered.
+// call sends a command that has a reply, without waiting for it.
 func (c *client) call(cmd entry.Addressed) {
 	c.mu.Lock()
 	c.calls = append(c.calls, len(c.asked))
@@ -140,7 +141,7 @@ func (c *client) callAndWait(cmd entry.Addressed) error {
 	return c.wait(func() bool { return len(c.calls) == 0 })
 }
 
-// wait flushes and waits; ok is called with mu held.
+// wait flushes the session, and waits until ok returns true. ok is called with mu held.
 func (c *client) wait(ok func() bool) error {
 	if err := c.flush(); err != nil {
 		return err
@@ -156,7 +157,7 @@ func (c *client) wait(ok func() bool) error {
 	return nil
 }
 
-// flush hands on what was sent.
+// flush submits the session's buffered commands.
 func (c *client) flush() error {
 	if err := c.session.Flush(); err != nil {
 		return fmt.Errorf("%w: %w", errLeft, err)
@@ -167,7 +168,7 @@ func (c *client) flush() error {
 // confirmed waits until every publish is confirmed.
 func (c *client) confirmed() error { return c.wait(func() bool { return len(c.publishes) == 0 }) }
 
-// take answers what has arrived, once there are n, each with its body checked.
+// take waits for at least n messages, checks their bodies, and returns all that have arrived.
 func (c *client) take(n int) ([]arrival, error) {
 	if err := c.wait(func() bool { return len(c.events) >= n }); err != nil {
 		return nil, err
@@ -179,7 +180,7 @@ func (c *client) take(n int) ([]arrival, error) {
 	var out []arrival
 	for i := range events {
 		id, err := c.read(&events[i])
-		if errors.Is(err, store.ErrClosed) { // it came while the process still was
+		if errors.Is(err, store.ErrClosed) { // the node has crashed since the delivery arrived
 			return nil, fmt.Errorf("%w: %w", errLeft, err)
 		}
 		if err != nil {
@@ -190,7 +191,7 @@ func (c *client) take(n int) ([]arrival, error) {
 	return out, nil
 }
 
-// read reads a delivery's body, which has to be what was published.
+// read checks that a delivery has the published body, and returns the message's id.
 func (c *client) read(e *session.Event) (uint64, error) {
 	record, parts, err := c.session.Content(e)
 	if err != nil {
@@ -213,7 +214,7 @@ func (c *client) read(e *session.Event) (uint64, error) {
 
 const bodyMin = 8
 
-// makeBody is the body of n bytes of a message: its id, and bytes that follow from it.
+// makeBody returns a message body of n bytes: the id, then random bytes seeded by the id.
 func makeBody(id uint64, n int) []byte {
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, n+8), id)
 	for rng := rand.NewPCG(id, 1); len(b) < n; {
@@ -222,7 +223,7 @@ func makeBody(id uint64, n int) []byte {
 	return b[:n]
 }
 
-// leave ends the session; what is unanswered stays so.
+// leave ends the session, and stops waiting for pending confirms and replies.
 func (c *client) leave() {
 	c.session.End()
 	c.mu.Lock()

@@ -16,16 +16,16 @@ import (
 // cluster is one or three nodes in this process.
 type cluster struct {
 	t     testing.TB
-	id    string // its own, lest a node talks to one of another cluster that now has an old address
+	id    string // unique, so that nodes reject another test's cluster on a reused port
 	power *power
 	disks map[uint64]*disk
 	nodes map[uint64]*node
-	size  uint64 // of the first members, 1 and up
+	size  uint64 // the number of initial members, whose ids start at 1
 	// wrap puts encryption over a disk. May be nil.
 	wrap func(vfs.FS) vfs.FS
 
-	mu        sync.Mutex        // guards nodes where a crew runs beside, and
-	addresses map[uint64]string // where each listens now
+	mu        sync.Mutex        // guards addresses, and nodes while clients are running
+	addresses map[uint64]string // each node's current listen address
 }
 
 // newCluster makes a cluster of size nodes over disks, or new disks where that is nil. Nothing runs
@@ -43,10 +43,10 @@ func newCluster(t testing.TB, size int, disks map[uint64]*vfs.MemFS) *cluster {
 	return c
 }
 
-// ids are all members', ascending.
+// ids returns the ids of all members in ascending order.
 func (c *cluster) ids() []uint64 { return slices.Sorted(maps.Keys(c.disks)) }
 
-// first visits the first members' ids.
+// first iterates over the ids of the initial members.
 func (c *cluster) first() func(func(uint64) bool) {
 	return func(yield func(uint64) bool) {
 		for id := uint64(1); id <= c.size; id++ {
@@ -57,7 +57,7 @@ func (c *cluster) first() func(func(uint64) bool) {
 	}
 }
 
-// start boots all nodes; whatever fails stops those that run.
+// start boots all nodes. If one fails, it stops the others.
 func (c *cluster) start() error {
 	for _, id := range c.ids() {
 		if err := c.boot(id); err != nil {
@@ -95,7 +95,8 @@ func (c *cluster) boot(id uint64) error {
 	return err
 }
 
-// elsewhere is what members know as the address of each: address says where it really is.
+// elsewhere is the placeholder address that is recorded for every member. The method address
+// returns the real one.
 const elsewhere = "127.0.0.1:1"
 
 // running are the nodes that run at present.
@@ -111,7 +112,7 @@ func (c *cluster) address(id uint64) string {
 	return c.addresses[id]
 }
 
-// form waits until every node may speak in every group and the vhosts are there.
+// form waits until every node is registered in every group, and the vhosts exist.
 func (c *cluster) form() error {
 	for _, n := range c.nodes {
 		if err := n.awaitRegistered(groups...); err != nil {
@@ -126,7 +127,7 @@ func (c *cluster) form() error {
 	return nil
 }
 
-// crash ends all nodes, without ado.
+// crash stops all nodes abruptly.
 func (c *cluster) crash() {
 	var wait sync.WaitGroup
 	for _, n := range c.running() {
@@ -138,7 +139,7 @@ func (c *cluster) crash() {
 	clear(c.nodes)
 }
 
-// crashNode ends one.
+// crashNode stops one node abruptly.
 func (c *cluster) crashNode(id uint64) {
 	c.nodes[id].crash()
 	c.mu.Lock()
@@ -146,7 +147,7 @@ func (c *cluster) crashNode(id uint64) {
 	delete(c.nodes, id)
 }
 
-// failures are what Fatal was called with.
+// failures returns the fatal errors that the nodes have reported.
 func (c *cluster) failures() (out []error) {
 	for _, id := range slices.Sorted(maps.Keys(c.nodes)) {
 		select {

@@ -10,30 +10,32 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// image is what a cut left, and what had been asked for and promised by then.
+// image is the state of the disks after a simulated power cut, with the commands that clients had
+// sent and had confirmed by then.
 type image struct {
 	syncing string // the file whose sync had not begun
 	name    string
 	disks   map[uint64]*vfs.MemFS
 	clients []bounds
-	wrap    func(vfs.FS) vfs.FS // of its cluster
+	wrap    func(vfs.FS) vfs.FS // the cluster's encryption, or nil
 }
 
-// pace says at which syncs to cut: one in so many. The store syncs less often than the log.
+// pace sets how often the power is cut: at one in so many syncs of the log and of the store. The
+// store syncs less often than the log.
 type pace struct{ ofLog, ofStore int }
 
-// cutter takes images of a cluster at some of its syncs.
+// cutter simulates power cuts by copying a cluster's disks at some of their syncs.
 type cutter struct {
 	cluster *cluster
 	pace    pace
-	victim  uint64 // the node that is cut alone, and whose disk ends with it; 0 for all at once, which go on
+	victim  uint64 // the only node to lose power; 0 copies all disks and lets the nodes continue
 
 	mu      sync.Mutex
 	rng     *rand.Rand
 	limit   int
 	syncs   int
 	ledgers []*ledger
-	clients []bounds // of clients that are gone
+	clients []bounds // the ledgers of clients that have ended
 	images  []image
 }
 
@@ -46,28 +48,28 @@ func watch(c *cluster, seed uint64, p pace, limit int) *cutter {
 	return k
 }
 
-// watchOne is watch for the end of one node's disk.
+// watchOne is like watch, but cuts the power of one node, once.
 func watchOne(c *cluster, seed, victim uint64, p pace) *cutter {
 	k := &cutter{cluster: c, pace: p, limit: 1, victim: victim, rng: rand.New(rand.NewPCG(seed, 78))}
 	c.disks[victim].watch(k.atSync)
 	return k
 }
 
-// follow has a client's ledger in the images to come.
+// follow includes a client's ledger in all later images.
 func (k *cutter) follow(l *ledger) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.ledgers = append(k.ledgers, l)
 }
 
-// enough says whether all cuts are taken.
+// enough reports whether the planned number of power cuts is reached.
 func (k *cutter) enough() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.images) >= k.limit
 }
 
-// stop ends the cutting and answers the images.
+// stop ends the power cuts, and returns their images.
 func (k *cutter) stop() []image {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -13,16 +13,16 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// keeps are the shares of unsynced bytes, in percent, that survive a cut.
+// keeps are the percentages of unsynced bytes that survive a power cut.
 var keeps = []int{0, 50, 100}
 
-// syncHold is how long a sync that is cut at takes: long enough for a promise that does not wait
-// for the disk to be seen.
+// syncHold delays the sync at which the power is cut. A confirm that wrongly does not wait for the
+// disk then has time to reach its client.
 const syncHold = 2 * time.Millisecond
 
 var errDisk = errors.New("input/output error")
 
-// power is what all disks of a cluster hang on: while it is cut, none of them changes.
+// power is a lock that all disks of a cluster share. While it is held, none of them can sync.
 type power struct {
 	sync.RWMutex // read-held by syncs
 }
@@ -34,7 +34,7 @@ type disk struct {
 
 	mu     sync.Mutex
 	onSync func(file string)      // called before each sync, outside all locks; may be nil
-	fault  func(errorfs.Op) error // of changes only; may be nil
+	fault  func(errorfs.Op) error // injects errors into writes and syncs; may be nil
 	files  map[string]*file       // the newest handle of each name
 }
 
@@ -56,8 +56,8 @@ func (d *disk) fs() vfs.FS {
 	}))}
 }
 
-// fileSystem sees to it that a sync either ends before a cut or has not begun: what it makes
-// durable is noticed outside.
+// fileSystem makes each sync atomic with respect to power cuts: it either completes before a cut or
+// has not begun. This matters because clients can observe that a sync has completed.
 type fileSystem struct {
 	vfs.FS
 	d *disk
@@ -66,7 +66,7 @@ type fileSystem struct {
 type file struct {
 	vfs.File
 	d    *disk
-	name string // as it is now; guarded by d.mu
+	name string // the current name, after any renames; guarded by d.mu
 }
 
 func (f *fileSystem) wrap(name string) func(vfs.File, error) (vfs.File, error) {
@@ -82,8 +82,8 @@ func (f *fileSystem) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 	}
 }
 
-// Rename implements vfs.FS. A handle goes with its file: the log makes a segment of a spare file
-// that it has open.
+// Rename implements vfs.FS. It also renames the open handle, because the log turns an open spare
+// file into a segment.
 func (f *fileSystem) Rename(from, to string) error {
 	if err := f.FS.Rename(from, to); err != nil {
 		return err
@@ -97,8 +97,8 @@ func (f *fileSystem) Rename(from, to string) error {
 	return nil
 }
 
-// GetDiskUsage implements vfs.FS: a full disk has no room, and any other has enough. A store asks
-// before it writes again what did not fit.
+// GetDiskUsage implements vfs.FS. It reports either no free space or plenty. The store calls it
+// before retrying a write that failed on a full disk.
 func (f *fileSystem) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	const size = 1 << 40
 	if f.d.full() {
@@ -147,7 +147,7 @@ func (f *file) sync(kind errorfs.OpKind, do func() error) error {
 	op := errorfs.Op{Kind: kind, Path: name}
 	f.d.power.RLock()
 	if f.d.faulty() {
-		f.d.power.RUnlock() // it may never answer
+		f.d.power.RUnlock() // the injected fault may block forever
 		if err := f.d.faultOf(op); err != nil {
 			return err
 		}
@@ -173,7 +173,7 @@ func (d *disk) faultOf(op errorfs.Op) error {
 	return f(op)
 }
 
-// full says whether what takes room fails for want of it.
+// full reports whether writes currently fail with ENOSPC.
 func (d *disk) full() bool {
 	return errors.Is(d.faultOf(errorfs.Op{Kind: errorfs.OpFileWrite, Path: logDir + "/any"}), syscall.ENOSPC)
 }
@@ -187,14 +187,14 @@ func (d *disk) beforeSync(file string) {
 	}
 }
 
-// watch has f called before each sync, with the file's name.
+// watch registers f to be called before each sync, with the file's name.
 func (d *disk) watch(f func(file string)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.onSync = f
 }
 
-// breakWith makes changes fail as f says; nil mends the disk.
+// breakWith makes writes and syncs fail with the error that f returns. nil repairs the disk.
 func (d *disk) breakWith(f func(errorfs.Op) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -212,9 +212,9 @@ func (d *disk) die() {
 	})
 }
 
-// freeze is called when a node's process would be gone. If its disk is broken it answers true, and
-// whatever of the store still tries to write ends there: a store that has called Fatal is not made
-// to be closed, and would try for ever.
+// freeze is called when a node's process would have exited. If the disk is broken, it blocks the
+// store's further writes and returns true. A store that has called Fatal cannot be closed, and
+// would otherwise retry forever.
 func (d *disk) freeze() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -230,7 +230,7 @@ func (d *disk) freeze() bool {
 	return true
 }
 
-// noRoom is a full disk: what takes room fails.
+// noRoom simulates a full disk: operations that need space fail with ENOSPC.
 func noRoom(op errorfs.Op) error {
 	switch op.Kind {
 	case errorfs.OpCreate, errorfs.OpFilePreallocate, errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpMkdirAll, errorfs.OpLink:
@@ -239,10 +239,10 @@ func noRoom(op errorfs.Op) error {
 	return nil
 }
 
-// clone is what a cut leaves of the disk. The power must be cut.
+// clone returns the disk's content after a power cut. The caller holds the power lock.
 func (d *disk) clone(keep int, rng *rand.Rand) *vfs.MemFS {
 	return d.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: keep, RNG: rng})
 }
 
-// ofLog says whether a file is one of the log's, as opposed to the store's.
+// ofLog reports whether a file is one of the log's, as opposed to the store's.
 func ofLog(file string) bool { return path.Dir(file) == logDir || file == logDir }

@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// running is a cluster that is formed.
+// running starts a cluster, and waits until it can serve clients.
 func running(t *testing.T, size int) (*cluster, context.Context) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*timeout)
@@ -31,7 +31,7 @@ func running(t *testing.T, size int) (*cluster, context.Context) {
 	return c, ctx
 }
 
-// never is for crews that end with their sessions.
+// never is the stop condition for clients that run until they lose their sessions.
 func never() bool { return false }
 
 func TestFailedSyncEndsTheProcessAndNothingIsConfirmedAfterIt(t *testing.T) {
@@ -41,8 +41,8 @@ func TestFailedSyncEndsTheProcessAndNothingIsConfirmedAfterIt(t *testing.T) {
 			c, ctx := running(t, 1)
 			k := watch(c, 1, pace{1 << 30, 1 << 30}, 1)
 			n, d := c.nodes[1], c.disks[1]
-			// From some sync on all of this part's fail; what the disk holds is then what it has synced, and
-			// no more.
+			// After 20 syncs of the log or the store, all its further syncs fail. The disk then keeps only
+			// the data that was synced before.
 			var syncs atomic.Int64
 			d.breakWith(func(op errorfs.Op) error {
 				if isSync(op.Kind) && (part == "log") == ofLog(op.Path) && syncs.Add(1) > 20 {
@@ -121,7 +121,7 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	if err := errors.Join(wait(), leader.awaitRegistered(groups...), leader.goesOn(ctx, "one")); err != nil {
 		t.Fatalf("the node that was full: %v", err)
 	}
-	// The sessions of its clients that were refused end with the process.
+	// A restart ends the sessions of the clients that the node has refused.
 	c.crashNode(leader.id)
 	if err := c.boot(leader.id); err != nil {
 		t.Fatal(err)
@@ -135,14 +135,14 @@ func TestFullDiskOfALeaderMakesItReadOnlyAndAnotherGoesOn(t *testing.T) {
 	}
 }
 
-// secondCrew begins a crew and answers what waits for its end.
+// secondCrew starts a set of clients in the background, and returns a function that waits for them.
 func secondCrew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) (wait func() error) {
 	done := make(chan error, 1)
 	go func() { done <- crew(ctx, c, k, seed, first, enough) }()
 	return func() error { return <-done }
 }
 
-// leader is who leads a group as those who follow it say, 0 if nobody.
+// leader returns the node that considers itself the leader of a group, or 0.
 func (c *cluster) leader(group uint64) uint64 {
 	for id, n := range c.nodes {
 		if n.raft.Group(group).Status().Role == "leader" {
@@ -194,7 +194,7 @@ func TestEntryOfAnUnknownVersionStopsItsGroupAndNoOther(t *testing.T) {
 	if err := s.wait(never); !errors.Is(err, errLeft) || !strings.Contains(err.Error(), "unknown version") {
 		t.Errorf("the client of the stopped group was told: %v", err)
 	}
-	for range 2 { // a restart does not skip it
+	for range 2 { // a restart must not skip the unreadable entry
 		eventually(t, "group 1 says why it has stopped", func() bool {
 			return strings.Contains(n.raft.Group(1).Status().Error, "entry of an unknown version")
 		})
@@ -256,7 +256,7 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 	if len(segments(t, mem)) < 2 {
 		t.Fatal("the log has one segment only")
 	}
-	const at = 4500 // in the records that every segment begins with: how far it was filled is the load's choice
+	const at = 4500 // within the first records, since the load decides how full a segment is
 	flip(t, mem, damaged, at)
 	n, err := boot(settings{id: 1, cluster: "damage", fs: newDisk(&power{}, mem).fs()})
 	if err == nil {
@@ -272,7 +272,7 @@ func TestDamageBeforeTheLogsTailStopsTheNodeNamingFileAndOffset(t *testing.T) {
 func TestTornTailOfTheLogIsCut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	for seed, torn := uint64(5), 0; torn < 3; seed++ { // which syncs a load has is the schedule's choice
+	for seed, torn := uint64(5), 0; torn < 3; seed++ { // the syncs depend on scheduling, so try several seeds
 		if ctx.Err() != nil {
 			t.Fatalf("%d images had a tail to tear", torn)
 		}
@@ -280,8 +280,8 @@ func TestTornTailOfTheLogIsCut(t *testing.T) {
 	}
 }
 
-// tearTails cuts a load at syncs of the log, all unsynced bytes kept but for the last, which is
-// torn. It answers how often.
+// tearTails cuts the power at syncs of the log under load. It keeps all unsynced bytes, but
+// corrupts the last to simulate a torn write. It returns the number of such cases.
 func tearTails(ctx context.Context, t *testing.T, seed uint64) (torn int) {
 	c := newCluster(t, 1, nil)
 	defer c.crash()
@@ -300,7 +300,7 @@ func tearTails(ctx context.Context, t *testing.T, seed uint64) (torn int) {
 		names := segments(t, mem)
 		newest := names[len(names)-1]
 		if filepath.Base(newest) != img.syncing {
-			continue // what is at the log's end was synced: damage, not a torn write
+			continue // the log's end was synced, so corrupting it would not be a torn write
 		}
 		at := lastByte(t, mem, newest)
 		if at <= 0 {
@@ -315,7 +315,7 @@ func tearTails(ctx context.Context, t *testing.T, seed uint64) (torn int) {
 	return torn
 }
 
-// lastByte is where the last byte of a file that is not 0 lies.
+// lastByte returns the offset of a file's last non-zero byte.
 func lastByte(t *testing.T, mem *vfs.MemFS, name string) int64 {
 	t.Helper()
 	f, err := mem.Open(name)

@@ -7,16 +7,16 @@ import (
 	"sync"
 )
 
-// what a change does to the queues of one client.
+// what is the kind of a change to a client's queues.
 type what uint8
 
 const (
-	declare what = iota // the queues
-	remove              // the queues
-	purge               // the queues, of which nothing is in flight
-	publish             // message id, into all the queues
-	settle              // the messages ids of queue queues[0]
-	pop                 // the first message of queues[0], of which nothing is in flight
+	declare what = iota // creates the queues
+	remove              // deletes the queues
+	purge               // empties the queues, which have no unsettled deliveries
+	publish             // appends one message to all the queues
+	settle              // removes the messages ids from queues[0]
+	pop                 // removes the first message of queues[0], which has no unsettled deliveries
 )
 
 // change is one command of a client that changes what its queues hold.
@@ -26,8 +26,8 @@ type change struct {
 	ids    []uint64
 }
 
-// contents are the messages of each queue that exists, ready or in flight, in the order of their
-// places. Exchanges and bindings are among them, empty.
+// contents maps each existing queue to the ids of its ready and unsettled messages, in queue order.
+// Exchanges and bindings are represented as empty queues.
 type contents map[string][]uint64
 
 func (c contents) apply(x change) {
@@ -65,35 +65,36 @@ func (c contents) equal(o contents) bool {
 	return maps.EqualFunc(c, o, func(a, b []uint64) bool { return slices.Equal(a, b) })
 }
 
-// ledger is what a client has asked for and been promised. All commands of a client are applied in
-// order or, from some point on, not at all, so that its queues are always as after the first n of
-// its changes, promised <= n <= asked.
+// ledger records the changes that a client has sent, and how many the broker has confirmed. The
+// broker applies a prefix of a client's commands, so the queues must always equal the result of the
+// first n changes, with promised <= n <= len(asked).
 type ledger struct {
 	owner string // names the client in failures
 	vhost string
 
 	mu        sync.Mutex
 	asked     []change
-	promised  int   // of asked, known to be committed
-	publishes []int // asked before and with each unconfirmed publish
-	calls     []int // asked before and with each unanswered command
+	promised  int   // how many changes in asked are known to be committed
+	publishes []int // len(asked) just after each unconfirmed publish
+	calls     []int // len(asked) just after each command that awaits its reply
 }
 
-// bounds are a ledger at a cut.
+// bounds is a snapshot of a ledger at a power cut.
 type bounds struct {
 	owner, vhost string
 	asked        []change
 	promised     int
 }
 
-// promises is the lower bound: to be read before a cut.
+// promises returns the number of confirmed changes, which must survive. Call it before a power cut.
 func (l *ledger) promises() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.promised
 }
 
-// bounds are to be read after a cut, at which promised was promised.
+// bounds returns a snapshot of the ledger. Call it after a power cut, with the result of promises
+// from before the cut.
 func (l *ledger) bounds(promised int) bounds {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -102,7 +103,8 @@ func (l *ledger) bounds(promised int) bounds {
 
 func (l *ledger) promise(asked int) { l.promised = max(l.promised, asked) }
 
-// validate compares what was found with every state that is allowed; "" if it is one of them.
+// validate returns "" if found is one of the states that the ledger allows, and otherwise the
+// differences.
 func (b bounds) validate(found contents) string {
 	state := contents{}
 	for _, x := range b.asked[:b.promised] {
@@ -122,7 +124,7 @@ func (b bounds) validate(found contents) string {
 		b.owner, b.promised, len(b.asked), minimum.difference(found))
 }
 
-// difference tells what found lacks and has too many of.
+// difference describes the queues and messages that are missing from found, or extra in it.
 func (c contents) difference(found contents) string {
 	text := ""
 	for _, q := range slices.Sorted(maps.Keys(c)) {

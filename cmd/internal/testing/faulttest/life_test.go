@@ -19,28 +19,27 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A whole life takes some ten seconds and 150 MB that stay: disks that die keep whoever waits for
-// them.
+// One full scenario takes about ten seconds. It leaks 150 MB, because goroutines stay blocked on
+// failed disks.
 var livesFlag = flag.Uint64("lives", 0, "how many whole lives of a cluster to run; 0 is for a few short ones, the usual test")
 
 const (
-	// roundsOfALife is how often all is held against what was promised, faultsPerRound what happens in
-	// between.
+	// A full scenario has roundsOfALife rounds. Each injects faultsPerRound faults, and then checks
+	// the clients' ledgers.
 	roundsOfALife, faultsPerRound = 3, 3
-	// shortLives are the usual test: of the first seeds' lives the first rounds.
+	// By default the test runs only the first rounds of the first few seeds.
 	shortLives, roundsOfAShortLife = 2, 2
 	// stepsOfACrew is how many steps clients take before others take their places.
 	stepsOfACrew = 400
-	// segmentsLeft is how many segments a log may have that nothing is in: the one that is written,
-	// one that waits for a checkpoint, which comes with the next bytes, and what is kept for a
-	// follower, followerLagBytes in segments that may be half empty, since large entries are not cut
-	// in two. A log that is not given back has hundreds.
+	// segmentsLeft is how many segments a log without messages may have: the current one, one that
+	// awaits the checkpoint that the next write triggers, and followerLagBytes for followers. The last
+	// may be half empty, because large entries are not split. A log that leaks has hundreds.
 	segmentsLeft = 2 + 2*followerLagBytes/segmentBytes
 )
 
-// TestClusterLivesThroughEverythingAtOnce has clients at work, and a standby read along, while
-// power goes, leaders and members change, disks fill up, and followers fall so far behind that they
-// get snapshots.
+// TestClusterLivesThroughEverythingAtOnce runs clients and a standby while nodes lose power,
+// leaders and members change, disks fill up, and followers fall far enough behind to need
+// snapshots.
 func TestClusterLivesThroughEverythingAtOnce(t *testing.T) {
 	met := make(map[string]*atomic.Int64)
 	for _, name := range append(slices.Collect(maps.Keys(faults)), "snapshots", "contents moved") {
@@ -76,7 +75,7 @@ func TestClusterLivesThroughEverythingAtOnce(t *testing.T) {
 	})
 }
 
-// life is a cluster that goes through one trouble after the other.
+// life is a scenario in which a cluster suffers a series of faults.
 type life struct {
 	*cluster
 	ctx     context.Context
@@ -85,12 +84,12 @@ type life struct {
 	seed    uint64
 	met     map[string]*atomic.Int64
 	story   []string
-	number  uint64 // of the newest crew's first client
-	guest   uint64 // a member beside the first ones, 0 for none
+	number  uint64 // the first client number in the newest set of clients
+	guest   uint64 // the member that was added to the initial ones, 0 for none
 	last    uint64 // the newest member's id
 	cutter  *cutter
-	clients []bounds // of all clients of earlier rounds
-	checked int      // of the cutter's ledgers
+	clients []bounds // the ledgers of all clients of earlier rounds
+	checked int      // how many of the cutter's ledgers are in clients
 	standby *standby
 	prints  *prints
 }
@@ -113,8 +112,8 @@ func (l *life) end() {
 	l.crash()
 }
 
-// round lets troubles come while clients are at work, and then holds everything against what was
-// promised.
+// round injects faults under load, and then checks the cluster's content against the clients'
+// ledgers.
 func (l *life) round(n int) error {
 	l.standby.hold(l.running())
 	stop := l.load()
@@ -130,12 +129,12 @@ func (l *life) round(n int) error {
 		l.met[name].Add(1)
 		if err = faults[name](l); err != nil {
 			err = fmt.Errorf("%s: %w", name, err)
-			l.cancel() // or clients may wait for what does not come
+			l.cancel() // otherwise clients may wait forever
 		}
 	}
 	err = errors.Join(err, stop())
 	if differ := watched(); differ != nil {
-		err = errors.Join(err, differ, l.agree()) // do they still?
+		err = errors.Join(err, differ, l.agree()) // check whether the replicas still differ
 	}
 	if err != nil {
 		return err
@@ -150,7 +149,7 @@ func (l *life) round(n int) error {
 	return errors.Join(l.failures()...)
 }
 
-// load keeps crews at work until stop.
+// load runs one set of clients after another, until stop is called.
 func (l *life) load() (stop func() error) {
 	var over atomic.Bool
 	done := make(chan error, 1)
@@ -172,7 +171,7 @@ func (l *life) load() (stop func() error) {
 	}
 }
 
-// someRegistered waits until there is a node that clients can work at.
+// someRegistered waits until some node can serve clients.
 func (l *life) someRegistered() error {
 	return waitFor("a node may speak in all groups", func() bool {
 		for _, n := range l.running() {
@@ -184,8 +183,7 @@ func (l *life) someRegistered() error {
 	})
 }
 
-// takeBounds takes note of what the clients since the last time have been promised and have asked
-// for.
+// takeBounds saves the ledgers of the clients that have started since the last call.
 func (l *life) takeBounds() {
 	k := l.cutter
 	k.mu.Lock()
@@ -196,14 +194,15 @@ func (l *life) takeBounds() {
 	l.checked = len(k.ledgers)
 }
 
-// someNode is a running node, but for the one given.
+// someNode returns a random running node other than but.
 func (l *life) someNode(but uint64) *node {
 	nodes := l.running()
 	ids := slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(id uint64) bool { return id == but })
 	return nodes[ids[l.rng.IntN(len(ids))]]
 }
 
-// drained empties every queue, lets the standby go, and waits until the disks are as empty.
+// drained deletes every queue, releases the standby's log retention, and waits until the logs have
+// shrunk.
 func (l *life) drained() error {
 	for id, n := range l.nodes {
 		l.met["contents moved"].Add(n.evacuated.Load())
@@ -255,14 +254,14 @@ func (n *node) live() (sum int) {
 	return sum
 }
 
-// isRegistered says whether the node may speak in the groups.
+// isRegistered reports whether the node is registered in the groups, and so may submit commands.
 func (n *node) isRegistered(ids ...uint64) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return !slices.ContainsFunc(ids, func(id uint64) bool { return !n.registered[id] })
 }
 
-// faults are what a life may meet with.
+// faults are the faults that a scenario chooses from.
 var faults = map[string]func(*life) error{
 	"a node loses power":                (*life).losePower,
 	"a node loses power and stays away": (*life).stayAway,
@@ -272,7 +271,7 @@ var faults = map[string]func(*life) error{
 	"a disk is full":                    (*life).fillDisk,
 }
 
-// cutOne waits for a node's power to be cut at a sync, and answers what the cut left.
+// cutOne cuts a node's power at one of its next syncs, and returns the disk's surviving content.
 func (l *life) cutOne(victim uint64) (*vfs.MemFS, error) {
 	d := l.disks[victim]
 	images := l.cutter.arm(victim, pace{1 + l.rng.IntN(60), 1 + l.rng.IntN(30)})
@@ -286,8 +285,8 @@ func (l *life) cutOne(victim uint64) (*vfs.MemFS, error) {
 	return img.disks[victim], nil
 }
 
-// arm readies a cutter for one more cut, of a node or (0) of all, and answers how many there have
-// been.
+// arm schedules one more power cut, of the node victim or, if that is 0, of all nodes. It returns
+// the number of earlier cuts.
 func (k *cutter) arm(victim uint64, p pace) int {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -306,7 +305,7 @@ func (l *life) losePower() error {
 	return l.comeBack(victim, left)
 }
 
-// comeBack boots a node from what a cut left of its disk.
+// comeBack boots a node from the disk content that survived a power cut.
 func (l *life) comeBack(id uint64, left *vfs.MemFS) error {
 	l.disks[id] = newDisk(l.power, left)
 	if err := l.boot(id); err != nil {
@@ -320,7 +319,8 @@ func (l *life) comeBack(id uint64, left *vfs.MemFS) error {
 	return err
 }
 
-// stayAway is losePower for so long that the others' logs have gone on without the node.
+// stayAway is like losePower, but keeps the node down until the others have discarded the log
+// entries that it needs.
 func (l *life) stayAway() error {
 	victim := l.someNode(0).id
 	left, err := l.cutOne(victim)
@@ -335,10 +335,11 @@ func (l *life) stayAway() error {
 	return l.comeBack(victim, left)
 }
 
-// awayBytes are more than what logs keep for a follower.
+// awayBytes is more than the log retains for a lagging follower.
 const awayBytes = 4 * followerLagBytes
 
-// blackout cuts the power of all nodes in one instant, in which what had been promised counts.
+// blackout cuts the power of all nodes at once. Everything confirmed up to that instant must
+// survive.
 func (l *life) blackout() error {
 	images := l.cutter.arm(0, pace{1 + l.rng.IntN(200), 1 + l.rng.IntN(100)})
 	for _, d := range l.disks {
@@ -353,8 +354,8 @@ func (l *life) blackout() error {
 	}
 	l.crash()
 	l.prints.forget()
-	// What clients are promised by nodes whose disks are gone counts for nothing, and who begins after
-	// the cut has asked for nothing.
+	// Use the ledgers as of the power cut. Later confirms and later clients do not count, because the
+	// nodes restart from the disks of that instant.
 	l.cutter.mu.Lock()
 	l.clients = append(l.clients, img.clients[l.checked:]...)
 	l.checked = len(l.cutter.ledgers)
@@ -373,8 +374,7 @@ func (l *life) blackout() error {
 	return nil
 }
 
-// transfer asks for a group's leadership to be moved; where that is not possible at the moment it
-// is well.
+// transfer requests a leadership transfer for a random group, and tolerates a refusal.
 func (l *life) transfer() error {
 	ctx, cancel := context.WithTimeout(l.ctx, timeout)
 	defer cancel()

@@ -34,26 +34,26 @@ const (
 	timeout = time.Minute
 )
 
-// groups are all groups; vhosts say which of them each vhost is in.
+// groups lists all Raft groups, and vhosts maps each vhost to its group.
 var (
 	groups = []uint64{systemGroup, 1, 2}
 	vhosts = map[string]uint64{"one": 1, "two": 2}
 )
 
-// settings are what differs between nodes.
+// settings configure one node.
 type settings struct {
 	id      uint64
 	cluster string
 	fs      vfs.FS
 	peers   map[uint64]string // the first members; nil is a cluster of one
-	join    bool              // it is not one of them
+	join    bool              // the node is not an initial member
 	listen  string
 	addr    func(uint64) string // where a peer listens now; nil is a cluster of one
 	header  func([]byte, int64) []byte
 	ended   func() (lost bool) // called before crash stops anything; may be nil
 }
 
-// node is a whole node but for protocols and the command line.
+// node is a complete node, except for the AMQP protocols and the command line.
 type node struct {
 	settings
 	db     *store.DB
@@ -61,19 +61,19 @@ type node struct {
 	raft   *replication.Node
 	broker *session.Broker
 	handle map[uint64]*handle
-	failed chan error // what Fatal was called with
+	failed chan error // receives the node's fatal error
 
-	checkpoints, installs, evacuated atomic.Int64 // the last: contents
+	checkpoints, installs, evacuated atomic.Int64 // evacuated counts the bodies moved out of the log
 
 	mu         sync.Mutex
 	changed    sync.Cond
 	registered map[uint64]bool
 
 	crashed sync.Once
-	up      chan struct{} // closed when boot is done with it
+	up      chan struct{} // closed when boot returns
 }
 
-// handle is a group of replication's that is not there yet when its users are made.
+// handle refers to a Raft group that is created only after the components that use it.
 type handle struct {
 	group atomic.Pointer[replication.Group]
 }
@@ -88,7 +88,7 @@ func (h *handle) Submit(commands []byte, n int) error {
 	return errStarting
 }
 
-// SubmitLater is Submit: what may be held back need not be.
+// SubmitLater submits at once, since the delay is optional.
 func (h *handle) SubmitLater(commands []byte, n int) error { return h.Submit(commands, n) }
 
 func (h *handle) readEntry(index uint64, offset, size int) ([]byte, error) {
@@ -98,7 +98,7 @@ func (h *handle) readEntry(index uint64, offset, size int) ([]byte, error) {
 	return nil, errStarting
 }
 
-// boot starts a node over what its disk holds.
+// boot starts a node from the content of its disk.
 func boot(s settings) (*node, error) {
 	n := &node{settings: s, states: map[uint64]*store.Group{}, handle: map[uint64]*handle{},
 		failed: make(chan error, 1), registered: map[uint64]bool{}, up: make(chan struct{})}
@@ -212,7 +212,7 @@ func codec() replication.Codec {
 	}
 }
 
-// logger is quiet unless the environment asks.
+// logger returns a logger that discards its output unless POWERCUT_LOG is set.
 func logger(cluster string, id uint64) *slog.Logger {
 	if os.Getenv("POWERCUT_LOG") == "" {
 		return slog.New(slog.DiscardHandler)
@@ -227,7 +227,7 @@ func (n *node) setRegistered(group uint64, is bool) {
 	n.changed.Broadcast()
 }
 
-// awaitRegistered waits until the node may speak in the groups.
+// awaitRegistered waits until the node is registered in the groups.
 func (n *node) awaitRegistered(ids ...uint64) error {
 	stop := time.AfterFunc(timeout, func() { n.changed.Broadcast() })
 	defer stop.Stop()
@@ -245,7 +245,8 @@ func (n *node) awaitRegistered(ids ...uint64) error {
 	return nil
 }
 
-// makeVhosts has the cluster's vhosts made, whoever leads, and waits until this node has them.
+// makeVhosts creates the cluster's vhosts through whichever node leads, and waits until this node
+// has them.
 func (n *node) makeVhosts(all map[uint64]*node) error {
 	for name, group := range vhosts {
 		cmd := entry.Append(nil, &entry.VhostCreate{ID: name, Name: name})
@@ -254,7 +255,7 @@ func (n *node) makeVhosts(all map[uint64]*node) error {
 				return true
 			}
 			for _, other := range all {
-				_ = other.raft.Group(group).Control(cmd) // repeating it does nothing
+				_ = other.raft.Group(group).Control(cmd) // the command is idempotent
 			}
 			return false
 		}); err != nil {
@@ -273,8 +274,8 @@ func (n *node) hasVhost(name string) (has bool) {
 	return has
 }
 
-// crash ends the node's goroutines with no more ado than a power cut makes: its disk is to have
-// been cloned before, and whatever it still writes is lost. Its clients lose their sessions.
+// crash stops the node abruptly, like a power cut, and its clients lose their sessions. Clone the
+// disk first, so that any later writes are lost.
 func (n *node) crash() {
 	n.crashed.Do(func() {
 		if <-n.up; n.raft == nil {
@@ -290,8 +291,8 @@ func (n *node) crash() {
 			_ = n.db.Close()
 			return
 		}
-		// Whatever waits for the disk (a snapshot that is received, a membership that is written) waits
-		// for ever, and so would a stop for it.
+		// Stop in the background: work on the failed disk, such as saving a snapshot or a membership,
+		// blocks forever, and Stop waits for that work.
 		go func() { _ = n.raft.Stop(now) }()
 		n.awaitSilence()
 	})
@@ -311,7 +312,7 @@ func (n *node) awaitSilence() {
 	})
 }
 
-// waitFor polls for what happens in its own time.
+// waitFor polls until ok returns true, or returns an error after the timeout.
 func waitFor(what string, ok func() bool) error {
 	for end := time.Now().Add(timeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
@@ -321,7 +322,7 @@ func waitFor(what string, ok func() bool) error {
 	return nil
 }
 
-// eventually is waitFor in a test.
+// eventually is like waitFor, but fails the test on a timeout.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	if err := waitFor(what, ok); err != nil {

@@ -32,8 +32,8 @@ func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context
 	}
 }
 
-// crew makes two clients at each node, followed by k, and runs their scripts until enough says so.
-// What ends with the loss of a session is no failure.
+// crew runs two scripted clients on each node until enough returns true, and registers their
+// ledgers with k. A lost session is not an error.
 func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) error {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
@@ -62,7 +62,7 @@ func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough
 	return errors.Join(errs...)
 }
 
-// cutRun loads a new cluster and answers what cuts left of it.
+// cutRun puts a new cluster under load, and returns the images of simulated power cuts.
 func cutRun(t *testing.T, ctx context.Context, size int, seed uint64, p pace, cuts int, moved *atomic.Int64) ([]image, error) {
 	return newCluster(t, size, nil).cutRun(ctx, seed, p, cuts, moved)
 }
@@ -85,7 +85,8 @@ func (c *cluster) cutRun(ctx context.Context, seed uint64, p pace, cuts int, mov
 	return k.stop(), c.worked(moved)
 }
 
-// worked says whether the load has had everything happen that a cut could fall into.
+// worked returns an error unless the load has caused checkpoints and log truncation, which the
+// power cuts are meant to interrupt.
 func (c *cluster) worked(moved *atomic.Int64) error {
 	for id, n := range c.nodes {
 		moved.Add(n.evacuated.Load())
@@ -97,7 +98,8 @@ func (c *cluster) worked(moved *atomic.Int64) error {
 	return nil
 }
 
-// expectMoved checks, when all seeds are through, that contents were moved out of the log.
+// expectMoved returns a counter of the bodies moved out of the log, and fails the test if it is
+// still 0 after all seeds.
 func expectMoved(t *testing.T) *atomic.Int64 {
 	moved := new(atomic.Int64)
 	t.Cleanup(func() {
@@ -108,8 +110,8 @@ func expectMoved(t *testing.T) *atomic.Int64 {
 	return moved
 }
 
-// survives boots a cluster from an image and judges what it holds. With again, power is lost once
-// more during the boot.
+// survives boots a cluster from an image, and validates its content. If again is not 0, the power
+// is cut once more during the boot.
 func survives(t *testing.T, ctx context.Context, img image, again uint64) error {
 	c := newCluster(t, len(img.disks), img.disks)
 	c.wrap = img.wrap
@@ -131,8 +133,8 @@ func survives(t *testing.T, ctx context.Context, img image, again uint64) error 
 	return nil
 }
 
-// whole waits until all nodes are up and judges what they hold, ends k's cuts, and has every node
-// work.
+// whole waits for all nodes, validates their content, stops k's power cuts, and checks that every
+// node serves clients.
 func (c *cluster) whole(ctx context.Context, clients []bounds, k *cutter) error {
 	for _, n := range c.nodes {
 		if err := n.awaitRegistered(groups...); err != nil {
@@ -153,8 +155,8 @@ func (c *cluster) whole(ctx context.Context, clients []bounds, k *cutter) error 
 	return errors.Join(append(c.failures(), c.agree())...)
 }
 
-// patiently does something again that failed because a session ended: a node that gets no time to
-// run is taken for dead by the others.
+// patiently retries do if it lost its session. On a busy host, a node that is starved of CPU may be
+// declared dead by the others.
 func patiently(do func() error) error {
 	err := do()
 	for range 9 {
@@ -217,11 +219,11 @@ func TestNodeThatLosesPowerRejoinsAndAllAgree(t *testing.T) {
 	})
 }
 
-// stepsAfter is how many steps of scripts are taken beside a node that has lost its power.
+// stepsAfter is how many more steps the clients take after a node has lost power.
 const stepsAfter = 40
 
-// loseOne cuts a node's power under load, boots it from what the cut left while the others went on,
-// and answers what the clients have been promised and have asked for.
+// loseOne cuts one node's power under load while the others continue, and boots it from the
+// surviving data. It returns the clients' ledgers.
 func (c *cluster) loseOne(ctx context.Context, seed, victim, first uint64) ([]bounds, error) {
 	k := watchOne(c, seed, victim, pace{60, 30})
 	var after atomic.Int64

@@ -9,15 +9,15 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// script drives a client through a random but repeatable life. Its queues are its own, so that what
-// they hold follows from what it has asked for.
+// script drives a client through random but repeatable operations. No other client uses its queues,
+// so its own commands determine their content.
 type script struct {
 	*client
 	rng    *rand.Rand
 	queues []string
 	fanout string // an exchange bound to the first two queues
 	now    contents
-	number uint64 // of this client, in the top half of its messages' ids
+	number uint64 // the client's number, which is the upper half of its message ids
 	sent   uint64
 	tags   int
 }
@@ -31,7 +31,7 @@ func newScript(c *client, number, seed uint64) *script {
 	return s
 }
 
-// run plays the script until enough says so, or the session is lost (errLeft).
+// run plays the script until enough returns true, or the session is lost (errLeft).
 func (s *script) run(enough func() bool) error {
 	if err := s.begin(); err != nil {
 		return err
@@ -70,7 +70,7 @@ func (s *script) declare(q string) {
 	s.call(&entry.QueueDeclare{Ref: s.ref(), Name: q, Durable: true})
 }
 
-// bind is a change too: a binding is as a queue that never holds anything.
+// bind binds a queue to the fanout exchange. The ledger records the binding as an empty queue.
 func (s *script) bind(q string) {
 	s.change(change{what: declare, queues: []string{binding(s.fanout, q)}})
 	s.call(&entry.QueueBind{Binding: entry.Binding{Ref: s.ref(), Destination: q, Source: s.fanout}})
@@ -134,8 +134,7 @@ func (s *script) publish(exchange, key string, body []byte, fragments int) {
 	s.session.Publish(channel, false, fragments > 0, &r)
 }
 
-// consume takes messages from a queue through a consumer, settles some of them this way and that,
-// and returns the rest.
+// consume consumes from a queue, settles some messages in random ways, and requeues the rest.
 func (s *script) consume(q string) error {
 	prefetch := 1 + s.rng.IntN(20)
 	s.tags++
@@ -153,13 +152,13 @@ func (s *script) consume(q string) error {
 	if err := s.callAndWait(&entry.Cancel{Ref: s.ref(), Tag: tag}); err != nil {
 		return err
 	}
-	if _, err := s.take(0); err != nil { // what came between the last settlement and the cancel
+	if _, err := s.take(0); err != nil { // discard the deliveries that arrived just before the cancel
 		return err
 	}
 	return s.callAndWait(&entry.Recover{Ref: s.ref(), Requeue: true})
 }
 
-// settleSome settles some of what is held, and answers the rest.
+// settleSome settles some of the held deliveries, and returns the rest.
 func (s *script) settleSome(q string, held []arrival) []arrival {
 	if len(held) == 0 {
 		return nil
@@ -167,18 +166,18 @@ func (s *script) settleSome(q string, held []arrival) []arrival {
 	slices.SortFunc(held, func(a, b arrival) int { return int(int64(a.tag) - int64(b.tag)) })
 	n := 1 + s.rng.IntN(len(held))
 	switch s.rng.IntN(4) {
-	case 0: // all up to one
+	case 0: // one cumulative ack
 		s.settled(q, held[:n])
 		s.session.Settle(channel, entry.Accepted, true, 0, held[n-1].tag)
-	case 1: // one by one, the last first
+	case 1: // single acks, in reverse order
 		for _, a := range slices.Backward(held[:n]) {
 			s.settled(q, []arrival{a})
 			s.session.Settle(channel, entry.Accepted, false, a.tag, a.tag)
 		}
-	case 2: // for good
+	case 2: // reject without requeueing
 		s.settled(q, held[:n])
 		s.session.Settle(channel, entry.Rejected, true, 0, held[n-1].tag)
-	case 3: // back to its place
+	case 3: // requeue
 		s.session.Settle(channel, entry.Released, true, 0, held[n-1].tag)
 	}
 	return held[n:]
@@ -192,7 +191,7 @@ func (s *script) settled(q string, which []arrival) {
 	s.change(x)
 }
 
-// get takes the first message of a queue, for good or to settle it.
+// get fetches the first message of a queue, either with no-ack or with an explicit settlement.
 func (s *script) get(q string) error {
 	if s.rng.IntN(2) == 0 {
 		s.change(change{what: pop, queues: []string{q}})

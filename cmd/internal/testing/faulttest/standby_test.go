@@ -13,20 +13,20 @@ import (
 
 const (
 	standbyName  = "a standby"
-	standbyReads = 64 << 10 // bytes at once
+	standbyReads = 64 << 10 // bytes per read
 )
 
-// place is where in a group's log a standby is.
+// place is a standby's position in a group's log.
 type place struct{ index, term, hash uint64 }
 
-// standby reads a cluster's log along, as another cluster would, from any node. It belongs to one
-// goroutine.
+// standby imitates a standby cluster: it reads the log from any node. Only one goroutine may use
+// it.
 type standby struct {
-	absent bool // nothing is held, and it does not read
+	absent bool // there is no standby: no log is retained or read
 	prints *prints
 	at     map[uint64]place
-	// steady are the nodes that know how far it is and have kept their logs since: how many snapshots
-	// each had installed by then.
+	// steady has the nodes that have retained their logs since they learned the standby's position.
+	// The value is the number of snapshots that the node had installed at that time.
 	steady map[uint64]int64
 }
 
@@ -34,10 +34,11 @@ func newStandby(absent bool, p *prints) *standby {
 	return &standby{absent: absent, prints: p, at: map[uint64]place{}, steady: map[uint64]int64{}}
 }
 
-// lost says that a node's log is not what it was: it was cut, or is gone.
+// lost records that a node may no longer have the retained log, because it lost power or was
+// removed.
 func (s *standby) lost(node uint64) { delete(s.steady, node) }
 
-// hold tells all nodes how far the standby is, which must keep what comes after from now on.
+// hold makes all nodes retain their logs from the standby's position on.
 func (s *standby) hold(nodes map[uint64]*node) {
 	clear(s.steady)
 	if s.absent {
@@ -51,7 +52,7 @@ func (s *standby) hold(nodes map[uint64]*node) {
 	}
 }
 
-// attach begins to read where a node is now.
+// attach starts the standby at a node's current position in every group.
 func (s *standby) attach(n *node) error {
 	for _, group := range groups {
 		if err := s.seed(n, group); err != nil {
@@ -61,7 +62,7 @@ func (s *standby) attach(n *node) error {
 	return nil
 }
 
-// seed takes a node's state of a group for the standby's.
+// seed sets the standby's position in a group to the node's last applied entry.
 func (s *standby) seed(n *node, group uint64) error {
 	return waitFor("a group stands still for a moment", func() bool {
 		index, hash := n.states[group].RollingHash()
@@ -71,8 +72,8 @@ func (s *standby) seed(n *node, group uint64) error {
 	})
 }
 
-// catchUp reads all that there is, from any node, and has it held from there on. What was held all
-// the time must be there.
+// catchUp reads each log to its end from any node, and advances the retention. It fails if a node
+// has lost entries that it had to retain.
 func (s *standby) catchUp(nodes map[uint64]*node, rng *rand.Rand) error {
 	if s.absent {
 		return nil
@@ -88,7 +89,7 @@ func (s *standby) catchUp(nodes map[uint64]*node, rng *rand.Rand) error {
 			}
 			read = read || ok
 		}
-		if !read { // none that had to have it is left
+		if !read { // no remaining node was required to retain these entries
 			if err := s.seed(nodes[ids[0]], group); err != nil {
 				return err
 			}
@@ -98,8 +99,8 @@ func (s *standby) catchUp(nodes map[uint64]*node, rng *rand.Rand) error {
 	return nil
 }
 
-// read reads a group's log from a node, to its end; false where the node has not what comes next,
-// and need not have it.
+// read reads a group's log from a node to its end. It returns false if the node no longer has the
+// next entry and was not required to retain it.
 func (s *standby) read(n *node, group uint64) (ok bool, err error) {
 	for {
 		at := s.at[group]
@@ -131,18 +132,18 @@ func (s *standby) read(n *node, group uint64) (ok bool, err error) {
 	}
 }
 
-// prints are the fingerprints that nodes were seen to have.
+// prints records the state fingerprints of the nodes, to detect replicas that diverge.
 type prints struct {
 	mu   sync.Mutex
 	seen map[[2]uint64]print // by group and index
-	life int                 // how often all was forgotten
+	life int                 // the number of calls of forget
 	err  error
 }
 
 type print struct{ node, print uint64 }
 
-// note takes a fingerprint down, which must be what others had after the same entry. One of an
-// earlier life counts for nothing.
+// note records a fingerprint, and checks that it equals those of other nodes at the same entry. It
+// ignores one that was taken before the last forget.
 func (p *prints) note(life int, node, group, index, value uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -157,7 +158,8 @@ func (p *prints) note(life int, node, group, index, value uint64) {
 	p.seen[key] = print{node, value}
 }
 
-// forget is for when what nodes have done counts no more: their disks never had it.
+// forget discards all fingerprints, after a power cut has undone entries that the nodes had
+// applied.
 func (p *prints) forget() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -165,14 +167,15 @@ func (p *prints) forget() {
 	p.life++
 }
 
-// present is the life that nodes are in which run now.
+// present returns the current value of life, to be passed to note.
 func (p *prints) present() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.life
 }
 
-// watch looks at running nodes until stop, which answers whether any two ever differed.
+// watch samples the fingerprints of the running nodes until stop is called. stop returns an error
+// if any two differed.
 func (p *prints) watch(c *cluster) (stop func() error) {
 	over, done := make(chan struct{}), make(chan struct{})
 	go func() {
@@ -185,7 +188,7 @@ func (p *prints) watch(c *cluster) (stop func() error) {
 			case <-over:
 				return
 			}
-			p.look(p.present(), c.running()) // in this order: a node that has crashed may take until after that to be looked at
+			p.look(p.present(), c.running()) // read life first, so that a late sample of a crashed node is ignored
 		}
 	}()
 	return func() error {

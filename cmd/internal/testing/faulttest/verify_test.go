@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// validate looks at what a cluster holds, through node n: each client's queues must be in a state
-// that they may be in.
+// validate reads the cluster's content through node n, and checks each client's queues against its
+// ledger.
 func (c *cluster) validate(ctx context.Context, n *node, clients []bounds) error {
 	var errs []error
 	for vhost := range vhosts {
@@ -44,14 +44,13 @@ func (c *cluster) validate(ctx context.Context, n *node, clients []bounds) error
 	return errors.Join(errs...)
 }
 
-// owns says whether a queue, exchange or binding is one of the client's.
+// owns reports whether a queue, exchange or binding is one of the client's.
 func (b bounds) owns(name string) bool {
 	return slices.ContainsFunc(b.asked, func(x change) bool { return x.what == declare && x.queues[0] == name })
 }
 
-// inventory reads all queues, exchanges and bindings of a vhost, and every message's body. It
-// attaches before it looks: what anybody was promised before is applied here then, also where the
-// node follows.
+// inventory reads all queues, exchanges, bindings and message bodies of a vhost. It attaches a
+// session first, so that even a follower has applied everything that was confirmed.
 func (n *node) inventory(ctx context.Context, vhost string) (contents, error) {
 	if !n.hasVhost(vhost) {
 		return nil, nil
@@ -104,7 +103,7 @@ func (c *client) readAll(q core.QueueInfo) ([]uint64, error) {
 	return ids, err
 }
 
-// checkFingerprint compares the fingerprints that are kept up with those from scratch.
+// checkFingerprint compares each incrementally maintained fingerprint with a recomputed one.
 func (n *node) checkFingerprint() error {
 	for id, g := range n.states {
 		var err error
@@ -120,7 +119,7 @@ func (n *node) checkFingerprint() error {
 	return nil
 }
 
-// goesOn publishes a message and takes it out again: the node is of use.
+// goesOn checks that the node works, by publishing a message and consuming it.
 func (n *node) goesOn(ctx context.Context, vhost string) error {
 	if !n.hasVhost(vhost) {
 		return nil

@@ -12,10 +12,11 @@ import (
 
 var write = flag.Bool("manual", false, "write the parts of the manual that are made from the code")
 
-// Reference is the page that has all names.
+// Reference is the path of the manual's reference page.
 const Reference = "docs/reference.md"
 
-// Check fails the test unless the part of a page is text. With -manual it writes the part.
+// Check fails the test unless the named generated part of a page equals text. With -manual it
+// rewrites the part.
 func Check(t testing.TB, page, part, text string) {
 	t.Helper()
 	path, err := FromRoot(page)
@@ -42,7 +43,7 @@ func Check(t testing.TB, page, part, text string) {
 	}
 }
 
-// with answers page with text as its part.
+// with returns page with the named part replaced by text.
 func with(page, part, text string) (string, error) {
 	begin := "<!-- " + part + " -->\n"
 	end := "<!-- end of " + part + " -->"
@@ -64,7 +65,7 @@ func difference(before, after string) string {
 	return "(the end is missing)"
 }
 
-// Pages are README and the manual's pages, by their names from the root.
+// Pages returns the texts of the README and the manual's pages, by path from the repository's root.
 func Pages(t testing.TB) map[string]string {
 	t.Helper()
 	root, err := FromRoot("")
@@ -86,7 +87,8 @@ func Pages(t testing.TB) map[string]string {
 	return pages
 }
 
-// FromRoot finds a file of the tree from a package's folder, where its tests run.
+// FromRoot resolves a path relative to the repository's root, which it finds above the working
+// directory.
 func FromRoot(name string) (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {
@@ -100,7 +102,7 @@ func FromRoot(name string) (string, error) {
 	return "", errors.New("not within the tree")
 }
 
-// Table is a table in Markdown.
+// Table formats a Markdown table.
 func Table(titles []string, rows [][]string) string {
 	var b strings.Builder
 	line := func(cells []string) {

@@ -17,7 +17,7 @@ func DialConfig(url string, config amqp.Config) (*amqp.Connection, error) {
 		if err != nil {
 			return nil, err
 		}
-		return conn, conn.SetDeadline(time.Now().Add(Timeout)) // of the handshake
+		return conn, conn.SetDeadline(time.Now().Add(Timeout)) // limits the handshake
 	}
 	return amqp.DialConfig(url, config)
 }
@@ -58,7 +58,7 @@ func Send(t *testing.T, c *amqp.Connection, queue, body string) {
 	}
 }
 
-// Take gets a message.
+// Take gets one message from a queue, and returns its body.
 func Take(t *testing.T, c *amqp.Connection, queue string) string {
 	t.Helper()
 	ch, err := c.Channel()
@@ -78,7 +78,7 @@ func DialAs(n Node, user, password string) (*amqp.Connection, error) {
 	return DialConfig("amqp://"+user+":"+password+"@"+Address(n, "amqp")+"/", amqp.Config{Locale: "en_US"})
 }
 
-// ChannelAs opens a channel as a user of NewUser's.
+// ChannelAs opens a channel as a user that NewUser has created.
 func ChannelAs(t *testing.T, n Node, user string) (*amqp.Connection, *amqp.Channel) {
 	t.Helper()
 	c, err := DialAs(n, user, "secret")
@@ -100,7 +100,7 @@ func DialVhost(n Node, vhost string) (*amqp.Connection, error) {
 	})
 }
 
-// InVhost is DialVhost for a vhost that is there.
+// InVhost is like DialVhost, but fails the test on an error.
 func InVhost(t *testing.T, n Node, vhost string) *amqp.Connection {
 	t.Helper()
 	c, err := DialVhost(n, vhost)
@@ -124,7 +124,7 @@ func WantClosed(t *testing.T, closed <-chan *amqp.Error, reason string) {
 	}
 }
 
-// WantReply wants what the broker refused something with.
+// WantReply checks that err is an AMQP error with the given code and reason.
 func WantReply(t *testing.T, what string, err error, code int, reason string) {
 	t.Helper()
 	e, ok := err.(*amqp.Error)

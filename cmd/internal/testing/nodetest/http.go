@@ -42,16 +42,15 @@ func Request(t *testing.T, n Node, who, method, path, body string) (status int, 
 	return answer.StatusCode, string(b)
 }
 
-// Exchange is a request and what is wanted of its answer: its status, and what the answer says
-// among other things. (An alias of a struct without a name, which go vet lets other packages write
-// without the names of its fields.)
+// Exchange is an HTTP request with the expected status, and a text that the response must contain.
+// It is an alias of an unnamed struct, so that go vet allows unkeyed literals in other packages.
 type Exchange = struct {
 	Method, Path, Body string
 	Status             int
 	Says               string
 }
 
-// Talk sends requests of guest's one after the other.
+// Talk sends requests in order as guest, and checks each response.
 func Talk(t *testing.T, n Node, steps []Exchange) {
 	t.Helper()
 	TalkAs(t, n, "guest:guest", steps)
@@ -73,7 +72,7 @@ func Ask(t *testing.T, n Node, path string) (status int, body string) {
 	return Request(t, n, "guest:guest", http.MethodGet, path, "")
 }
 
-// Call sends a request as guest and wants a status.
+// Call sends a request as guest, and checks the response's status.
 func Call(t *testing.T, n Node, method, path, body string, status int) {
 	t.Helper()
 	if got, text := Request(t, n, "guest:guest", method, path, body); got != status {
@@ -95,7 +94,7 @@ func Permit(t *testing.T, n Node, name, configure, write, read string, status in
 	Call(t, n, "PUT", "/api/permissions/%2F/"+name, body, status)
 }
 
-// VhostPath is where the admin API has a vhost.
+// VhostPath returns a vhost's path in the admin API.
 func VhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name) }
 
 // VhostOf is a vhost as the admin API shows it.
@@ -107,5 +106,5 @@ func VhostOf(t *testing.T, n Node, name string) (v api.Vhost) {
 	return v
 }
 
-// URLPath writes the name of a connection into a path.
+// URLPath escapes a connection's name for use in a URL path.
 func URLPath(s string) string { return strings.ReplaceAll(s, " ", "%20") }

@@ -26,7 +26,7 @@ type Node interface {
 // Timeout bounds every wait.
 const Timeout = 2 * time.Minute
 
-// Settings are those of a node with ports of its own and two data groups.
+// Settings returns the configuration of a node with its own ports and two data groups.
 func Settings(t *testing.T, id uint64) config.Config {
 	t.Helper()
 	c := config.Default()
@@ -37,13 +37,13 @@ func Settings(t *testing.T, id uint64) config.Config {
 	c.Admin = "127.0.0.1:0"
 	c.Link = "127.0.0.1:0"
 	c.Peer = loopback.Addresses(t, 1)[0]
-	// whatever else fills the disk that the tests run on
+	// Ignore free disk space, which depends on the host that runs the tests.
 	c.DiskFreeMin = "0"
 	c.LinkHoldDiskPercent = 100
 	return c
 }
 
-// Together are Settings of nodes that begin as one cluster.
+// Together returns the Settings of nodes that form one new cluster.
 func Together(t *testing.T, nodes int) []config.Config {
 	t.Helper()
 	list := make([]config.Config, nodes)
@@ -80,7 +80,8 @@ func Stop[N Node](t *testing.T, n N) {
 	}
 }
 
-// Address is where a node listens for a protocol, as RabbitMQ names it; "" for nowhere.
+// Address returns a node's listen address for a protocol, given by RabbitMQ's name, or "" if there
+// is none.
 func Address(n Node, protocol string) string {
 	for _, l := range n.Listeners() {
 		if l.Protocol == protocol {
@@ -90,7 +91,7 @@ func Address(n Node, protocol string) string {
 	return ""
 }
 
-// Eventually waits until a condition holds. It asks less often as time passes.
+// Eventually waits until a condition holds. It polls less often as time passes.
 func Eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
 	for began := time.Now(); !holds(); time.Sleep(max(10*time.Millisecond, time.Since(began)/20)) {

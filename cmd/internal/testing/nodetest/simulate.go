@@ -24,7 +24,7 @@ var simulated atomic.Pointer[simnet.Host]
 // have subtests. cmd/internal/testing/simulation/DESIGN.md says what stops simulated time.
 func Simulate(t *testing.T, test func(*testing.T)) {
 	t.Helper()
-	t.Setenv("NO_PROXY", "*") // which also panics in a parallel test
+	t.Setenv("NO_PROXY", "*") // Setenv also rejects a parallel test
 	emptyPools()
 	defer emptyPools()
 	defer simulated.Store(nil)
@@ -35,12 +35,12 @@ func Simulate(t *testing.T, test func(*testing.T)) {
 		machine := network.Host(name)
 		machine.SetSendBuffer(math.MaxInt) // client libraries hold a mutex while they write
 		simulated.Store(machine)
-		t.Cleanup(func() { time.Sleep(Timeout) }) // goroutines that only wait for a timer end
+		t.Cleanup(func() { time.Sleep(Timeout) }) // lets goroutines that wait for a timer finish
 		test(t)
 	})
 }
 
-// emptyPools drops Pebble's pooled channels, which must not pass into or out of a bubble.
+// emptyPools drops Pebble's pooled channels, which must not pass into or out of a synctest bubble.
 func emptyPools() {
 	runtime.GC()
 	runtime.GC()

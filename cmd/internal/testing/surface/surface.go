@@ -55,7 +55,8 @@ func check(path string, lines []string, update bool) error {
 	if err != nil {
 		return err
 	}
-	// A break stops the update too, so that the new type of a changed name is never recorded.
+	// An incompatible change fails even with -surface, so that the new type of a changed name is never
+	// recorded.
 	if gone := Subtract(recorded, lines); len(gone) > 0 {
 		return fmt.Errorf("these names are gone or have changed, which breaks programs that use them; "+
 			"restore them (docs/develop.md, Compatibility):\n%s", strings.Join(gone, "\n"))
