@@ -11,8 +11,8 @@ import (
 // endingEvery is how often a paused session checks whether its client has gone.
 const endingEvery = 50 * time.Millisecond
 
-// pause holds a session's further commands back while the machine has a backlog of them. The
-// submitter's window does not: to it, a command in the backlog counts as applied.
+// pause blocks a session's further commands while the state machine has a backlog of them. The
+// submitter's window cannot do that, because it counts a command in the backlog as applied.
 type pause struct {
 	over atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 }
@@ -37,9 +37,8 @@ func (p *pause) await(e Endpoint) {
 	}
 }
 
-// Pause pauses and resumes sessions as the core.EffectBacklog among a round's effects say, and
-// takes those out. It is called from the group's apply goroutine, ahead of anything that holds
-// effects back.
+// Pause pauses or resumes a session for each core.EffectBacklog in fx, and removes those effects.
+// It is called from the group's apply goroutine, before anything that delays effects.
 func (b *Broker) Pause(id uint64, fx *core.Effects) {
 	first := 0
 	for first < len(fx.List) && fx.List[first].Kind != core.EffectBacklog {

@@ -59,7 +59,7 @@ type Grant struct {
 	Address      string // unique and stable across attachments; names are derived from it
 	InFlight     int    // unsettled deliveries
 	Released     int    // deliveries taken away because they failed too often
-	Identified   bool   // Attach.Client is registered (needs feature level 3); also if anonymous
+	Identified   bool   // Attach.Client is registered (needs feature level 3); anonymous sessions set it too
 }
 
 // Submitter accepts encoded commands for one Raft group, in order. replication.Group implements it.
@@ -116,8 +116,8 @@ type Options struct {
 	// there are no streams.
 	Read      func(group, stream, offset uint64, since int64) Reader
 	VhostHome func(vhost string) (Home, bool) // looks a vhost up; safe from any goroutine
-	// Withheld returns the deliveries to a session, on the channels that on accepts, that wait for
-	// a standby; each is returned once. May be nil. Safe from any goroutine.
+	// Withheld returns a session's deliveries that are waiting for a standby, on the channels for
+	// which on returns true. Each delivery is returned once. May be nil. Safe from any goroutine.
 	Withheld func(group, session uint64, on func(channel uint16) bool) []Delivery
 	// Access has the users' permissions. nil allows everything, for tests.
 	Access *auth.Registry
@@ -213,8 +213,8 @@ type group struct {
 	log       *slog.Logger
 	submitter Submitter
 	contents  Contents
-	fetcher   Fetcher       // nil if contents is none
-	readAhead *atomic.Int64 // the broker's
+	fetcher   Fetcher       // nil unless contents implements Fetcher
+	readAhead *atomic.Int64 // points to Broker.readAhead
 	published func(string, *Event)
 	read      func(stream, offset uint64, since int64) Reader
 	withheld  func(group, session uint64, on func(channel uint16) bool) []Delivery
@@ -228,9 +228,9 @@ type group struct {
 	attaching    map[uint64]*attempt
 	sessions     map[uint64]*Session
 	closing      map[uint64]chan *Error // by session, while Close waits; buffered
-	asking       map[uint64]chan Event  // by the number of a request for a core.EffectTopology; buffered
+	asking       map[uint64]chan Event  // pending requests for a core.EffectTopology, by request number; buffered
 
-	touched []*Session // scratch of Dispatch
+	touched []*Session // sessions with pending events in the current Dispatch
 	spare   [][]Event  // slices for the sessions of the next round; an idle session keeps none
 }
 
@@ -406,7 +406,7 @@ func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, er
 	return s, nil
 }
 
-// unavailable is the refusal of a client that may succeed later, or at another node.
+// unavailable returns the refusal of a client that may succeed later, or at another node.
 func unavailable(cause error) error {
 	return &Error{Code: core.CodeConnectionForced, Text: cause.Error()}
 }
@@ -534,8 +534,8 @@ func (b *Broker) Attached(id, session uint64) bool {
 	return s != nil && !s.cut && !s.endpoint.Ending()
 }
 
-// takesNothing disconnects a session whose commands could not be submitted, unless it has ended.
-func (g *group) takesNothing(s *Session, why error) {
+// submitFailed disconnects a session whose commands could not be submitted, unless it has ended.
+func (g *group) submitFailed(s *Session, why error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.sessions[s.id] == s {
@@ -608,7 +608,7 @@ func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var s *Session // of the previous event, which is usually the same
+	var s *Session // the previous event's session, which saves most lookups
 	for i := 0; i < len(fx.List); i++ {
 		e := &fx.List[i]
 		switch e.Kind {

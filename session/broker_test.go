@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// fakeGroup keeps what was submitted, decoded.
+// fakeGroup records the submitted commands, decoded.
 type fakeGroup struct {
 	mu       sync.Mutex
 	commands []entry.Command
@@ -322,7 +322,7 @@ func TestEndOfASessionIsToldOnceTheGroupTakesItAgain(t *testing.T) {
 		s.Do(&entry.Qos{})
 		_ = s.Flush()
 		s.Detach()
-		time.Sleep(3 * insistEvery) // on the test's own clock
+		time.Sleep(3 * insistEvery) // simulated time
 		f.mu.Lock()
 		f.err = nil
 		f.mu.Unlock()

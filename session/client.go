@@ -7,17 +7,18 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Client has the machine know a session's Attach.ClientID, where the feature level allows it
-// (Grant.Identified). A taken id is refused with core.CodePreconditionFailed.
+// Client registers a session's Attach.ClientID in the state machine, if the feature level allows it
+// (Grant.Identified). An id that is in use is refused with core.CodePreconditionFailed.
 type Client struct {
 	// Links means that each consumer has its own channel, and that the endpoint closes a channel
 	// after a refusal. A revoked read permission then ends only those channels.
 	Links  bool
 	Sole   bool   // no other connection to the vhost may have the id
-	Parent uint64 // of an Attach.Part: the session of its connection
+	Parent uint64 // for an Attach.Part, the session id of its connection
 }
 
-// ClientDigest returns a client id as the machine knows it; "" for "".
+// ClientDigest returns the hash under which the state machine stores a client id, or "" for an
+// empty id.
 func ClientDigest(id string) string {
 	if id == "" {
 		return ""
@@ -41,7 +42,8 @@ func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 	return x
 }
 
-// encodeAttach encodes a plain Attach, which every feature level reads, unless x says more.
+// encodeAttach encodes x as the oldest kind of attach command that has all of its non-zero fields.
+// Every feature level can read a plain Attach.
 func encodeAttach(x *entry.AttachOwned) []byte {
 	switch {
 	case x.Owner != "" || x.Unreadable != "":

@@ -50,7 +50,7 @@ func unconfirmedClose(cause string) error {
 func (s *Session) leave(cmd entry.Addressed, applied chan *Error) bool {
 	s.releaseWithheld(func(uint16) bool { return true })
 	registration, ok := s.group.forget(s, applied)
-	s.pause.set(false) // no effect will reach it to end the pause
+	s.pause.set(false) // a removed session gets no effect that could end the pause
 	if !ok {
 		return false
 	}
@@ -85,8 +85,8 @@ func (g *group) stopWaiting(session uint64, applied chan *Error) {
 	}
 }
 
-// ended tells a waiting Close if an effect for a forgotten session ends its attachment. g.mu is
-// held.
+// ended wakes a waiting Close if e ends the attachment of a session that has already been removed
+// from the group. g.mu is held.
 func (g *group) ended(e *Event) {
 	switch applied := g.closing[e.Session]; {
 	case applied == nil:

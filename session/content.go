@@ -15,17 +15,17 @@ import (
 type Fetcher interface {
 	// Remote reports whether each call of Content takes a round trip at present.
 	Remote() bool
-	// FetchContents returns the first of the contents, and as many following ones as it can read.
+	// FetchContents reads contents[0], and as many of the following elements as it can.
 	FetchContents(contents []message.Part) ([][]byte, error)
 }
 
 // The bounds of reading ahead. Beyond them a session only needs more round trips.
 const (
-	fetchBytes        = 1 << 20  // of one batch
-	fetchContents     = 4096     // of one batch
-	sessionAheadBytes = 4 << 20  // that one session has fetched and not sent
-	nodeAheadBytes    = 64 << 20 // likewise, of all sessions
-	expectedContents  = 1 << 16  // that a session remembers
+	fetchBytes        = 1 << 20  // bytes per batch
+	fetchContents     = 4096     // contents per batch
+	sessionAheadBytes = 4 << 20  // bytes that one session has fetched and not yet sent
+	nodeAheadBytes    = 64 << 20 // bytes that all sessions have fetched and not yet sent
+	expectedContents  = 1 << 16  // announced contents that a session remembers
 	aheadIdle         = 2 * time.Second
 )
 
@@ -35,13 +35,13 @@ type readAhead struct {
 	mu       sync.Mutex
 	expected []message.Part // not fetched yet, in the order of their events
 	fetched  map[message.Loc]fetchedContent
-	bytes    int         // of fetched
+	bytes    int         // total size of the fetched contents
 	idle     *time.Timer // frees fetched: the endpoint drops the events of closed channels
 }
 
 type fetchedContent struct {
 	data []byte
-	uses int // that are still expected
+	uses int // expected reads that have not happened yet
 }
 
 // Expect announces events that the endpoint is about to send, so that Content can fetch their
@@ -53,7 +53,7 @@ func (s *Session) Expect(events []Event) {
 	a := &s.ahead
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.expected) >= expectedContents { // most of them were never asked for
+	if len(a.expected) >= expectedContents { // most entries of so long a list are stale
 		a.expected = nil
 	}
 	for i := 0; i < len(events) && len(a.expected) < expectedContents; i++ {
@@ -61,7 +61,7 @@ func (s *Session) Expect(events []Event) {
 		if e.Record == nil && e.Size > 0 {
 			a.expected = append(a.expected, message.Part{Loc: e.Loc, Size: e.Size})
 		}
-		if e.Kind != core.EffectBrowsed { // a selector may decline it first
+		if e.Kind != core.EffectBrowsed { // a selector may skip a browsed message before its body is needed
 			a.expected = append(a.expected, e.Parts...)
 		}
 	}
@@ -126,7 +126,8 @@ func (a *readAhead) fetch(from Fetcher, batch []message.Part) ([][]byte, error) 
 	return from.FetchContents(batch)
 }
 
-// batch returns c and up to room bytes that are expected after it, and expects them no longer.
+// batch returns c and up to room bytes of the contents that follow it in a.expected, and removes
+// them from that list.
 func (a *readAhead) batch(c message.Part, room int) []message.Part {
 	from := slices.Index(a.expected, c)
 	if from < 0 {
@@ -139,7 +140,7 @@ func (a *readAhead) batch(c message.Part, room int) []message.Part {
 		}
 	}
 	batch := slices.Clone(a.expected[from:to])
-	copy(a.expected[to-from:], a.expected[:from]) // those of other links, which are usually few
+	copy(a.expected[to-from:], a.expected[:from]) // keeps the earlier entries, which belong to other links and are usually few
 	if a.expected = a.expected[to-from:]; len(a.expected) == 0 {
 		a.expected = nil
 	}

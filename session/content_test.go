@@ -60,7 +60,7 @@ func TestABacklogIsFetchedInBatches(t *testing.T) {
 	var ahead atomic.Int64
 	s, events := remoteSession(&r, &ahead), deliveries(3000, 1000)
 	events[7].Parts = []message.Part{{Loc: 9001, Size: 10}, {Loc: 9002, Size: 10}}
-	events[8] = events[6] // to another consumer
+	events[8] = events[6] // the same message, delivered to another consumer
 	s.Expect(events)
 	for i := range events {
 		wantContent(t, s, &events[i])

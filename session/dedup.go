@@ -9,30 +9,30 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The headers by which a client says how to recognise a publish that it sends again. They are
-// addressed to the broker and taken out: an application that publishes what it received, headers
-// and all, must not have its retry swallowed.
+// The headers with which a client identifies a publish for deduplication. The broker removes them
+// from the message. Otherwise an application that republishes a received message with its headers
+// would have it dropped as a duplicate.
 const (
 	headerDedupID   = "x-dedup-id"
-	annotationDedup = "x-opt-dedup-id" // of AMQP 1.0
+	annotationDedup = "x-opt-dedup-id" // the AMQP 1.0 message annotation
 	headerPublisher = "x-pub-name"
 	headerSequence  = "x-pub-seq"
-	// headerQueue names the queue that a message of another broker goes to, whose exchange and key it
-	// keeps. Only administrators may.
+	// headerQueue names the destination queue of a message from another broker. The message keeps its
+	// exchange and routing key. Only administrators may set this header.
 	headerQueue = "x-pub-queue"
 )
 
 // dedupIDMax bounds a dedup id, in bytes.
 const dedupIDMax = 1024
 
-// recogniser finds out of a named session's publishes how to recognise them.
+// recogniser extracts the deduplication ids from the publishes of a named session.
 type recogniser struct {
-	names     [][]byte // of headers with a dedup id
-	byMessage bool     // the message-id property is one
-	bridge    bool     // other headers are the message's own, and publishes are ordered
-	scratch   []byte   // of the properties without those headers
+	names     [][]byte // names of the headers that carry a dedup id
+	byMessage bool     // the message-id property also serves as a dedup id
+	bridge    bool     // the client is a bridge (see IsBridge)
+	scratch   []byte   // buffer for the properties without the dedup headers
 
-	// Of the publish at hand:
+	// The following fields describe the current publish.
 	id        []byte
 	publisher []byte
 	sequence  uint64
@@ -55,8 +55,8 @@ func newRecogniser(r *Request) *recogniser {
 	return d
 }
 
-// recognise moves what a publish is known by out of its record, to id, publisher and sequence.
-// wrong is a text for the client about a value that is none, "" for nothing.
+// recognise moves the deduplication headers from rec into d's fields. It returns an error text for
+// the client if a value is invalid, and "" otherwise.
 func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	d.id = d.id[:0]
 	d.publisher = d.publisher[:0]
@@ -100,7 +100,7 @@ func withoutEmptyHeaders(properties []byte) []byte {
 	return message.AppendProperties(nil, &p)
 }
 
-// mentioned is a quick look whether one of the headers may be there.
+// mentioned reports, without parsing, whether properties may contain a deduplication header.
 func (d *recogniser) mentioned(properties []byte) bool {
 	for _, name := range d.names {
 		if bytes.Contains(properties, name) {
@@ -110,7 +110,8 @@ func (d *recogniser) mentioned(properties []byte) bool {
 	return bytes.Contains(properties, []byte("x-pub-"))
 }
 
-// take takes one header, if it is one of ours.
+// take stores the value of a header that is addressed to the broker, and reports whether key names
+// such a header.
 func (d *recogniser) take(key, value []byte) bool {
 	switch name := string(key); {
 	case d.bridge:
@@ -157,8 +158,8 @@ func (d *recogniser) fail(format string, args ...any) {
 	}
 }
 
-// positive is a whole number above 0, or the text of one, as libraries that have no integers send
-// it.
+// positive converts value to an integer above 0. It accepts decimal text too, because some client
+// libraries cannot send integers.
 func positive(value any) (uint64, bool) {
 	n, _ := message.Integer(value)
 	if text, ok := value.(string); ok {

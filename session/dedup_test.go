@@ -84,7 +84,7 @@ func TestRecogniserTakesOutWhatIsForTheBroker(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := newRecogniser(&c.request)
-			for range 2 { // the second time over the first one's leavings
+			for range 2 { // the second run reuses the buffers of the first
 				rec := recorded(c.headers, c.messageID)
 				if wrong := d.recognise(rec); wrong != "" {
 					t.Fatal(wrong)
@@ -132,8 +132,8 @@ func TestRecogniserRefusesWhatIsNoID(t *testing.T) {
 	}
 }
 
-// FuzzRecogniser: whatever a client's headers are, what is left of them is a property list, and
-// what was taken out is bounded.
+// For any headers, the remaining properties must be well-formed, and the extracted values within
+// their size limits.
 func FuzzRecogniser(f *testing.F) {
 	f.Add(recorded(properties("x-dedup-id", "i", "x-pub-name", "p", "x-pub-seq", int64(2)), "m").Properties)
 	f.Fuzz(func(t *testing.T, props []byte) {

@@ -20,7 +20,7 @@ type external struct {
 	typeOf  func(exchange string) (kind string, known bool)
 
 	// The following fields belong to the goroutine that issues commands.
-	declared   map[string]bool // by this session; true unless as a topic exchange
+	declared   map[string]bool // exchanges that this session declared; false for topic exchanges
 	plain      map[string]bool // exchanges that were just seen not to be topic exchanges
 	plainUntil time.Time
 }
@@ -112,7 +112,7 @@ func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) er
 	return nil
 }
 
-// watchLease has the session checked again when its lease is renewed or expires.
+// watchLease arranges for the session to be reauthorized when its lease is renewed or expires.
 func (s *Session) watchLease(log *slog.Logger) {
 	if s.external == nil {
 		return

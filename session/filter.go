@@ -4,23 +4,23 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Headers and arguments by which a reader of a stream gets some messages only.
+// The header and the consumer arguments for filtering a stream.
 const (
 	headerFilterValue  = "x-stream-filter-value"
 	argumentFilter     = "x-stream-filter"
 	argumentUnfiltered = "x-stream-match-unfiltered"
 )
 
-// filtered is a reader that gets the messages of some filter values.
+// filtered is a Reader that returns only the messages with certain filter values.
 type filtered struct {
 	Reader
 	values     map[string]bool
-	unfiltered bool // and those that have none
+	unfiltered bool // also return messages without a filter value
 	record     message.Record
 	list       []message.Numbered
 }
 
-// filter has a reader get what its consumer's arguments ask for.
+// filter wraps r in the stream filter that a consumer's arguments request, if any.
 func filter(r Reader, arguments []byte) Reader {
 	t, err := message.ParseTable(arguments)
 	if err != nil {
@@ -48,18 +48,20 @@ func filter(r Reader, arguments []byte) Reader {
 	return f
 }
 
-// lookedAt is how many messages are looked at until a reader lets others have their turn.
-const lookedAt = 10_000
+// scanMax is the number of messages that a filtered reader examines before it yields to other
+// readers.
+const scanMax = 10_000
 
-// Next implements Reader. It may answer none where there are more: Await says so.
+// Next implements Reader. It may return no messages before the end of the stream; Await then
+// returns false.
 func (f *filtered) Next(limit int) ([]message.Numbered, error) {
 	f.list = f.list[:0]
-	for looked := 0; len(f.list) == 0 && looked < lookedAt; {
+	for scanned := 0; len(f.list) == 0 && scanned < scanMax; {
 		list, err := f.Reader.Next(limit)
 		if err != nil || len(list) == 0 {
 			return nil, err
 		}
-		looked += len(list)
+		scanned += len(list)
 		for _, m := range list {
 			if f.matches(m.Record) {
 				f.list = append(f.list, m)
@@ -71,7 +73,7 @@ func (f *filtered) Next(limit int) ([]message.Numbered, error) {
 
 func (f *filtered) matches(record []byte) bool {
 	if message.ParseRecord(record, &f.record) != nil {
-		return true // whoever sends it says what is wrong
+		return true // the endpoint reports the malformed record when it tries to send it
 	}
 	value := message.Header(f.record.Properties, headerFilterValue)
 	if value == nil {

@@ -6,29 +6,28 @@ import (
 	"sync/atomic"
 )
 
-// blockedBytesMax bounds what all endpoints of a node keep back together while publishers have to
-// wait, in bytes.
+// blockedBytesMax limits the bytes that all endpoints of a node buffer for blocked publishers.
 const blockedBytesMax = 64 << 20
 
-// Flow tells the endpoints of a node whether publishers have to wait, all of them or those of some
-// vhosts. An endpoint that is handed a publish meanwhile keeps it back, unconfirmed, and tells its
-// client as its protocol can; everything that makes room goes on. Safe from any goroutine; the zero
-// value lets everybody publish.
+// Flow tells a node's endpoints whether publishers are blocked, in all vhosts or in some. An
+// endpoint buffers a blocked publish without confirming it, and notifies the client as far as its
+// protocol allows. Operations that free space continue. Flow is safe from any goroutine, and its
+// zero value blocks nobody.
 type Flow struct {
-	waits    atomic.Pointer[waits] // nil: nobody waits
-	blocked  atomic.Int64          // bytes that endpoints keep back
+	waits    atomic.Pointer[waits] // nil if no publisher is blocked
+	blocked  atomic.Int64          // bytes that endpoints buffer for blocked publishers
 	mu       sync.Mutex            // guards changes
 	watchers map[*func()]struct{}
 }
 
-// waits is why publishers wait. It is not changed once it is in a Flow.
+// waits holds the reasons why publishers are blocked. It is immutable once stored in a Flow.
 type waits struct {
-	all    string            // why those of every vhost do; "" if they do not
-	vhosts map[string]string // why those of a vhost do
-	alarms map[string]string // likewise, for alarms on the nodes of its group
+	all    string            // the reason that blocks every vhost, or ""
+	vhosts map[string]string // reasons that block a single vhost, by vhost
+	alarms map[string]string // alarms on the nodes of a vhost's Raft group, by vhost
 }
 
-// Blocked says whether the publishers of a vhost have to wait, and why ("low on disk", in
+// Blocked reports whether the publishers of a vhost have to wait, and why ("low on disk", in
 // RabbitMQ's words).
 func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
 	w := f.waits.Load()
@@ -44,7 +43,7 @@ func (f *Flow) Blocked(vhost string) (reason string, yes bool) {
 	return reason, yes
 }
 
-// All is why the publishers of every vhost have to wait, "" if they have not.
+// All returns the reason that blocks the publishers of every vhost, or "" if there is none.
 func (f *Flow) All() string {
 	if w := f.waits.Load(); w != nil {
 		return w.all
@@ -52,7 +51,7 @@ func (f *Flow) All() string {
 	return ""
 }
 
-// Vhosts is how many vhosts' publishers have to wait for a reason of their own.
+// Vhosts returns the number of vhosts that SetVhosts has blocked.
 func (f *Flow) Vhosts() int {
 	if w := f.waits.Load(); w != nil {
 		return len(w.vhosts)
@@ -60,18 +59,19 @@ func (f *Flow) Vhosts() int {
 	return 0
 }
 
-// SetAll makes the publishers of every vhost wait for a reason, or with "" no longer for that one.
+// SetAll blocks the publishers of every vhost. An empty reason lifts that block.
 func (f *Flow) SetAll(reason string) { f.change(func(w *waits) { w.all = reason }) }
 
-// SetVhosts makes the publishers of these vhosts wait, by vhost why, and those of no others. The
-// map is the Flow's from then on.
+// SetVhosts replaces the set of individually blocked vhosts. reasons is keyed by vhost, and the
+// Flow takes ownership of it.
 func (f *Flow) SetVhosts(reasons map[string]string) { f.change(func(w *waits) { w.vhosts = reasons }) }
 
 // SetAlarmed is SetVhosts for the vhosts whose replicas are on nodes with alarms. Vhosts does not
 // count them.
 func (f *Flow) SetAlarmed(reasons map[string]string) { f.change(func(w *waits) { w.alarms = reasons }) }
 
-// change puts other reasons in place, and tells whoever watches if they do differ.
+// change applies set to a copy of the reasons. If they differ, it stores them and calls the
+// watchers.
 func (f *Flow) change(set func(*waits)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -94,8 +94,8 @@ func (f *Flow) change(set func(*waits)) {
 	}
 }
 
-// Watch has changed called after every change, until stop. It must not block, nor call Watch or
-// stop.
+// Watch calls changed after every change, until stop is called. changed must not block, or call
+// Watch or stop.
 func (f *Flow) Watch(changed func()) (stop func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -110,9 +110,9 @@ func (f *Flow) Watch(changed func()) (stop func()) {
 	}
 }
 
-// KeepBack counts bytes that an endpoint keeps back (or, below 0, does not any more), and says
-// whether there is room for more of all endpoints together.
+// KeepBack adds to the count of bytes buffered for blocked publishers; a negative value subtracts.
+// It reports whether the node's total is still below the limit.
 func (f *Flow) KeepBack(bytes int) (room bool) { return f.blocked.Add(int64(bytes)) < blockedBytesMax }
 
-// Flow is what the endpoints of this broker's clients heed.
+// Flow returns the state of publisher blocking that this broker's endpoints obey.
 func (b *Broker) Flow() *Flow { return &b.flow }

@@ -31,7 +31,7 @@ type Fragments interface {
 	Choose(ctx context.Context, v Fragmented) uint64
 	// Use returns the clients of each available fragment, by group.
 	Use(ctx context.Context, v Fragmented, clientID string) map[uint64]core.FragmentUse
-	// Queue returns the sums of a queue over the available fragments.
+	// Queue returns a queue's counts, summed over the available fragments.
 	Queue(ctx context.Context, v Fragmented, name string) (core.QueueInfo, bool)
 	// CatchUp returns once the available fragments have the newest topology, and at least the given
 	// version. It returns their version.
@@ -54,7 +54,7 @@ func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, 
 		return 0, &Error{Code: core.CodeInternalError, Text: fmt.Sprintf("vhost '%s' has no fragment in group %d", a.Vhost, a.Group)}
 	case a.Group != 0:
 		return a.Group, nil
-	case a.Part != nil: // it would have to be both in its connection's fragment and in its former one
+	case a.Part != nil: // the part would have to be both in its connection's fragment and in its former one
 		return 0, &Error{Code: core.CodeNotImplemented, Text: fmt.Sprintf(
 			"vhost '%s' is fragmented and does not support links that outlive their connection: set no timeout, and use a named session", a.Vhost)}
 	}
@@ -70,8 +70,9 @@ func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, 
 
 func (s *Session) fragmented() Fragmented { return Fragmented{s.vhost, s.home.ID, s.home.Fragments} }
 
-// admitToFragment undoes an attachment that the clients of the other fragments rule out. It looks
-// after the attach, so that of two clients that conflict at least one sees the other.
+// admitToFragment undoes an attachment that conflicts with the client ids or the connection count
+// of the other fragments. It runs after the attach, so that of two conflicting clients at least one
+// sees the other.
 func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 	clientID := ""
 	if s.grant.Identified {
@@ -96,8 +97,9 @@ func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 	if refusal == nil {
 		return nil
 	}
-	if s.Detach(); fresh && s.grant.Named { // an End would keep a session that asked for that
-		_ = s.group.submitter.Submit(entry.Append(nil, &entry.SessionClose{Session: s.id, Text: refusal.Text}), 1) // else it expires
+	if s.Detach(); fresh && s.grant.Named { // End would not remove a session with KeepOnClose
+		// after an error the session expires
+		_ = s.group.submitter.Submit(entry.Append(nil, &entry.SessionClose{Session: s.id, Text: refusal.Text}), 1)
 	}
 	return refusal
 }
@@ -150,7 +152,7 @@ func (s *Session) changeFragments(cmd entry.Addressed) error {
 		return err
 	}
 	v := s.fragmented()
-	version, err := s.fragments.CatchUp(ctx, v, 0) // or the probe could find a queue that was deleted
+	version, err := s.fragments.CatchUp(ctx, v, 0) // otherwise the probe could find a queue that was deleted
 	if err != nil {
 		return err
 	}
@@ -168,7 +170,7 @@ func (s *Session) changeFragments(cmd entry.Addressed) error {
 	case probe.Active && probe.Tag > version:
 		_, err = s.fragments.CatchUp(ctx, v, probe.Tag)
 	case probe.Active:
-	case !core.ChangesTopology(cmd): // the own fragment refuses it
+	case !core.ChangesTopology(cmd): // a failed passive declare: the session's fragment produces the refusal
 		cmd.Address(s.id, s.epoch)
 		s.encode(cmd)
 		return nil
@@ -259,8 +261,9 @@ func (b *Broker) RequestTopology(ctx context.Context, v Fragmented, user string,
 	})
 }
 
-// request returns the answers to n requests, which send numbers from first on. The numbers are
-// random, because a request of this node's previous process may still be waiting in the machine.
+// request calls send, which must submit n requests numbered consecutively from first, and returns
+// their replies. first is random, because a request of this node's previous process may still be
+// waiting in the state machine.
 func (g *group) request(ctx context.Context, n int, send func(first uint64) error) ([]Event, error) {
 	first := rand.Uint64() >> 1
 	answer := make(chan Event, n)

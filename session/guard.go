@@ -11,16 +11,16 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// The guard is the one authorization layer: every command of every endpoint passes it on its way
-// into the log. What it does not let through becomes an entry.Refuse in the command's place, so
-// that the machine fails the channel there and what was pipelined behind it is dead.
+// The guard is the only authorization layer: every command of every endpoint passes it on its way
+// into the log. A denied command is replaced by an entry.Refuse, so the state machine closes the
+// channel at that position and ignores the commands pipelined after it.
 
-// replyTo begins the names of the queues that endpoints make for direct replies, which need no
-// permission. They are exclusive, and a client cannot make one by itself: who declares such a name
-// is told whether it is there.
+// replyTo is the name prefix of the exclusive queues that endpoints create for direct reply-to.
+// They need no permission. A client cannot create one: declaring such a name only reports whether
+// the queue exists.
 const replyTo = "amq.rabbitmq.reply-to."
 
-// channelOf is the channel that a command is for.
+// channelOf returns the channel that a command is for.
 func channelOf(cmd entry.Addressed) uint16 {
 	if c, ok := cmd.(interface{ ChannelNumber() uint16 }); ok {
 		return c.ChannelNumber()
@@ -29,8 +29,8 @@ func channelOf(cmd entry.Addressed) uint16 {
 }
 
 // checkAccess returns "", or why the user may not issue a command. Validate has normalised its
-// names. Only the machine knows which queues hold reports, so an entry.Bar may be encoded for that
-// part.
+// names. Only the state machine knows which queues hold reports, so an entry.Bar may be encoded for
+// that part.
 func (s *Session) checkAccess(cmd entry.Addressed) string {
 	s.barBefore(cmd)
 	a := s.access
@@ -71,7 +71,8 @@ func (s *Session) checkAccess(cmd entry.Addressed) string {
 	return s.authorizeConsumer(cmd)
 }
 
-// authorizeConsumer judges what starts and ends consumers.
+// authorizeConsumer checks the read permission of a new consumer, and keeps the session's list of
+// consumers up to date. It returns the refusal, or "".
 func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 	switch x := cmd.(type) {
 	case *entry.Consume:
@@ -119,7 +120,8 @@ func (s *Session) authorizeBinding(to string, b *entry.Binding) string {
 	return s.access.MayTopic(auth.Read, b.Source, b.Key)
 }
 
-// administers says whether the user is an administrator, where all nodes read what only they may.
+// administers reports whether the user is an administrator, and the group's feature level allows
+// the publish fields that are reserved for administrators.
 func (s *Session) administers() bool {
 	if s.level != nil {
 		if level, _ := s.level(s.home.Group); level < 2 {
@@ -129,25 +131,25 @@ func (s *Session) administers() bool {
 	return s.access == nil || s.access.Tagged("administrator")
 }
 
-// Impersonates says whether the user may publish messages whose user-id is another's, by RabbitMQ's
-// tag for it.
+// Impersonates reports whether the user has RabbitMQ's impersonator tag, which allows publishing
+// with another user's user-id.
 func (s *Session) Impersonates() bool { return s.access != nil && s.access.Tagged("impersonator") }
 
-// Forbids says why the user may not publish a message, "" where that is allowed: for endpoints that
-// refuse it alone.
+// Forbids returns why the user may not publish a message, or "" if the user may. It is for
+// endpoints that reject a single message without closing the channel.
 func (s *Session) Forbids(rec *message.Record) string {
 	if s.access == nil {
 		return ""
 	}
 	text := MayPublish(s.access, rec)
 	if text != "" {
-		s.tell(text)
+		s.reportDenial(text)
 	}
 	return text
 }
 
-// Announces says whether an exchange is one by which the broker tells clients of sessions and
-// nodes. Nobody else publishes to it.
+// Announces reports whether the broker uses an exchange to send clients the status of sessions and
+// nodes. Only the broker may publish to such an exchange.
 func Announces[T ~string | ~[]byte](exchange T) bool {
 	return core.Builtin(exchange).Announces()
 }

@@ -22,7 +22,7 @@ func guarded(t *testing.T, p core.PermissionInfo, topics ...core.TopicPermission
 	return attach(t, b, f, e, 11), f, b, e
 }
 
-// allow makes user u's permissions in vhost / the only ones there are; none if p is nil.
+// allow replaces all permissions with p, for user u in vhost /. A nil p removes them all.
 func allow(b *Broker, version uint64, p *core.PermissionInfo, topics ...core.TopicPermissionInfo) {
 	var all []core.PermissionInfo
 	if p != nil {
@@ -36,8 +36,7 @@ func table(key, value string) []byte {
 	return message.AppendTable(nil, message.Table{{Key: key, Value: value}})
 }
 
-// TestEveryCommandNeedsItsPermission is the table of permissions: with the ones named a command
-// passes, without any one of them it does not.
+// Each command must pass with the listed permissions, and be refused if any one of them is missing.
 func TestEveryCommandNeedsItsPermission(t *testing.T) {
 	ref := entry.Ref{Channel: 3}
 	binding := entry.Binding{Ref: ref, Destination: "dst", Source: "src"}
@@ -194,7 +193,7 @@ func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
 			s.Do(&entry.Consume{Ref: entry.Ref{Channel: 2}, Queue: "other", Tag: "t"})
 			allow(b, 2, &core.PermissionInfo{Read: "^other$"})
 			b.Reauthorize()
-			s.group.mu.Lock() // against the timer of linkGrace
+			s.group.mu.Lock() // avoids a race with the linkGrace timer
 			if len(e.events) != 1 || e.events[0].Kind != core.EffectRefused || e.events[0].Channel != 1 || e.closed != nil {
 				t.Errorf("events %+v, closed %v: want a refusal on channel 1 only", e.events, e.closed)
 			}
@@ -253,7 +252,7 @@ func TestAConsumerThatWasRefusedIsNotJudgedAgain(t *testing.T) {
 	}
 }
 
-// Direct replies need no permission, nor does asking whether somebody waits for one.
+// Direct reply-to needs no permission, nor does checking whether a reply queue exists.
 func TestDirectRepliesNeedNoPermission(t *testing.T) {
 	ref := entry.Ref{Channel: 3}
 	for _, c := range []struct {

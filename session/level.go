@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// levelLook is the time between looks whether a feature level has been raised.
-const levelLook = 50 * time.Millisecond
+// levelPollInterval is how often awaitLevel checks the feature level.
+const levelPollInterval = 50 * time.Millisecond
 
-// awaitLevel waits until a group has the feature level that an endpoint's commands need. Where it
-// is not raised soon, the client is told why.
+// awaitLevel waits until a group has the feature level that an endpoint's commands need. If the
+// level will not rise soon, it returns an error with the reason.
 func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
 	if level == 0 || b.level == nil {
 		return nil
@@ -25,7 +25,7 @@ func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
 			return notYet(held)
 		}
 		select {
-		case <-time.After(levelLook):
+		case <-time.After(levelPollInterval):
 		case <-ctx.Done():
 			return notYet("the cluster's upgrade is not finished")
 		}

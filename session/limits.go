@@ -33,7 +33,8 @@ func newUsage(o *Options) *usage {
 	return &usage{elsewhere: elsewhere, byPrincipal: map[string]*used{}}
 }
 
-// add counts, unless that would exceed a limit; a limit below 0 is none.
+// add adds more to the counts of the session's user, or returns false if that would exceed a limit.
+// A negative limit means unlimited.
 func (u *usage) add(s *Session, limits, more used) bool {
 	var others used
 	if limits.connections >= 0 || limits.channels >= 0 {
@@ -68,7 +69,7 @@ func (u *usage) remove(principal string, less used) {
 	}
 }
 
-// share is what one session counts for.
+// share is one session's contribution to its user's connection and channel counts.
 type share struct {
 	usage    *usage // nil: nothing is counted
 	mu       sync.Mutex
@@ -76,7 +77,8 @@ type share struct {
 	channels map[uint16]struct{}
 }
 
-// takeConnection counts the session among its user's connections, if there may be one more.
+// takeConnection counts the session as a connection of its user, or returns an error at the
+// connection limit.
 func (s *Session) takeConnection(u *usage) *Error {
 	limit := s.access.Limits().Connections
 	if !u.add(s, used{limit, -1}, used{connections: 1}) {
@@ -89,7 +91,8 @@ func (s *Session) takeConnection(u *usage) *Error {
 	return nil
 }
 
-// release gives back all that the session counts for, once.
+// release stops watching the session's lease, and subtracts its connection and channels from the
+// user's counts. It is idempotent.
 func (s *Session) release() {
 	if s.external != nil {
 		s.external.unwatch()
@@ -106,7 +109,8 @@ func (s *Session) release() {
 	}
 }
 
-// authorizeChannel counts a channel that is opened or closed; it answers why one may not be opened.
+// authorizeChannel counts a channel that is opened or closed. It returns a refusal at the user's
+// channel limit, and "" otherwise.
 func (s *Session) authorizeChannel(cmd entry.Addressed) string {
 	x := &s.share
 	if x.usage == nil {

@@ -52,7 +52,7 @@ func TestAUsersChannelsAreLimited(t *testing.T) {
 		}
 		return ""
 	}
-	if open(1) != "" || open(2) != "" || open(2) != "" { // the second open is the machine's to refuse
+	if open(1) != "" || open(2) != "" || open(2) != "" { // refusing a duplicate open is left to the state machine
 		t.Fatal("refused below the limit")
 	}
 	if got := open(3); got != "number of channels opened for user 'u' has reached the maximum allowed user limit of (2)" {

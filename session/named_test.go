@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// asked attaches with client properties, has the machine answer, and answers what it was asked.
+// asked attaches with client properties p, dispatches answer as the state machine's reply, and
+// returns the submitted Attach command.
 func asked(t *testing.T, b *Broker, f *fakeGroup, e Endpoint, p message.Table, answer Event) (*Session, *entry.Attach, error) {
 	t.Helper()
 	f.arrived = make(chan struct{}, 1)
@@ -158,7 +159,7 @@ func TestAnAnswerToACloseCountsOnceAndAfterATakeoverOnly(t *testing.T) {
 	before := len(f.commands)
 	s.Answered()
 	s.Answered()
-	s.Detach() // the session is another connection's
+	s.Detach() // another connection has taken the session over
 	if len(f.commands) != before+1 {
 		t.Fatalf("%d commands more", len(f.commands)-before)
 	}
@@ -195,12 +196,12 @@ func TestPublishesOfANamedSessionSayWhatTheyAreKnownBy(t *testing.T) {
 func TestTheBrokersOwnSessionsAreNotJudged(t *testing.T) {
 	f := &fakeGroup{arrived: make(chan struct{}, 1)}
 	b := newBroker(f)
-	b.access = auth.NewRegistry() // which knows nobody
+	b.access = auth.NewRegistry() // a registry without users
 	done := make(chan error, 1)
 	go func() {
 		s, err := b.Attach(t.Context(), Attach{Vhost: "/", Own: true}, &fakeEndpoint{})
 		if err == nil {
-			s.release() // holds nothing
+			s.release() // has nothing to release
 		}
 		done <- err
 	}()

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// policyOf returns the session policy of a connection, and reports a pattern that gave up on it.
+// policyOf returns the session policy of a connection, and logs a policy whose pattern reached the
+// backtracking limit.
 func (b *Broker) policyOf(a Attach) (core.SessionPolicy, error) {
 	p, err := b.policy(a.Vhost, a.User, cmp.Or(ConnectionName(a.Properties), a.ClientID))
 	if p.Undecided != "" {

@@ -12,8 +12,8 @@ import (
 type reading struct {
 	mu        sync.Mutex
 	consumers map[uint16]map[string]*consumer // by channel and tag
-	searches  uint64                          // that revoked has begun
-	cleared   auth.Revision                   // of the permissions under which no consumer was revoked
+	searches  uint64                          // number of searches for revoked consumers that have begun
+	cleared   auth.Revision                   // the last revision of the permissions that revoked no consumer
 }
 
 // consumer is one basic.consume or link. A later one with the same channel and tag is another
@@ -29,8 +29,9 @@ type revocation struct {
 	text     string
 }
 
-// admit lists a consumer unless may refuses it, and returns the result of may. A consumer is either
-// found by the search that follows a change of permissions, or checked against the new ones.
+// admit calls the permission check may, records the consumer if it passes, and returns the refusal
+// or "". A consumer is either found by the search that follows a change of permissions, or checked
+// against the new permissions.
 func (r *reading) admit(channel uint16, tag, queue string, may func() string) string {
 	for {
 		r.mu.Lock()
@@ -45,7 +46,8 @@ func (r *reading) admit(channel uint16, tag, queue string, may func() string) st
 	}
 }
 
-// add lists a consumer, and returns false instead if a further search has begun.
+// add records a consumer. It returns false instead if a search for revoked consumers has begun
+// since the caller read searches.
 func (r *reading) add(c *consumer, searches uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

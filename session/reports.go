@@ -49,7 +49,7 @@ func (s *Session) checkReportExchange(cmd entry.Addressed) *Error {
 		if monitors(s.access) {
 			return nil
 		}
-		local = "" // the local user of that name lends no tag
+		local = "" // an external user does not get the tags of a local user with the same name
 	}
 	if why := s.reports.Forbidden(local, s.vhost, name); why != "" {
 		return &Error{
@@ -86,8 +86,9 @@ func barred(guard ReportsGuard, a *auth.Access, vhost string, refusal func(excha
 	return set
 }
 
-// barBefore tells the machine which reports the user may not read, ahead of a command that depends
-// on that. So a lost right counts at once, and a new one from the next channel on.
+// barBefore encodes an entry.Bar, which lists the reports that the user may not read, before a
+// command that depends on that list. A revoked permission thus applies at once, and a new one from
+// the next opened channel.
 func (s *Session) barBefore(cmd entry.Addressed) {
 	opens := false
 	switch cmd.(type) {

@@ -36,7 +36,7 @@ func (s *Session) excluded() *Error {
 	return nil
 }
 
-// noEntry is what a user hears who may not be in a vhost, in RabbitMQ's words.
+// noEntry returns RabbitMQ's error text for a user without access to a vhost.
 func noEntry(user, vhost string) string {
 	return fmt.Sprintf("access to vhost '%s' refused for user '%s'", vhost, user)
 }
@@ -111,7 +111,7 @@ func (s *Session) reauthorize(byChannel bool) {
 		g.whileAttached(s, func() { g.expel(s, why) })
 		return
 	}
-	refused := map[uint16]bool{} // channels
+	refused := map[uint16]bool{} // by channel number
 	for slice := range slices.Chunk(s.reading.revoked(s.access), lockSlice) {
 		// The group's lock keeps a channel's number from being reused before its refusal is queued.
 		g.whileAttached(s, func() {
@@ -150,8 +150,8 @@ func (g *group) expel(s *Session, why *Error) {
 	go g.submitter.Submit(detach, 1) //nolint:errcheck // unregistered: ended with the node
 }
 
-// closed tells the endpoint that the attachment is over, unless it knows. The caller holds
-// group.mu.
+// closed releases an ended attachment, and closes its endpoint unless that has been done. The
+// caller holds group.mu.
 func (s *Session) closed(why *Error) {
 	s.pause.set(false)
 	s.release()

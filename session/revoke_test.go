@@ -24,7 +24,7 @@ type backend struct {
 	group    *fakeGroup
 	sessions []*Session
 
-	next     *auth.Identity // that a change of the rules has produced
+	next     *auth.Identity // the identity after a change of the login rules
 	ended    error
 	verdicts int    // calls of Allows
 	during   func() // is called once, by the next call of Allows
@@ -240,7 +240,7 @@ func TestALocalUserIsRevokedBeforeAnyTokenIsChecked(t *testing.T) {
 	})
 }
 
-// countingLock counts the values that are read during each hold.
+// countingLock counts the values that are read each time that it is locked.
 type countingLock struct{ read, longest int }
 
 func (l *countingLock) Lock()   { l.read = 0 }

@@ -64,10 +64,11 @@ type Session struct {
 	share      share
 	reports    Reports // may be nil
 	denied     func(user, principal, vhost, text string)
-	lastTold   string                                       // last denial reported; suppresses repeats
+	lastDenial string                                       // last denial reported; suppresses repeats
 	trace      func(string, uint64, *message.Record) []byte // nil if tracing is off
 	level      func(group uint64) (uint64, string)          // nil means the newest feature level
-	// the endpoint is closed, but the state machine does not know yet; guarded by group.mu
+	// cut is set if the endpoint is closed but the state machine does not know yet. It is guarded by
+	// group.mu.
 	cut bool
 
 	fragments    Fragments // nil in an ordinary vhost; else home.Group has the session's fragment
@@ -211,14 +212,14 @@ func (s *Session) publish(x *entry.Publish, rec *message.Record) {
 		x.Trace = s.trace(s.vhost, s.home.Group, rec)
 	}
 	b := entry.AppendPublishHead(s.buf, x, message.RecordBytes(rec))
-	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // at once: a panic must not leave half a command
+	s.buf = append(message.AppendRecord(b, rec), rec.Body...) // one assignment, so that a panic cannot leave half a command
 	s.encoded()
 }
 
-// tell reports a denial, unless it repeats the last one.
-func (s *Session) tell(text string) {
-	if text != s.lastTold {
-		s.lastTold = text
+// reportDenial reports a denial, unless it repeats the last one.
+func (s *Session) reportDenial(text string) {
+	if text != s.lastDenial {
+		s.lastDenial = text
 		s.denied(s.user, s.principal(), s.vhost, text)
 	}
 }
@@ -226,7 +227,7 @@ func (s *Session) tell(text string) {
 // refuse encodes a refusal in a command's place.
 func (s *Session) refuse(channel uint16, kind entry.Kind, code core.Code, text string) {
 	if code != core.CodePreconditionFailed && code != core.CodeNotFound {
-		s.tell(text)
+		s.reportDenial(text)
 	}
 	s.buf = entry.Append(s.buf, &entry.Refuse{Ref: s.ref(channel), Command: kind, Code: uint8(code), Text: text})
 	s.encoded()
@@ -247,7 +248,7 @@ func (s *Session) FragmentOf(channel uint16, pieces [][]byte) {
 	if j, ok := s.group.submitter.(Joiner); ok {
 		s.n++
 		s.later = false
-		s.err = s.handOn(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
+		s.err = s.submitWith(func(before []byte, n int) error { return j.SubmitJoined(append([][]byte{before}, pieces...), n) })
 		return
 	}
 	for _, p := range pieces {
@@ -283,7 +284,7 @@ func (s *Session) Flush() error {
 		return s.err
 	}
 	s.later = false
-	return s.handOn(s.group.submitter.Submit)
+	return s.submitWith(s.group.submitter.Submit)
 }
 
 // FlushLater is Flush for commands that nobody waits for, such as the acknowledgements of a client
@@ -293,10 +294,10 @@ func (s *Session) FlushLater() error {
 		return s.err
 	}
 	s.later = true
-	return s.handOn(s.group.submitter.SubmitLater)
+	return s.submitWith(s.group.submitter.SubmitLater)
 }
 
-func (s *Session) handOn(submit func([]byte, int) error) error {
+func (s *Session) submitWith(submit func([]byte, int) error) error {
 	if s.err != nil {
 		return s.err
 	}
@@ -307,7 +308,7 @@ func (s *Session) handOn(submit func([]byte, int) error) error {
 		s.buf = nil // one large fragment must not leave a large buffer behind
 	}
 	if s.err != nil {
-		s.group.takesNothing(s, s.err)
+		s.group.submitFailed(s, s.err)
 	}
 	return s.err
 }

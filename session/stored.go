@@ -34,8 +34,8 @@ func (x Stored) In(m *core.Machine) (there bool) {
 	return there
 }
 
-// Finder is an optional interface of Contents. Without it, a session looks in the machine if its
-// Contents have a method View, as those of core/store do.
+// Finder is an optional interface of Contents. Without it, a session looks in the state machine if
+// its Contents have a method View, as those of core/store do.
 type Finder interface {
 	// Has reports whether the group has an object. It may wait for another node.
 	Has(Stored) bool

@@ -138,7 +138,7 @@ func checkBinding(b *entry.Binding) *Error {
 }
 
 // checkArguments checks the size of a table, and the exchange and routing key to which the named
-// arguments forward messages. The machine checks types and all other arguments.
+// arguments forward messages. The state machine checks types and all other arguments.
 func checkArguments(arguments []byte, exchangeArgument, keyArgument string) *Error {
 	if err := checkLength("the table of arguments", len(arguments), argumentsBytesMax); err != nil {
 		return err
@@ -167,8 +167,8 @@ type forwarding struct {
 	hasKey        bool
 }
 
-// forwardingOf reads the named arguments as the machine does, and reports whether they name an
-// exchange. The machine refuses a malformed table and values that are not strings.
+// forwardingOf reads the named arguments as the state machine does, and reports whether they name
+// an exchange. The state machine refuses a malformed table and values that are not strings.
 func forwardingOf(arguments []byte, exchangeArgument, keyArgument string) (to forwarding, ok bool) {
 	table, _ := message.ParseTable(arguments)
 	if key, there := table.Get(keyArgument); there && keyArgument != "" {

@@ -24,7 +24,7 @@ func (s *Session) releaseWithheld(on func(channel uint16) bool) {
 	}
 	list := s.group.withheld(s.home.Group, s.id, on)
 	cancelled := map[Delivery]bool{}
-	for _, d := range list { // first, or the consumers would get the messages again
+	for _, d := range list { // cancel first, or the consumers would get the requeued messages again
 		if d.Tag = 0; d.Consumer != "" && !cancelled[d] {
 			cancelled[d] = true
 			s.Do(&entry.Cancel{Ref: entry.Ref{Channel: d.Channel}, Tag: d.Consumer, NoWait: true})
@@ -78,7 +78,8 @@ func (b *Broker) Disconnect(id, session uint64, reason string) {
 	}
 }
 
-// disconnect closes the endpoint once, ahead of the machine. The group's lock is held.
+// disconnect closes the endpoint once, without waiting for the state machine. The group's lock is
+// held.
 func (s *Session) disconnect(code core.Code, text string) {
 	if !s.cut {
 		s.cut = true

@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 )
 
-// Operation is one of the three things that permissions are about.
+// Operation is a kind of permission: configure, write or read.
 type Operation uint8
 
-// The operations, as RabbitMQ has them. Any is for what needs one of the three, whichever.
+// The operations are RabbitMQ's. Any is satisfied by any one of the other three.
 const (
 	Configure Operation = iota
 	Write
@@ -37,8 +37,8 @@ type decision struct {
 	kind, name string
 }
 
-// Access is what one attachment of a user to a vhost may do. It remembers decisions for as long as
-// the registry stays the same. It belongs to one goroutine.
+// Access checks the permissions of one session's user in a vhost. It caches decisions until the
+// registry changes, and belongs to one goroutine.
 type Access struct {
 	registry    *Registry
 	source      *atomic.Pointer[snapshot] // the registry's, or that of an external user's Lease
@@ -46,19 +46,19 @@ type Access struct {
 	id          uint64
 	isTopic     func(exchange string) bool
 
-	of      *snapshot // the decisions are of this one
+	of      *snapshot // the snapshot for which the cached decisions are valid
 	grant   *grant    // nil: nothing is allowed any more
 	decided map[decision]verdict
 
-	published []byte // the exchange published to last
-	name      string // the same
-	may       bool   // write to it
-	topic     *grant // topic permission on it, if any
+	published []byte // the exchange of the last publish
+	name      string // published, as a string
+	may       bool   // the user may write to the exchange of the last publish
+	topic     *grant // the topic permission on the exchange of the last publish, or nil
 	key       string // an external user's last routing key, kept to save an allocation
 }
 
-// Enter opens a vhost to a user; false if the user has no permissions there. isTopic says whether
-// an exchange is a topic exchange, or may be one for all that is known here; nil is for always. It
+// Enter returns a user's Access to a vhost, or false if the user has no permissions there. isTopic
+// reports whether an exchange is a topic exchange or is unknown on this node; nil means always. It
 // is called on the Access's goroutine.
 func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool) (*Access, bool) {
 	if isTopic == nil {
@@ -72,7 +72,8 @@ func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool)
 	return &Access{registry: r, source: &r.current, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
 }
 
-// grantIn is what the user is granted in a snapshot: nothing if it is not the same user any more.
+// grantIn returns the user's permissions in a snapshot. It returns nil if the user has been
+// deleted, even if the name was reused.
 func (a *Access) grantIn(s *snapshot) *grant {
 	if s.external != nil {
 		return s.external.grantIn(a.vhost)
@@ -84,7 +85,7 @@ func (a *Access) grantIn(s *snapshot) *grant {
 	return p.vhosts[a.vhost]
 }
 
-// refresh drops what was decided by an older snapshot.
+// refresh clears the cached decisions if the snapshot has changed.
 func (a *Access) refresh() {
 	s := a.source.Load()
 	if s == a.of {
@@ -155,7 +156,7 @@ func (a *Access) topicRefusal(v verdict, op Operation, exchange, key string) str
 // keys must be checked with MayTopic. Consecutive publishes to one exchange allocate nothing.
 func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) {
 	if a.source.Load() != a.of || a.published == nil || !bytes.Equal(exchange, a.published) {
-		a.aim(exchange)
+		a.cacheExchange(exchange)
 	}
 	switch {
 	case !a.may:
@@ -175,8 +176,8 @@ func (a *Access) MayPublish(exchange, key []byte) (refusal string, topics bool) 
 	return "", true
 }
 
-// aim takes note of the exchange that is published to.
-func (a *Access) aim(exchange []byte) {
+// cacheExchange caches the permissions for publishing to an exchange.
+func (a *Access) cacheExchange(exchange []byte) {
 	a.refresh()
 	a.may = a.May(Write, Exchange, string(exchange)) == ""
 	a.published = append(make([]byte, 0, len(exchange)+1), exchange...)
@@ -190,17 +191,18 @@ func (a *Access) aim(exchange []byte) {
 	}
 }
 
-// Standing is what an attachment still may, asked from outside of its goroutine.
+// Standing says whether a session's user still has access to its vhost.
 type Standing uint8
 
-// The standings.
+// The values of Standing.
 const (
 	Stands  Standing = iota
 	Gone             // the user was deleted
 	Outside          // the user may not be in the vhost any more
 )
 
-// Standing says whether the attachment may go on at all. Safe from any goroutine, as is StillReads.
+// Standing returns whether the user still exists and has access to the vhost. It is safe from any
+// goroutine, as is StillReads.
 func (a *Access) Standing() Standing {
 	s := a.source.Load()
 	if p := s.users[a.user]; s.external == nil && (p == nil || p.id != a.id) {
@@ -219,12 +221,12 @@ type Revision struct{ of *snapshot }
 // Revision returns the current revision. It is safe from any goroutine.
 func (a *Access) Revision() Revision { return Revision{a.source.Load()} }
 
-// StillReads answers "" if a queue may be read now, or the text of a refusal.
+// StillReads returns "" if a queue may be read now, or the text of a refusal.
 func (a *Access) StillReads(queue string) string {
 	return a.refusal(a.grantIn(a.source.Load()).check(Read, queue), Read, Queue, queue)
 }
 
-// Tagged says whether the user has a tag.
+// Tagged reports whether the user has a tag.
 func (a *Access) Tagged(tag string) bool {
 	s := a.source.Load()
 	if t := s.external; t != nil {
@@ -234,5 +236,5 @@ func (a *Access) Tagged(tag string) bool {
 	return p != nil && p.id == a.id && slices.Contains(p.user.Tags, tag)
 }
 
-// Limits are the user's.
+// Limits returns the user's connection and channel limits.
 func (a *Access) Limits() Limits { return a.registry.Limits(a.user) }

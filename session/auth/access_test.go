@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// registry makes one with user u, who may configure c.*, write w.* and the default exchange, and
-// read r.* in vhost /.
+// registry returns a Registry whose user u may configure c.*, write w.* and the default exchange,
+// and read r.* in vhost /.
 func registry(version uint64, edit ...func(*core.PermissionInfo)) *Registry {
 	r := NewRegistry()
 	update(r, version, edit...)
@@ -48,7 +48,7 @@ func TestPermissionsAreJudgedInRabbitMQsWords(t *testing.T) {
 		{Write, Exchange, "r", "write access to exchange 'r' in vhost '/' refused for user 'u'"},
 		{Configure, Exchange, "", "configure access to exchange 'amq.default' in vhost '/' refused for user 'u'"},
 	} {
-		for range 2 { // judged, and remembered
+		for range 2 { // the second decision comes from the cache
 			if got := a.May(c.op, c.kind, c.name); got != c.refusal {
 				t.Errorf("%s %s %q: %q, want %q", c.op, c.kind, c.name, got, c.refusal)
 			}
@@ -76,7 +76,7 @@ func TestTopicPermissionsCountForTopicExchangesOnly(t *testing.T) {
 	r := registry(1)
 	topics := map[string]bool{}
 	a, _ := r.Enter("u", "/", func(exchange string) bool { return topics[exchange] })
-	for _, is := range []bool{false, true, false} { // deleted, and declared anew with another type
+	for _, is := range []bool{false, true, false} { // the exchange is deleted and redeclared with another type
 		topics["wt"] = is
 		refused, _ := a.MayPublish([]byte("wt"), []byte("v.x"))
 		if binding := a.MayTopic(Read, "wt", "out.x"); (refused != "") != is || (binding != "") != is {

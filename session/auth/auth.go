@@ -24,21 +24,21 @@ type Identity struct {
 	Origin  Origin    // may be nil
 }
 
-// User is what is known of a user.
+// User is a local user's login record.
 type User struct {
 	Name         string
 	PasswordHash string
-	Algorithm    string // of the hash; "" is AlgorithmSHA256
+	Algorithm    string // hash algorithm; "" means AlgorithmSHA256
 	Tags         []string
 	LoopbackOnly bool
 }
 
-// MayComeFrom says whether the user is let in from an address.
+// MayComeFrom reports whether the user may log in from an address.
 func (u User) MayComeFrom(peer net.Addr) bool { return !u.LoopbackOnly || addressOf(peer).IsLoopback() }
 
-// Users is where users are kept.
+// Users looks up local users.
 type Users interface {
-	// User answers the user of that name. It may be called from several goroutines.
+	// User returns the user of that name. It may be called from several goroutines.
 	User(name string) (User, bool)
 }
 
@@ -47,14 +47,14 @@ type Static map[string]User
 
 var _ Users = Static(nil)
 
-// User answers the user of that name.
+// User returns the user of that name.
 func (s Static) User(name string) (User, bool) {
 	u, ok := s[name]
 	return u, ok
 }
 
-// DefaultUsers is the set that a node starts with: one administrator. The name guest is
-// LoopbackOnly, since everybody knows its password.
+// DefaultUsers returns a set with one administrator. A user named guest is LoopbackOnly, because
+// that password is well known.
 func DefaultUsers(name, password string) Static {
 	return Static{name: {
 		Name:         name,
@@ -69,11 +69,10 @@ type Refusal struct {
 	Reason string // for the log only; names the user
 }
 
-// Error says no more than a client may know.
+// Error returns a generic text that is safe to show to the client.
 func (r *Refusal) Error() string { return "login was refused" }
 
-// Text is what the client is told, in RabbitMQ's words. mechanism is the SASL mechanism that it
-// used.
+// Text returns RabbitMQ's error text for the client, which used the given SASL mechanism.
 func (r *Refusal) Text(mechanism string) string {
 	return fmt.Sprintf("Login was refused using authentication mechanism %s. For details see the broker logfile.", mechanism)
 }
@@ -83,14 +82,14 @@ func refuse(format string, args ...any) error { return &Refusal{Reason: fmt.Spri
 // Options are what an Authenticator needs.
 type Options struct {
 	Users Users
-	Now   func() time.Time // time.Now but for tests
+	Now   func() time.Time // defaults to time.Now
 	Limit Limit
-	// Iterations is what a refusal costs where there is no slow hash to verify; that of HashSlowly if
-	// 0.
+	// Iterations is the cost of the decoy hash that a refusal computes if the user has no slow hash. 0
+	// means the iterations of HashSlowly.
 	Iterations int
 }
 
-// Authenticator judges logins.
+// Authenticator verifies the logins of local users.
 type Authenticator struct {
 	users    Users
 	limiter  *limiter
@@ -121,7 +120,8 @@ func (a *Authenticator) Authenticate(user, password string, peer net.Addr) (*Ide
 		return nil, tooMany(user, from)
 	}
 	var begun attempt
-	matches, ok := a.verifier.matches(u.PasswordHash, u.Algorithm, password, func() (ok bool) { // of nobody: nothing matches
+	// an unknown user's empty hash never matches
+	matches, ok := a.verifier.matches(u.PasswordHash, u.Algorithm, password, func() (ok bool) {
 		begun, ok = a.limiter.begin(from, user, byUser)
 		return ok
 	})
@@ -143,8 +143,8 @@ func tooMany(user string, from netip.Addr) error {
 	return refuse("user '%s' - too many failed attempts of this user or from %s", user, from)
 }
 
-// Certified logs in the user that a certificate names, which was checked: no password is asked for.
-// peer is as for Authenticate; the error is a *Refusal.
+// Certified logs in the user that a verified client certificate names, without a password. peer is
+// as for Authenticate. The error is a *Refusal.
 func (a *Authenticator) Certified(user string, peer net.Addr) (*Identity, error) {
 	if len(user) > nameBytesMax {
 		return nil, refuse("user name of %d bytes in a certificate, at most %d are allowed", len(user), nameBytesMax)
@@ -162,7 +162,8 @@ func (a *Authenticator) Certified(user string, peer net.Addr) (*Identity, error)
 	return &Identity{User: u.Name, Tags: u.Tags}, nil
 }
 
-// addressOf is the peer's IP address; the zero Addr, which is no loopback, where it has none.
+// addressOf returns the peer's IP address. For a peer without one it returns the zero Addr, which
+// is not a loopback address.
 func addressOf(peer net.Addr) netip.Addr {
 	if peer == nil {
 		return netip.Addr{}

@@ -21,7 +21,7 @@ type text string // an address of an unknown kind
 func (t text) Network() string { return "other" }
 func (t text) String() string  { return string(t) }
 
-// refused wants a *auth.Refusal and answers its reason.
+// refused asserts that err is an *auth.Refusal, and returns its reason.
 func refused(t *testing.T, err error) string {
 	t.Helper()
 	var r *auth.Refusal

@@ -16,9 +16,9 @@ import (
 	"strings"
 )
 
-// The algorithms of password hashes, as hashing_algorithm names them. RabbitMQ's are the base64 of
-// a salt of 4 bytes and the digest of salt and password: fast to guess, and taken so that
-// definitions can be imported.
+// The password hash algorithms, as hashing_algorithm names them. A RabbitMQ hash is the base64 of a
+// 4-byte salt and the digest of salt and password. Such hashes are cheap to brute-force, and are
+// accepted so that definitions can be imported.
 const (
 	AlgorithmSHA256 = "rabbit_password_hashing_sha256"
 	AlgorithmSHA512 = "rabbit_password_hashing_sha512"
@@ -29,20 +29,21 @@ const (
 )
 
 const (
-	saltBytes     = 4 // of RabbitMQ's hashes
+	saltBytes     = 4 // salt length of RabbitMQ's hashes
 	slowSaltBytes = 16
 	slowKeyBytes  = 32
 	slowHeadBytes = 4 + slowSaltBytes
-	// iterations is what databases take for the logins of programs (MongoDB's SCRAM-SHA-256): some 7
-	// ms of a core. After a take-over every user of a cluster logs in at once where nobody has been;
-	// with what OWASP advises for people (210,000), a thousand of them would wait for minutes.
+	// iterations is the PBKDF2 cost, about 7 ms of CPU time. Databases use the same for logins of
+	// programs (MongoDB's SCRAM-SHA-256). After a failover all users log in at once, at nodes with
+	// empty caches. With the 210,000 that OWASP advises for people, a thousand users would wait for
+	// minutes.
 	iterations = 15_000
-	// iterationsMax bounds what a hash that was imported can make a login cost: about 1 s.
+	// iterationsMax limits the cost of verifying an imported hash to about 1 s.
 	iterationsMax = 2_100_000
 )
 
-// HashPassword makes a hash of AlgorithmSHA256 with a random salt. A blank password has none: the
-// answer is "", which never matches.
+// HashPassword returns an AlgorithmSHA256 hash with a random salt. For a blank password it returns
+// "", which never matches.
 func HashPassword(password string) string {
 	if password == "" {
 		return ""
@@ -62,8 +63,8 @@ func hashSlowly(password string, rounds int) string {
 	return slowHash(rounds, salt, derive(password, salt, rounds))
 }
 
-// decoyHash is a hash of nobody's password: to verify it costs what one of so many iterations does,
-// and nothing matches.
+// decoyHash returns a slow hash that no password matches. Verifying it takes as long as verifying a
+// real hash with the same rounds.
 func decoyHash(rounds int) string {
 	return slowHash(rounds, random(slowSaltBytes), random(slowKeyBytes))
 }
@@ -79,15 +80,16 @@ func random(n int) []byte {
 }
 
 func derive(password string, salt []byte, rounds int) []byte {
-	whole := sha512.Sum512([]byte(password)) // HMAC would not tell a password from one with NULs behind it
+	whole := sha512.Sum512([]byte(password)) // HMAC alone would ignore a password's trailing NULs
 	key, err := pbkdf2.Key(sha512.New, string(whole[:]), salt, rounds, slowKeyBytes)
-	if err != nil { // only for sizes that are not ours
+	if err != nil { // only for key and salt sizes that this package does not use
 		return nil
 	}
 	return key
 }
 
-// digests are the fast algorithms; the empty name is RabbitMQ's default.
+// digests returns the hash function of a RabbitMQ algorithm, or nil for any other. The empty name
+// means RabbitMQ's default.
 func digests(algorithm string) hash.Hash {
 	switch algorithm {
 	case "", AlgorithmSHA256:
@@ -100,9 +102,8 @@ func digests(algorithm string) hash.Hash {
 	return nil
 }
 
-// Verify says whether password is the one that a hash was made of. A malformed hash or an unknown
-// algorithm matches nothing, a blank password never does. The time taken does not depend on where
-// they differ.
+// Verify reports whether password matches hash, comparing in constant time. A malformed hash, an
+// unknown algorithm or a blank password never matches.
 func Verify(hash, algorithm, password string) bool {
 	raw, err := base64.StdEncoding.DecodeString(hash)
 	if err != nil || hash == "" || password == "" || CheckHash(hash, algorithm) != nil {
@@ -118,8 +119,8 @@ func Verify(hash, algorithm, password string) bool {
 	return subtle.ConstantTimeCompare(digest(digests(algorithm), salt, password), want) == 1
 }
 
-// CheckHash says what is wrong with a hash that comes from outside. An empty hash is right: nobody
-// logs in with it.
+// CheckHash returns an error if an imported hash is malformed. An empty hash is valid, and matches
+// no password.
 func CheckHash(hash, algorithm string) error {
 	size := saltBytes
 	if h := digests(algorithm); h != nil {
@@ -149,9 +150,9 @@ func digest(h hash.Hash, salt []byte, password string) []byte {
 	return h.Sum(nil)
 }
 
-// sameHash keeps what verifies a login apart from another hash or password: it is a key of the
-// cache, and says nothing of the password without the cache's own secret.
-func sameHash(secret []byte, hash, password string) [sha256.Size]byte {
+// cacheKey returns the key of a hash and a password in the cache of verified logins. Without the
+// secret, the key reveals nothing about the password.
+func cacheKey(secret []byte, hash, password string) [sha256.Size]byte {
 	return sha256.Sum256(bytes.Join([][]byte{
 		secret, binary.BigEndian.AppendUint64(nil, uint64(len(hash))), []byte(hash), []byte(password),
 	}, nil))

@@ -74,7 +74,7 @@ func TestAPasswordThatMatchedIsRememberedUntilTheHashChanges(t *testing.T) {
 	}
 }
 
-// A decoy that is malformed costs nothing to refuse: the time of a refusal would tell who there is.
+// A malformed decoy hash would be refused instantly, so that timing would reveal which users exist.
 func TestTheDecoyCostsWhatASlowHashDoesAndNothingMatchesIt(t *testing.T) {
 	v := newVerifier(iterations)
 	if err := CheckHash(v.decoy, AlgorithmSlow); err != nil {

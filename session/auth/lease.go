@@ -157,8 +157,8 @@ func (l *Lease) replace(who *Identity) error {
 	return nil
 }
 
-// Watch has f called after each Renew and at the expiry, and at times in between, until stop is
-// called. f should call Check. log receives its panics, and may be nil.
+// Watch calls f after each Renew, at the expiry and periodically before it, until stop is called. f
+// should call Check. log receives f's panics, and may be nil.
 func (l *Lease) Watch(log *slog.Logger, f func()) (stop func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Limit says how many logins may fail. Zero fields have defaults.
+// Limit is the rate limit for failed logins. Zero fields have defaults.
 type Limit struct {
-	Burst  int           // failures at once, by one source or of one user; 100
-	Every  time.Duration // then one more is allowed each Every; 100 ms
-	Places int           // sources, users and pairs of both that are remembered, each; 4096
+	Burst  int           // failures allowed at once, per source address and per user; default 100
+	Every  time.Duration // interval at which one more failure is allowed; default 100 ms
+	Places int           // size of each table: of sources, of users and of their pairs; default 4096
 }
 
 func (l Limit) withDefaults() Limit {
@@ -27,10 +27,11 @@ func (l Limit) withDefaults() Limit {
 	return l
 }
 
-// limiter counts failed attempts. An attempt is paid for when it begins, so that many at once gain
-// nothing, and paid back if it succeeds. It pays to its source and its user; or, where that user
-// has logged in from that source before, only to this pair's own account: strangers who guess a
-// user's password do not keep the user out, nor do their neighbours behind the same address.
+// limiter rate-limits failed logins. An attempt is charged when it begins, so that parallel
+// attempts gain nothing, and refunded if it succeeds. It is charged to its source address and to
+// its user. If the user has logged in from that source before, only the account of that pair is
+// charged. Failures from other addresses, or of other users at the same address, thus cannot lock
+// the user out.
 type limiter struct {
 	now     func() time.Time
 	mu      sync.Mutex
@@ -52,13 +53,13 @@ func newLimiter(l Limit, now func() time.Time) *limiter {
 type attempt struct {
 	limiter *limiter
 	pair    pair
-	known   bool // paid by the pair
-	byUser  bool // paid by the user too
+	known   bool // charged only to the pair of source and user
+	byUser  bool // charged to the user as well as the source
 }
 
-// begin asks whether an attempt may be made. byUser is false for users that are not there (their
-// names are the attacker's to choose, and would push out the rest) or cannot log in from here
-// anyhow.
+// begin charges an attempt, and reports whether it is allowed. byUser is false for a user who
+// cannot log in from this address anyway, and for an unknown user, because invented names would
+// evict the accounts of real users.
 func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -77,12 +78,12 @@ func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, boo
 	return a, true
 }
 
-// knows says whether an attempt pays from its pair's own account. l.mu is held.
+// knows reports whether an attempt is charged only to its pair of source and user. l.mu is held.
 func (l *limiter) knows(p pair, from netip.Addr, byUser bool) bool {
 	return byUser && (from.IsLoopback() || l.pairs.has(p))
 }
 
-// spent says whether begin would refuse now; nothing is paid.
+// spent reports whether begin would refuse an attempt now. It charges nothing.
 func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -94,7 +95,7 @@ func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	return l.sources.spent(p.source, now) || byUser && l.users.spent(user, now)
 }
 
-// succeeded pays the attempt back and remembers its pair.
+// succeeded refunds the attempt, and remembers that the user has logged in from this source.
 func (a attempt) succeeded() {
 	l := a.limiter
 	l.mu.Lock()
@@ -110,8 +111,8 @@ func (a attempt) succeeded() {
 	l.pairs.open(a.pair)
 }
 
-// sourceOf is the part of an address that one party has: all of an IPv4 address, the first 64 bits
-// of an IPv6 one.
+// sourceOf returns the prefix that counts as one source: a full IPv4 address, or the first 64 bits
+// of an IPv6 address.
 func sourceOf(from netip.Addr) netip.Prefix {
 	bits := from.BitLen()
 	if from.Is6() {
@@ -121,15 +122,16 @@ func sourceOf(from netip.Addr) netip.Prefix {
 	return p
 }
 
-// accounts are the debts of up to Places keys; the one not used for longest makes room.
+// accounts holds the rate-limit state of up to Limit.Places keys, and evicts the least recently
+// used.
 type accounts[K comparable] struct {
 	limit  Limit
-	byKey  map[K]*list.Element // of account[K]
-	recent list.List           // front: used last
+	byKey  map[K]*list.Element // the values are *account[K]
+	recent list.List           // most recently used first
 }
 
-// account owes up to a time: each failure adds Every to it. One that owes up to the past owes
-// nothing.
+// account is one key's debt, expressed as the time at which it is paid off. Each failure adds
+// Limit.Every. A time in the past means no debt.
 type account[K comparable] struct {
 	key  K
 	owes time.Time
@@ -141,7 +143,7 @@ func newAccounts[K comparable](l Limit) *accounts[K] {
 
 func (s *accounts[K]) has(key K) bool { return s.byKey[key] != nil }
 
-// open answers the account of a key, made if need be.
+// open returns the account of a key, and creates it if necessary.
 func (s *accounts[K]) open(key K) *account[K] {
 	if e := s.byKey[key]; e != nil {
 		s.recent.MoveToFront(e)
@@ -155,7 +157,7 @@ func (s *accounts[K]) open(key K) *account[K] {
 	return a
 }
 
-// pay takes one attempt from a key's account, or answers false where nothing is left.
+// pay charges one attempt to a key's account, or returns false if the account is exhausted.
 func (s *accounts[K]) pay(key K, now time.Time) bool {
 	a := s.open(key)
 	if a.owes.Before(now) {
@@ -168,7 +170,7 @@ func (s *accounts[K]) pay(key K, now time.Time) bool {
 	return true
 }
 
-// spent says whether pay would refuse. Who asks is remembered as if it paid.
+// spent reports whether pay would refuse. It marks an existing account as recently used.
 func (s *accounts[K]) spent(key K, now time.Time) bool {
 	return s.byKey[key] != nil && s.exhausted(s.open(key), now)
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// bench is an Authenticator with a clock that stands until it is moved.
+// bench is an Authenticator with a manual clock.
 type bench struct {
 	*Authenticator
 	t   *testing.T
@@ -26,7 +26,7 @@ func newBench(t *testing.T, l Limit) *bench {
 	return b
 }
 
-// try logs in; it says whether that worked, and whether it was the limit that refused.
+// try logs in, and reports whether that succeeded and whether the rate limit refused it.
 func (b *bench) try(user, password, ip string) (in, limited bool) {
 	_, err := b.Authenticate(user, password, &net.TCPAddr{IP: net.ParseIP(ip)})
 	return err == nil, err != nil && strings.Contains(err.(*Refusal).Reason, "too many")
@@ -90,8 +90,8 @@ func TestAFloodDoesNotLockOutAUserWhereItWasLoggingIn(t *testing.T) {
 	b := newBench(t, Limit{Burst: 3, Every: time.Hour})
 	b.wants("app", "right", "192.0.2.1", true, false)
 	for i := range 100 {
-		b.try("app", "guess", fmt.Sprint("198.51.100.", i)) // strangers
-		b.try("nobody", "guess", "192.0.2.1")               // a neighbour
+		b.try("app", "guess", fmt.Sprint("198.51.100.", i)) // the same user from other addresses
+		b.try("nobody", "guess", "192.0.2.1")               // another user from the same address
 	}
 	b.wants("app", "right", "192.0.2.1", true, false)
 	b.wants("app", "right", "127.0.0.1", true, false)
@@ -161,7 +161,7 @@ func TestMemoryIsBoundedWhateverIsTried(t *testing.T) {
 			t.Errorf("%d and %d %s are remembered, want %d", n[0], n[1], what, places)
 		}
 	}
-	b.wants("app", "right", "10.0.0.1", true, false) // forgotten, and so a stranger again
+	b.wants("app", "right", "10.0.0.1", true, false) // the address was evicted, and counts as new again
 }
 
 func TestTheUsedLastIsRemembered(t *testing.T) {

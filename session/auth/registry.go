@@ -16,7 +16,7 @@ import (
 // PatternBytesMax bounds a permission's pattern.
 const PatternBytesMax = 1024
 
-// CheckPattern says what is wrong with a pattern of a permission.
+// CheckPattern returns an error if a permission's pattern is invalid or too large.
 func CheckPattern(text string) error {
 	if len(text) > PatternBytesMax {
 		return fmt.Errorf("pattern of %d bytes, at most %d are allowed", len(text), PatternBytesMax)
@@ -31,7 +31,7 @@ func CheckPattern(text string) error {
 	return nil
 }
 
-// PatternLevel is the feature level that the system group needs for a pattern.
+// PatternLevel returns the feature level that the system group needs for a pattern.
 func PatternLevel(text string) uint64 {
 	p, err := pattern.Compile(text)
 	if err != nil {
@@ -46,7 +46,7 @@ type Registry struct {
 	current  atomic.Pointer[snapshot]
 	updating sync.Mutex
 	loopback []string
-	patterns map[string]*pattern.Pattern // of the snapshot, by text; guarded by updating
+	patterns map[string]*pattern.Pattern // the current snapshot's compiled patterns, by text; guarded by updating
 }
 
 var _ Users = (*Registry)(nil)
@@ -55,7 +55,7 @@ var _ Users = (*Registry)(nil)
 type snapshot struct {
 	version  uint64
 	users    map[string]*profile
-	external *term // only of a Lease
+	external *term // set only in the snapshot of a Lease
 }
 
 type profile struct {
@@ -65,18 +65,18 @@ type profile struct {
 	vhosts map[string]*grant
 }
 
-// Limits bound what a user's clients hold over the whole cluster; -1 is no limit.
+// Limits are a user's maximum connections and channels across the cluster; -1 means unlimited.
 type Limits struct{ Connections, Channels int }
 
 // grant is what a user may do in a vhost.
 type grant struct {
 	patterns [operations]*pattern.Pattern
-	topics   map[string]*grant // by exchange: of routing keys. Configure has no meaning there
-	rights   Rights            // of an external user, in place of the other fields
+	topics   map[string]*grant // permissions for routing keys, by exchange; Configure is unused
+	rights   Rights            // an external user's permissions, which replace the other fields
 }
 
-// NewRegistry makes a Registry that knows nobody yet. Users of the names given are LoopbackOnly; if
-// none is, guest, whose password everybody knows.
+// NewRegistry returns an empty Registry. The named users are LoopbackOnly. The default is guest,
+// whose password is well known.
 func NewRegistry(loopback ...string) *Registry {
 	if loopback == nil {
 		loopback = []string{"guest"}
@@ -86,10 +86,10 @@ func NewRegistry(loopback ...string) *Registry {
 	return r
 }
 
-// Version is that of the last Update.
+// Version returns the version that was passed to the last Update.
 func (r *Registry) Version() uint64 { return r.current.Load().version }
 
-// User answers the user of that name.
+// User returns the user of that name.
 func (r *Registry) User(name string) (User, bool) {
 	p := r.current.Load().users[name]
 	if p == nil {
@@ -98,10 +98,10 @@ func (r *Registry) User(name string) (User, bool) {
 	return p.user, true
 }
 
-// Count is how many users there are.
+// Count returns the number of users.
 func (r *Registry) Count() int { return len(r.current.Load().users) }
 
-// Limits are a user's.
+// Limits returns a user's limits. An unknown user has none.
 func (r *Registry) Limits(user string) Limits {
 	if p := r.current.Load().users[user]; p != nil {
 		return p.limits
@@ -109,13 +109,13 @@ func (r *Registry) Limits(user string) Limits {
 	return Limits{-1, -1}
 }
 
-// MayEnter says whether a user has permissions in a vhost, whatever they are.
+// MayEnter reports whether a user has any permission entry for a vhost.
 func (r *Registry) MayEnter(user, vhost string) bool {
 	p := r.current.Load().users[user]
 	return p != nil && p.vhosts[vhost] != nil
 }
 
-// Update replaces all that is known; version tells this state from others.
+// Update replaces all users and permissions. version identifies the new state.
 func (r *Registry) Update(version uint64, users []core.UserInfo, permissions []core.PermissionInfo, topics []core.TopicPermissionInfo) {
 	r.updating.Lock()
 	defer r.updating.Unlock()
@@ -168,8 +168,8 @@ func (r *Registry) grant(old map[string]*pattern.Pattern, configure, write, read
 	return g
 }
 
-// compile makes a pattern, or takes the one made before. An empty one matches nothing, nor does one
-// that is wrong.
+// compile compiles a pattern, or reuses an earlier compilation. For an empty or invalid pattern it
+// returns nil, which matches nothing.
 func (r *Registry) compile(old map[string]*pattern.Pattern, text string) *pattern.Pattern {
 	if text == "" {
 		return nil

@@ -8,17 +8,17 @@ import (
 
 const (
 	verifiedMax = 1 << 16 // logins that are remembered: 32 bytes each
-	turnsMax    = 32      // slow hashes at once: well below the failures that a source may have at once (Limit.Burst)
+	turnsMax    = 32      // concurrent slow hashes; well below Limit.Burst, because each is charged as a failure while it runs
 )
 
-// verifier checks passwords. It remembers which have matched, by a digest with a secret of the
-// process's own, so that clients that come again and again cost no slow hash each time. Slow hashes
-// take turns: they leave cores for the rest.
+// verifier checks passwords. It caches matches under a digest with a per-process secret, so that a
+// reconnecting client does not cost a slow hash each time. It limits the concurrent slow hashes, to
+// leave CPU for other work.
 type verifier struct {
 	secret []byte
-	decoy  string // what a password is compared with where there is nothing else to compare it with
+	decoy  string // the hash to verify if the user has no slow hash
 	turns  chan struct{}
-	verify func(hash, algorithm, password string) bool // Verify but for tests
+	verify func(hash, algorithm, password string) bool // Verify, except in tests
 
 	mu      sync.Mutex
 	matched map[[sha256.Size]byte]struct{}
@@ -31,12 +31,12 @@ func newVerifier(rounds int) *verifier {
 	}
 }
 
-// matches checks a password, once pay allows the attempt; paid is false where it does not. A
-// refusal costs one slow hash whatever the algorithm, so that its time tells nothing. An attempt
-// that has to wait for its turn pays when that comes, lest the many that a node let go come back at
-// once and are in each other's way, and looks first whether one before it was the same.
+// matches checks a password if pay allows the attempt; paid is the result of pay. A wrong password
+// costs one slow hash whatever the algorithm, so that timing reveals nothing. An attempt that
+// queues for a slow hash calls pay only when its turn comes, so that a reconnect storm does not
+// exhaust the rate limit. It then checks the cache again, which an earlier attempt may have filled.
 func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (ok, paid bool) {
-	key := sameHash(v.secret, algorithm+hash, password)
+	key := cacheKey(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {
 		v.turns <- struct{}{}
 		defer func() { <-v.turns }()
@@ -57,7 +57,8 @@ func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (o
 	return ok, true
 }
 
-// slow checks a password by a slow hash, or as slowly where there is none.
+// slow verifies a password against a slow hash, or against the decoy if the hash is empty or
+// malformed.
 func (v *verifier) slow(hash, password string) bool {
 	if hash == "" || CheckHash(hash, AlgorithmSlow) != nil {
 		hash = v.decoy
@@ -65,7 +66,7 @@ func (v *verifier) slow(hash, password string) bool {
 	return v.verify(hash, AlgorithmSlow, password)
 }
 
-// refused takes the time of a slow hash for what a fast one has refused, and is false.
+// refused spends the time of a slow hash after a fast hash did not match. It always returns false.
 func (v *verifier) refused(password string) bool {
 	v.turns <- struct{}{}
 	defer func() { <-v.turns }()
@@ -84,7 +85,7 @@ func (v *verifier) remember(key [sha256.Size]byte) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if len(v.matched) >= verifiedMax {
-		for k := range v.matched { // any one: the cache is no promise
+		for k := range v.matched { // evicts an arbitrary entry
 			delete(v.matched, k)
 			break
 		}

@@ -10,15 +10,14 @@ import (
 	"time"
 )
 
-// storm is a node's clients that come back at once: they log in while another's slow hash has the
-// turn, from one source.
+// storm describes clients that reconnect at once from one address, and queue for a slow hash.
 type storm struct {
 	users   []string
 	comings int // logins of each user
 	limit   Limit
 }
 
-// run answers how many got in, and how many slow hashes that cost.
+// run returns the numbers of successful logins and of slow hashes.
 func (s storm) run(t *testing.T) (in, hashes int64) {
 	var entered, slow atomic.Int64
 	synctest.Test(t, func(t *testing.T) {

@@ -28,7 +28,7 @@ type backlog struct {
 // item is an effect that waits until the standby has reached a position.
 type item struct {
 	at       position
-	requeued bool // Withheld has returned it
+	requeued bool // Withheld has already returned this delivery
 	effect   core.Effect
 }
 
@@ -79,7 +79,8 @@ func (g *group) dispatch(fx *core.Effects) {
 	g.pass()
 }
 
-// pass hands on g.fx and empties it. g.mu is held, so that nothing overtakes it.
+// pass dispatches the effects in g.fx and empties it. g.mu is held, so that no other effect
+// overtakes them.
 func (g *group) pass() {
 	if len(g.fx.List) > 0 {
 		g.gate.o.Dispatch(g.id, &g.fx)
@@ -169,7 +170,8 @@ func (b *backlog) merge(e *core.Effect, at position) bool {
 	return false
 }
 
-// releaseEffects passes on the held effects that are covered or whose vhost no longer waits.
+// releaseEffects dispatches the held effects whose entries the standby has, or whose vhost no
+// longer waits.
 func (g *group) releaseEffects(covered position) {
 	for id, b := range g.held {
 		all := g.mode(b.vhost) == core.ConfirmAsync
@@ -218,7 +220,8 @@ func (g *group) overfull(id uint64, b *backlog) bool {
 	return surplus > surplusMax
 }
 
-// withHeld calls f with the backlogs of a group, locked, unless the group has none for certain.
+// withHeld calls f with a group's backlogs, under the group's lock. It does nothing if the group's
+// gate is off.
 func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
 	if g := x.group(id); g != nil && g.on.Load() {
 		g.mu.Lock()
@@ -227,7 +230,7 @@ func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
 	}
 }
 
-// Held is how many effects of a group wait.
+// Held returns the number of a group's effects that are waiting for the standby.
 func (x *Gate) Held(id uint64) (effects int) {
 	x.withHeld(id, func(held map[uint64]*backlog) {
 		for _, b := range held {

@@ -25,7 +25,7 @@ func consuming(t *testing.T, policy ...any) *rig {
 
 func TestWithSyncEveryEffectButARefusalWaits(t *testing.T) {
 	free := []core.EffectKind{core.EffectRefused, core.EffectPublished, core.EffectAttached, core.EffectDetached}
-	for kind := core.EffectReply; kind <= core.EffectReading+1; kind++ { // and one that is yet to come
+	for kind := core.EffectReply; kind <= core.EffectReading+1; kind++ { // includes a kind that a later version might add
 		r := consuming(t)
 		r.data.Index++
 		r.gate.Dispatch(dataGroup, &core.Effects{List: []core.Effect{{Kind: kind, Session: 1, Epoch: 1, Channel: 2}}})
@@ -131,7 +131,7 @@ func TestADirectReadWaitsForTheStandby(t *testing.T) {
 	}
 }
 
-// files is a stream as this node has it.
+// files is a fake reader of this node's copy of a stream.
 type files struct{ unread []message.Numbered }
 
 func (f *files) Next(limit int) ([]message.Numbered, error) {

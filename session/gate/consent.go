@@ -6,11 +6,11 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Under an odd guard the standby may take over at any time, and reports the loss that its own copy
-// of the policies allows. So a policy that allows loss counts only once the standby has it. Until
-// then the vhost is in group.relaxed, with the position that the standby must reach, and waits as
-// in mode sync. A node that has just started cannot know how old a policy is, and treats all as
-// new.
+// While the failover guard holds (entry.Guard.Holds), the standby may be promoted at any time, and
+// reports the loss that its own copy of the policies allows. So a policy that allows loss counts
+// only once the standby has it. Until then the vhost is in group.relaxed, with the position that
+// the standby must reach, and waits as in mode sync. A node that has just started cannot know how
+// old a policy is, and treats all as new.
 
 // noteRelaxed records the vhosts whose policy allows loss and differs from before. g.mu is held.
 func (g *group) noteRelaxed(before []core.Confirm) {

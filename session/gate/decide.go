@@ -9,22 +9,22 @@ import (
 )
 
 const (
-	// caughtUp is how far behind a standby may be that comes to hold the gate.
+	// caughtUp is the replication lag below which a standby may become the synchronous one.
 	caughtUp = time.Second
-	// proposalPause passes before a change that was not applied is proposed again.
+	// proposalPause is the delay before a change that was not applied is proposed again.
 	proposalPause = 2 * time.Second
 	samplesMax    = 1024
 )
 
-// decision is what was proposed last.
+// decision is the last change of the gate's state that this node proposed.
 type decision struct {
 	state   entry.GateState
 	standby string
 	at      time.Time
 }
 
-// Decide looks at every group, as is to be done a few times a second: it takes note of how far the
-// standby is behind, and where this node leads the group has changes of the gate proposed.
+// Decide measures the standby's lag in every group, and proposes changes of the gate's state in the
+// groups that this node leads. Call it a few times a second.
 func (x *Gate) Decide() {
 	for _, g := range *x.groups.Load() {
 		if g.on.Load() {
@@ -54,7 +54,7 @@ func (g *group) decide(now time.Time) {
 	}
 }
 
-// sample takes note of what is applied by now.
+// sample records the applied index and the time, from which the lag is computed.
 func (g *group) sample(now time.Time) {
 	index := g.index()
 	if n := len(g.samples); n > 0 && g.samples[n-1].index == index {
@@ -63,13 +63,13 @@ func (g *group) sample(now time.Time) {
 	if g.covered().index >= index {
 		return
 	}
-	if len(g.samples) >= samplesMax { // the oldest tells the lag, the newest the end
+	if len(g.samples) >= samplesMax { // keeps the oldest sample, which determines the lag, and the newer half
 		g.samples = append(g.samples[:1], g.samples[samplesMax/2:]...)
 	}
 	g.samples = append(g.samples, sample{index, now})
 }
 
-// lag is for how long the oldest entry that the standby has not has been there.
+// lag returns the age of the oldest entry that the standby does not have.
 func (g *group) lag(now time.Time) time.Duration {
 	if len(g.samples) == 0 {
 		return 0
@@ -77,11 +77,12 @@ func (g *group) lag(now time.Time) time.Duration {
 	return now.Sub(g.samples[0].at)
 }
 
-// evaluate says what the gate should be.
+// evaluate returns the state that the gate should have, its synchronous standby, and the reason for
+// a change.
 func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why string) {
 	l := &g.link
 	switch {
-	case l.Guard.On(): // only a guard changes the gate
+	case l.Guard.On(): // with automatic failover, only the failover guard changes the gate
 	case len(g.confirms) == 0:
 		return entry.GateOff, "", "no policy asks for it"
 	case l.Confirms == entry.GateOff:
@@ -100,8 +101,8 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 	return l.Confirms, l.ConfirmsFor, ""
 }
 
-// shortestTimeout is the shortest time after which a vhost's policy gives a standby up; false if
-// none does.
+// shortestTimeout returns the smallest lag at which a vhost's policy degrades the gate. ok is false
+// if no policy degrades it.
 func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	for _, c := range g.confirms {
 		if d := time.Duration(c.Degrade) * time.Millisecond; c.Degrade >= 0 && (!ok || d < shortest) {
@@ -111,8 +112,8 @@ func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	return shortest, ok
 }
 
-// candidate is a standby that has all that is applied, or had it a moment ago; of several the first
-// by name.
+// candidate returns a reachable standby whose lag is below caughtUp. Of several it returns the
+// first by name.
 func (g *group) candidate(now time.Time) (string, bool) {
 	applied := g.index()
 	x := g.gate
@@ -135,7 +136,7 @@ func (g *group) candidate(now time.Time) (string, bool) {
 	return best, best != ""
 }
 
-// present says whether a standby was heard of lately.
+// present reports whether a standby has reported its position recently.
 func (x *Gate) present(name string, now time.Time) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -143,8 +144,8 @@ func (x *Gate) present(name string, now time.Time) bool {
 	return s != nil && now.Sub(s.heard) < silentAfter
 }
 
-// Slow names the vhosts whose publishers have to wait, and why: confirms wait for a standby in some
-// way, and it is further behind than the policy's bound, as of the last look. A new map.
+// Slow returns a new map of the vhosts whose publishers must be blocked, with the reasons. These
+// are the vhosts whose standby lagged by more than their policy's limit at the last check.
 func (x *Gate) Slow() map[string]string {
 	slow := map[string]string{}
 	for _, g := range *x.groups.Load() {

@@ -4,9 +4,9 @@ import "github.com/understudy-mq/understudy/core"
 
 // FedGroup is an optional interface of a Group whose effects may come from other nodes' replicas.
 type FedGroup interface {
-	// Feed reports whether they do at present. It then returns the last entry whose effects have
-	// come, and the summary as of that entry, or nil. It may be called within View. Each change
-	// other than of the index must be followed by Effects.Linked or Refresh.
+	// Feed reports whether the effects currently come from another node. It then returns the last
+	// entry whose effects have arrived, and the summary as of that entry, or nil. It may be called
+	// within View. Each change other than of the index must be followed by Effects.Linked or Refresh.
 	Feed() (fed bool, index uint64, summary *core.Summary)
 }
 
@@ -28,7 +28,7 @@ func (g *group) index() uint64 {
 
 // read takes the gate's state and the policies from the source of the effects. g.mu is held.
 func (g *group) read() {
-	g.g.View(func(m *core.Machine) { // the machine is not replaced meanwhile
+	g.g.View(func(m *core.Machine) { // the state machine is not replaced meanwhile
 		var s *core.Summary
 		g.fed, _, s = g.feed()
 		switch g.unknown = g.fed && s == nil; {
@@ -53,7 +53,8 @@ func (g *group) sessionVhost(e *core.Effect) (name string) {
 	return name
 }
 
-// fedDeliveries is how many held deliveries of a session a fed node takes to be in flight.
+// fedDeliveries is the maximum number of a session's held deliveries that a node without a replica
+// counts as in flight.
 const fedDeliveries = 1 << 20
 
 // inFlight returns how many deliveries of a session are not settled. g.mu is held.

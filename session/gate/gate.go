@@ -60,7 +60,7 @@ type group struct {
 	g    Group
 	on   atomic.Bool // a vhost has a policy, so effects may have to wait
 
-	source FedGroup // g, if it is one
+	source FedGroup // g if it implements FedGroup, otherwise nil
 
 	// strict is set while a vhost is in mode sync, so that its streams' positions are tracked.
 	strict  atomic.Bool
@@ -72,7 +72,7 @@ type group struct {
 	unmarked position // messages of streams up to here may lack their marks
 	link     core.Link
 	confirms []core.Confirm
-	relaxed  map[string]position         // see consent.go
+	relaxed  map[string]position         // vhosts with a policy that allows loss and is not yet replicated; see consent.go
 	behind   map[string]bool             // vhosts whose replication lag is over their limit
 	modes    map[string]core.ConfirmMode // vhosts that wait at present
 	vhosts   map[uint64]string           // cache of the sessions' vhosts
@@ -241,7 +241,7 @@ func (g *group) applied() (p position) {
 	return p
 }
 
-// visible is applied, but includes an entry whose changes a View already shows.
+// visible is like applied, but includes an entry in progress whose changes a View already shows.
 func (g *group) visible() position {
 	at := g.applied()
 	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
@@ -277,7 +277,7 @@ func (g *group) refresh() {
 	g.noteRelaxed(policies)
 	g.set(g.gate.o.Now())
 	g.release()
-	leftOver := g.link.Guard.Off && g.link.Confirms != entry.GateOff // by failover; Decide turns it off
+	leftOver := g.link.Guard.Off && g.link.Confirms != entry.GateOff // automatic failover left the gate on; Decide turns it off
 	g.on.Store(len(g.confirms) > 0 || g.link.Guard.Holds() || leftOver || g.unknown)
 	now := g.link
 	changed := now.Confirms != was.Confirms || now.ConfirmsFor != was.ConfirmsFor
@@ -322,8 +322,9 @@ func (g *group) set(now time.Time) (changed bool) {
 	return changed
 }
 
-// mode returns how a vhost waits at present. Under an odd guard, a vhost that is not listed waits
-// as in mode sync: it may have been deleted by an entry that the standby lacks. g.mu is held.
+// mode returns a vhost's current confirm mode. While the failover guard holds, a vhost that is not
+// listed is in mode sync: it may have been deleted by an entry that the standby lacks. g.mu is
+// held.
 func (g *group) mode(vhost string) core.ConfirmMode {
 	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() && !g.unknown {
 		return mode
@@ -337,9 +338,9 @@ func (g *group) holds(c *core.Confirm) bool {
 		(g.link.Confirms == entry.GateUp || g.link.Confirms == entry.GateDegraded && c.Degrade < 0)
 }
 
-// lagSlack is how much longer the lag can be than measured: Decide notices both an entry and its
-// age only at its next call. Under an odd guard the limit bounds a loss, so it applies that
-// earlier.
+// lagSlack is how much the real lag can exceed the measured one, because Decide notices both an
+// entry and its age only at its next call. While the failover guard holds, the lag limit bounds a
+// loss of data, so it is lowered by this much.
 const lagSlack = 200 * time.Millisecond
 
 // late reports whether the replication lag exceeds a vhost's limit. Once it has, it must fall to
@@ -385,7 +386,7 @@ func (g *group) release() {
 	if g.dropRelaxed(covered) {
 		g.set(g.gate.o.Now())
 	}
-	g.streams.release(covered, g.mode) // first: a client that has a confirm can read the message
+	g.streams.release(covered, g.mode) // before the confirms, so that a client can read a confirmed message
 	g.releaseEffects(covered)
 	if g.released != nil {
 		close(g.released)

@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// machine is a group of a node without a disk.
+// machine is an in-memory gate.Group.
 type machine struct{ *coretest.Driver }
 
 func (m machine) Applied() (index, term uint64) { return m.Index, 1 }
@@ -33,11 +33,11 @@ type rig struct {
 	data   machine
 	system machine
 	gate   *gate.Gate
-	told   []core.Effect // what clients heard
+	told   []core.Effect // the effects that reached clients
 	now    time.Time
 	leads  bool
 	gone   bool              // the client has no connection any more
-	states []entry.GateState // that the gate was told to have
+	states []entry.GateState // the state changes of the gate, in order
 }
 
 func newRig(t *testing.T, policy ...any) *rig {
@@ -101,7 +101,7 @@ func (r *rig) setPolicy(operator bool, fields ...any) {
 	}))
 }
 
-// pass lets time pass, with looks at it.
+// pass advances the clock by d, and calls Decide every 100 ms.
 func (r *rig) pass(d time.Duration) {
 	for ; d > 0; d -= 100 * time.Millisecond {
 		r.now = r.now.Add(100 * time.Millisecond)
@@ -109,13 +109,13 @@ func (r *rig) pass(d time.Duration) {
 	}
 }
 
-// cover lets a standby have everything.
+// cover reports that a standby has all entries.
 func (r *rig) cover(name string) {
 	r.gate.Covered(name, 0, r.system.Index)
 	r.gate.Covered(name, dataGroup, r.data.Index)
 }
 
-// hear is what clients have heard since the last call, kinds only.
+// hear returns the kinds of the effects that have reached clients since the last call.
 func (r *rig) hear() []core.EffectKind {
 	var kinds []core.EffectKind
 	for _, e := range r.told {
@@ -136,7 +136,7 @@ func (r *rig) wantHeard(what string, want ...core.EffectKind) {
 
 func (r *rig) state() entry.GateState { return r.data.Machine.Link().Confirms }
 
-// up brings the gate up for the standby.
+// up makes the standby synchronous.
 func (r *rig) up() {
 	r.t.Helper()
 	r.cover(standby)
@@ -162,9 +162,9 @@ func TestNothingWaitsWithoutAPolicyOrWithoutAStandby(t *testing.T) {
 	}
 }
 
-// Setting a policy again, be it by a command that was sent twice, has the gate named anew, and at
-// the next look.
-func TestAGateThatAPolicySetAgainHasClosedIsTakenUpAtTheNextLook(t *testing.T) {
+// Setting a policy again, even by a duplicate command, resets the gate. The next Decide must make
+// the standby synchronous again.
+func TestTheGateComesUpAgainAfterItsPolicyIsSetAgain(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
 	r.policy("link-confirm", "sync")
@@ -174,7 +174,7 @@ func TestAGateThatAPolicySetAgainHasClosedIsTakenUpAtTheNextLook(t *testing.T) {
 	r.cover(standby)
 	r.pass(100 * time.Millisecond)
 	if r.state() != entry.GateUp {
-		t.Errorf("the gate is %d at the next look", r.state())
+		t.Errorf("the gate is %d at the next poll", r.state())
 	}
 }
 
@@ -303,26 +303,27 @@ func TestBoundedHoldsConfirmsOnlyWhileTheStandbyIsTooFarBehind(t *testing.T) {
 	}
 }
 
-// A link that takes about as long as the bound: whoever is let go at once is stopped again at once.
-func TestPublishersAreNotStoppedAndLetGoAtEveryLookAboutTheBound(t *testing.T) {
-	const bound, look = time.Second, 100 * time.Millisecond
-	for _, takes := range []time.Duration{bound - look, bound, bound + look, bound + 3*look, 2 * bound} {
+// If the replication delay is close to the lag limit, publishers must not flap between blocked and
+// unblocked.
+func TestBlockingDoesNotFlapNearTheLagLimit(t *testing.T) {
+	const bound, poll = time.Second, 100 * time.Millisecond
+	for _, takes := range []time.Duration{bound - poll, bound, bound + poll, bound + 3*poll, 2 * bound} {
 		r := newRig(t, "link-confirm", "bounded", "link-max-lag", "1s")
 		r.up()
-		var applied []uint64 // at each look
+		var applied []uint64 // the applied index at each poll
 		slow := false
 		changes := 0
 		published := 0
-		for range int(time.Minute / look) {
+		for range int(time.Minute / poll) {
 			if !slow {
 				r.publish()
 				published++
 			}
 			applied = append(applied, r.data.Index)
-			if back := len(applied) - 1 - int(takes/look); back >= 0 {
+			if back := len(applied) - 1 - int(takes/poll); back >= 0 {
 				r.gate.Covered(standby, dataGroup, applied[back])
 			}
-			r.pass(look)
+			r.pass(poll)
 			if was := slow; was != (len(r.gate.Slow()) > 0) {
 				slow = !was
 				changes++
@@ -374,7 +375,7 @@ func TestOnlyTheLeaderDecides(t *testing.T) {
 func TestWhatWaitsForLongIsMerged(t *testing.T) {
 	r := newRig(t, "link-confirm", "sync")
 	r.up()
-	r.data.Index++ // an entry that the standby has not
+	r.data.Index++ // an entry that the standby lacks
 	const n = 10_000
 	for range n {
 		r.gate.Dispatch(dataGroup, &core.Effects{
@@ -419,7 +420,7 @@ func TestASnapshotThatIsInstalledChangesTheGateToo(t *testing.T) {
 		&entry.LinkGate{Standby: standby, State: entry.GateUp}) // its effects were never dispatched here
 	r.hear()
 	r.publish()
-	r.wantHeard("before the look", core.EffectConfirmed)
+	r.wantHeard("before the poll", core.EffectConfirmed)
 	r.gate.Refresh(dataGroup)
 	r.publish()
 	r.wantHeard("after it")

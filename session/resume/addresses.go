@@ -12,7 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// addresses are the URLs to try: the given ones, and what the broker told of.
+// addresses returns the URLs to try: the configured ones, then the hosts that the broker announced.
 func (s *Session) addresses() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -24,19 +24,19 @@ func (s *Session) addresses() []string {
 			return err == nil && uri.Host == host
 		}
 		if first, e := url.Parse(s.o.URLs[0]); err == nil && e == nil && !slices.ContainsFunc(list, known) {
-			first.Host = h // all else counts for every node: user, vhost, certificates, mechanism
+			first.Host = h // the URL's user, vhost, certificates and mechanism apply to every node
 			list = append(list, first.String())
 		}
 	}
 	for i, u := range list {
-		if address(u) == s.address { // lost a moment ago: the others first
+		if address(u) == s.address { // the address that was just lost is tried last
 			return append(slices.Delete(list, i, i+1), u)
 		}
 	}
 	return list
 }
 
-// address is a URL's HOST:PORT.
+// address returns a URL's HOST:PORT.
 func address(url string) string {
 	u, err := amqp.ParseURI(url)
 	if err != nil {
@@ -45,9 +45,9 @@ func address(url string) string {
 	return net.JoinHostPort(u.Host, fmt.Sprint(u.Port))
 }
 
-// tlsOf is the TLS configuration for a URL, nil for none. The session does TLS itself, so that its
-// tap is within. As with the library, what the URL says of certificates counts where no
-// configuration is given.
+// tlsOf returns the TLS configuration for a URL, or nil if the URL is not amqps. The session runs
+// TLS itself, so that its tap sees plaintext. As in amqp091-go, the URL's certificate parameters
+// apply only if given is nil.
 func tlsOf(url string, given *tls.Config) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)
 	if err != nil || u.Scheme != "amqps" {
@@ -65,8 +65,7 @@ func tlsOf(url string, given *tls.Config) (*tls.Config, error) {
 	return t, nil
 }
 
-// certify reads the files that a URL names: the authority that is trusted, and the client's own
-// certificate.
+// certify loads the CA certificate and the client certificate that a URL names into t.
 func certify(t *tls.Config, u amqp.URI) error {
 	if u.CACertFile != "" {
 		pem, err := os.ReadFile(u.CACertFile)

@@ -18,7 +18,7 @@ import (
 	"time"
 )
 
-// certificate is one that vouches for itself, for a name, in files of PEM.
+// certificate creates a self-signed certificate for a name, and writes it and its key to PEM files.
 func certificate(t *testing.T, name string) (own tls.Certificate, cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -23,19 +23,19 @@ type attachment struct {
 	tap     *tap
 	address string
 	closes  chan *amqp.Error
-	ended   chan struct{} // closed when the session has left it
+	ended   chan struct{} // closed when the session stops using this connection
 	leaving sync.Once
 
 	status status
 
-	busy    longlock.Mutex // of general
-	general *amqp.Channel  // for whatever is no role's
+	busy    longlock.Mutex // guards general
+	general *amqp.Channel  // for operations that belong to no Publisher or Consumer
 }
 
-// status is what the broker says of the session.
+// status is the session's state as the broker reports it.
 type status struct {
 	new        bool
-	generation int64 // of its cluster: how many promotions there were
+	generation int64 // the cluster's generation, which counts promotions
 }
 
 // Bounds of the pause between rounds over all addresses.
@@ -44,7 +44,8 @@ const (
 	pauseMax = 2 * time.Second
 )
 
-// connect attaches to the session over the first address that lets it, for as long as it takes.
+// connect tries the addresses in turn until it attaches to the session, ctx ends or an error is
+// fatal.
 func (s *Session) connect(ctx context.Context) (*attachment, error) {
 	pause := pauseMin
 	for {
@@ -71,7 +72,7 @@ func (s *Session) connect(ctx context.Context) (*attachment, error) {
 	}
 }
 
-// attach makes a connection, and brings everybody onto it.
+// attach connects to url, and moves all publishers and consumers to the new connection.
 func (s *Session) attach(ctx context.Context, url string) (*attachment, error) {
 	a, err := s.dial(ctx, url)
 	if err != nil {
@@ -80,7 +81,7 @@ func (s *Session) attach(ctx context.Context, url string) (*attachment, error) {
 	}
 	stop := context.AfterFunc(ctx, a.cut)
 	defer stop()
-	how, err := s.settleIn(a)
+	how, err := s.restore(a)
 	if err != nil {
 		if why := a.reason(); why != nil {
 			err = why
@@ -94,7 +95,7 @@ func (s *Session) attach(ctx context.Context, url string) (*attachment, error) {
 	return a, nil
 }
 
-// dial makes the connection alone.
+// dial opens an AMQP connection without any channels.
 func (s *Session) dial(ctx context.Context, url string) (*attachment, error) {
 	a := &attachment{address: address(url), ended: make(chan struct{}), closes: make(chan *amqp.Error, 1)}
 	config := s.o.Config
@@ -124,7 +125,7 @@ func (s *Session) dial(ctx context.Context, url string) (*attachment, error) {
 		switch why := a.reason(); {
 		case why == nil:
 			s.unanswered++
-		case errors.Is(why, ErrTakenOver): // the library reports every refusal as one of the vhost
+		case errors.Is(why, ErrTakenOver): // amqp091-go reports every refusal as a vhost error
 			err = why
 		}
 		return nil, err
@@ -151,8 +152,9 @@ func (s *Session) connectTo(ctx context.Context, network, address string, timeou
 	return nc, nc.SetDeadline(time.Now().Add(timeout))
 }
 
-// settleIn learns how the session stands and brings its roles onto the connection.
-func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
+// restore reads the session's status, runs Options.Setup if necessary, and attaches the publishers
+// and consumers to the connection.
+func (s *Session) restore(a *attachment) (how EventKind, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	places, err := a.openAll(s.roles)
@@ -165,13 +167,13 @@ func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
 	if how, err = s.compare(a.status); err != nil {
 		return 0, err
 	}
-	s.bare = s.bare || a.status.new || how == Promoted
-	if s.bare && s.o.Setup != nil {
+	s.needsSetup = s.needsSetup || a.status.new || how == Promoted
+	if s.needsSetup && s.o.Setup != nil {
 		if err = s.o.Setup(a.general); err != nil {
 			return 0, err
 		}
 	}
-	s.bare = false
+	s.needsSetup = false
 	for _, p := range places {
 		if err := p.role.attach(p.ch, how); err != nil && a.conn.IsClosed() {
 			return 0, err
@@ -189,8 +191,8 @@ func (s *Session) settleIn(a *attachment) (how EventKind, err error) {
 	return how, nil
 }
 
-// compare says what a session's state is to one that was attached before. A former source that does
-// not know yet that its standby was promoted is none to go back to.
+// compare classifies a new attachment as Attached, Resumed or Promoted. It returns an error for a
+// former primary that does not yet know that its standby was promoted.
 func (s *Session) compare(now status) (EventKind, error) {
 	switch {
 	case now.generation < s.generation:
@@ -217,8 +219,8 @@ func ask(ch *amqp.Channel) (status, error) {
 	return status{new: d.Headers["x-session-state"] == "new", generation: generation}, nil
 }
 
-// open gives a role a channel. Session.mu is held: of channels that are opened at once nobody could
-// tell the numbers.
+// open opens a channel for a role. Session.mu is held, because the tap could not tell the numbers
+// of concurrently opened channels apart.
 func (a *attachment) open(r role, how EventKind) error {
 	ch, err := a.conn.Channel()
 	if err != nil {
@@ -228,7 +230,7 @@ func (a *attachment) open(r role, how EventKind) error {
 	return r.attach(ch, how)
 }
 
-// do calls f with the general channel, or with a new one where a fault has closed it.
+// do calls f with the general channel, which it reopens first if an error has closed it.
 func (a *attachment) do(s *Session, f func(*amqp.Channel) error) (err error) {
 	a.busy.Lock()
 	defer a.busy.Unlock()
@@ -243,7 +245,7 @@ func (a *attachment) do(s *Session, f func(*amqp.Channel) error) (err error) {
 	return f(a.general)
 }
 
-// wait waits until the connection is lost and answers why.
+// wait blocks until the connection is lost, and returns the cause.
 func (a *attachment) wait(ctx context.Context) error {
 	select {
 	case e := <-a.closes:
@@ -259,7 +261,7 @@ func (a *attachment) wait(ctx context.Context) error {
 	}
 }
 
-// reason is the server's for closing the connection, nil if it gave none.
+// reason returns the error with which the server closed the connection, or nil if it sent none.
 func (a *attachment) reason() error {
 	_, e := a.tap.heard()
 	switch {
@@ -271,7 +273,7 @@ func (a *attachment) reason() error {
 	return e
 }
 
-// lost says whether the connection is over.
+// lost reports whether the connection is over.
 func (a *attachment) lost(ctx context.Context) bool { return a.conn.IsClosed() || ctx.Err() != nil }
 
 // gone waits until the session has left the attachment.
@@ -286,7 +288,7 @@ func (a *attachment) gone(ctx context.Context, s *Session) error {
 	}
 }
 
-// cut ends the connection without a word.
+// cut closes the socket without an AMQP close handshake.
 func (a *attachment) cut() {
 	a.leaving.Do(func() {
 		close(a.ended)

@@ -2,7 +2,7 @@ package resume
 
 import "testing"
 
-// TestASessionGoesWhereItsGenerationIsAndNeverBack: what an attachment is to the one before.
+// A new connection is classified by the cluster's generation, and an older generation is refused.
 func TestASessionGoesWhereItsGenerationIsAndNeverBack(t *testing.T) {
 	for name, c := range map[string]struct {
 		before int64

@@ -10,19 +10,18 @@ import (
 	"testing"
 )
 
-// broker is as much of one as a session needs that consumes from queues without messages. It takes
-// down who consumes on which channel.
+// broker is a minimal fake broker with empty queues. It records the channel of each consumer.
 type broker struct {
 	t  *testing.T
 	l  net.Listener
 	mu sync.Mutex
-	// consumers are the channels' numbers by consumer tag, and open the connections.
+	// consumers maps consumer tags to channel numbers.
 	consumers map[string]uint16
 	open      map[net.Conn]bool
 	serving   sync.WaitGroup
 }
 
-// startBroker starts one; it speaks TLS if secure is not nil.
+// startBroker starts a fake broker, with TLS if secure is not nil.
 func startBroker(t *testing.T, secure *tls.Config) *broker {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -55,7 +54,7 @@ func (b *broker) accept() {
 	}
 }
 
-// cut ends all connections without a word; nobody consumes any more.
+// cut drops all connections without a close handshake, and forgets the consumers.
 func (b *broker) cut() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +65,7 @@ func (b *broker) cut() {
 	clear(b.consumers)
 }
 
-// channelOf is the number of the channel on which a consumer is, 0 for none.
+// channelOf returns the number of the channel on which a consumer is, 0 for none.
 func (b *broker) channelOf(tag string) uint16 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -105,7 +104,7 @@ func (b *broker) serve(c net.Conn) {
 	}
 }
 
-// answer is what a method is answered with.
+// answer returns the frames that reply to a method.
 func (b *broker) answer(channel uint16, method uint32, args []byte) []byte {
 	switch method {
 	case 10<<16 | 11: // start-ok
@@ -114,17 +113,17 @@ func (b *broker) answer(channel uint16, method uint32, args []byte) []byte {
 		return methodFrame(0, 10, 41, 0)
 	case 20<<16 | 10:
 		return methodFrame(channel, 20, 11, 0, 0, 0, 0)
-	case 60<<16 | 20: // consume: after two octets queue and tag
+	case 60<<16 | 20: // basic.consume: two reserved octets, then queue and tag
 		tag := shortString(args[2+1+int(args[2]):])
 		b.mu.Lock()
 		b.consumers[tag] = channel
 		b.mu.Unlock()
 		return methodFrame(channel, 60, 21, short(tag)...)
-	case 60<<16 | 70: // get, of the session's state: a message without a body
+	case 60<<16 | 70: // basic.get of the session's status, a message without a body
 		got := methodFrame(channel, 60, 71, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0)
 		content := []byte{2, byte(channel >> 8), byte(channel), 0, 0, 0, 14, 0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xCE}
 		return append(got, content...)
-	case 10<<16 | 50, 20<<16 | 40, 60<<16 | 10: // close, close, qos
+	case 10<<16 | 50, 20<<16 | 40, 60<<16 | 10: // connection.close, channel.close, basic.qos
 		return methodFrame(channel, uint16(method>>16), uint16(method)+1)
 	}
 	return nil

@@ -12,17 +12,18 @@ import (
 )
 
 const (
-	// headerNumber is the number that the broker gives a message: the same on source and standby.
+	// headerNumber carries the broker's number for a message, which is the same on the primary and the
+	// standby.
 	headerNumber = "x-message-number"
-	// headerMark is a name that a Publisher gives a message, for Consumers to know it by when it is
-	// published again after a promotion that lost it: its number is another one then.
+	// headerMark carries an id that a Publisher gives a message. If a promotion loses the message and
+	// it is published again, it gets a new number, so Consumers recognise it by this id.
 	headerMark = "x-resume-mark"
 )
 
-// ErrNotHeld says that a delivery is settled already, or that its number was never handed out.
+// ErrNotHeld means that a delivery is settled already, or that its number was never handed out.
 var ErrNotHeld = errors.New("delivery is not held")
 
-// settling is what a Consumer needs of a channel; *amqp.Channel is one.
+// settling is the part of *amqp.Channel that a Consumer uses.
 type settling interface {
 	Ack(tag uint64, multiple bool) error
 	Nack(tag uint64, multiple, requeue bool) error
@@ -30,8 +31,8 @@ type settling interface {
 
 // ConsumeOptions say how to consume.
 type ConsumeOptions struct {
-	Tag       string // of the consumer; default: a random one
-	Prefetch  int    // unsettled deliveries at a time; 100
+	Tag       string // consumer tag; random by default
+	Prefetch  int    // maximum unsettled deliveries; default 100
 	Exclusive bool
 	Args      amqp.Table
 }
@@ -43,21 +44,21 @@ type Consumer struct {
 	queue string
 	o     ConsumeOptions
 	out   chan amqp.Delivery
-	wake  chan struct{} // one slot: waiting has something
+	wake  chan struct{} // signals that waiting is not empty; capacity 1
 
 	mu      longlock.Mutex
-	ch      settling // nil while there is none
+	ch      settling // nil while disconnected
 	sync    func() error
 	ledger  ledger
-	waiting []amqp.Delivery // for the application, in order
-	unsure  int             // settled since the last sweep
+	waiting []amqp.Delivery // deliveries not yet handed to the application, in order
+	unsure  int             // settlements sent since the last sweep
 	ended   chan struct{}
 	err     error
 }
 
-// Consume begins to consume from a queue. The deliveries' DeliveryTag is the consumer's own count;
-// their Ack, Nack and Reject may be called at any time, whatever became of the connection, and
-// answer an error only for what is settled already or once the session is over.
+// Consume starts consuming from a queue. The Consumer assigns each DeliveryTag itself. A delivery's
+// Ack, Nack and Reject may be called at any time, even after the connection was lost. They return
+// an error only if the delivery is already settled, or the consumer or session has ended.
 func (s *Session) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
 	defaults(&o.Prefetch, 100)
 	if o.Tag == "" {
@@ -72,18 +73,18 @@ func (s *Session) Consume(ctx context.Context, queue string, o ConsumeOptions) (
 	return c, nil
 }
 
-// Deliveries gives what the queue has, until the consumer or the session is over; Err then says
-// why.
+// Deliveries returns the channel of messages. It is closed when the consumer or the session ends;
+// Err then returns the cause.
 func (c *Consumer) Deliveries() <-chan amqp.Delivery { return c.out }
 
-// Err answers why the consumer is over, nil while it is not.
+// Err returns why the consumer has ended, or nil while it is running.
 func (c *Consumer) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// Close ends the consumer: what it holds goes back to the queue.
+// Close ends the consumer. Its unsettled deliveries are requeued.
 func (c *Consumer) Close() error {
 	c.s.leave(c)
 	c.mu.Lock()
@@ -150,7 +151,7 @@ func (c *Consumer) follow(ch settling, deliveries <-chan amqp.Delivery, failures
 		}
 	default:
 		if c.s.Err() != nil {
-			return // finish says so
+			return // Session.finish ends the consumer with the session's error
 		}
 		err = fmt.Errorf("consumer cancelled by the broker: queue '%s' is gone", c.queue)
 	}
@@ -158,8 +159,9 @@ func (c *Consumer) follow(ch settling, deliveries <-chan amqp.Delivery, failures
 	c.s.leave(c)
 }
 
-// take judges a delivery: new ones wait for the application, those that it has settled are settled
-// again, and those that it has in hand are left with it.
+// take handles a delivery from the broker. A new one is queued for the application, one that the
+// application has settled is settled again, and one that it is still processing is not handed out
+// again.
 func (c *Consumer) take(ch settling, d *amqp.Delivery) {
 	number, ok := messageNumber(d.Headers)
 	if !ok {
@@ -171,7 +173,7 @@ func (c *Consumer) take(ch settling, d *amqp.Delivery) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ch != ch {
-		return // redelivered on the next
+		return // the broker redelivers the message on the next channel
 	}
 	r, fresh := c.ledger.delivered(number, d.DeliveryTag, mark)
 	if !fresh {
@@ -260,10 +262,10 @@ func (c *Consumer) settle(handle uint64, multiple bool, o outcome) error {
 	return nil
 }
 
-// send settles on the channel of the moment. What does not arrive is settled again when it is
+// send sends a settlement on the current channel. A lost settlement is repeated when the message is
 // redelivered.
 func (c *Consumer) send(r *record) {
-	if c.ch == nil || !r.moored {
+	if c.ch == nil || !r.tagValid {
 		return
 	}
 	var err error
@@ -279,10 +281,11 @@ func (c *Consumer) send(r *record) {
 	}
 }
 
-// sweepEvery is how often settlements are forgotten that have surely arrived.
+// sweepEvery is how often a Consumer checks which settlements it can forget.
 const sweepEvery = time.Second
 
-// sweep forgets settlements: a synchronous reply says that those before it are in.
+// sweep periodically forgets old settlements. It makes a synchronous call, whose reply proves that
+// the broker has received all earlier ones.
 func (c *Consumer) sweep(ch settling, done <-chan struct{}) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()

@@ -10,10 +10,10 @@ import (
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
-// A publisher need not know of connections: PublishWait answers when the message is in the queue,
-// once.
+// A publisher needs no reconnection code: PublishWait returns when the message is in the queue,
+// exactly once.
 //
-// The program in the folder example does this and more, against a real cluster.
+// The directory example has a complete program that runs against a real cluster.
 func ExamplePublisher() {
 	ctx := context.Background()
 	s, err := resume.Dial(ctx, resume.Options{URLs: []string{"amqp://10.0.0.1", "amqp://10.0.0.2", "amqp://10.0.0.3"}})
@@ -32,8 +32,8 @@ func ExamplePublisher() {
 	}
 }
 
-// Each delivery comes once while the application works on it, and its acknowledgement arrives,
-// whatever becomes of the connection.
+// A delivery is not repeated while the application processes it, and its acknowledgement reaches
+// the broker even if the connection is lost.
 func ExampleSession_Consume() {
 	ctx := context.Background()
 	s, err := resume.Dial(ctx, resume.Options{
@@ -60,8 +60,8 @@ func ExampleSession_Consume() {
 	log.Fatal(c.Err())
 }
 
-// What has no method of its own goes through Do. A function that a lost connection interrupted is
-// called again.
+// Use Do for operations other than publishing and consuming. It calls the function again if a lost
+// connection interrupts it.
 func ExampleSession_Do() {
 	ctx := context.Background()
 	s, err := resume.Dial(ctx, resume.Options{URLs: []string{"amqp://10.0.0.1"}})

@@ -2,7 +2,7 @@ package resume
 
 import "time"
 
-// outcome is what the application said of a delivery.
+// outcome is how the application settled a delivery.
 type outcome uint8
 
 const (
@@ -14,31 +14,31 @@ const (
 
 // record is one delivery that the application has, or has settled not long ago.
 type record struct {
-	handle  uint64 // the application's number for it
-	number  uint64 // the message's
-	mark    string // the publisher's, "" for none
-	tag     uint64 // on the wire
-	moored  bool   // the broker knows the delivery under this tag
-	outcome outcome
-	sent    settling  // the channel that the settlement was last sent on
-	arrived bool      // it is in
-	at      time.Time // of the settlement
+	handle   uint64 // the delivery tag that the application sees
+	number   uint64 // the broker's message number
+	mark     string // the value of headerMark, or ""
+	tag      uint64 // the delivery tag on the wire
+	tagValid bool   // tag is still valid at the broker
+	outcome  outcome
+	sent     settling  // the channel that the settlement was last sent on
+	arrived  bool      // the broker has received the settlement
+	at       time.Time // when the application settled the delivery
 }
 
 func (r *record) settled() bool { return r.outcome != held }
 
-// ledger knows a consumer's deliveries by message number: that stays the same when a delivery comes
-// again under another tag. A message that a promotion lost and its publisher has published again
-// has another number, and is known by its mark.
+// ledger tracks a consumer's deliveries by message number, which stays the same when a message is
+// redelivered under another tag. A message that was lost in a promotion and published again has a
+// new number, and is recognised by its mark (headerMark).
 type ledger struct {
 	window   time.Duration
 	next     uint64
 	byNumber map[uint64]*record
 	byMark   map[string]*record
-	held     []*record // by handle, with gaps; those at the front are pruned
+	held     []*record // unsettled deliveries, ordered by handle
 	done     []*record // settled, in order
-	attached time.Time // of the last connection
-	promoted time.Time // of the last promotion
+	attached time.Time // time of the last connection
+	promoted time.Time // time of the last promotion
 }
 
 // doneMax bounds the settlements that are remembered.
@@ -48,8 +48,8 @@ func newLedger(window time.Duration) ledger {
 	return ledger{window: window, byNumber: map[uint64]*record{}, byMark: map[string]*record{}}
 }
 
-// attach says that the session goes on on another connection. Unless it was only resumed, tags
-// handed out so far may mean something else now.
+// attach records that the session has a new connection. Unless the session was merely resumed, the
+// earlier delivery tags become invalid.
 func (l *ledger) attach(how EventKind, now time.Time) {
 	l.attached = now
 	if how == Promoted {
@@ -59,19 +59,19 @@ func (l *ledger) attach(how EventKind, now time.Time) {
 		return
 	}
 	for _, r := range l.byNumber {
-		r.moored = false
+		r.tagValid = false
 	}
 }
 
-// delivered takes note of a delivery. fresh: the application has to have it.
+// delivered records a delivery. fresh reports whether it must be handed to the application.
 func (l *ledger) delivered(number, tag uint64, mark string) (_ *record, fresh bool) {
 	if r := l.known(number, mark); r != nil && l.again(r, tag) {
 		r.tag = tag
-		r.moored = true
+		r.tagValid = true
 		return r, false
 	}
 	l.next++
-	r := &record{handle: l.next, number: number, mark: mark, tag: tag, moored: true}
+	r := &record{handle: l.next, number: number, mark: mark, tag: tag, tagValid: true}
 	l.byNumber[number] = r
 	if mark != "" {
 		l.byMark[mark] = r
@@ -80,15 +80,15 @@ func (l *ledger) delivered(number, tag uint64, mark string) (_ *record, fresh bo
 	return r, true
 }
 
-// known is the record of a message. Marks count for what was here before a promotion and has not
-// come again since: at any other time a message with a mark that is known is one that somebody has
-// published on, headers and all.
+// known returns the record of a message, or nil. A mark matches only a message that was delivered
+// before a promotion and not since. At any other time, a known mark means that an application has
+// republished the message with its headers.
 func (l *ledger) known(number uint64, mark string) *record {
 	if r := l.byNumber[number]; r != nil {
 		return r
 	}
 	r := l.byMark[mark]
-	if r == nil || r.moored || l.promoted.IsZero() {
+	if r == nil || r.tagValid || l.promoted.IsZero() {
 		return nil
 	}
 	l.forget(r)
@@ -107,20 +107,20 @@ func (l *ledger) forget(r *record) {
 	}
 }
 
-// again says whether a delivery of a known message is the one that is known, come again: because
-// its settlement was lost, or because it was returned while the application still has it. A message
-// that the application gave back, or that came back by way of a dead letter exchange, is another
-// one.
+// again reports whether a delivery repeats r, because r's settlement was lost or the broker
+// requeued the message while the application was processing it. A message that the application
+// requeued, or that returned through a dead-letter exchange, is a new delivery.
 func (l *ledger) again(r *record, tag uint64) bool {
 	switch r.outcome {
 	case held, acked:
 		return true
 	default:
-		return r.tag == tag || !r.moored && r.at.Before(l.promoted)
+		return r.tag == tag || !r.tagValid && r.at.Before(l.promoted)
 	}
 }
 
-// settle notes the fate of a held delivery, or of all up to it, and answers which they are.
+// settle records the outcome of an unsettled delivery, or with multiple of all up to it, and
+// returns their records.
 func (l *ledger) settle(handle uint64, multiple bool, o outcome, now time.Time) []*record {
 	var settled []*record
 	kept := l.held[:0]
@@ -139,18 +139,20 @@ func (l *ledger) settle(handle uint64, multiple bool, o outcome, now time.Time) 
 	return settled
 }
 
-// mark is how many settlements there are.
+// mark returns the number of remembered settlements.
 func (l *ledger) mark() int { return len(l.done) }
 
-// arrived says that the first n settlements have reached the broker, those that were sent on ch.
+// arrived records that the broker has received those of the first n settlements that were sent on
+// ch.
 func (l *ledger) arrived(n int, ch settling) {
 	for _, r := range l.done[:n] {
 		r.arrived = r.arrived || r.sent == ch
 	}
 }
 
-// prune forgets what no promotion within the window can ask for, if it is surely in: its channel
-// says so, or it was sent on an earlier connection and has not come again on this one.
+// prune forgets a settlement once both it and the current connection are older than the replay
+// window. Above doneMax it also forgets recent settlements that the broker is known to have
+// received.
 func (l *ledger) prune(now time.Time) {
 	for len(l.done) > 0 {
 		r := l.done[0]

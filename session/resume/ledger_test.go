@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// wire is a channel that takes nothing.
+// wire is a fake channel that discards settlements.
 type wire struct{}
 
 func (*wire) Ack(uint64, bool) error        { return nil }
 func (*wire) Nack(uint64, bool, bool) error { return nil }
 
-// TestLedgerHandsOutEachMessageOnce: what a delivery is, by what came before it. Messages are known
-// by number; a tag may change.
+// Whether a delivery is new or a repeat depends on the message's history. Messages are identified
+// by number, because a tag may change.
 func TestLedgerHandsOutEachMessageOnce(t *testing.T) {
 	now := time.Unix(1000, 0)
 	const number, tag, other = 7, 100, 200
@@ -47,8 +47,8 @@ func TestLedgerHandsOutEachMessageOnce(t *testing.T) {
 		l := newLedger(time.Minute)
 		c.before(&l)
 		r, fresh := l.delivered(number, c.tag, "")
-		if fresh != c.fresh || r.tag != c.tag || !r.moored {
-			t.Errorf("%s: fresh %t, tag %d, moored %t", name, fresh, r.tag, r.moored)
+		if fresh != c.fresh || r.tag != c.tag || !r.tagValid {
+			t.Errorf("%s: fresh %t, tag %d, tagValid %t", name, fresh, r.tag, r.tagValid)
 		}
 	}
 }
@@ -87,25 +87,25 @@ func TestLedgerKeepsSettlementsUntilTheyAreInAndOld(t *testing.T) {
 	ch := &wire{}
 	l.done[0].sent, l.done[1].sent = ch, ch
 	l.arrived(2, ch)
-	l.prune(now.Add(time.Second)) // young
+	l.prune(now.Add(time.Second)) // the settlements are still within the replay window
 	if len(l.done) != 3 {
 		t.Fatalf("%d are left", len(l.done))
 	}
 	later := now.Add(time.Hour)
 	l.attach(Resumed, later)        // the third was sent on a connection that is lost
-	l.arrived(1, &wire{})           // it says nothing of that
-	l.prune(later.Add(time.Second)) // the first two may still be asked for
+	l.arrived(1, &wire{})           // a reply on another channel proves nothing about the lost one
+	l.prune(later.Add(time.Second)) // the first two messages may still be redelivered
 	if len(l.done) != 3 {
 		t.Fatalf("%d are left", len(l.done))
 	}
-	l.prune(later.Add(time.Hour)) // what has not come again by now was in
+	l.prune(later.Add(time.Hour)) // no redelivery by now means that the settlements arrived
 	if len(l.done) != 0 || len(l.byNumber) != 0 || len(l.byMark) != 0 {
 		t.Fatalf("%d are left", len(l.done))
 	}
 }
 
-// TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion: its number is another one, its mark
-// is the same.
+// A message that is published again after a promotion has a new number, and must be recognised by
+// its mark.
 func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 	now := time.Unix(1000, 0)
 	deliver := func(l *ledger) *record {
@@ -133,7 +133,7 @@ func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 			deliver(l)
 			l.attach(Promoted, now)
 		}, "", true},
-		"published on": {func(l *ledger) { deliver(l) }, "a/1", true}, // headers and all, by somebody else
+		"published on": {func(l *ledger) { deliver(l) }, "a/1", true}, // another application republished it with its headers
 		"and a third time": {func(l *ledger) {
 			deliver(l)
 			l.attach(Promoted, now)
@@ -146,7 +146,7 @@ func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 	} {
 		l := newLedger(time.Minute)
 		c.before(&l)
-		if r, fresh := l.delivered(9, 5, c.mark); fresh != c.fresh || r.number != 9 || r.tag != 5 || !r.moored {
+		if r, fresh := l.delivered(9, 5, c.mark); fresh != c.fresh || r.number != 9 || r.tag != 5 || !r.tagValid {
 			t.Errorf("%s: fresh %t, number %d, tag %d", name, fresh, r.number, r.tag)
 		}
 		if r, fresh := l.delivered(9, 5, c.mark); fresh || r.number != 9 {
@@ -160,7 +160,7 @@ func TestLedgerRemembersAfterAPromotionForAsLongAsBefore(t *testing.T) {
 	now := time.Unix(1000, 0)
 	l.settleOne(1, 1, acked, now)
 	l.done[0].arrived = true
-	promoted := now.Add(time.Hour) // nobody was there to promote it
+	promoted := now.Add(time.Hour) // the promotion comes long after the failure
 	l.attach(Promoted, promoted)
 	l.prune(promoted.Add(time.Second))
 	if _, fresh := l.delivered(1, 9, ""); fresh {

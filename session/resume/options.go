@@ -12,36 +12,40 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Options say where to connect and how the session is to be. URLs is all that is needed.
+// Options configure a Session. Only URLs is required.
 type Options struct {
-	// URLs are the addresses to try, in turn: the cluster's nodes, and the standby's behind them. All
-	// have the same user and vhost. What the broker tells of further nodes is tried after them, with
-	// all that the first URL says but its host. What URLs may say is amqp.ParseURI's:
-	// amqps://HOST?cacertfile=F&certfile=F&keyfile=F for one.
+	// URLs are the addresses to try in turn: the cluster's nodes, then the standby's. All must have
+	// the same user and vhost. Further nodes that the broker announces are tried last, with the
+	// settings of the first URL. The syntax is that of amqp.ParseURI, for example
+	// amqps://HOST?cacertfile=F&certfile=F&keyfile=F.
 	URLs []string
 	// Session is the session's id, 1..128 printable bytes. It is a capability: choose what nobody can
 	// guess. Default: a random one, so that the session ends with the process.
 	Session string
-	// Expiry is how long the broker keeps the session after a lost connection, in whole seconds; 60 s.
+	// Expiry is how long the broker keeps the session after a lost connection, in whole seconds. The
+	// default is 60 s.
 	Expiry time.Duration
 	// Config is for amqp.DialConfig: SASL, TLS, heartbeat, properties. Recovery must be nil.
 	Config amqp.Config
-	// Setup declares what the application needs. It is called on a channel of its own whenever the
-	// session is new, which is at the first start and when it was away for longer than its expiry; and
-	// after a promotion, for the standby may not have heard of what was declared last. It may be
-	// called again when it was interrupted.
+	// Setup declares the application's queues, exchanges and bindings, on a separate channel. It is
+	// called whenever the session is new: at the first start, and after the session has expired. It is
+	// also called after a promotion, because the standby may lack the latest declarations. An
+	// interrupted call may be repeated.
 	Setup func(*amqp.Channel) error
-	// Events hears of what happens to the connection; may be nil. It must return soon.
+	// Events is called for each change of the connection's state, and must return quickly. It may be
+	// nil.
 	Events func(Event)
 
-	// Outbox is how many messages of one Publisher may be unconfirmed before Publish blocks; 1000.
+	// Outbox is how many messages of one Publisher may be unconfirmed before Publish blocks. The
+	// default is 1000.
 	Outbox int
-	// Replay is how far back confirmed and settled messages are remembered for a promotion; 10 s.
-	// Negative is not at all.
+	// Replay is how long confirmed publishes and settlements are kept, to be repeated after a
+	// promotion. The default is 10 s, and a negative value keeps none.
 	Replay time.Duration
-	// ReplayBytes bounds what each Publisher remembers for that, in bytes of bodies; 16 MiB.
+	// ReplayBytes limits the body bytes that each Publisher keeps for Replay. The default is 16 MiB.
 	ReplayBytes int
-	// DialTimeout bounds one attempt to connect, where the URL has no connection_timeout; 5 s.
+	// DialTimeout limits one attempt to connect, unless the URL has a connection_timeout. The default
+	// is 5 s.
 	DialTimeout time.Duration
 }
 
@@ -50,18 +54,19 @@ type EventKind uint8
 
 // The kinds of Event.
 const (
-	Attached EventKind = iota // to a new session: the first, or the one before is lost
-	Resumed                   // the session goes on
-	Promoted                  // it goes on, on a cluster that was promoted
-	Lost                      // the connection; it is being made again
-	Failed                    // an attempt to connect
+	Attached EventKind = iota // connected to a new session: the first, or one that replaces a lost session
+	Resumed                   // reconnected to the existing session
+	Promoted                  // reconnected to a standby that was promoted
+	Lost                      // the connection was lost, and the session is reconnecting
+	Failed                    // an attempt to connect failed
 )
 
 func (k EventKind) String() string {
 	return [...]string{"attached", "resumed", "promoted", "lost", "failed"}[k]
 }
 
-// Event tells what happened. Address is host:port, Err why for Lost and Failed.
+// Event describes a change of the connection's state. Address is host:port. Err is the cause of
+// Lost and Failed.
 type Event struct {
 	Kind    EventKind
 	Address string
@@ -69,15 +74,16 @@ type Event struct {
 }
 
 var (
-	// ErrClosed says that the session was closed by Close.
+	// ErrClosed means that the session was closed by Close.
 	ErrClosed = errors.New("session is closed")
-	// ErrTakenOver says that another process attached to the session: this one will not fight for it.
+	// ErrTakenOver means that another process has attached to the session. This one does not take it
+	// back.
 	ErrTakenOver = errors.New("session taken over by another process")
-	// ErrNacked says that the broker refused a message (a full queue that rejects publishes).
+	// ErrNacked means that the broker refused a message (a full queue that rejects publishes).
 	ErrNacked = errors.New("message refused by the broker")
-	// ErrReturned says that a mandatory message had no queue to go to.
+	// ErrReturned means that a mandatory message had no queue to go to.
 	ErrReturned = errors.New("message returned: it routes to no queue")
-	// ErrNoSessions says that the server is none that keeps sessions.
+	// ErrNoSessions means that the server does not support named sessions.
 	ErrNoSessions = errors.New("server does not offer session_resumption")
 )
 
@@ -121,7 +127,7 @@ func defaults[T comparable](field *T, value T) {
 	}
 }
 
-// properties are the client properties of every connection.
+// properties returns the client properties of every connection.
 func (o *Options) properties(incarnation string) amqp.Table {
 	p := amqp.NewConnectionProperties()
 	maps.Copy(p, o.Config.Properties)
@@ -133,7 +139,7 @@ func (o *Options) properties(incarnation string) amqp.Table {
 	return p
 }
 
-// random is 128 random bits as text.
+// random returns 128 random bits as text.
 func random() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

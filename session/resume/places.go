@@ -7,17 +7,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// place is a channel for a role, under the number that the role had on the connection before: the
-// broker keeps deliveries by it.
+// place is the channel of a Publisher or Consumer. It keeps its number across connections, because
+// the broker tracks deliveries by channel number.
 type place struct {
 	role   role // nil for the general channel
 	number int
 	ch     *amqp.Channel
 }
 
-// openAll opens a new connection's channels: one for each role under its number, and the general
-// one under the first that is free. The library numbers them in order, so those in between are
-// opened too, for a moment.
+// openAll opens a new connection's channels: each role's under its former number, and the general
+// channel under the first free number. amqp091-go numbers channels consecutively, so gaps are
+// filled with temporary channels.
 func (a *attachment) openAll(roles []role) ([]*place, error) {
 	list := places(roles)
 	var gaps []*amqp.Channel
@@ -39,7 +39,8 @@ func (a *attachment) openAll(roles []role) ([]*place, error) {
 	return slices.DeleteFunc(list, func(p *place) bool { return p.role == nil }), err
 }
 
-// places are the channels that roles need, and the general one, by number.
+// places returns the channels to open, sorted by number: one for each role, and the general
+// channel.
 func places(roles []role) []*place {
 	list := make([]*place, 0, len(roles)+1)
 	for _, r := range roles {
@@ -53,7 +54,7 @@ func places(roles []role) []*place {
 	return slices.Insert(list, free, &place{number: free + 1})
 }
 
-// several opens so many channels at once: one after the other they would take a round trip each.
+// several opens n channels concurrently, to avoid a round trip for each.
 func (a *attachment) several(n int) ([]*amqp.Channel, error) {
 	list := make([]*amqp.Channel, n)
 	err := all(n, func(i int) (err error) {
@@ -63,7 +64,7 @@ func (a *attachment) several(n int) ([]*amqp.Channel, error) {
 	return list, err
 }
 
-// all does a thing n times at once, and answers one of the errors.
+// all runs do(0) to do(n-1) concurrently, and returns one of their errors.
 func all(n int, do func(i int) error) error {
 	errs := make([]error, n)
 	var doing sync.WaitGroup

@@ -36,8 +36,7 @@ func TestPlacesKeepTheRolesNumbersAndLeaveOneForTheGeneralChannel(t *testing.T) 
 	}
 }
 
-// The library's channel numbers begin again after the last that the broker allows, and fill what
-// was closed.
+// amqp091-go wraps around at the broker's channel-max, and reuses the numbers of closed channels.
 func TestASessionComesBackAfterMoreChannelsThanAConnectionHasNumbers(t *testing.T) {
 	b := startBroker(t, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -12,14 +12,13 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The headers by which the broker tells a message from its repetition. It takes them out at
-// delivery.
+// The headers by which the broker detects a duplicate publish. Consumers do not see them.
 const (
 	headerName = "x-pub-name"
 	headerSeq  = "x-pub-seq"
 )
 
-// publishing is what a Publisher needs of a channel; *amqp.Channel is one.
+// publishing is the part of *amqp.Channel that a Publisher uses.
 type publishing interface {
 	PublishWithContext(ctx context.Context, exchange, key string, mandatory, immediate bool, msg amqp.Publishing) error
 }
@@ -29,37 +28,38 @@ type Publisher struct {
 	numbered
 	s     *Session
 	name  string
-	slots chan struct{} // one for each message that is not confirmed
+	slots chan struct{} // semaphore with one element for each unconfirmed message
 
 	mu     sync.Mutex
-	ch     publishing // nil while there is none
+	ch     publishing // nil while disconnected
 	seq    int64
 	outbox []*Receipt // not confirmed, in order
 	sent   []*Receipt // published on ch and not answered, in order
 	recent []*Receipt // confirmed not long ago, in order
-	bytes  int        // of bodies in recent
+	bytes  int        // total size of the bodies in recent
 	err    error
 }
 
-// Receipt is the fate of one message.
+// Receipt is the eventual result of one publish.
 type Receipt struct {
 	exchange, key string
 	mandatory     bool
 	msg           amqp.Publishing
-	at            time.Time // of its confirm
+	at            time.Time // when the message was confirmed
 	returned      bool
 	done          chan struct{}
 	err           error
 }
 
-// Done is closed when the fate is known.
+// Done returns a channel that is closed when the result is known.
 func (r *Receipt) Done() <-chan struct{} { return r.done }
 
-// Err answers why the message is not in, once Done is closed: ErrNacked, ErrReturned, the broker's
-// error for its channel, or why the session is over, when it may be in or not. nil: it is in.
+// Err returns the result once Done is closed. nil means that the broker has accepted the message.
+// Otherwise it is ErrNacked, ErrReturned, the broker's channel error, or the error that ended the
+// session. In the last case the broker may or may not have the message.
 func (r *Receipt) Err() error { return r.err }
 
-// Wait waits for the fate and answers Err, or ctx's error.
+// Wait waits for the result, and returns Err or ctx's error.
 func (r *Receipt) Wait(ctx context.Context) error {
 	select {
 	case <-r.done:
@@ -78,8 +78,9 @@ func (s *Session) Publisher(ctx context.Context) (*Publisher, error) {
 	return p, nil
 }
 
-// Publish takes a message over. It blocks while Options.Outbox of them are unconfirmed; it does not
-// wait for the connection. The message and its body must not be changed until the receipt is done.
+// Publish queues a message for sending. It blocks while Options.Outbox messages are unconfirmed,
+// but does not wait for a connection. The message and its body must not be changed until the
+// receipt is done.
 func (p *Publisher) Publish(ctx context.Context, exchange, key string, mandatory bool, msg amqp.Publishing) (*Receipt, error) {
 	select {
 	case p.slots <- struct{}{}:
@@ -106,7 +107,7 @@ func (p *Publisher) Publish(ctx context.Context, exchange, key string, mandatory
 	return r, nil
 }
 
-// PublishWait publishes and waits until the message is in.
+// PublishWait publishes a message and waits for its result.
 func (p *Publisher) PublishWait(ctx context.Context, exchange, key string, mandatory bool, msg amqp.Publishing) error {
 	r, err := p.Publish(ctx, exchange, key, mandatory, msg)
 	if err != nil {
@@ -124,8 +125,8 @@ func (p *Publisher) over() error {
 	return ErrClosed
 }
 
-// send publishes on the channel of the moment. What is not sent, or not confirmed, is sent again on
-// the next one.
+// send publishes r on the current channel, if there is one. Unconfirmed messages are sent again on
+// the next channel.
 func (p *Publisher) send(r *Receipt) {
 	if p.ch == nil {
 		return
@@ -137,16 +138,16 @@ func (p *Publisher) send(r *Receipt) {
 	}
 }
 
-// attach sends all that is unconfirmed, and after a promotion also what was confirmed in the last
-// moments: the promoted cluster may not have heard of it.
+// attach resends all unconfirmed messages on ch. After a promotion it also resends the recently
+// confirmed ones, which the promoted cluster may lack.
 func (p *Publisher) attach(ch *amqp.Channel, how EventKind) error {
 	if err := ch.Confirm(false); err != nil {
 		return err
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	// Room for every answer that may come: the library blocks the connection on a listener that is
-	// full.
+	// The buffer holds every possible confirm, because amqp091-go blocks the connection while a
+	// listener is full.
 	confirms := ch.NotifyPublish(make(chan amqp.Confirmation, cap(p.slots)+len(p.recent)))
 	returns := ch.NotifyReturn(make(chan amqp.Return))
 	failures := ch.NotifyClose(make(chan *amqp.Error, 1))
@@ -174,7 +175,7 @@ func (p *Publisher) detach() {
 	p.ch = nil
 }
 
-// follow takes the answers of one channel, until it is closed.
+// follow handles the confirms and returns of one channel, until the channel is closed.
 func (p *Publisher) follow(ch publishing, confirms <-chan amqp.Confirmation, returns <-chan amqp.Return, failures <-chan *amqp.Error) {
 	for confirms != nil {
 		select {
@@ -200,7 +201,7 @@ func (p *Publisher) follow(ch publishing, confirms <-chan amqp.Confirmation, ret
 	}
 }
 
-// answered takes the answer to the next publish of the channel.
+// answered handles the ack or nack of the channel's oldest outstanding publish.
 func (p *Publisher) answered(ch publishing, ack bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -210,7 +211,7 @@ func (p *Publisher) answered(ch publishing, ack bool) {
 	r := p.sent[0]
 	p.sent = p.sent[1:]
 	if len(p.outbox) == 0 || p.outbox[0] != r {
-		return // sent again after a promotion: its fate is known
+		return // a replay after a promotion, whose receipt is already done
 	}
 	switch {
 	case !ack:
@@ -223,7 +224,7 @@ func (p *Publisher) answered(ch publishing, ack bool) {
 	}
 }
 
-// resolve ends the oldest message that is unconfirmed.
+// resolve completes the receipt of the oldest unconfirmed message.
 func (p *Publisher) resolve(err error) {
 	r := p.outbox[0]
 	p.outbox[0] = nil
@@ -233,7 +234,7 @@ func (p *Publisher) resolve(err error) {
 	<-p.slots
 }
 
-// remember keeps a confirmed message for a promotion.
+// remember keeps a confirmed message for replay after a promotion.
 func (p *Publisher) remember(r *Receipt) {
 	r.at = time.Now()
 	if p.s.o.Replay < 0 {
@@ -244,8 +245,8 @@ func (p *Publisher) remember(r *Receipt) {
 	p.prune(r.at)
 }
 
-// replayMax bounds how many confirmed messages are kept: the broker remembers as many of a
-// publisher's.
+// replayMax limits the confirmed messages that are kept for replay. It matches the number that the
+// broker remembers per publisher.
 const replayMax = 10_000
 
 func (p *Publisher) prune(now time.Time) {
@@ -256,8 +257,9 @@ func (p *Publisher) prune(now time.Time) {
 	}
 }
 
-// returned takes note of a message that found no queue; its confirm follows. Its number was taken
-// out of it, so it is known by what it is: of equal messages, returned in order, the first.
+// returned marks an unroutable message, whose confirm follows. The broker has removed its sequence
+// number, so it is matched by exchange, key and body. Returns arrive in order, so the first
+// unmarked match is the right one.
 func (p *Publisher) returned(ch publishing, back *amqp.Return) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -272,9 +274,9 @@ func (p *Publisher) returned(ch publishing, back *amqp.Return) {
 	}
 }
 
-// failed takes a fault for which the broker closed the channel: it is the oldest unanswered
-// message's, as those before it were answered and those behind it are dead. It answers whether the
-// channel is to be opened anew.
+// failed handles the broker's closing of the channel, and reports whether to reopen it. The error
+// belongs to the oldest outstanding message: the broker has confirmed the earlier ones and ignored
+// the later ones.
 func (p *Publisher) failed(ch publishing, e *amqp.Error) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -288,7 +290,7 @@ func (p *Publisher) failed(ch publishing, e *amqp.Error) bool {
 	return true
 }
 
-// hard says whether an error closed the connection rather than one channel.
+// hard reports whether an error closed the connection rather than one channel.
 func hard(e *amqp.Error) bool {
 	switch e.Code {
 	case amqp.ContentTooLarge, amqp.NoRoute, amqp.NoConsumers, amqp.AccessRefused,

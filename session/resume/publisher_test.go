@@ -12,10 +12,10 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// line is a channel that writes down what is published, and breaks after so many.
+// line is a fake channel that records publishes, and can fail after a number of them.
 type line struct {
 	sent  []string
-	after int // 0 never
+	after int // publishes before the channel fails; 0 means never
 }
 
 func (l *line) PublishWithContext(_ context.Context, _, key string, _, _ bool, msg amqp.Publishing) error {
@@ -67,13 +67,13 @@ func TestPublisherSendsWhatIsUnconfirmedAgainInOrder(t *testing.T) {
 	first := &line{after: 3}
 	p.on(first, Attached)
 	r = append(r, p.put(t, "b", "c", "d")...)
-	sent(t, first, "a 1", "b 2", "c 3") // d finds it broken
-	p.answered(first, true)             // too late: the channel is given up
+	sent(t, first, "a 1", "b 2", "c 3") // the channel fails at message d
+	p.answered(first, true)             // ignored, because the publisher has abandoned this channel
 	second := &line{}
 	p.on(second, Resumed)
 	r = append(r, p.put(t, "e")...)
 	sent(t, second, "a 1", "b 2", "c 3", "d 4", "e 5")
-	p.answered(first, true) // not of this channel
+	p.answered(first, true) // ignored, because it is from the previous channel
 	for range 5 {
 		p.answered(second, true)
 	}
@@ -99,12 +99,12 @@ func TestPublisherRepeatsWhatWasConfirmedAfterAPromotion(t *testing.T) {
 	p.put(t, "a", "b", "c")
 	p.answered(first, true)
 	p.answered(first, true)
-	p.recent[0].at = time.Now().Add(-time.Hour) // a is too old
+	p.recent[0].at = time.Now().Add(-time.Hour) // message a is too old to be replayed
 	p.prune(time.Now())
 	second := &line{}
 	p.on(second, Promoted)
 	sent(t, second, "b 2", "c 3")
-	p.answered(second, false) // b's fate is known
+	p.answered(second, false) // message b already has its result
 	p.answered(second, true)
 	if len(p.outbox) != 0 || len(p.slots) != 0 {
 		t.Errorf("%d are unconfirmed, %d slots taken", len(p.outbox), len(p.slots))
@@ -184,10 +184,10 @@ func TestWhichErrorsEndASession(t *testing.T) {
 		end bool
 	}{
 		{amqp.ErrClosed, false},
-		{&amqp.Error{Code: amqp.FrameError, Reason: "EOF"}, false}, // the library's own for a lost connection
+		{&amqp.Error{Code: amqp.FrameError, Reason: "EOF"}, false}, // amqp091-go's error for a lost connection
 		{&amqp.Error{Code: amqp.ConnectionForced, Server: true}, false},
 		{&amqp.Error{Code: amqp.InternalError, Server: true}, false},
-		{&amqp.Error{Code: amqp.ResourceLocked, Server: true}, false}, // contended: it passes
+		{&amqp.Error{Code: amqp.ResourceLocked, Server: true}, false}, // contention is temporary
 		{&amqp.Error{Code: amqp.NotAllowed, Server: true}, true},
 		{&amqp.Error{Code: amqp.AccessRefused, Server: true}, true},
 		{fmt.Errorf("%w: why", ErrTakenOver), true},

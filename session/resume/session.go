@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/longlock"
 )
 
-// Session is a named session of the broker's, and the connection that it has at the moment.
+// Session is a named session at the broker, together with its current connection.
 type Session struct {
 	o           Options
 	incarnation string
@@ -24,16 +24,16 @@ type Session struct {
 	link       *attachment   // nil while detached
 	up         chan struct{} // closed while attached
 	roles      []role        // by channel number
-	hosts      []string      // that the broker told of
-	address    string        // of the last attachment
-	generation int64         // of the cluster then
-	bare       bool          // Setup is due, and has not been through
+	hosts      []string      // further nodes that the broker announced
+	address    string        // address of the last connection
+	generation int64         // the cluster's generation at the last connection
+	needsSetup bool          // Options.Setup must run, and has not succeeded yet
 	err        error
 }
 
-// role is a Publisher or a Consumer: what has a channel of its own.
+// role is a Publisher or a Consumer. Each has its own channel.
 type role interface {
-	// attach begins to use a channel; channel errors come back as they are.
+	// attach starts using a channel. It returns channel errors unwrapped.
 	attach(ch *amqp.Channel, how EventKind) error
 	// detach says that the channel is lost.
 	detach()
@@ -65,10 +65,10 @@ func Dial(ctx context.Context, o Options) (*Session, error) {
 	return s, nil
 }
 
-// ID is the session's id.
+// ID returns the session's id.
 func (s *Session) ID() string { return s.o.Session }
 
-// Err answers why the session is over, nil while it is not.
+// Err returns why the session has ended, or nil while it is running.
 func (s *Session) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -96,8 +96,8 @@ func (s *Session) run(a *attachment) {
 	}
 }
 
-// final is fatal, except for a takeover that one of the session's own unanswered attempts may have
-// caused. If it was another process after all, the broker refuses the next attempt.
+// final is like fatal, but tolerates a takeover that one of the session's own unanswered attempts
+// may have caused. If it was another process after all, the broker refuses the next attempt.
 func (s *Session) final(err error) error {
 	if s.unanswered > 0 && errors.Is(err, ErrTakenOver) && !strings.Contains(err.Error(), "newer incarnation") {
 		s.unanswered--
@@ -106,7 +106,7 @@ func (s *Session) final(err error) error {
 	return fatal(err)
 }
 
-// fatal answers err if no other connection can help.
+// fatal returns err if reconnecting cannot help, and nil otherwise.
 func fatal(err error) error {
 	var e *amqp.Error
 	switch {
@@ -118,7 +118,7 @@ func fatal(err error) error {
 	return nil
 }
 
-// detach tells everybody that the connection is lost.
+// detach tells the publishers and consumers that the connection is lost, and closes it.
 func (s *Session) detach(a *attachment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -150,8 +150,8 @@ func (s *Session) finish(err error) {
 	s.roles = nil
 }
 
-// Close ends the session in good order, once what was published is confirmed; the broker forgets
-// it. When ctx is done first the error says so, and the session ends all the same.
+// Close waits until all publishes are confirmed, and then ends the session at the broker. If ctx
+// ends first, Close still ends the session, and returns ctx's error.
 func (s *Session) Close(ctx context.Context) error {
 	var waiting error
 	for _, p := range s.publishers() {
@@ -188,9 +188,9 @@ func (s *Session) publishers() []*Publisher {
 	return list
 }
 
-// Do calls f with a channel of the moment, and again where a lost connection interrupted it: f must
-// be one that may be repeated, as declares and binds are. Its errors of other kinds come back, and
-// cost only that channel.
+// Do calls f with a channel of the current connection, and calls it again if the connection is lost
+// meanwhile. f must therefore be idempotent, as declares and binds are. Any other error is
+// returned, and affects only that channel.
 func (s *Session) Do(ctx context.Context, f func(*amqp.Channel) error) error {
 	for {
 		a, err := s.await(ctx)
@@ -207,7 +207,7 @@ func (s *Session) Do(ctx context.Context, f func(*amqp.Channel) error) error {
 	}
 }
 
-// await answers the attachment, once there is one.
+// await waits until the session is connected, and returns the connection.
 func (s *Session) await(ctx context.Context) (*attachment, error) {
 	for {
 		s.mu.Lock()
@@ -230,7 +230,7 @@ func (s *Session) await(ctx context.Context) (*attachment, error) {
 	}
 }
 
-// enter gives a new role a channel, and keeps it in one from then on.
+// enter opens a channel for a new Publisher or Consumer, and registers it for later connections.
 func (s *Session) enter(ctx context.Context, r role) error {
 	for {
 		a, err := s.await(ctx)
@@ -255,7 +255,7 @@ func (s *Session) enterOn(a *attachment, r role) error {
 	if s.link != a {
 		return amqp.ErrClosed
 	}
-	if len(s.roles)+1 >= int(a.conn.Config.ChannelMax) { // one channel is nobody's
+	if len(s.roles)+1 >= int(a.conn.Config.ChannelMax) { // one number is reserved for the general channel
 		return amqp.ErrChannelMax
 	}
 	if err := a.open(r, Attached); err != nil {
@@ -270,12 +270,12 @@ func (s *Session) reopen(r role) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.link == nil {
-		return nil // attached with the next connection
+		return nil // the role gets a channel on the next connection
 	}
 	return s.link.open(r, Resumed)
 }
 
-// leave takes a role out.
+// leave unregisters a Publisher or Consumer.
 func (s *Session) leave(r role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,21 +14,21 @@ const (
 	methodOpenOk        = 10<<16 | 41
 	methodClose         = 10<<16 | 50
 	methodChannelOpenOk = 20<<16 | 11
-	// listenBytes is how much of a frame's payload the longest of them can have that is of interest.
+	// listenBytes is the longest prefix of a frame's payload that a tap needs.
 	listenBytes = 4 + 2 + 1 + 255
 )
 
-// tap is a client's connection that takes note of what the library does not hand on: the hosts in
-// connection.open-ok, the reason of a connection.close that follows it at once, and the numbers of
-// channels.
+// tap wraps a client's socket to record details that amqp091-go hides: the hosts in
+// connection.open-ok, the reason in a connection.close that directly follows it, and channel
+// numbers.
 type tap struct {
 	net.Conn
-	head    []byte // of the frame at hand: header and up to listenBytes of payload
+	head    []byte // the current frame's header and up to listenBytes of its payload
 	left    int    // bytes of the frame that are still to come
 	mu      sync.Mutex
 	hosts   []string
 	refusal *amqp.Error
-	channel uint16 // opened last
+	channel uint16 // number of the channel that was opened last
 }
 
 // Read implements net.Conn.
@@ -49,7 +49,7 @@ func (t *tap) listen(b []byte) {
 			if len(t.head) < frameHeader {
 				return
 			}
-			t.left = int(binary.BigEndian.Uint32(t.head[3:])) + 1 // its end octet
+			t.left = int(binary.BigEndian.Uint32(t.head[3:])) + 1 // includes the frame-end octet
 		}
 		k := min(t.left, len(b))
 		if kept := len(t.head); kept < frameHeader+listenBytes {
@@ -64,9 +64,9 @@ func (t *tap) listen(b []byte) {
 	}
 }
 
-// frame looks at the beginning of a frame.
+// frame parses the start of a frame, and records the details that the session needs.
 func (t *tap) frame(f []byte) {
-	if f[0] != 1 || len(f) < frameHeader+4 { // a method
+	if f[0] != 1 || len(f) < frameHeader+4 { // frame type 1 is a method
 		return
 	}
 	channel := binary.BigEndian.Uint16(f[1:])
@@ -98,14 +98,14 @@ func shortString(b []byte) string {
 	return string(b[1 : 1+int(b[0])])
 }
 
-// newest is the number of the channel that was opened last.
+// newest returns the number of the channel that was opened last.
 func (t *tap) newest() uint16 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.channel
 }
 
-// heard answers what was noted.
+// heard returns the hosts that the server announced, and its reason for closing the connection.
 func (t *tap) heard() (hosts []string, refusal *amqp.Error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -23,7 +23,7 @@ func TestTapHearsHostsAndRefusalHoweverTheOctetsCome(t *testing.T) {
 		methodFrame(0, 10, 10, make([]byte, 500)...),
 		methodFrame(0, 10, 41, append([]byte{byte(len(hosts))}, hosts...)...),
 		big,
-		methodFrame(5, 10, 50, 0, 1, 0), // not of channel 0
+		methodFrame(5, 10, 50, 0, 1, 0), // ignored, because it is not on channel 0
 		methodFrame(0, 10, 50, append([]byte{1, 0x94, byte(len(text))}, text+"\x00\x0a\x00\x28"...)...),
 	)
 	for _, step := range []int{1, 2, 3, 7, 8, 100, 4096, len(stream)} {
@@ -43,7 +43,7 @@ func TestTapHearsHostsAndRefusalHoweverTheOctetsCome(t *testing.T) {
 	}
 }
 
-// FuzzTap: no octets of a server's make it fall, or keep more than a frame's beginning.
+// No input from a server may make a tap panic, or buffer more than the start of a frame.
 func FuzzTap(f *testing.F) {
 	f.Add(methodFrame(0, 10, 50, 1, 0x94, 3, 'w', 'h', 'y'))
 	f.Add(methodFrame(0, 10, 41, 255, 'x'))
