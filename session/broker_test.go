@@ -112,7 +112,7 @@ func TestClientsAreAdmittedBeforeTheyAttachAndTheBrokersOwnSessionsAreNotAsked(t
 	f := &fakeGroup{}
 	b := newBroker(f)
 	refusal := &Error{Code: core.CodeConnectionForced, Text: "standby, not promoted"}
-	b.admit = func(context.Context) error { return refusal }
+	b.o.Admit = func(context.Context) error { return refusal }
 	if _, err := b.Connect(t.Context(), Attach{Vhost: "/"}, &fakeEndpoint{}); err != refusal || len(f.commands) > 0 {
 		t.Errorf("%v, and %d commands", err, len(f.commands))
 	}

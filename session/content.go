@@ -169,7 +169,7 @@ func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
 		return
 	}
 	a.idle = time.AfterFunc(aheadIdle, func() {
-		defer panics.Recover(s.group.log, panics.Connection, nil)
+		defer panics.Recover(s.group.o.Logger, panics.Connection, nil)
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		s.dropAhead()

@@ -44,7 +44,7 @@ func deliveries(n int, size uint32) (events []Event) {
 }
 
 func remoteSession(r *remoteContents, ahead *atomic.Int64) *Session {
-	return &Session{group: &group{fetcher: r, readAhead: ahead}}
+	return &Session{group: &group{o: &Options{}, fetcher: r, readAhead: ahead}}
 }
 
 func wantContent(t *testing.T, s *Session, e *Event) {

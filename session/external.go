@@ -104,10 +104,10 @@ func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) er
 		return ended(err)
 	}
 	s.external = &external{lease: lease, unwatch: func() {}, typeOf: func(exchange string) (string, bool) {
-		if b.exchangeType == nil {
+		if b.o.ExchangeType == nil {
 			return "", false
 		}
-		return b.exchangeType(s.vhost, exchange)
+		return b.o.ExchangeType(s.vhost, exchange)
 	}}
 	return nil
 }
@@ -135,15 +135,15 @@ func (s *Session) owner() string {
 // unreadable returns the queues from which a named session holds deliveries that its user may no
 // longer read, as entry.AttachOwned.Unreadable.
 func (b *Broker) unreadable(s *Session, key string) (string, error) {
-	if key == "" || s.access == nil || b.heldFrom == nil {
+	if key == "" || s.access == nil || b.o.HeldFrom == nil {
 		return "", nil
 	}
-	if b.level != nil {
-		if level, _ := b.level(s.home.Group); level < entry.LevelGuards {
+	if b.o.Level != nil {
+		if level, _ := b.o.Level(s.home.Group); level < entry.LevelGuards {
 			return "", nil
 		}
 	}
-	queues, err := b.heldFrom(s.vhost, s.user, s.owner(), key)
+	queues, err := b.o.HeldFrom(s.vhost, s.user, s.owner(), key)
 	if err != nil {
 		return "", unavailable(err)
 	}

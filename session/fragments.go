@@ -50,7 +50,7 @@ func FragmentOfSession(fragments entry.Fragments, key string) uint64 {
 // fragmentFor returns the group of a new attachment to a fragmented vhost.
 func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, error) {
 	switch {
-	case b.fragments == nil || a.Group != 0 && home.Fragments.Index(a.Group) < 0:
+	case b.o.Fragments == nil || a.Group != 0 && home.Fragments.Index(a.Group) < 0:
 		return 0, &Error{Code: core.CodeInternalError, Text: fmt.Sprintf("vhost '%s' has no fragment in group %d", a.Vhost, a.Group)}
 	case a.Group != 0:
 		return a.Group, nil
@@ -65,7 +65,7 @@ func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, 
 	if r, _ := ParseRequest(a.Properties, a.ClientID, policy); r.Key != "" { // Attach reports the error
 		return FragmentOfSession(home.Fragments, r.Key), nil
 	}
-	return b.fragments.Choose(ctx, Fragmented{a.Vhost, home.ID, home.Fragments}), nil
+	return b.o.Fragments.Choose(ctx, Fragmented{a.Vhost, home.ID, home.Fragments}), nil
 }
 
 func (s *Session) fragmented() Fragmented { return Fragmented{s.vhost, s.home.ID, s.home.Fragments} }
@@ -132,7 +132,7 @@ func (s *Session) encode(cmd entry.Command) {
 func (s *Session) waiting() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithTimeout(context.Background(), cmp.Or(s.topologyWait, topologyWaitMax))
 	go func() {
-		defer panics.Recover(s.group.log, panics.Task, nil)
+		defer panics.Recover(s.group.o.Logger, panics.Task, nil)
 		defer cancel()
 		for ctx.Err() == nil && !s.endpoint.Ending() {
 			select {
@@ -240,8 +240,8 @@ func (b *Broker) RequestTopology(ctx context.Context, v Fragmented, user string,
 	if g == nil {
 		return nil, fmt.Errorf("this node has not opened Raft group %d yet", id)
 	}
-	if b.reach != nil {
-		if err := b.reach(ctx, id); err != nil {
+	if b.o.Enter != nil {
+		if err := b.o.Enter(ctx, id); err != nil {
 			return nil, err
 		}
 	}
@@ -295,7 +295,7 @@ func (g *group) request(ctx context.Context, n int, send func(first uint64) erro
 
 // answered passes a core.EffectTopology to its request. g.mu is held.
 func (g *group) answered(e *Event) {
-	if answer := g.asking[e.Request]; answer != nil && e.Node == g.node {
+	if answer := g.asking[e.Request]; answer != nil && e.Node == g.o.Node {
 		delete(g.asking, e.Request)
 		answer <- *e
 	}

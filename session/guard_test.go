@@ -17,7 +17,7 @@ func guarded(t *testing.T, p core.PermissionInfo, topics ...core.TopicPermission
 	t.Helper()
 	f, e := &fakeGroup{}, &fakeEndpoint{}
 	b := newBroker(f)
-	b.access = auth.NewRegistry()
+	b.o.Access = auth.NewRegistry()
 	allow(b, 1, &p, topics...)
 	return attach(t, b, f, e, 11), f, b, e
 }
@@ -29,7 +29,7 @@ func allow(b *Broker, version uint64, p *core.PermissionInfo, topics ...core.Top
 		p.User, p.Vhost = "u", "/"
 		all = append(all, *p)
 	}
-	b.access.Update(version, []core.UserInfo{{Name: "u", MaxConnections: -1, MaxChannels: -1}}, all, topics)
+	b.o.Access.Update(version, []core.UserInfo{{Name: "u", MaxConnections: -1, MaxChannels: -1}}, all, topics)
 }
 
 func table(key, value string) []byte {
@@ -142,7 +142,7 @@ func TestPublishesNeedWriteAndEveryTopic(t *testing.T) {
 
 func TestAUserWithoutPermissionsDoesNotEnterTheVhost(t *testing.T) {
 	b := newBroker(&fakeGroup{})
-	b.access = auth.NewRegistry()
+	b.o.Access = auth.NewRegistry()
 	allow(b, 1, nil)
 	_, err := b.Attach(t.Context(), Attach{Vhost: "/", User: "u"}, &fakeEndpoint{})
 	if e, ok := err.(*Error); !ok || e.Code != core.CodeNotAllowed || e.Text != "access to vhost '/' refused for user 'u'" {
@@ -212,7 +212,7 @@ func TestARevokedLinkEndsAloneUnlessItsChannelStaysOpen(t *testing.T) {
 
 func TestADeletedUsersSessionIsClosedWith320(t *testing.T) {
 	_, _, b, e := guarded(t, core.PermissionInfo{})
-	b.access.Update(2, nil, nil, nil)
+	b.o.Access.Update(2, nil, nil, nil)
 	b.Reauthorize()
 	if e.closed == nil || e.closed.Code != core.CodeConnectionForced || e.closed.Text != "user 'u' was deleted" {
 		t.Errorf("%+v", e.closed)

@@ -13,11 +13,11 @@ const levelPollInterval = 50 * time.Millisecond
 // awaitLevel waits until a group has the feature level that an endpoint's commands need. If the
 // level will not rise soon, it returns an error with the reason.
 func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
-	if level == 0 || b.level == nil {
+	if level == 0 || b.o.Level == nil {
 		return nil
 	}
 	for {
-		has, held := b.level(group)
+		has, held := b.o.Level(group)
 		switch {
 		case has >= level:
 			return nil

@@ -22,7 +22,7 @@ func TestAnEndpointWaitsForTheFeatureLevelThatItNeeds(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			begun := time.Now()
 			b := newBroker(&fakeGroup{})
-			b.level = func(uint64) (uint64, string) {
+			b.o.Level = func(uint64) (uint64, string) {
 				if time.Since(begun) >= c.raisedAfter {
 					return 2, c.held
 				}

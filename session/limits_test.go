@@ -10,7 +10,7 @@ import (
 
 // limit sets user u's limits.
 func limit(b *Broker, version uint64, connections, channels int) {
-	b.access.Update(version, []core.UserInfo{{Name: "u", MaxConnections: connections, MaxChannels: channels}},
+	b.o.Access.Update(version, []core.UserInfo{{Name: "u", MaxConnections: connections, MaxChannels: channels}},
 		[]core.PermissionInfo{{User: "u", Vhost: "/", Read: ".*"}}, nil)
 }
 

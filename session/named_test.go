@@ -46,7 +46,7 @@ var attachedEvent = Event{
 func TestANamedAttachAsksForWhatTheClientSays(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
-	b.bounds.expiry, b.bounds.sessions = 100, 9
+	b.o.ExpiryMax, b.o.SessionsMax = 100, 9
 	s, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("x-session-id", "k", "x-session-expiry", "5000", "x-session-incarnation", "i",
 		"x-session-inflight", "keep", "x-session-on-close", "keep", "x-session-expect", "resume", "x-session-numbers", "true"),
 		attachedEvent)
@@ -122,9 +122,9 @@ func TestABadRequestIsRefusedBeforeTheLog(t *testing.T) {
 func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 	f := &fakeGroup{}
 	b := newBroker(f)
-	b.policy = infallible(func(vhost, user, name string) core.SessionPolicy {
+	b.o.Policy = func(vhost, user, name string) core.SessionPolicy {
 		return core.SessionPolicy{Session: "connection-name", Expiry: int64(len(vhost + user + name))}
-	})
+	}
 	_, cmd, err := asked(t, b, f, &fakeEndpoint{}, properties("connection_name", "billing"), attachedEvent)
 	if err != nil || cmd.Key != "billing" || cmd.Expiry != 9 {
 		t.Errorf("asked %+v, %v", cmd, err)
@@ -133,10 +133,10 @@ func TestAPolicyIsAskedByVhostUserAndName(t *testing.T) {
 
 func TestAPolicyIsAskedByTheContainerIDOfAConnectionWithoutAName(t *testing.T) {
 	b, by := newBroker(&fakeGroup{}), ""
-	b.policy = infallible(func(_, _, name string) core.SessionPolicy {
+	b.o.Policy = func(_, _, name string) core.SessionPolicy {
 		by = name
 		return core.SessionPolicy{Session: "client-id", InFlight: "refused before the log is asked"}
-	})
+	}
 	if _, err := b.Attach(t.Context(), Attach{Vhost: "/", ClientID: "billing"}, &fakeEndpoint{}); err == nil || by != "billing" {
 		t.Errorf("asked by %q, %v", by, err)
 	}
@@ -196,7 +196,7 @@ func TestPublishesOfANamedSessionSayWhatTheyAreKnownBy(t *testing.T) {
 func TestTheBrokersOwnSessionsAreNotJudged(t *testing.T) {
 	f := &fakeGroup{arrived: make(chan struct{}, 1)}
 	b := newBroker(f)
-	b.access = auth.NewRegistry() // a registry without users
+	b.o.Access = auth.NewRegistry() // a registry without users
 	done := make(chan error, 1)
 	go func() {
 		s, err := b.Attach(t.Context(), Attach{Vhost: "/", Own: true}, &fakeEndpoint{})
@@ -228,7 +228,7 @@ func TestNobodyElsePublishesToTheBrokersExchanges(t *testing.T) {
 func TestAPartOfAConnectionHasASessionOfItsOwn(t *testing.T) {
 	f := &fakeGroup{arrived: make(chan struct{}, 1)}
 	b := newBroker(f)
-	b.bounds.expiry = 100
+	b.o.ExpiryMax = 100
 	got := make(chan *Session, 1)
 	go func() {
 		s, _ := b.Attach(t.Context(), Attach{

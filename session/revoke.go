@@ -127,7 +127,7 @@ func (s *Session) reauthorize(byChannel bool) {
 	}
 	if byChannel && len(refused) > 0 {
 		time.AfterFunc(linkGrace, func() {
-			defer panics.Recover(g.log, panics.Connection, nil)
+			defer panics.Recover(g.o.Logger, panics.Connection, nil)
 			s.reauthorize(false)
 		})
 	}
@@ -147,7 +147,7 @@ func (g *group) expel(s *Session, why *Error) {
 	s.cut = true
 	s.endpoint.Closed(why)
 	detach := entry.Append(nil, &entry.Detach{Ref: s.ref(0)})
-	go g.submitter.Submit(detach, 1) //nolint:errcheck // unregistered: ended with the node
+	go g.submitter.Submit(detach, 1) //nolint:errcheck // losing the registration ends the session too
 }
 
 // closed releases an ended attachment, and closes its endpoint unless that has been done. The

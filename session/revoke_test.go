@@ -33,7 +33,7 @@ type backend struct {
 func newBackend(t *testing.T) *backend {
 	x := &backend{t: t, group: &fakeGroup{}}
 	x.broker = newBroker(x.group)
-	x.broker.access = auth.NewRegistry()
+	x.broker.o.Access = auth.NewRegistry()
 	return x
 }
 

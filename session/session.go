@@ -331,7 +331,7 @@ func (s *Session) Progress(channel uint16, consumer string, offset uint64) {
 // Read returns a reader of the stream that a core.EffectReading names.
 func (s *Session) Read(e *Event) Reader {
 	r := e.Reading()
-	return tapped{filter(s.group.read(r.Stream, r.Offset, r.NotBefore), r.Arguments), s, r.Channel, r.Queue}
+	return tapped{filter(s.group.o.Read(s.group.id, r.Stream, r.Offset, r.NotBefore), r.Arguments), s, r.Channel, r.Queue}
 }
 
 // Grant returns the session's effective settings and state. An anonymous session's is zero.

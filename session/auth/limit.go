@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"container/list"
 	"net/netip"
 	"sync"
@@ -15,15 +16,9 @@ type Limit struct {
 }
 
 func (l Limit) withDefaults() Limit {
-	if l.Burst == 0 {
-		l.Burst = 100
-	}
-	if l.Every == 0 {
-		l.Every = 100 * time.Millisecond
-	}
-	if l.Places == 0 {
-		l.Places = 4096
-	}
+	l.Burst = cmp.Or(l.Burst, 100)
+	l.Every = cmp.Or(l.Every, 100*time.Millisecond)
+	l.Places = cmp.Or(l.Places, 4096)
 	return l
 }
 

@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,7 +61,7 @@ type Consumer struct {
 // Ack, Nack and Reject may be called at any time, even after the connection was lost. They return
 // an error only if the delivery is already settled, or the consumer or session has ended.
 func (s *Session) Consume(ctx context.Context, queue string, o ConsumeOptions) (*Consumer, error) {
-	defaults(&o.Prefetch, 100)
+	o.Prefetch = cmp.Or(o.Prefetch, 100)
 	if o.Tag == "" {
 		o.Tag = "resume-" + random()
 	}

@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
@@ -102,11 +103,11 @@ func (o *Options) ensureDefaults() error {
 	if o.Session == "" {
 		o.Session = random()
 	}
-	defaults(&o.Expiry, time.Minute)
-	defaults(&o.Outbox, 1000)
-	defaults(&o.Replay, 10*time.Second)
-	defaults(&o.ReplayBytes, 16<<20)
-	defaults(&o.DialTimeout, 5*time.Second)
+	o.Expiry = cmp.Or(o.Expiry, time.Minute)
+	o.Outbox = cmp.Or(o.Outbox, 1000)
+	o.Replay = cmp.Or(o.Replay, 10*time.Second)
+	o.ReplayBytes = cmp.Or(o.ReplayBytes, 16<<20)
+	o.DialTimeout = cmp.Or(o.DialTimeout, 5*time.Second)
 	if o.Events == nil {
 		o.Events = func(Event) {}
 	}
@@ -119,12 +120,6 @@ func (o *Options) timeout(url string) time.Duration {
 		return time.Duration(u.ConnectionTimeout) * time.Millisecond
 	}
 	return o.DialTimeout
-}
-
-func defaults[T comparable](field *T, value T) {
-	if zero := *new(T); *field == zero {
-		*field = value
-	}
 }
 
 // properties returns the client properties of every connection.

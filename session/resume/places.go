@@ -1,6 +1,7 @@
 package resume
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -72,10 +73,5 @@ func all(n int, do func(i int) error) error {
 		doing.Go(func() { errs[i] = do(i) })
 	}
 	doing.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(errs...)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -279,10 +280,5 @@ func (s *Session) reopen(r role) error {
 func (s *Session) leave(r role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i, x := range s.roles {
-		if x == r {
-			s.roles = append(s.roles[:i:i], s.roles[i+1:]...)
-			return
-		}
-	}
+	s.roles = slices.DeleteFunc(s.roles, func(x role) bool { return x == r })
 }

@@ -1,0 +1,333 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Attach is a request for a session.
+type Attach struct {
+	Vhost      string
+	User       string
+	Connection string        // display name: "peer -> local"
+	Properties message.Table // the client's properties, which may name a session (Request)
+	ClientID   string        // container-id of AMQP 1.0, "" for AMQP 0-9-1
+	// Level is the feature level that the endpoint's commands need; 0 if every version reads them.
+	Level uint64
+	// Own marks the broker's own session, which has no permission checks, counts or limits.
+	Own bool
+	// Part requests a named session for a part of a connection, regardless of properties and
+	// policies. It counts towards the vhost's connection limit, but not the user's.
+	Part *Part
+	// Client registers ClientID in the state machine; may be nil.
+	Client *Client
+	// Lease has the rights of an external user, whose name is User. It is nil for a local user.
+	Lease *auth.Lease
+	// Group pins the session to that group's fragment of a fragmented vhost; 0 lets the broker choose.
+	Group uint64
+	// InFragment, if not nil, is called with the group of the session's fragment before any event.
+	InFragment func(group uint64)
+	// TopologyWait bounds the wait of a command for all fragments; 0 is the default.
+	TopologyWait time.Duration
+}
+
+// Part is a part of a connection that outlives it.
+type Part struct {
+	Key    string // must be a key that no client can request
+	Expiry uint32 // seconds
+}
+
+// Grant is the effective settings and state of a named session.
+type Grant struct {
+	Named        bool
+	State        core.SessionState
+	Expiry       uint32 // seconds
+	KeepInFlight bool
+	KeepNumbers  bool
+	Address      string // unique and stable across attachments; names are derived from it
+	InFlight     int    // unsettled deliveries
+	Released     int    // deliveries taken away because they failed too often
+	Identified   bool   // Attach.Client is registered (needs feature level 3); anonymous sessions set it too
+}
+
+// Connect is Attach for a client's connection, subject to Options.Admit.
+func (b *Broker) Connect(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
+	if err := b.o.Admit(ctx); err != nil {
+		return nil, err
+	}
+	return b.Attach(ctx, a, e)
+}
+
+// Attach attaches endpoint e to a session, and returns when the state machine has applied that. A
+// refusal is an *Error.
+func (b *Broker) Attach(ctx context.Context, a Attach, e Endpoint) (*Session, error) {
+	if b.o.AwaitVhost != nil {
+		b.o.AwaitVhost(ctx, a.Vhost)
+	}
+	home, ok := b.o.VhostHome(a.Vhost)
+	if ok && home.Fragments != "" {
+		var err error
+		if home.Group, err = b.fragmentFor(ctx, a, home); err != nil {
+			return nil, err
+		}
+		if a.InFragment != nil {
+			a.InFragment(home.Group)
+		}
+	}
+	g := b.group(home.Group)
+	if !ok || g == nil {
+		return nil, &Error{Code: core.CodeNotAllowed, Text: fmt.Sprintf("vhost %s not found", a.Vhost)}
+	}
+	if b.o.Enter != nil {
+		if err := b.o.Enter(ctx, home.Group); err != nil {
+			return nil, unavailable(err)
+		}
+	}
+	if err := b.awaitLevel(ctx, home.Group, a.Level); err != nil {
+		return nil, err
+	}
+	s := &Session{
+		group:      g,
+		endpoint:   e,
+		user:       a.User,
+		vhost:      a.Vhost,
+		connection: a.Connection,
+		home:       home,
+		homeOf:     b.o.VhostHome,
+		denied:     b.o.DeniedTo,
+		trace:      b.o.Trace,
+		level:      b.o.Level,
+		reports:    b.o.Reports,
+	}
+	if home.Fragments != "" {
+		s.fragments = b.o.Fragments
+		s.pinned = a.Group != 0
+		s.topologyWait = a.TopologyWait
+		s.pull = b.o.Pull
+	}
+	s.links = a.Client != nil && a.Client.Links
+	if a.Lease != nil {
+		if err := b.useLease(ctx, s, a.Lease); err != nil {
+			return nil, err
+		}
+	}
+	if !a.Own {
+		if err := b.enter(s, a.Part != nil); err != nil {
+			return nil, err
+		}
+	}
+	s.watchLease(b.o.Logger)
+	attached := false
+	defer func() {
+		if !attached { // also after a panic
+			s.release()
+		}
+	}()
+	cmd, err := b.attachCommand(a, s)
+	var unreadable string
+	if err == nil {
+		unreadable, err = b.unreadable(s, cmd.Key)
+	}
+	if err == nil {
+		err = g.attach(ctx, &entry.AttachOwned{AttachClient: *s.identify(a, cmd), Owner: s.owner(), Unreadable: unreadable}, s)
+	}
+	if err == nil && s.fragments != nil && !a.Own {
+		err = s.admitToFragment(ctx, a)
+	}
+	if err == nil {
+		if why := s.excluded(); why != nil { // revoked meanwhile; Reauthorize may have missed it
+			s.Detach()
+			err = why
+		}
+	}
+	if err != nil {
+		return nil, markNamed(err, cmd.Key != "")
+	}
+	attached = true
+	b.Stats.Attached.Add(1)
+	return s, nil
+}
+
+// unavailable returns the refusal of a client that may succeed later, or at another node.
+func unavailable(cause error) error {
+	return &Error{Code: core.CodeConnectionForced, Text: cause.Error()}
+}
+
+// markNamed marks a refusal as Named if the client requested a named session.
+func markNamed(err error, named bool) error {
+	var e *Error
+	if !named || !errors.As(err, &e) {
+		return err
+	}
+	x := *e
+	x.Named = true
+	return &x
+}
+
+// attachCommand builds the Attach command from the client's properties.
+func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
+	cmd := entry.Attach{Vhost: a.Vhost, VhostID: s.home.ID, User: a.User, Connection: a.Connection}
+	r, err := Request{Dedup: DedupOff}, error(nil)
+	if a.Part != nil {
+		r.Key = a.Part.Key
+		r.Expiry = a.Part.Expiry
+	} else {
+		policy, unknown := b.policyOf(a)
+		if unknown != nil {
+			return cmd, unavailable(unknown)
+		}
+		r, err = ParseRequest(a.Properties, a.ClientID, policy)
+	}
+	if err != nil {
+		return cmd, &Error{Code: core.CodeNotAllowed, Text: err.Error(), Named: true}
+	}
+	if r.Key == "" {
+		return cmd, nil
+	}
+	r.Expiry = b.cappedExpiry(a, r.Expiry)
+	s.dedup = newRecogniser(&r)
+	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
+	cmd.Key, cmd.Process, cmd.Expiry, cmd.Expect = r.Key, r.Incarnation, r.Expiry, entry.Expect(r.Expect)
+	cmd.KeepInFlight = r.KeepInFlight
+	cmd.KeepOnClose = r.KeepOnClose
+	cmd.SessionsMax = b.o.SessionsMax
+	cmd.Address = rand.Text()
+	return cmd, nil
+}
+
+// policyOf returns the session policy of a connection, and logs a policy whose pattern reached the
+// backtracking limit.
+func (b *Broker) policyOf(a Attach) (core.SessionPolicy, error) {
+	p, err := b.o.FindPolicy(a.Vhost, a.User, cmp.Or(ConnectionName(a.Properties), a.ClientID))
+	if p.Undecided != "" {
+		limits.PatternSteps.Report(b.o.Logger, fmt.Sprintf("policy '%s' in vhost '%s'", p.Undecided, a.Vhost))
+	}
+	return p, err
+}
+
+// cappedExpiry returns the expiry that a session gets. Bridges and the parts of a connection ask
+// for an expiry that no user chose, so their cap is not reported.
+func (b *Broker) cappedExpiry(a Attach, asked uint32) uint32 {
+	if b.o.ExpiryMax == 0 || asked <= b.o.ExpiryMax {
+		return asked
+	}
+	if _, bridge := a.Properties.Get("x-session-bridge"); !bridge && a.Part == nil {
+		limits.SessionExpiry.Report(b.o.Logger, fmt.Sprintf("a session of user '%s' in vhost '%s', which asked for %d s and got %d s",
+			a.User, a.Vhost, asked, b.o.ExpiryMax))
+	}
+	return b.o.ExpiryMax
+}
+
+// enter checks the user's access to the vhost, and the user's connection limit.
+func (b *Broker) enter(s *Session, part bool) error {
+	if b.o.Access == nil {
+		return nil
+	}
+	var refusal *Error
+	var ok bool
+	if x := s.external; x != nil {
+		s.access, ok = b.o.Access.EnterWith(x.lease, s.vhost, x.isTopic)
+	} else {
+		s.access, ok = b.o.Access.Enter(s.user, s.vhost, func(exchange string) bool { return b.o.IsTopic(s.vhost, exchange) })
+	}
+	if !ok {
+		refusal = &Error{Code: core.CodeNotAllowed, Text: noEntry(s.user, s.vhost)}
+	} else if part {
+		return nil
+	} else if refusal = s.takeConnection(b.usage); refusal == nil {
+		return nil
+	}
+	b.o.DeniedTo(s.user, s.principal(), s.vhost, refusal.Text)
+	return refusal
+}
+
+// attempt is an attach that waits for its result from the state machine.
+type attempt struct {
+	session *Session
+	answer  chan error // buffered: the dispatcher never waits
+}
+
+// attach proposes the attachment and waits until it is applied.
+func (g *group) attach(ctx context.Context, cmd *entry.AttachOwned, s *Session) error {
+	request, try, err := g.attempt(s)
+	if err != nil {
+		return err
+	}
+	defer g.abandon(request)
+	cmd.Request = request
+	if err := g.submitter.Submit(encodeAttach(cmd), 1); err != nil {
+		return &Error{Code: core.CodeConnectionForced, Text: "node cannot reach the vhost's leader: " + err.Error()}
+	}
+	select {
+	case err = <-try.answer:
+	case <-ctx.Done():
+		if !g.abandon(request) { // the result has just arrived
+			if err = <-try.answer; err == nil {
+				s.Detach()
+			}
+		}
+		err = ctx.Err()
+	}
+	return err
+}
+
+func (g *group) attempt(s *Session) (uint64, *attempt, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.registered {
+		return 0, nil, &Error{Code: core.CodeConnectionForced, Text: g.reason}
+	}
+	g.requests++
+	try := &attempt{session: s, answer: make(chan error, 1)}
+	g.attaching[g.requests] = try
+	return g.requests, try, nil
+}
+
+// abandon cancels an attempt, and returns false if it already has a result. If the attach is
+// applied later, attached undoes it.
+func (g *group) abandon(request uint64) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, ok := g.attaching[request]
+	delete(g.attaching, request)
+	return ok
+}
+
+func (g *group) attached(e core.Attached) {
+	if e.Node != g.o.Node {
+		return
+	}
+	try := g.attaching[e.Attempt]
+	if try == nil { // the client has stopped waiting
+		lost := entry.Detach{Ref: entry.Ref{Session: e.Session, Epoch: e.Epoch}}
+		go g.insist(g.registration, entry.Append(nil, &lost))
+		return
+	}
+	delete(g.attaching, e.Attempt)
+	s := try.session
+	s.id = e.Session
+	s.epoch = e.Epoch
+	s.grant.State = e.State
+	s.grant.Address = e.Address
+	s.grant.InFlight = e.InFlight
+	s.grant.Released = e.Released
+	g.sessions[e.Session] = try.session
+	try.answer <- nil
+}
+
+func (g *group) refused(e *Event) {
+	if try := g.attaching[e.Request]; e.Kind == core.EffectRefused && e.Node == g.o.Node && try != nil {
+		delete(g.attaching, e.Request)
+		try.answer <- &Error{Code: e.Code, Text: e.Text}
+	}
+}

@@ -1,0 +1,123 @@
+package session
+
+import (
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+)
+
+// Dispatch passes the effects of an apply round to the endpoints. It is called from the group's
+// apply goroutine.
+func (b *Broker) Dispatch(id uint64, fx *core.Effects) {
+	g := b.group(id)
+	if g == nil {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	var s *Session // the previous event's session, which saves most lookups
+	for i := 0; i < len(fx.List); i++ {
+		e := &fx.List[i]
+		switch e.Kind {
+		case core.EffectAttached:
+			g.attached(e.Attached())
+			continue
+		case core.EffectTopology:
+			g.answered(e)
+			continue
+		case core.EffectNode, core.EffectLink:
+			continue
+		}
+		if e.Session == 0 {
+			g.refused(e)
+			continue
+		}
+		if s == nil || s.id != e.Session {
+			if s = g.sessions[e.Session]; s == nil {
+				g.ended(e)
+				continue
+			}
+		}
+		if e.Kind == core.EffectPublished {
+			if g.o.Published != nil {
+				g.o.Published(s.connection, e)
+			}
+			continue
+		}
+		if s.cut && e.Kind != core.EffectDetached {
+			continue
+		}
+		if e.Kind == core.EffectDetached {
+			g.detached(s, e)
+			s = nil
+			continue
+		}
+		if e.Kind == core.EffectConsumerCancelled {
+			s.reading.remove(e.Channel, e.Name)
+		}
+		i += g.gather(s, fx.List[i:]) - 1
+	}
+	for i, s := range g.touched {
+		g.deliver(s)
+		g.touched[i] = nil
+	}
+	g.touched = g.touched[:0]
+}
+
+// runMin consecutive deliveries go to their endpoint in a separate call, which saves copying them.
+const runMin = 32
+
+// gather collects the first event and the deliveries to the same session that directly follow it.
+// It returns their number.
+func (g *group) gather(s *Session, list []Event) (n int) {
+	for n = 1; n < len(list) && list[n].Kind == core.EffectDelivered && list[n].Session == s.id; {
+		n++
+	}
+	if n >= runMin {
+		g.deliver(s)
+		s.endpoint.Events(list[:n])
+		return n
+	}
+	if len(s.pending) == 0 {
+		g.touched = append(g.touched, s)
+		s.pending = g.takeSpare()
+	}
+	s.pending = append(s.pending, list[:n]...)
+	return n
+}
+
+// Limits on the slices that a group keeps for the next round: their number, and the events in each.
+const (
+	spareMax       = 64
+	spareEventsMax = 8192
+)
+
+func (g *group) takeSpare() []Event {
+	if n := len(g.spare) - 1; n >= 0 {
+		s := g.spare[n]
+		g.spare = g.spare[:n]
+		return s
+	}
+	return nil
+}
+
+func (g *group) deliver(s *Session) {
+	if len(s.pending) == 0 {
+		return
+	}
+	s.endpoint.Events(s.pending)
+	clear(s.pending) // releases the records
+	if len(g.spare) < spareMax && cap(s.pending) <= spareEventsMax {
+		g.spare = append(g.spare, s.pending[:0])
+	}
+	s.pending = nil
+}
+
+// detached ends an attachment that the state machine has ended.
+func (g *group) detached(s *Session, e *Event) {
+	g.deliver(s)
+	if e.Command == entry.KindAttach {
+		s.takenOver.Store(true)
+	}
+	s.closed(&Error{Code: core.CodeConnectionForced, Text: e.Text, Taken: e.Command == entry.KindAttach})
+	delete(g.sessions, s.id)
+}

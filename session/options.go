@@ -1,0 +1,150 @@
+package session
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/session/auth"
+)
+
+// Submitter accepts encoded commands for one Raft group, in order. replication.Group implements it.
+type Submitter interface {
+	// Submit copies n commands. It blocks while too many are in flight, and fails while the node is
+	// not registered.
+	Submit(commands []byte, n int) error
+	// SubmitLater is Submit for commands that nobody waits for. They may be delayed by a few
+	// milliseconds, but keep their order.
+	SubmitLater(commands []byte, n int) error
+}
+
+// Joiner is an optional interface of a Submitter that saves a copy of large bodies.
+type Joiner interface {
+	// SubmitJoined is SubmitLater for the concatenation of pieces.
+	SubmitJoined(pieces [][]byte, n int) error
+}
+
+// Contents reads a group's messages from this node's disk or cache. store.Group implements it.
+type Contents interface {
+	Content(loc message.Loc, size uint32) ([]byte, error)
+}
+
+// Reader reads a stream. It is not safe for concurrent use.
+type Reader interface {
+	// Next returns up to limit messages, or none at the end of the stream. Their records are valid
+	// until the next call.
+	Next(limit int) ([]message.Numbered, error)
+	// Await arranges a call of wake when there may be more messages. It returns false if there are
+	// more already.
+	Await(wake func()) bool
+	Close() error
+}
+
+// Home identifies a vhost and its Raft group. A vhost that is deleted and recreated has a new ID.
+type Home struct {
+	ID    string
+	Group uint64
+	// Fragments is set for a fragmented vhost. Group has the first fragment.
+	Fragments entry.Fragments
+}
+
+// Groups returns the group of each fragment, or the one group of an ordinary vhost.
+func (h Home) Groups() []uint64 {
+	return core.RegisteredVhost{Group: h.Group, Fragments: h.Fragments}.Groups()
+}
+
+// Options configure a Broker.
+type Options struct {
+	Node     uint64
+	Submit   map[uint64]Submitter // by data group
+	Contents map[uint64]Contents
+	// Read returns a reader of a stream, from the position in a core.EffectReading. It is nil if
+	// there are no streams.
+	Read      func(group, stream, offset uint64, since int64) Reader
+	VhostHome func(vhost string) (Home, bool) // looks a vhost up; safe from any goroutine
+	// Withheld returns a session's deliveries that are waiting for a standby, on the channels for
+	// which on returns true. Each delivery is returned once. May be nil. Safe from any goroutine.
+	Withheld func(group, session uint64, on func(channel uint16) bool) []Delivery
+	// Access has the users' permissions. nil allows everything, for tests.
+	Access *auth.Registry
+	// IsTopic reports whether an exchange is a topic exchange or is unknown on this node; nil means
+	// always. Topic permissions apply to no other exchange. Safe from any goroutine.
+	IsTopic func(vhost, exchange string) bool
+	// ExchangeType returns the type of an exchange, for the topic permissions of external users.
+	// May be nil. Safe from any goroutine.
+	ExchangeType func(vhost, exchange string) (kind string, known bool)
+	// HeldFrom is core.Machine.HeldFrom; an error refuses the client. May be nil. Safe from any
+	// goroutine.
+	HeldFrom func(vhost, user, owner, key string) ([]string, error)
+	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
+	// any goroutine.
+	Denied func(user, vhost, text string)
+	// DeniedTo, if set, replaces Denied. principal is that of auth.Principal.
+	DeniedTo func(user, principal, vhost, text string)
+	// Elsewhere counts a user's connections and channels on other nodes; nil means none. Safe from
+	// any goroutine.
+	Elsewhere func(user string) (connections, channels int)
+	// OwnedElsewhere, if set, replaces Elsewhere. It leaves out other users of the same name. owner
+	// is auth.Identity.Owner, which is "" for a local user.
+	OwnedElsewhere func(user, owner string) (connections, channels int)
+	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
+	// ends. A nil Admit admits everyone. Safe from any goroutine.
+	Admit func(ctx context.Context) error
+	// Enter waits until the node is registered in a group of which it has no replica, or returns the
+	// reason why it is not. May be nil. Safe from any goroutine.
+	Enter func(ctx context.Context, group uint64) error
+	// Level returns a group's feature level and, if that will not rise soon, the reason. nil means
+	// the newest level. Safe from any goroutine.
+	Level func(group uint64) (level uint64, held string)
+	// Policy returns the session policy of a connection; nil means NoPolicy. Safe from any
+	// goroutine.
+	Policy func(vhost, user, connectionName string) core.SessionPolicy
+	// FindPolicy, if set, replaces Policy. An error refuses the client.
+	FindPolicy func(vhost, user, connectionName string) (core.SessionPolicy, error)
+	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
+	// user in a vhost. 0 is unlimited.
+	ExpiryMax, SessionsMax uint32
+	// Trace returns the entry.Publish.Trace of a publish, or nil if it is not traced. Published
+	// receives the result of a traced publish after its confirm; client is Attach.Connection. Both
+	// are nil if tracing is off, and safe from any goroutine.
+	Trace     func(vhost string, group uint64, r *message.Record) []byte
+	Published func(client string, e *Event)
+	// Fragments may be nil if no vhost is fragmented.
+	Fragments Fragments
+	// AwaitVhost delays an attach while its vhost is paused for a move. It may be nil.
+	AwaitVhost func(ctx context.Context, vhost string)
+	// Pull moves the messages that a command will take at once into the session's fragment, and blocks
+	// meanwhile. May be nil. Safe from any goroutine.
+	Pull func(cmd entry.Command, v core.Fragment, group uint64)
+	// Reports may be nil.
+	Reports Reports
+	// Logger receives reports of limits that refuse no client; may be nil.
+	Logger *slog.Logger
+}
+
+// ensureDefaults fills in the optional functions that the broker calls without a check for nil.
+func (o *Options) ensureDefaults() {
+	if o.IsTopic == nil {
+		o.IsTopic = func(string, string) bool { return true }
+	}
+	if o.DeniedTo == nil {
+		o.DeniedTo = func(user, _, vhost, text string) {
+			if o.Denied != nil {
+				o.Denied(user, vhost, text)
+			}
+		}
+	}
+	if o.Admit == nil {
+		o.Admit = func(context.Context) error { return nil }
+	}
+	if o.FindPolicy == nil {
+		o.FindPolicy = func(vhost, user, name string) (core.SessionPolicy, error) {
+			if o.Policy == nil {
+				return NoPolicy, nil
+			}
+			return o.Policy(vhost, user, name), nil
+		}
+	}
+}
