@@ -1,5 +1,5 @@
 # Targets do their own set-up. They need Go, make, git and a network for packages; those that drive other clients fetch
-# with apt-get what NEEDS says, where it is missing.
+# the missing packages of the NEEDS variables with apt-get.
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -13,10 +13,10 @@ RUNS ?=
 SEED ?=
 PACKAGES := $(GO) list ./...
 
-# Lint vets, so the tests are built without vet; nobody debugs their binaries. Tests that run in parallel wait for the most part.
+# Tests are built without vet, which lint runs, and without symbols. Parallel tests mostly wait, so four run at once.
 RUNTESTS := $(GO) run ./cmd/internal/testing/runtests -vet=off -ldflags='-s -w' -parallel 4
 
-# Compilers, linters and tests spend a quarter of their time on collecting garbage unless it may grow.
+# Compilers, linters and tests spend a quarter of their time on garbage collection at the default GOGC.
 test check lint lint-go macos race simulate: export GOGC ?= 400
 
 # A profile guides the compiler (make profile), which then compiles every package a second time.
@@ -33,7 +33,7 @@ MEMORY_TMPDIR = $(shell [ "$$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 { print
 export DISK_TMPDIR
 test: export TMPDIR := $(or $(TMPDIR),$(MEMORY_TMPDIR),/tmp)
 
-# What is tested is what is released: a binary without C. That spares compiling C, too; the race detector alone needs it.
+# Tests use a binary without cgo, as releases do. That also saves compiling C. Only the race detector needs cgo.
 export CGO_ENABLED ?= 0
 
 .PHONY: help
@@ -84,7 +84,7 @@ lint-go: linter
 	bin/lint/go -tags $(TAGS) ./...
 	bin/lint/go $(UNTAGGED)
 
-# All files are linted at once, but for those that a tag leaves out: their packages are linted without tags, too.
+# One run lints with all build tags. Packages with files that a tag excludes are linted again without tags.
 TAGS := powercut,interop
 UNTAGGED = $$(git grep -l '^//go:build !' -- '*.go' | xargs -n1 dirname | sort -u | sed 's|^|./|')
 
@@ -208,7 +208,7 @@ bench: ## what the broker spends per message; ONLY=loads with commas between the
 	@$(MAKE) --no-print-directory clients FOR=bench
 	$(GO) test ./interop/bench -count=1 -timeout 180m -v -args -measure $(if $(ONLY),-only=$(ONLY)) $(if $(RUNS),-rounds=$(RUNS))
 
-# What the black-box tests need beside Go, by client family: a command or a file, and the Debian package that brings it.
+# The black-box tests' dependencies other than Go, by client family: a command or a file, and the Debian package that brings it.
 # The default is the families that make test runs.
 FOR ?= amqp091go goamqp pika amqplib rhea page ldap
 NEEDS_witness := ip:iproute2 nsenter:util-linux haproxy:haproxy
@@ -229,9 +229,9 @@ NEEDS_kombu := $(NEEDS_pika)
 NEEDS_php := php:php-cli /usr/share/php/PhpAmqpLib/autoload.php:php-amqplib
 NEEDS_bunny := ruby:ruby /usr/share/doc/ruby-bunny:ruby-bunny
 NEEDS_librabbitmq := gcc:gcc /usr/include/stdio.h:libc6-dev /usr/include/amqp.h:librabbitmq-dev
-# Proton comes as sources.
+# pip compiles Proton's C library.
 NEEDS_proton := $(NEEDS_pika) gcc:gcc /usr/include/stdio.h:libc6-dev /usr/include/python3*/Python.h:python3-dev
-# Debian's own cargo is too old for lapin; the one that it builds browsers with is not.
+# Debian's own cargo is too old for lapin; cargo-web, with which Debian builds browsers, is newer.
 NEEDS_lapin := cargo:cargo-web
 NEEDS_java := javac:default-jdk-headless mvn:maven
 NEEDS_identity := $(NEEDS_pika) $(NEEDS_amqplib) $(NEEDS_java)

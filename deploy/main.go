@@ -25,7 +25,7 @@ type release struct {
 	source  string    // the repository
 	commit  string    // the released commit
 	version string    // without a v
-	at      time.Time // of the commit: the time of every file
+	at      time.Time // the commit's time, used as the time of every file
 	work    string    // temporary directory
 	dist    string
 	proxy   string // directory in the layout of a Go module proxy

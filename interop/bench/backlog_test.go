@@ -16,12 +16,12 @@ import (
 // [-only=backlog,backlog-3] [-rabbitmq]
 var messages = flag.Int("messages", 10_000_000, "how many messages wait in the backlog")
 
-// rabbitDrains is how many of them RabbitMQ is waited for.
+// rabbitDrains is the maximum number of messages that the test drains from RabbitMQ's backlog.
 const rabbitDrains = 1_000_000
 
-// TestABacklogIsFilledRestartedAndDrained measures a long queue: what it takes in memory, how soon
-// a node serves again, and how fast it is drained while more comes; with -rabbitmq that of RabbitMQ
-// first. Without -measure it shows that this can be measured.
+// TestABacklogIsFilledRestartedAndDrained measures a long queue: its memory use, the node's restart
+// time, and the drain rate while publishing continues. With -rabbitmq it measures RabbitMQ first.
+// Without -measure it is a smoke test.
 func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 	for _, l := range []load{{name: "backlog", nodes: 1}, {name: "backlog-3", nodes: 3}} {
 		l.queues = 1
@@ -38,7 +38,8 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 		}
 		if *rabbit {
 			t.Run(l.name+"/RabbitMQ", func(t *testing.T) {
-				// It is spared the restart: ten minutes after one, it told of none of ten million messages.
+				// RabbitMQ is not restarted: ten minutes after a restart, it reported none of its ten million
+				// messages.
 				b.broker, b.arguments = rabbitMQ(t, l.nodes), quorum
 				b.fill(t)
 				b.drain(t, min(b.length, rabbitDrains))
@@ -58,13 +59,13 @@ func TestABacklogIsFilledRestartedAndDrained(t *testing.T) {
 	}
 }
 
-// backlog is a long queue, at one broker after the other.
+// backlog is a long queue that is measured on each broker in turn.
 type backlog struct {
 	load
 	broker broker
 	length int64
 	span   time.Duration
-	half   int // of the publishes a second that the first broker takes from a client library
+	half   int // half the publish rate, per second, that a client library reaches on the first broker
 }
 
 func (b *backlog) url() string { return b.broker.URLs()[0] }
@@ -107,7 +108,8 @@ func (b *backlog) drain(t *testing.T, n int64) {
 	})
 }
 
-// publish adds to the queue for a span, by the client library.
+// publish publishes with the client library for one measuring period. It returns the achieved rate
+// and the confirm latencies.
 func (b *backlog) publish(t *testing.T, rate int) (reached int, confirm percentiles) {
 	l, m := b.load, newMeter()
 	l.rate = rate
@@ -116,7 +118,7 @@ func (b *backlog) publish(t *testing.T, rate int) (reached int, confirm percenti
 	must(t, m.hold(b.span))
 	confirm, _ = m.latencies()
 	reached = int(float64(m.Confirmed.Load()) / b.span.Seconds())
-	m.Pause() // nothing of it is to come behind the next publisher's messages
+	m.Pause() // none of this publisher's messages may follow the next publisher's
 	must(t, m.until(func() bool { return m.Paused.Load() == 1 && m.Confirmed.Load() >= m.Published.Load() }))
 	return reached, confirm
 }

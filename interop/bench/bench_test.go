@@ -61,7 +61,8 @@ var loads = []load{
 	{name: "half-3", nodes: 3, queues: 1, halved: true, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 }
 
-// TestLoadsRunToTheirEnd runs each kind of driver for a moment; with -measure all loads for long.
+// TestLoadsRunToTheirEnd runs each kind of load generator briefly. With -measure it runs all loads
+// for the full duration.
 func TestLoadsRunToTheirEnd(t *testing.T) {
 	few := load{name: "few", nodes: 1, queues: 6, share: 3, fanout: true, halved: true, bytes: 256, window: 10, prefetch: 10, ackEvery: 1}
 	chosen := []load{loads[0], loads[3], loads[4], few}
@@ -92,7 +93,7 @@ func TestLoadsRunToTheirEnd(t *testing.T) {
 	}
 }
 
-// begin starts the broker that a load is for, or answers the one that -url names.
+// begin starts the broker that a load needs, or returns the running broker that -url names.
 func begin(t *testing.T, l *load) broker {
 	if *urls == "" && !*rabbit {
 		return ours(t, l.nodes)

@@ -25,8 +25,8 @@ var (
 // go test ./interop/bench -run Change -count=1 -timeout 40m -v -args -measure -before=BINARY
 // -only=NAME,... [-rounds=10]
 //
-// TestWhatAChangeCosts puts loads on this version and on another binary, in turns so short that a
-// few percent show. Without -measure it shows that this can be measured.
+// TestWhatAChangeCosts loads this version and another binary alternately, in turns short enough to
+// reveal a difference of a few percent. Without -measure it is a smoke test.
 //
 // One binary against itself differs by up to 6 % between starts of the clusters. To see less,
 // average ten runs.
@@ -53,11 +53,11 @@ func TestWhatAChangeCosts(t *testing.T) {
 	}
 }
 
-// guideLoads are what the compiler is told that nodes do.
+// guideLoads are the loads that are profiled for profile-guided optimisation.
 var guideLoads = []string{"lib", "lib-4096", "lib3-500", "raw", "raw10", "raw3-4", "raw10-3", "fan-out"}
 
-// TestAProfileGuidesTheCompiler takes profiles of nodes under load and makes one of them, for `make
-// profile`. Without -guide it shows that this can be done.
+// TestAProfileGuidesTheCompiler profiles nodes under load and merges the profiles, for `make
+// profile`. Without -guide it is a smoke test.
 func TestAProfileGuidesTheCompiler(t *testing.T) {
 	names := guideLoads
 	warmup := 2 * time.Second
@@ -75,8 +75,8 @@ func TestAProfileGuidesTheCompiler(t *testing.T) {
 	}
 	merged, err := profile.Merge(all)
 	must(t, err)
-	// The compiler wants the names of functions and the lines of calls. Paths are those of whoever
-	// made the profile.
+	// The compiler needs only function names and the lines of calls. Drop the paths, which are
+	// specific to this host.
 	must(t, merged.Aggregate(true, true, false, true, false, false))
 	merged.Mapping = nil
 	for _, l := range merged.Location {
@@ -87,7 +87,7 @@ func TestAProfileGuidesTheCompiler(t *testing.T) {
 			t.Fatalf("the profile names %s", f.Filename)
 		}
 	}
-	const hot = "github.com/understudy-mq/understudy/core.(*Machine).applyPublish" // one second of a busy machine may miss it
+	const hot = "github.com/understudy-mq/understudy/core.(*Machine).applyPublish" // a short profile on a busy host may miss this function
 	if *guide != "" && !slices.ContainsFunc(merged.Function, func(f *profile.Function) bool { return f.Name == hot && f.StartLine > 0 }) {
 		t.Fatalf("the profile does not have %s", hot)
 	}
@@ -97,7 +97,7 @@ func TestAProfileGuidesTheCompiler(t *testing.T) {
 	must(t, out.Close())
 }
 
-// profiles answers one of each node that carries a load.
+// profiles puts a load on a cluster and returns a CPU profile of each node.
 func profiles(t *testing.T, l load, warmup time.Duration, seconds string) []*profile.Profile {
 	c, m := ours(t, l.nodes), newMeter()
 	defer drive(t, func(ctx context.Context) {

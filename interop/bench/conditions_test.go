@@ -68,7 +68,7 @@ func measureLossless(b broker, l load, warmup, lasts time.Duration) (figures, er
 	if err := l.start(ctx, b.URLs(), s.meter, &clients); err != nil {
 		return figures{}, err
 	}
-	// The clients' own garbage collections would be the tail of every broker.
+	// The clients' own garbage collections would dominate the tail latency of every broker.
 	runtime.GC()
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(2 << 30))
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
@@ -178,7 +178,7 @@ func TestSlowReads(t *testing.T) {
 	alternate(t, all...)
 }
 
-// fill publishes at least so many messages to the load's queues together.
+// fill publishes at least the given number of messages to the load's queues together.
 func (l load) fill(t *testing.T, b broker, messages int) {
 	url, m := b.URLs()[0], newMeter()
 	must(t, l.arrange(url, l.declare))

@@ -10,7 +10,7 @@ import (
 	amqp10 "github.com/Azure/go-amqp"
 )
 
-// drive10 runs work on a session of go-amqp. What goes wrong before ctx ends fails the measurement.
+// drive10 runs work on a go-amqp session. Any error before ctx ends fails the measurement.
 func drive10(ctx context.Context, m *meter, url string, work func(*amqp10.Session) error) {
 	conn, err := amqp10.Dial(ctx, url, nil)
 	if err != nil {
@@ -50,9 +50,9 @@ func lib10Produce(ctx context.Context, l load, m *meter, url string, queues []st
 	})
 }
 
-// lib10Consume takes and accepts with go-amqp until ctx ends.
+// lib10Consume receives and accepts messages with go-amqp until ctx ends.
 func lib10Consume(ctx context.Context, l load, m *meter, url string, queues []string) {
-	m.Consuming.Done() // the queue keeps what comes before it is there
+	m.Consuming.Done() // the queue keeps messages that arrive before the receiver attaches
 	drive10(ctx, m, url, func(s *amqp10.Session) error {
 		link, err := s.NewReceiver(ctx, "/queues/"+queues[0], &amqp10.ReceiverOptions{Credit: int32(l.prefetch)})
 		for err == nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawlink"
 )
 
-// rawConn is a plain socket's client of either protocol.
+// rawConn is a minimal client, without a library, for either AMQP version.
 type rawConn interface {
 	Confirm() (tag uint64, multiple bool, err error)
 	Consume(queue string, prefetch int) error
@@ -27,7 +27,8 @@ type rawPublisher interface {
 	Publish() error
 }
 
-// dialRaw connects by the load's protocol; with a queue's name to publish to it.
+// dialRaw connects with the load's protocol. If queue is set, it also returns a publisher to that
+// queue.
 func (l load) dialRaw(url, queue string) (c rawConn, p rawPublisher, err error) {
 	if l.v10 {
 		link, err := rawlink.Dial(url)
@@ -66,7 +67,7 @@ func rawProduce(ctx context.Context, l load, m *meter, url string, queues []stri
 		w.End()
 	})
 	defer stop()
-	flush := func() { _ = conn.Flush() } // an error comes to the reader too
+	flush := func() { _ = conn.Flush() } // the reading goroutine sees the error too
 	for tag := uint64(1); w.Enter(flush); tag++ {
 		m.Await(ctx, flush)
 		now := time.Now()
@@ -95,7 +96,7 @@ func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *loadgen.Window)
 		if multiple {
 			n = tag - last
 		}
-		last += n // single confirms may come out of order; for a window their number is enough
+		last += n // single confirms may arrive out of order; the window needs only their count
 		m.Confirmed.Add(int64(n))
 		if m.Sampling.Load() {
 			m.SampleConfirm(w.Since(tag))
@@ -104,7 +105,7 @@ func rawConfirms(ctx context.Context, m *meter, conn rawConn, w *loadgen.Window)
 	}
 }
 
-// rawConsume takes and acknowledges until ctx ends.
+// rawConsume receives and acknowledges messages until ctx ends.
 func rawConsume(ctx context.Context, l load, m *meter, url string, queues []string) {
 	conn, _, err := l.dialRaw(url, "")
 	if err == nil {
@@ -140,7 +141,7 @@ func rawConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 			conn.Ack(d.Tag, l.ackEvery > 1)
 		}
 		if !conn.Pending() {
-			_ = conn.Flush() // an error comes to Next
+			_ = conn.Flush() // Next returns the error too
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestTheFootprintOfWhatIsIdle(t *testing.T) {
 		connections, queues int
 		secure              bool
 	}{{"idle", 10_000, 0, false}, {"idle-tls", 10_000, 0, true}, {"empty-queue", 0, 100_000, false}} {
-		calm := 85 * time.Second // for the first heartbeats, and then for the node to find itself quiet
+		calm := 85 * time.Second // long enough for the first heartbeats, and then for the node to notice that it is idle
 		if !*measuring {
 			x.connections = x.connections / 1000
 			x.queues = x.queues / 1000
@@ -68,8 +68,8 @@ func resident(t *testing.T, n *harness.Node) int64 {
 	return bytes
 }
 
-// certificate answers a file with net/http's certificate for tests and its key, and what a client
-// needs to trust it.
+// certificate returns a file with httptest's certificate and key, and a client configuration that
+// trusts the certificate.
 func certificate(t *testing.T) (file string, trust *tls.Config) {
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()

@@ -53,7 +53,7 @@ func TestGrowthCost(t *testing.T) {
 		t.Run(fmt.Sprint("proxy and ", groups, " groups"), func(t *testing.T) {
 			c := startGrown(t, 3, groups)
 			must(t, c.JoinProxy(t.Context(), 4))
-			time.Sleep(lasts) // for the work of starting to end
+			time.Sleep(lasts) // let the start-up work finish
 			c.idle(lasts)
 		})
 	}
@@ -82,7 +82,7 @@ func (c grown) settle() {
 			}
 		}
 		if len(p.Moves)+len(p.Plan)+leaderless > 0 {
-			time.Sleep(time.Second) // the question is expensive
+			time.Sleep(time.Second) // the request is expensive
 			return fmt.Errorf("%d groups have no leader, and the moves are %v", leaderless, p)
 		}
 		return nil
@@ -203,7 +203,7 @@ func (c *corked) Write(b []byte) (int, error) {
 // flow is a publisher and a consumer of one queue.
 type flow struct {
 	connections []*amqp.Connection
-	socket      *corked // the publisher's
+	socket      *corked // the publisher's socket
 	publisher   *amqp.Channel
 	confirms    chan amqp.Confirmation
 	deliveries  <-chan amqp.Delivery

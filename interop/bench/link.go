@@ -14,18 +14,18 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// comparison is what a source spends under one load without its standby and with it, measured in
-// turn.
+// comparison holds a primary's costs under one load, measured alternately without and with its
+// standby.
 type comparison struct{ without, with []figures }
 
-// settles is how long the pair is left alone before the source is measured.
+// settles is how long the pair is left alone before the primary is measured.
 const settles = 500 * time.Millisecond
 
-// attach starts a pair. Where its source is measured its standby gives way to others on the
-// machine's processors: what that costs is not the question. Otherwise it does not: on a busy
-// machine it would get none.
+// attach starts a pair. If measured is set, the standby runs at the lowest CPU priority, so that it
+// does not slow the primary. Otherwise it keeps the normal priority, because it would starve on a
+// busy host.
 func attach(t testing.TB, o harness.PairOptions, measured bool) (*harness.Pair, error) {
-	const nice = 19 // the least urgent
+	const nice = 19 // the lowest priority
 	p := harness.StartPair(t, o)
 	if !measured {
 		return p, nil
@@ -38,7 +38,7 @@ func attach(t testing.TB, o harness.PairOptions, measured bool) (*harness.Pair, 
 	return p, nil
 }
 
-// compare puts a load on the pair's source, and stops its standby every other time.
+// compare puts a load on the pair's primary, and pauses the standby in every other round.
 func compare(p *harness.Pair, l load, warmup, duration time.Duration, rounds int) (c comparison, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := newMeter()
@@ -88,7 +88,7 @@ func each(c *harness.Cluster, do func(*harness.Node) error) error {
 	return nil
 }
 
-// half is the load at half of the rate that a source carries while its standby stands still.
+// half returns the load at half the rate that the primary sustains while its standby is paused.
 func (l load) half(p *harness.Pair, warmup, duration time.Duration) (load, error) {
 	if err := each(p.Standby, (*harness.Node).Pause); err != nil {
 		return l, err
@@ -98,9 +98,9 @@ func (l load) half(p *harness.Pair, warmup, duration time.Duration) (load, error
 	return l, errors.Join(err, each(p.Standby, (*harness.Node).Resume), p.WaitCaughtUp(harness.Patience))
 }
 
-// String is a table: each round, the medians, and how the two sides compare. How publishes fall
-// together decides how many syncs they take, and most of the processor time: so it is also told
-// what a message costs more at equally many syncs.
+// String returns a table of the rounds, their medians and the ratios. Batching determines the
+// number of syncs and most of the CPU time, so the table also gives the extra cost per message at
+// an equal number of syncs.
 func (c comparison) String() string {
 	text := ""
 	for i := range c.with {
@@ -112,8 +112,8 @@ func (c comparison) String() string {
 		short(a), short(b), b.cpu/a.cpu, 1+extra/a.cpu, extra, b.syncs/a.syncs, b.consumeRate/a.consumeRate)
 }
 
-// extra is how many microseconds a message costs more with a standby, less what the difference in
-// syncs explains: the means' distance from the line that both sides' rounds have in common (an
+// extra returns the additional microseconds per message with a standby, corrected for the different
+// number of syncs. The correction uses a regression slope pooled over both sides' rounds (an
 // analysis of covariance).
 func (c comparison) extra() float64 {
 	var both, syncs float64
@@ -146,7 +146,7 @@ func short(f figures) string {
 		f.consumeRate, f.cpu, f.syncs, f.reads, f.writes, f.allocations)
 }
 
-// medians are each figure's own.
+// medians returns the median of each figure, computed separately.
 func medians(all []figures) (m figures) {
 	for _, field := range []func(*figures) *float64{
 		func(f *figures) *float64 { return &f.publishRate }, func(f *figures) *float64 { return &f.consumeRate },

@@ -17,8 +17,8 @@ import (
 // [-rounds=20] [-only=NAME]
 var rounds = flag.Int("rounds", 10, "how often each side of a comparison is measured")
 
-// linkLoads are those under which a source is measured. Those without a rate are put on at half of
-// what the source carries.
+// linkLoads are the loads under which a primary is measured. A load without a rate runs at half the
+// primary's maximum.
 var linkLoads = []load{
 	{name: "link-500", nodes: 1, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 500},
 	{name: "link-2000", nodes: 1, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1, rate: 2000},
@@ -27,8 +27,7 @@ var linkLoads = []load{
 	{name: "link3-half", nodes: 3, queues: 1, bytes: 256, window: 1000, prefetch: 1000, ackEvery: 1},
 }
 
-// TestLinkCost measures what a standby costs its source; without -measure it shows that this can be
-// measured.
+// TestLinkCost measures what a standby costs its primary. Without -measure it is a smoke test.
 func TestLinkCost(t *testing.T) {
 	chosen := linkLoads[:1]
 	warmup := 200 * time.Millisecond
@@ -58,8 +57,8 @@ func TestLinkCost(t *testing.T) {
 	}
 }
 
-// What a standby asks makes no entry of the source's log: as many syncs, of publishes that wait for
-// one another, as without.
+// A standby's requests add no entries to the primary's log, so sequential publishes need as many
+// syncs with a standby as without.
 func TestAStandbyCostsItsSourceNoSyncs(t *testing.T) {
 	const publishes, slack = 300, 15
 	p := harness.StartPair(t, harness.PairOptions{Direct: true})
@@ -110,7 +109,7 @@ func syncsOf(t *testing.T, c *harness.Cluster, n int) int {
 	return int(after.syncs - before.syncs)
 }
 
-// What a side's syncs explain is no cost of the standby's.
+// CPU time that is explained by additional syncs must not count as a cost of the standby.
 func TestWhatAStandbyCostsIsToldApartFromWhatSyncsCost(t *testing.T) {
 	side := func(extra float64, syncs ...float64) (all []figures) {
 		for _, s := range syncs {
@@ -126,7 +125,7 @@ func TestWhatAStandbyCostsIsToldApartFromWhatSyncsCost(t *testing.T) {
 
 func TestAMedianIsTheMiddleOne(t *testing.T) {
 	var all []figures
-	for i, want := range []float64{3, 4, 5} { // of 3; of 3 and 5; of 3, 5 and 9
+	for i, want := range []float64{3, 4, 5} { // the medians of {3}, {3, 5} and {3, 5, 9}
 		all = append(all, figures{cpu: []float64{3, 5, 9}[i]})
 		if got := medians(all).cpu; got != want {
 			t.Errorf("of %d: %v, want %v", i+1, got, want)

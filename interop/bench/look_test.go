@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// looks are what people and monitors ask a node for.
+// monitoringRequests are the HTTP requests that operators and monitoring systems send to a node.
 var looks = []struct{ name, path string }{
 	{"nobody looks", "/health/live"},
 	{"the fullest queues", "/api/queues?page=1&sort=messages&sort_reverse=true"},
@@ -31,8 +31,8 @@ var looks = []struct{ name, path string }{
 
 // go test ./interop/bench -run Looks -count=1 -v -args -measure [-duration=20s]
 //
-// TestLooksAreAnsweredWhileOneSteadilyPublishes measures answers and confirms with 100,000 queues;
-// without -measure it shows that this can be measured.
+// TestLooksAreAnsweredWhileOneSteadilyPublishes measures the latencies of HTTP requests and of
+// confirms with 100,000 queues. Without -measure it is a smoke test.
 func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 	queues := 300
 	lasts := 100 * time.Millisecond
@@ -68,7 +68,8 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 	}
 }
 
-// ask asks again and again until ctx is done, once at least, and answers how long each answer took.
+// ask requests url repeatedly, at least once, until ctx is done. It returns the duration of each
+// request.
 func ask(ctx context.Context, url string, pause time.Duration) (took []time.Duration) {
 	for ctx.Err() == nil || took == nil {
 		began := time.Now()
@@ -91,8 +92,8 @@ func ask(ctx context.Context, url string, pause time.Duration) (took []time.Dura
 	return took
 }
 
-// publishSteadily publishes to one queue after the other until ctx is done, each message 5 ms after
-// the last one's confirm, and answers how long these took.
+// publishSteadily publishes to the queues in turn until ctx is done, each message 5 ms after the
+// previous confirm. It returns the confirm latencies.
 func publishSteadily(ctx context.Context, t *testing.T, ch *amqp.Channel, queues int) (took []time.Duration) {
 	t.Helper()
 	for i := 0; ctx.Err() == nil; i++ {
@@ -111,7 +112,7 @@ func publishSteadily(ctx context.Context, t *testing.T, ch *amqp.Channel, queues
 	return took
 }
 
-// spread says how durations are spread.
+// spread formats the count, percentiles and maximum of the durations.
 func spread(took []time.Duration) string {
 	x := percentilesOf(took)
 	return fmt.Sprintf("%4d, p50 %7.2f p99 %7.2f most %7.2f ms", len(took), x.p50, x.p99, float64(slices.Max(took).Microseconds())/1000)

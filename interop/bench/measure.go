@@ -14,23 +14,23 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// load is what is put on the broker.
+// load describes the clients, queues and messages of a benchmark.
 type load struct {
 	name      string
 	nodes     int
 	raw       bool
 	v10       bool // over AMQP 1.0
-	null      bool // for a broker that knows no declarations
+	null      bool // skip declarations, which a baseline broker does not support
 	traced    bool // every message has a traceparent; not over AMQP 1.0
 	queues    int  // each with one producer and one consumer, unless clients share them
 	share     int  // queues that a producer publishes to in turn, and a consumer consumes from; 0 for 1. Not with raw
 	fanout    bool // one producer publishes to all queues at once
-	halved    bool // at half of what the broker carries; of several, the slowest
-	bytes     int  // of a body, 8 at least
+	halved    bool // run at half the broker's maximum rate; with several brokers, the slowest one's
+	bytes     int  // body size, at least 8
 	window    int  // unconfirmed publishes per producer
 	prefetch  int
 	ackEvery  int        // deliveries per ack
-	arguments amqp.Table // of the queues
+	arguments amqp.Table // queue arguments
 	rate      int        // publishes per second and producer, 0 as fast as confirms allow; not with raw
 }
 
@@ -54,19 +54,19 @@ func libConsume(ctx context.Context, l load, m *meter, url string, queues []stri
 	l.traffic().Consume(ctx, m.Meter, url, queues)
 }
 
-// broker is what a load is put on.
+// broker is the target of a load.
 type broker interface {
 	URLs() []string
 	spent() (counters, error)
 }
 
-// nodes are ours.
+// nodes is an Understudy cluster as the target of a load.
 type nodes struct{ *harness.Cluster }
 
 func (n nodes) spent() (counters, error) { return count(n.Cluster) }
 
-// figures are what was measured. Counters of the broker are summed over its nodes and divided by
-// the messages consumed.
+// figures are the results of a measurement. The broker's counters are summed over its nodes and
+// divided by the number of messages consumed.
 type figures struct {
 	publishRate, consumeRate float64 // messages per second
 	cpu                      float64 // microseconds per message
@@ -93,7 +93,7 @@ func measure(c broker, l load, warmup, duration time.Duration) (figures, error) 
 	return m.measure(c, warmup, duration)
 }
 
-// measure is span, behind a warm-up and with latencies.
+// measure warms up, calls span, and adds the latencies to its result.
 func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, error) {
 	if err := m.hold(warmup); err != nil {
 		return figures{}, err
@@ -105,8 +105,8 @@ func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, erro
 	return f, err
 }
 
-// span is what the cluster spends and its clients do in a duration, or until something is consumed
-// where a disk stalls for longer; latencies apart.
+// span measures the broker's costs and the clients' rates, but not latencies, for the duration. If
+// a disk stalls for longer, it continues until a message is consumed.
 func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 	before, err := c.spent()
 	if err != nil {
@@ -138,7 +138,7 @@ func (m *meter) span(c broker, duration time.Duration) (figures, error) {
 	return f, nil
 }
 
-// hold waits, or answers the drivers' first error.
+// hold waits for d. It returns early with the first error of a client.
 func (m *meter) hold(d time.Duration) error {
 	select {
 	case err := <-m.Failed():
@@ -148,8 +148,8 @@ func (m *meter) hold(d time.Duration) error {
 	}
 }
 
-// start declares the queues and starts the drivers, spread over the nodes: producers once all
-// consumers are there.
+// start declares the queues and starts the clients, spread over the nodes. Producers start once all
+// consumers are attached.
 func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitGroup) error {
 	if err := l.arrange(urls[0], l.declare); err != nil {
 		return err
@@ -174,7 +174,7 @@ func (l load) start(ctx context.Context, urls []string, m *meter, wg *sync.WaitG
 	return nil
 }
 
-// arrange does something about the load's queues.
+// arrange calls do with a temporary channel, unless the broker supports no declarations.
 func (l load) arrange(url string, do func(*amqp.Channel) error) error {
 	if l.null {
 		return nil
@@ -189,7 +189,7 @@ func (l load) arrange(url string, do func(*amqp.Channel) error) error {
 
 func (l load) queue(i int) string { return fmt.Sprintf("bench-%s-%d", l.name, i) }
 
-// names are those of all its queues.
+// names returns the names of the load's queues.
 func (l load) names() (queues []string) {
 	for i := range l.queues {
 		queues = append(queues, l.queue(i))
@@ -212,7 +212,7 @@ func (l load) declare(ch *amqp.Channel) (err error) {
 	return err
 }
 
-// producers is how many there are.
+// producers returns the number of producers.
 func (l load) producers() int {
 	if l.fanout {
 		return 1
@@ -228,7 +228,7 @@ func (l load) copies() int {
 	return 1
 }
 
-// exchange is the one that is published to.
+// exchange returns the exchange to which the load publishes.
 func (l load) exchange() string {
 	if l.fanout {
 		return "bench-" + l.name
@@ -236,7 +236,7 @@ func (l load) exchange() string {
 	return ""
 }
 
-// counters are what the nodes have spent, summed.
+// counters are the resources that the nodes have used, summed over the nodes.
 type counters struct {
 	cpu                             time.Duration
 	syncs, reads, writes, allocated float64

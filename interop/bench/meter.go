@@ -12,13 +12,13 @@ type meter struct{ *loadgen.Meter }
 
 func newMeter() *meter { return &meter{loadgen.NewMeter()} }
 
-// latencies are of the samples since the last call.
+// latencies returns the percentiles of the latencies sampled since the last call.
 func (m *meter) latencies() (confirm, e2e percentiles) {
 	confirms, deliveries := m.Samples()
 	return percentilesOf(confirms), percentilesOf(deliveries)
 }
 
-// percentiles are of latencies, in milliseconds; 0 without samples.
+// percentiles summarises latencies in milliseconds. All are 0 if there are no samples.
 type percentiles struct {
 	p50, p90, p99, p999 float64
 	samples             []time.Duration
@@ -35,8 +35,8 @@ func percentilesOf(ds []time.Duration) (x percentiles) {
 	return percentiles{at(500), at(900), at(990), at(999), ds}
 }
 
-// confirmsOf are the latencies of all rounds together. A broker that stands still now and then does
-// so in a few rounds only, which a median of the rounds would leave out.
+// confirmsOf returns the percentiles of all rounds' confirm latencies together. A median over the
+// rounds would hide a broker that stalls in only a few of them.
 func confirmsOf(rounds []figures) percentiles {
 	var all []time.Duration
 	for _, f := range rounds {

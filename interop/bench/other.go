@@ -12,14 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// other is a broker of another making, which somebody has started: its processor time is that of a
-// process and of all that it has begun.
+// other is a running broker other than Understudy. Its CPU time includes that of its child
+// processes.
 type other struct {
 	urls []string
 	pids []int
 }
 
-// quorum has other brokers replicate and sync, too.
+// quorum is the queue argument that makes other brokers replicate and sync, as Understudy does.
 var quorum = amqp.Table{"x-queue-type": "quorum"}
 
 func (o other) URLs() []string { return o.urls }
@@ -41,7 +41,7 @@ func cpuOf(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // it may have ended meanwhile
+	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid)) // the process may have exited meanwhile
 	for _, child := range strings.Fields(string(children)) {
 		if pid, err := strconv.Atoi(child); err == nil {
 			cpu, _ := cpuOf(pid)

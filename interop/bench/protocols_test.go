@@ -12,8 +12,9 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// TestProtocols measures AMQP 1.0: plain sockets beside those of AMQP 0-9-1, and go-amqp beside
-// what it reaches with a null broker. Without -measure it shows that the latter can be measured.
+// TestProtocols compares raw AMQP 1.0 clients with raw AMQP 0-9-1 clients, and go-amqp on
+// Understudy with go-amqp on a null broker. Without -measure it is a smoke test of the second
+// comparison.
 func TestProtocols(t *testing.T) {
 	warmup := 100 * time.Millisecond
 	lasts := 200 * time.Millisecond

@@ -12,16 +12,16 @@ import (
 // queues of those that have thousands.
 var comparedLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half-3"}
 
-// crowd is how many queues keep RabbitMQ busy even while nothing is published: it must not run
-// while another broker is measured.
+// crowd is the number of queues at which RabbitMQ is busy even without publishes. It must then be
+// stopped while another broker is measured.
 const crowd = 1000
 
 // go test ./interop/bench -run Beside -count=1 -timeout 90m -v -args -measure [-rounds=5]
 // [-only=NAME,...]
 //
-// TestBesideOthers puts a load on RabbitMQ, on our nodes and on a null broker: first as it is, then
-// at half of what RabbitMQ has carried, since latencies compare at the same rate only. Without
-// -measure it shows that this can be measured, with a null broker for RabbitMQ.
+// TestBesideOthers puts a load on RabbitMQ, Understudy and a null broker: first at full speed, then
+// at half of RabbitMQ's rate, because latencies are comparable only at equal rates. Without
+// -measure it is a smoke test, with a null broker in place of RabbitMQ.
 func TestBesideOthers(t *testing.T) {
 	if !*measuring {
 		for _, fanout := range []bool{false, true} {
@@ -42,7 +42,7 @@ func TestBesideOthers(t *testing.T) {
 }
 
 func compareWithRabbitMQ(t *testing.T, l load) {
-	// The warm-up has to outlast what the broker before still writes.
+	// The warm-up must outlast the previous broker's pending disk writes.
 	c := contest{rounds: *rounds, warmup: 3 * time.Second, duration: *duration}
 	names := []string{"RabbitMQ", "ours", "null"}
 	var all sides
@@ -72,11 +72,11 @@ func startSide(t *testing.T, name string, l load) *side {
 	return s
 }
 
-// contest is a load on several brokers, as it is and at half of what the first of them carries.
+// contest runs a load on several brokers, at full speed and at half the first broker's rate.
 type contest struct {
 	rounds           int
 	warmup, duration time.Duration
-	between          time.Duration // the publishes of a producer, at half
+	between          time.Duration // the interval between a producer's publishes at half rate
 	full, half       sides
 }
 
@@ -95,13 +95,13 @@ func (c *contest) run(t *testing.T, all ...*side) {
 		t.Logf("%s has its queues and clients after %.1f s", s.name, time.Since(begin).Seconds())
 	}
 	c.full = append(c.full, c.take(t, all, 0)...)
-	if l := all[0].load; !l.raw { // plain sockets keep no rate
+	if l := all[0].load; !l.raw { // raw clients cannot limit their rate
 		c.between = time.Duration(2 * float64(time.Second) * float64(l.producers()*l.copies()) / medians(c.full[0].rounds).consumeRate)
 		c.half = append(c.half, c.take(t, all, c.between)...)
 	}
 }
 
-// take answers copies of the sides that have the figures of all rounds.
+// take measures all rounds, and returns copies of the sides with the results.
 func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken sides) {
 	for _, s := range all {
 		s.meter.Interval.Store(int64(between))
@@ -109,8 +109,8 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 	}
 	for range c.rounds {
 		for _, s := range taken {
-			// RabbitMQ writes its log out after every 512 MB, so rounds have to be long. A null broker puts
-			// nothing off.
+			// RabbitMQ writes its log out after every 512 MB, so rounds must be long. A null broker defers
+			// no work, so short rounds suffice for it.
 			warmup, lasts := c.warmup, c.duration
 			if s.load.null {
 				warmup, lasts = warmup/5, lasts/5
@@ -126,7 +126,7 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 	return taken
 }
 
-// settle waits until all producers rest and all is consumed.
+// settle waits until all producers have paused and every message is consumed.
 func (s *side) settle() error {
 	m := s.meter
 	return m.until(func() bool {

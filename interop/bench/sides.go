@@ -21,11 +21,11 @@ type side struct {
 	rounds        []figures
 
 	meter    *meter
-	spent    counters // up to the end of the last round
-	consumed int64    // likewise
+	spent    counters // totals at the end of the previous round
+	consumed int64    // total at the end of the previous round
 }
 
-// sides are compared round by round, so that what the machine does besides meets all of them.
+// sides are compared round by round, so that other work on the host affects all of them equally.
 type sides []*side
 
 func (all sides) String() string {
@@ -44,7 +44,7 @@ func (all sides) String() string {
 	return text.String()
 }
 
-// ratios tells the median of the rounds' quotients, and between which quotients half of them are.
+// ratios formats the median and the quartiles of the per-round ratios between a and b.
 func ratios(a, b []figures) string {
 	tell := func(name string, of func(figures) float64) string {
 		var list []float64
@@ -58,7 +58,7 @@ func ratios(a, b []figures) string {
 	text := tell("cpu", func(f figures) float64 { return f.cpu }) + "  " + tell("throughput", func(f figures) float64 {
 		return f.consumeRate
 	})
-	if b[0].allocations > 0 { // other brokers do not tell
+	if b[0].allocations > 0 { // other brokers do not report allocations
 		text += "  " + tell("allocations", func(f figures) float64 { return f.allocations })
 	}
 	if b[0].confirm.p99 > 0 {
@@ -70,12 +70,11 @@ func ratios(a, b []figures) string {
 	return text
 }
 
-// spell is how long one side works before the next one does. The speed of a virtual machine changes
-// by a third from one second to the next: sides that took whole rounds in turn could not be told
-// apart by a few percent.
+// spell is how long one broker is loaded before the next. The speed of a virtual machine varies by
+// a third from second to second, so longer turns would hide differences of a few percent.
 const spell = 100 * time.Millisecond
 
-// take measures so many rounds, in each of which every side works for the duration.
+// take measures the given number of rounds. In each, every side is loaded for the duration.
 func (all sides) take(times int, warmup, duration time.Duration) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -101,7 +100,7 @@ func (all sides) take(times int, warmup, duration time.Duration) error {
 func (all sides) round(duration time.Duration) error {
 	took := make([]time.Duration, len(all))
 	for range max(duration/spell, 1) {
-		for _, i := range rand.Perm(len(all)) { // nobody always follows the same one
+		for _, i := range rand.Perm(len(all)) { // random order, so that no side always follows the same other side
 			begin := time.Now()
 			if err := all[i].work(); err != nil {
 				return fmt.Errorf("%s: %w", all[i].name, err)
@@ -124,7 +123,7 @@ func (all sides) round(duration time.Duration) error {
 	return nil
 }
 
-// work lets the side's clients work for a spell, and waits until all is consumed.
+// work runs the side's clients for one turn, and waits until every message is consumed.
 func (s *side) work() error {
 	m, before := s.meter, s.meter.Published.Load()
 	m.Resume()
@@ -136,7 +135,7 @@ func (s *side) work() error {
 	return m.until(func() bool { return m.Consumed.Load() >= m.Published.Load() })
 }
 
-// until waits for what the clients are about to do.
+// until polls done until it returns true, a client fails or the timeout expires.
 func (m *meter) until(done func() bool) (err error) {
 	for end := time.Now().Add(harness.Patience); err == nil && !done(); err = m.hold(200 * time.Microsecond) {
 		if time.Now().After(end) {

@@ -16,9 +16,8 @@ import (
 
 const streamReaders = 5
 
-// TestStreams fills a stream with -messages, has five readers read it from its first message on
-// while a publisher goes on, and does the same with RabbitMQ. Without -measure it shows that this
-// can be measured.
+// TestStreams fills a stream with -messages, and has five readers read it from the start while a
+// publisher continues. It does the same with RabbitMQ. Without -measure it is a smoke test.
 func TestStreams(t *testing.T) {
 	n, lasts := int64(2000), 100*time.Millisecond
 	if *measuring {
@@ -27,7 +26,8 @@ func TestStreams(t *testing.T) {
 	paces := []streamPace{{publisher: 20_000}, {}}
 	if *measuring {
 		t.Run("rabbitmq", func(t *testing.T) {
-			// Readers that take all they can take the processors that they share with the publisher, too.
+			// Unthrottled readers take CPU time from the publisher, so also measure with a limited read
+			// rate.
 			paces = append(paces, streamPace{readers: 2.1 * measureStream(t, rabbitMQ(t, 1), n, lasts, paces, func() {})})
 		})
 	}
@@ -41,10 +41,11 @@ func TestStreams(t *testing.T) {
 	})
 }
 
-// streamPace is in messages a second, of readers in sum; 0 for as many as can be.
+// streamPace holds rates in messages per second; the readers' rate is their total. 0 means
+// unlimited.
 type streamPace struct{ publisher, readers float64 }
 
-// measureStream answers how many messages a second the readers got at the last pace.
+// measureStream returns how many messages a second the readers got at the last pace.
 func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces []streamPace, look func()) (read float64) {
 	l := load{
 		name:      "stream",
@@ -84,7 +85,7 @@ func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces [
 		stop := drive(t, append(slices.Repeat([]func(context.Context){reader}, streamReaders), func(ctx context.Context) {
 			libProduce(ctx, l, m, url, queues)
 		})...)
-		var published, took [2]float64 // beside readers, and alone
+		var published, took [2]float64 // with readers, and without
 		for range max(lasts/(2*spell), 1) {
 			for i, turn := range []func(){readers.Resume, readers.Pause} {
 				confirmed, begin := m.Confirmed.Load(), time.Now()
@@ -116,8 +117,8 @@ func drive(t *testing.T, clients ...func(context.Context)) (stop func()) {
 	}
 }
 
-// readStream reads the first n messages of the load's stream, so many a second or with 0 as fast as
-// it can.
+// readStream reads the first n messages of the load's stream at rate messages per second, or at
+// full speed if rate is 0.
 func readStream(ctx context.Context, l load, m *meter, url string, n int64, rate float64) error {
 	conn, err := rawclient.Dial(url)
 	if err != nil {

@@ -129,7 +129,8 @@ func keys(n int, prefix string) (list []any) {
 	return list
 }
 
-// bound declares an exchange with so many queues. A refusal shows in the channel's next call.
+// bound declares an exchange with the given number of queues. A refusal shows in the channel's next
+// call.
 func (x *noisy) bound(exchange, kind string, queues int, declared, bound amqp091.Table) {
 	_ = x.ch.ExchangeDeclare(exchange, kind, true, false, false, true, nil)
 	for i := range queues {
@@ -182,7 +183,8 @@ func (x *noisy) parameter(component, value string) error {
 	return x.asPolicymaker(http.MethodPut, "/api/parameters/"+component+"/"+noisyVhost+"/p", `{"value":`+value+`}`)
 }
 
-// attach holds so many links at once, 1,000 per connection: a session has 1,024 handles.
+// attach holds the given number of links at once, 1,000 per connection: a session has 1,024
+// handles.
 func (x *noisy) attach(links int) error {
 	if links <= 0 {
 		return nil

@@ -203,7 +203,7 @@ func refreshAll(holders []*tokenHolder, tokens []string) error {
 	return all.Wait()
 }
 
-// forEach calls do for 0 to n-1, with so many calls at once.
+// forEach calls do for 0 to n-1, with at most atOnce concurrent calls.
 func forEach(n, atOnce int, do func(i int) error) error {
 	var all errgroup.Group
 	all.SetLimit(atOnce)

@@ -8,15 +8,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// sampledOneOf is of how many messages with a traceparent one says that it is sampled.
+// sampledOneOf sets the sampling rate: one in this many traceparent headers has the sampled flag.
 const sampledOneOf = 100
 
-// A traceparent, but for the digit that says whether it is sampled.
+// traceParent is a traceparent header without its last digit, the sampled flag.
 const traceHeader, traceParent = "traceparent", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-0"
 
 var unsampled, sampled = amqp.Table{traceHeader: traceParent + "0"}, amqp.Table{traceHeader: traceParent + "1"}
 
-// headers are those of the n-th message that a library publishes.
+// headers returns the headers of the n-th message that a client library publishes.
 func (l load) headers(n uint64) amqp.Table {
 	switch {
 	case !l.traced:

@@ -16,14 +16,14 @@ import (
 
 var failing = flag.Bool("failing", true, "measure tracing with collectors that fail, too")
 
-// returns is how soon spans come once a collector is there again.
+// returns is the time within which spans must arrive once a collector is available again.
 const returns = 10 * time.Second
 
 // go test ./interop/bench -run TracingCost -count=1 -timeout 40m -v -args -measure
 //
-// TestTracingCost measures what tracing costs: turned off, against the first release; on, with one
-// message of 100 sampled; and with collectors that hang, refuse or are not there, against one that
-// is (case 16 of the design). Without -measure it shows that this can be measured.
+// TestTracingCost measures the cost of tracing: turned off, compared with the first release; turned
+// on, with one message in 100 sampled; and with a hung, refusing or absent collector, compared with
+// a healthy one. Without -measure it is a smoke test.
 func TestTracingCost(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_TIMEOUT", "1000")
 	for _, name := range []string{"lib", "raw"} {
@@ -65,7 +65,7 @@ func tracingCost(t *testing.T, l load) {
 			})))
 		_ = receivers["absent"].Close()
 	}
-	if *measuring { // the collector shares a process with the clients: what it reads and keeps would slow them
+	if *measuring { // the collector shares the clients' process, so decoding and keeping spans would slow them
 		receivers["on"].Fail(http.HandlerFunc(func(_ http.ResponseWriter, q *http.Request) { _, _ = io.Copy(io.Discard, q.Body) }))
 		delete(receivers, "on")
 	}

@@ -6,14 +6,13 @@ import (
 	"math/rand/v2"
 )
 
-// HeaderBytes is what a body carries before its filling: the id, the producer and the sequence
-// number.
+// HeaderBytes is the size of the id, producer and sequence number that precede a body's padding.
 const HeaderBytes = 16 + 8 + 8
 
 var table = crc64.MakeTable(crc64.ECMA)
 
-// Body builds the body of a message: size bytes (at least HeaderBytes), all of which follow from
-// the arguments.
+// Body builds a message body of size bytes, at least HeaderBytes. The arguments determine every
+// byte.
 func Body(id ID, producer int, seq uint64, size int) []byte {
 	body := make([]byte, max(size, HeaderBytes))
 	copy(body, id[:])
@@ -29,7 +28,7 @@ func Body(id ID, producer int, seq uint64, size int) []byte {
 	return body
 }
 
-// BodyID reads the id of a body; false if it is too short to hold one.
+// BodyID returns the id in a body, or false if the body is too short to hold one.
 func BodyID(body []byte) (ID, bool) {
 	if len(body) < HeaderBytes {
 		return ID{}, false

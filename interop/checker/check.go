@@ -7,41 +7,42 @@ import (
 	"strings"
 )
 
-// Report is the judgement on a history. The first block are faults, the second says what there was.
+// Report is the result of checking a history. The first block of fields counts violations, and the
+// second has statistics.
 type Report struct {
-	// Lost: confirmed, and no delivery of it was ever acknowledged, in the drain neither.
+	// Lost counts confirmed messages that no consumer acknowledged, not even in the final drain.
 	Lost int `json:"lost"`
-	// Phantom: delivered although it was refused, or delivered or confirmed but never published.
+	// Phantom counts messages that were delivered although refused, or delivered or confirmed although
+	// never published.
 	Phantom int `json:"phantom"`
-	// Copies: the same message delivered again with redelivered=false, or again after its ack was
-	// known to be committed (to a consumer that was heard of afterwards, see the package comment), or
-	// acknowledged twice for sure, or twice in the drain.
+	// Copies counts duplicates: messages that were delivered again with redelivered=false, delivered
+	// again after a committed ack (unless the delivery is stale; see the package comment),
+	// acknowledged twice with both acks committed, or delivered twice in the final drain.
 	Copies int `json:"copies"`
-	// Disorder: messages of one producer's connection came to a consumer, or to the consumers of a
-	// queue that has one at a time, in another order than they were published, redelivered ones
-	// excepted.
+	// Disorder counts messages of one producer connection that arrived out of order at a consumer, or
+	// across the successive consumers of a single-consumer queue. Redeliveries are exempt.
 	Disorder int `json:"disorder"`
-	// Corrupt: the body is not the one that was published.
+	// Corrupt counts deliveries whose body differs from the published one.
 	Corrupt int `json:"corrupt"`
 
 	Attempts    int `json:"attempts"`
 	Confirmed   int `json:"confirmed"`
 	Refused     int `json:"refused"`
 	Unknown     int `json:"unknown"`
-	UnknownCame int `json:"unknown_came"` // unknown outcome, delivered all the same
+	UnknownCame int `json:"unknown_came"` // delivered, though the publish got no confirm or nack
 	Deliveries  int `json:"deliveries"`
 	Redelivered int `json:"redelivered"`
 	Drained     int `json:"drained"`
-	Stale       int `json:"stale"` // came after the ack was committed, to a consumer never heard of again
-	// Crossed: came before a message that the same producer had sent on an earlier connection (AMQP
-	// orders a channel, not a producer's life; no fault).
+	Stale       int `json:"stale"` // delivered after a committed ack, to a consumer that had no later ack committed
+	// Crossed counts messages that overtook one sent on an earlier connection of the same producer.
+	// That is no violation, because AMQP orders messages only within a channel.
 	Crossed int `json:"crossed"`
 
-	// Examples are the first faults of each kind in words.
+	// Examples describes the first violations of each kind.
 	Examples []string `json:"examples,omitempty"`
 }
 
-// OK says that there is no fault.
+// OK reports whether there is no violation.
 func (r *Report) OK() bool {
 	return r.Lost+r.Phantom+r.Copies+r.Disorder+r.Corrupt == 0
 }
@@ -71,20 +72,20 @@ func (r *Report) fault(count *int, kind, format string, args ...any) {
 	}
 }
 
-// trial is a history in the shape in which it is judged.
+// trial is a history, indexed for checking.
 type trial struct {
 	report   Report
 	attempts map[ID]*Attempt
-	// all deliveries in the order in which they came
+	// deliveries holds all deliveries in order of arrival.
 	deliveries []*Delivery
 	consumers  []*Consumer
-	lastHeard  map[int]Time // consumer -> its last committed ack: it was attached until then
+	lastHeard  map[int]Time // by consumer: the time of its last committed ack, until which it was attached
 	drain      map[int]bool
 	unordered  map[string]bool // by queue
 }
 
-// Check judges a history. single names the queues that never had two consumers at a time; nil means
-// all of them.
+// Check checks a history. single reports whether a queue never had two consumers at a time; nil
+// means that none had.
 func Check(h *History, single func(queue string) bool) *Report {
 	t := &trial{attempts: map[ID]*Attempt{}, consumers: h.Consumers, lastHeard: map[int]Time{}, drain: map[int]bool{}}
 	t.collect(h)
@@ -124,7 +125,8 @@ func (t *trial) collect(h *History) {
 	t.report.Deliveries = len(t.deliveries)
 }
 
-// perMessage judges each delivery by itself and groups those of known messages.
+// perMessage checks each delivery on its own, and returns the deliveries of published messages by
+// id.
 func (t *trial) perMessage() map[ID][]*Delivery {
 	byID := make(map[ID][]*Delivery, len(t.attempts))
 	for _, d := range t.deliveries {
@@ -171,7 +173,7 @@ func (t *trial) checkAttempt(a *Attempt, ds []*Delivery) {
 	}
 }
 
-// checkCopies judges the deliveries of one message, in the order in which they came.
+// checkCopies looks for duplicates among the deliveries of one message, given in order of arrival.
 func (t *trial) checkCopies(ds []*Delivery) {
 	var committed *Delivery // the first delivery whose ack is known to be committed
 	fresh, drained := 0, 0
@@ -205,14 +207,14 @@ func (t *trial) copied(d *Delivery, how string) {
 	t.report.fault(&t.report.Copies, "copy", "%s %s (consumer %d)", t.attempts[d.ID].name(), how, d.Consumer)
 }
 
-// lane is what overtakes nothing within itself: a queue's messages of one priority.
+// lane identifies a queue's messages of one priority, which must stay in order.
 type lane struct {
 	queue    string
 	priority uint8
 }
 
-// stream is what is ordered: what one connection of a producer sent to one queue, as one taker sees
-// it.
+// stream is the unit of ordering: the messages from one producer connection to one queue, as one
+// consumer sees them.
 type stream struct {
 	producer, conn int
 	lane           lane
@@ -230,7 +232,8 @@ func (t *trial) checkOrder(single func(string) bool) {
 		lane := lane{d.Queue, a.Priority}
 		own := stream{a.Producer, a.Conn, lane, d.Consumer}
 		ordered := t.follows(newest, own, a, d)
-		// What came to a consumer that was never heard of again may have come late.
+		// A delivery after the consumer's last committed ack may be stale, so its time proves nothing
+		// about order.
 		if fenced := t.lastHeard[d.Consumer] < d.At; fenced || single != nil && !single(d.Queue) {
 			continue
 		}

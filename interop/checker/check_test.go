@@ -7,15 +7,15 @@ import (
 	"testing"
 )
 
-// scene is a history in the making: two producers, one queue, a consumer that dies and one that
-// takes over.
+// scene builds a history with two producers, one queue, a consumer that dies and one that takes
+// over.
 type scene struct {
 	*History
 	clock     Time
 	producers []*Producer
 	numbers   []int
 	old, next *Consumer
-	last      *Consumer // the drain
+	last      *Consumer // the consumer of the final drain
 }
 
 func id(producer int, seq uint64) ID {
@@ -50,9 +50,9 @@ func (s *scene) delivery(number int, seq uint64, redelivered bool) Delivery {
 	}
 }
 
-// good plays a history in which everything is as it should be: twenty confirmed, one refused, two
-// unknown of which one came; five delivered to a consumer that dies with the last three acks lost,
-// which come again, marked; two in the drain.
+// good returns a valid history. Twenty publishes are confirmed, one is refused, and two have
+// unknown outcomes, of which one is delivered. Five messages go to a consumer that dies; its last
+// three acks are lost, and those messages are redelivered. Two arrive in the final drain.
 func good() *scene {
 	s := &scene{History: NewHistory()}
 	for range 2 {
@@ -80,7 +80,7 @@ func good() *scene {
 	for seq := uint64(1); seq <= 8; seq++ {
 		s.next.Deliver(s.delivery(2, seq, false))
 	}
-	s.next.Deliver(s.delivery(1, 12, false)) // the unknown one that came
+	s.next.Deliver(s.delivery(1, 12, false)) // the publish with an unknown outcome that was delivered
 	s.next.Barrier(s.tick())
 	s.last = s.Consumer(true)
 	for _, seq := range []uint64{9, 10, 12} {
@@ -105,7 +105,7 @@ func TestALostSiteExcusesOnlyAcksThatNoConfirmFollowed(t *testing.T) {
 	for _, c := range []struct {
 		name                 string
 		lost, later, flagged bool
-		next                 Fate // of a publish after the ack
+		next                 Fate // the outcome of a publish after the ack
 		copies               int
 	}{
 		{name: "no confirm followed", lost: true, flagged: true, next: Unknown},
@@ -145,7 +145,7 @@ func TestEachFaultInAGoodHistoryIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spoil func(*scene)
-		want  Report // only the faults count
+		want  Report // only the violations are compared
 	}{
 		{"a message dropped", func(s *scene) { drop(s.next, 6) }, Report{Lost: 1}},
 		{"a message of the drain dropped", func(s *scene) { drop(s.last, 0) }, Report{Lost: 1}},
@@ -214,11 +214,11 @@ func TestEachFaultInAGoodHistoryIsFound(t *testing.T) {
 
 func TestStaleDeliveryToAConsumerNeverHeardOfAgainIsExcused(t *testing.T) {
 	s := good()
-	s.old.Deliver(s.delivery(1, 9, true)) // its node was stopped with this in its buffer
+	s.old.Deliver(s.delivery(1, 9, true)) // the consumer's node was paused with this delivery in its buffer
 	if r := Check(s.History, nil); !r.OK() || r.Stale != 1 {
 		t.Fatalf("%s\n%s", r, strings.Join(r.Examples, "\n"))
 	}
-	s.old.Deliveries[5].Committed = s.tick() // and yet its ack was accepted
+	s.old.Deliveries[5].Committed = s.tick() // a committed ack shows that the delivery was not stale
 	if r := Check(s.History, nil); r.Copies != 1 {
 		t.Fatalf("an accepted ack of a stale delivery was excused: %s", r)
 	}
@@ -246,7 +246,7 @@ func TestALaterConnectionsMessageMayOvertake(t *testing.T) {
 	s.publish(0, 2, 14, Confirmed)
 	s.last.Deliver(s.delivery(1, 13, false))
 	s.last.Deliver(s.delivery(1, 14, false))
-	s.last.Deliver(s.delivery(1, 12, false)) // the unknown one of connection 1
+	s.last.Deliver(s.delivery(1, 12, false)) // connection 1's publish with an unknown outcome
 	s.last.Barrier(s.tick())
 	drop(s.next, len(s.next.Deliveries)-1)
 	if r := Check(s.History, nil); !r.OK() || r.Crossed != 1 {

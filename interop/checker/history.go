@@ -12,10 +12,10 @@ type ID [16]byte
 // Time is nanoseconds since the history began, on one monotonic clock.
 type Time int64
 
-// Fate is what the broker said of a publish.
+// Fate is the outcome of a publish.
 type Fate uint8
 
-// The fates. Unknown: the connection broke before the broker had said anything.
+// The outcomes of a publish. Unknown means that the connection broke before a confirm or nack.
 const (
 	Unknown Fate = iota
 	Confirmed
@@ -26,8 +26,8 @@ const (
 type Attempt struct {
 	ID       ID
 	Producer int    // number of the producer
-	Conn     int    // number of its connection, from 1
-	Node     int    // index of the URL that it was connected to
+	Conn     int    // number of the producer's connection, from 1
+	Node     int    // index of the producer's URL
 	Seq      uint64 // strictly increasing per producer
 	Queue    string
 	Priority uint8
@@ -38,7 +38,7 @@ type Attempt struct {
 	FateAt   Time
 }
 
-// Death is what the newest entry of x-death says of a message that came as a dead letter.
+// Death is the newest x-death entry of a dead letter.
 type Death struct {
 	Queue, Reason string
 	Count         int64
@@ -48,33 +48,33 @@ type Death struct {
 type Delivery struct {
 	ID          ID
 	Consumer    int // number of the consumer: one basic.consume on one connection
-	Node        int // index of the URL that it was connected to
+	Node        int // index of the consumer's URL
 	Queue       string
 	Sum         uint64
 	Redelivered bool
 	Malformed   bool // the body does not even hold an ID
 	At          Time
-	Requeued    bool // the consumer gave it back; it is never acknowledged
-	Rejected    bool // the consumer rejected it for good; it is never acknowledged
+	Requeued    bool // the consumer requeued the message, and never acknowledges this delivery
+	Rejected    bool // the consumer rejected the message without requeueing it
 	Death       *Death
 	AckSent     bool
-	Committed   Time // when a synchronous reply behind the ack came, 0 if none did
+	Committed   Time // when a synchronous reply after the ack arrived, 0 if none did
 }
 
 // Producer records the publishes of one producer.
 type Producer struct {
 	Attempts  []Attempt
 	confirmed atomic.Int64
-	surplus   []Time // of answers to publishes that were never made
+	surplus   []Time // times of confirms and nacks that match no publish
 }
 
-// Publish records an attempt before it is made and answers its index for Settle.
+// Publish records a publish before it is sent, and returns its index for Settle.
 func (p *Producer) Publish(a Attempt) int {
 	p.Attempts = append(p.Attempts, a)
 	return len(p.Attempts) - 1
 }
 
-// Settle records the broker's word on an attempt.
+// Settle records the outcome of publish i.
 func (p *Producer) Settle(i int, outcome Fate, at Time) {
 	if i >= len(p.Attempts) {
 		p.surplus = append(p.surplus, at)
@@ -91,7 +91,7 @@ func (p *Producer) Settle(i int, outcome Fate, at Time) {
 // connection.
 type Consumer struct {
 	Number     int
-	Drain      bool // of the final drain, when nothing else consumes
+	Drain      bool // the consumer belongs to the final drain, when nothing else consumes
 	Deliveries []Delivery
 	delivered  atomic.Int64
 	acked      int // deliveries up to here were acknowledged or given back
@@ -105,7 +105,8 @@ func (c *Consumer) Deliver(d Delivery) {
 	c.delivered.Add(1)
 }
 
-// Ack records, before it is sent, an ack of every delivery so far that was not given back.
+// Ack records an ack of all deliveries so far that were not requeued or rejected. Call it before
+// sending the ack.
 func (c *Consumer) Ack() {
 	for ; c.acked < len(c.Deliveries); c.acked++ {
 		d := &c.Deliveries[c.acked]
@@ -113,8 +114,8 @@ func (c *Consumer) Ack() {
 	}
 }
 
-// Barrier records that a synchronous reply came behind all acks sent so far on this channel: they
-// are committed.
+// Barrier records that a synchronous reply has arrived after all acks sent on this channel, which
+// proves that they are committed.
 func (c *Consumer) Barrier(at Time) {
 	for ; c.committed < len(c.Deliveries); c.committed++ {
 		if d := &c.Deliveries[c.committed]; d.AckSent {
@@ -123,16 +124,16 @@ func (c *Consumer) Barrier(at Time) {
 	}
 }
 
-// History is everything that happened.
+// History records all publishes and deliveries of a load.
 type History struct {
 	begin time.Time
 	mu    sync.Mutex
-	// Producers and Consumers in order of their beginning.
+	// Producers and Consumers are in the order in which they started.
 	Producers []*Producer
 	Consumers []*Consumer
 
 	siteLost      Time            // 0 unless LoseSite was called
-	siteConsumers int             // the number of consumers at that time
+	siteConsumers int             // the number of consumers when the site was lost
 	unordered     map[string]bool // by queue
 }
 
@@ -244,8 +245,8 @@ func (h *History) Delivered() int64 {
 	return n
 }
 
-// Outstanding counts the confirmed messages that nobody has acknowledged. Only when producers and
-// consumers rest.
+// Outstanding counts the confirmed messages that no consumer has acknowledged. Call it only while
+// all clients are stopped.
 func (h *History) Outstanding() int {
 	acked := map[ID]bool{}
 	for _, c := range h.Consumers {

@@ -7,20 +7,20 @@ import (
 	"time"
 )
 
-// Rule says what may become of a queue's messages beside being consumed.
+// Rule describes how a queue's messages may end, other than by being consumed.
 type Rule struct {
-	// Deaths are the reasons for which they may come as dead letters.
+	// Deaths are the reasons for which the queue's messages may be dead-lettered.
 	Deaths []string
-	// TTL is how long they live at least, where they may die of age; 0 for none.
+	// TTL is the minimum lifetime of a message before it expires, or 0 if messages do not expire.
 	TTL time.Duration
-	// Keeps is how many of the newest are there for sure where older ones may be dropped without a
-	// trace; 0 where none may.
+	// Keeps is the number of newest messages that a queue with a length limit must keep while it drops
+	// older ones. It is 0 if the queue may drop none.
 	Keeps int
-	// Priorities: the drain takes them by priority.
+	// Priorities is set if the final drain must receive the messages in priority order.
 	Priorities bool
 }
 
-// Rules are those of a mixed load.
+// Rules describes the queues of a mixed load.
 type Rules struct {
 	Queues map[string]Rule
 	// DeadLetters is the queue that all dead letters come to.
@@ -42,27 +42,26 @@ func (r Rules) shortestLife(rule Rule, sent Time) time.Duration {
 	return rule.TTL * 9 / 10
 }
 
-// MixedReport is the account of a mixed load. The faults of Report count for both lives of a
-// message, before its death and after, each by itself; beside them:
+// MixedReport is the result of checking a mixed load. The violations of Report are counted
+// separately before and after a message is dead-lettered. The other fields add further violations.
 type MixedReport struct {
 	Report
-	// WrongDeath: a dead letter whose x-death says something that did not happen, or too early:
-	// another queue or a reason that its queue has not, more deaths than one, rejected though no
-	// consumer did so.
+	// WrongDeath counts dead letters that expired early or have a false x-death: another queue, a
+	// reason that the queue does not allow, more than one death, or a rejection that no consumer made.
 	WrongDeath int `json:"wrong_death"`
-	// Undead: in a consumer's hands for good (the ack is known to be committed) and yet a dead letter.
+	// Undead counts messages that were dead-lettered although their ack was committed.
 	Undead int `json:"undead"`
-	// Torn: of one transaction some messages came and others did not.
+	// Torn counts transactions of which only some messages were delivered.
 	Torn int `json:"torn"`
-	// Inversion: the drain of a queue gave a message behind one of lower priority.
+	// Inversion counts messages that the final drain received after one of lower priority.
 	Inversion int `json:"inversion"`
 
 	Deaths  map[string]int `json:"deaths"`  // messages by the reason of their death
-	Dropped int            `json:"dropped"` // confirmed, and made room for newer ones
-	Batches int            `json:"batches"` // transactions of which something came
+	Dropped int            `json:"dropped"` // confirmed messages that a full queue dropped
+	Batches int            `json:"batches"` // transactions with at least one delivered message
 }
 
-// OK says that there is no fault.
+// OK reports whether there is no violation.
 func (r *MixedReport) OK() bool {
 	return r.Report.OK() && r.WrongDeath+r.Undead+r.Torn+r.Inversion == 0
 }
@@ -87,18 +86,17 @@ func (r *MixedReport) String() string {
 		r.Confirmed, r.Attempts, r.Unknown, r.Refused, r.Dropped, r.Batches, strings.Join(deaths, ", "))
 }
 
-// mixedTrial is a mixed history in the shape in which it is judged.
+// mixedTrial is a mixed load's history, indexed for checking.
 type mixedTrial struct {
 	trial
 	rules  Rules
 	report MixedReport
-	lived  map[ID][]*Delivery // deliveries from the queue that it was published to
-	died   map[ID][]*Delivery // and as a dead letter
+	lived  map[ID][]*Delivery // deliveries from the message's original queue
+	died   map[ID][]*Delivery // deliveries from the dead-letter queue
 }
 
-// CheckMixed judges the history of a mixed load: each message that was confirmed was consumed, or
-// is a dead letter for a reason that its queue has, or was dropped for newer ones where that may
-// be.
+// CheckMixed checks the history of a mixed load. Each confirmed message must have been consumed,
+// dead-lettered for a reason that its queue allows, or dropped by a full queue that may drop.
 func CheckMixed(h *History, rules Rules) *MixedReport {
 	t := &mixedTrial{rules: rules}
 	t.trial = trial{attempts: map[ID]*Attempt{}, consumers: h.Consumers, lastHeard: map[int]Time{}, drain: map[int]bool{}}
@@ -124,8 +122,9 @@ func CheckMixed(h *History, rules Rules) *MixedReport {
 	return &t.report
 }
 
-// separate tells a message's two lives apart. What has no place in its queue's rules stays where
-// Report's faults find it.
+// separate splits the deliveries into those from the original queue and those of dead letters. A
+// delivery that the queue's rules do not allow stays in the first set, where it counts as a
+// violation.
 func (t *mixedTrial) separate() {
 	var living, dead []*Delivery
 	for _, d := range t.deliveries {
@@ -156,8 +155,8 @@ func (t *mixedTrial) fault(count *int, kind, format string, args ...any) {
 
 func acked(d *Delivery) bool { return d.AckSent }
 
-// checkOutcome counts what was published, and finds what is lost. What may have been dropped is
-// judged by its queue.
+// checkOutcome counts a publish by its outcome, and detects a lost message. checkDrops handles the
+// queues that may drop messages.
 func (t *mixedTrial) checkOutcome(a *Attempt, lived, died []*Delivery) {
 	r := &t.trial.report
 	switch a.Fate {
@@ -173,7 +172,7 @@ func (t *mixedTrial) checkOutcome(a *Attempt, lived, died []*Delivery) {
 	}
 }
 
-// checkDeath judges what the dead letters of one message say.
+// checkDeath checks the x-death headers of one message's dead letters.
 func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 	rule := t.rules.Queues[a.Queue]
 	first := ds[0]
@@ -203,9 +202,9 @@ func (t *mixedTrial) checkDeath(a *Attempt, ds []*Delivery) {
 	}
 }
 
-// checkDrops finds what is lost of the queues that may drop their oldest. What is missing must have
-// had as many newer ones as the queue keeps; ones whose outcome is unknown may have entered at any
-// time.
+// checkDrops finds lost messages in queues that may drop their oldest. A missing message must have
+// been followed by at least as many messages as the queue keeps. A publish with an unknown outcome
+// may have been enqueued at any time.
 func (t *mixedTrial) checkDrops() {
 	byQueue := map[string][]*Attempt{}
 	for _, a := range t.attempts {
@@ -242,7 +241,7 @@ func (t *mixedTrial) checkDrop(a *Attempt, newer, keeps int) {
 	}
 }
 
-// checkBatches finds transactions that came in part.
+// checkBatches finds transactions that were delivered only in part.
 func (t *mixedTrial) checkBatches() {
 	type key struct {
 		producer int
@@ -269,8 +268,8 @@ func (t *mixedTrial) checkBatches() {
 	}
 }
 
-// checkPriorities looks at what each drain got of a queue: what was not delivered before comes by
-// priority.
+// checkPriorities checks that the final drain received each queue's first-time deliveries in
+// priority order.
 func (t *mixedTrial) checkPriorities() {
 	type key struct {
 		consumer int

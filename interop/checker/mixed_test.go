@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// mixedScene is a good mixed history: aged dies of age, small drops without a trace, fair knows
-// priorities, picky rejects, and tx-a and tx-b take transactions.
+// mixedScene is a valid history of a mixed load. Messages expire in the queue "aged", overflow in
+// "small", have priorities in "fair", are rejected in "picky", and are published in transactions to
+// "tx-a" and "tx-b".
 type mixedScene struct {
 	*History
 	clock   Time
@@ -34,8 +35,8 @@ func (s *mixedScene) tick() Time {
 	return s.clock
 }
 
-// publish adds a message of sequence number seq to a queue; change may alter it before its fate is
-// noted.
+// publish adds a message with sequence number seq to a queue. change may alter it before its
+// outcome is recorded.
 func (s *mixedScene) publish(seq uint64, queue string, outcome Fate, change func(*Attempt)) {
 	a := Attempt{ID: id(1, seq), Producer: 1, Conn: 1, Seq: seq, Queue: queue, Sum: Sum(Body(id(1, seq), 1, seq, 64)), At: s.tick()}
 	if change != nil {
@@ -82,9 +83,9 @@ func goodMixed() *mixedScene {
 	s.publish(41, "tx-a", Confirmed, batch(1))
 	s.publish(42, "tx-b", Confirmed, batch(1))
 	s.publish(43, "tx-a", Refused, batch(2)) // rolled back
-	s.publish(44, "tx-a", Unknown, batch(3)) // the answer to its commit did not come
+	s.publish(44, "tx-a", Unknown, batch(3)) // the commit got no reply
 	s.publish(45, "tx-b", Unknown, batch(3))
-	s.publish(46, "tx-a", Unknown, batch(4)) // nor of this, which was not carried out
+	s.publish(46, "tx-a", Unknown, batch(4)) // the commit got no reply, and did not take effect
 	s.publish(47, "tx-b", Unknown, batch(4))
 
 	s.take(s.live, 1, "aged")
@@ -123,7 +124,7 @@ func TestAGoodMixedHistoryPasses(t *testing.T) {
 	}
 }
 
-// deadLetter answers the delivery of a dead letter.
+// deadLetter returns the delivery of a dead letter.
 func (s *mixedScene) deadLetter(seq uint64) *Delivery {
 	for i := range s.dead.Deliveries {
 		if s.dead.Deliveries[i].ID == id(1, seq) {
@@ -146,7 +147,7 @@ func TestEachFaultInAGoodMixedHistoryIsFound(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spoil func(*mixedScene)
-		want  MixedReport // only the faults count
+		want  MixedReport // only the violations are compared
 	}{
 		{"a dead letter lost", func(s *mixedScene) { without(s.dead, 2) }, MixedReport{Report: Report{Lost: 1}}},
 		{"a rejected message lost", func(s *mixedScene) { without(s.dead, 31) }, MixedReport{Report: Report{Lost: 1}}},

@@ -7,13 +7,13 @@ import (
 	"strings"
 )
 
-// accepted are lines in which the brokers differ and may. The walk does not go where these would be
-// met all the time: reject-publish in a fan-out, what a full priority queue drops (both in
-// interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind a message that lives, consumers
-// that need not acknowledge beside a common prefetch, and a length limit of 0.
+// accepted lists the allowed differences between the brokers' replies. Random walks avoid the
+// situations that always differ: reject-publish in a fan-out, overflow of a priority queue (both in
+// interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind an unexpired message, no-ack
+// consumers with a global prefetch, and a length limit of 0.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
-	subject      string // of its row in the table of docs/rabbitmq.md
+	subject      string // names the difference's row in docs/rabbitmq.md
 }{
 	{regexp.MustCompile("invalid message: header '(CC|BCC)' is a"),
 		regexp.MustCompile("invalid message: {unacceptable_type_in_header"), "Error texts"},
@@ -71,9 +71,9 @@ func mayHaveLengthLimit(queue string, moves []move) bool {
 	return false
 }
 
-// isRaced says whether RabbitMQ went on with what was sent behind a step that it refused: its
-// connection learns from its channel that it is to discard the rest. Up to there both have to say
-// the same.
+// isRaced reports whether RabbitMQ executed steps that were pipelined after a refused one. That can
+// happen because its connection process learns of the refusal late. The replies up to the refusal
+// must still be equal.
 func isRaced(b both, m move) bool {
 	if len(m.steps) < 2 {
 		return false

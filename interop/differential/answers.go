@@ -9,12 +9,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// say notes a line.
+// say records a line of the broker's output for comparison.
 func (s *side) say(key, format string, arguments ...any) {
 	s.said[key] = append(s.said[key], s.plain(fmt.Sprintf(format, arguments...)))
 }
 
-// take takes what a broker says.
+// take records an event from the broker, and updates the client's state.
 func (s *side) take(c *conn, e *rawclient.Event) error {
 	if s.Distort != nil {
 		s.Distort(e)
@@ -59,7 +59,7 @@ func (s *side) take(c *conn, e *rawclient.Event) error {
 	return nil
 }
 
-// turned takes what opens or closes a channel.
+// turned handles an event that opens or closes a channel.
 func (s *side) turned(c *conn, key string, e *rawclient.Event) error {
 	s.say(key, "%s", e)
 	c.channels[e.Channel] = newChannel(e.Name == "channel.open-ok")
@@ -79,7 +79,7 @@ func (s *side) declared(queue string) {
 	}
 }
 
-// probed takes an answer about a queue; the newest counts.
+// probed records the reply to a probe of a queue, replacing any earlier one.
 func (s *side) probed(c *conn, e *rawclient.Event) error {
 	ch := c.channels[e.Channel]
 	name := s.name(queueNames[e.Channel-probeChannel])
@@ -101,10 +101,10 @@ func (s *side) probed(c *conn, e *rawclient.Event) error {
 	return c.Write(rawclient.AppendCall(rawclient.AppendCall(nil, e.Channel, "channel.close-ok"), e.Channel, "channel.open"))
 }
 
-// delivered notes a delivery with its queue's others, whose order is certain.
+// delivered records a delivery under its queue, because order is defined only within a queue.
 func (s *side) delivered(key string, ch *channel, e *rawclient.Event) {
 	if !ch.open {
-		return // it was closed meanwhile
+		return // the channel was closed meanwhile
 	}
 	from, ok := ch.consumers[e.Text(0)]
 	if !ok {
@@ -118,7 +118,8 @@ func (s *side) delivered(key string, ch *channel, e *rawclient.Event) {
 	}
 }
 
-// counted counts the deliveries of a channel.
+// counted advances the channel's expected delivery tag. It returns a complaint if tag is not the
+// expected one.
 func (c *channel) counted(tag uint64) (wrong string) {
 	if tag != c.next {
 		wrong = fmt.Sprintf(" TAG %d, not %d", tag, c.next)
@@ -127,7 +128,7 @@ func (c *channel) counted(tag uint64) (wrong string) {
 	return wrong
 }
 
-// answered takes the answer to the oldest get or consume.
+// answered handles the reply to the oldest pending basic.get or basic.consume.
 func (s *side) answered(key string, ch *channel, e *rawclient.Event) {
 	if len(ch.asked) == 0 {
 		s.say(key, "for no request: %s", e)
@@ -149,7 +150,7 @@ func (s *side) answered(key string, ch *channel, e *rawclient.Event) {
 	s.say(key, "%s", e)
 }
 
-// confirmed takes confirms, each of the publishes apart.
+// confirmed records a confirm, with one line for each publish that it covers.
 func (s *side) confirmed(key string, ch *channel, e *rawclient.Event) {
 	last := e.Number(0)
 	multiple := e.Arguments[1] == true
@@ -162,8 +163,8 @@ func (s *side) confirmed(key string, ch *channel, e *rawclient.Event) {
 	slices.Sort(s.said[key+" confirms"])
 }
 
-// content is a message's properties and body, without times in what the broker writes and without
-// what newer brokers write.
+// content formats a message's properties and body. It omits the broker's timestamps, and headers
+// that only newer brokers add.
 func content(e *rawclient.Event) string {
 	p := e.Properties
 	deaths, ok := p.Headers["x-death"].(list)
@@ -187,7 +188,7 @@ func content(e *rawclient.Event) string {
 	return fmt.Sprintf("%.40q %+v priority=%d", e.Body, p, priority)
 }
 
-// hangUp closes the channels, so that what they hold goes back.
+// hangUp closes the channels, which requeues their unacknowledged messages.
 func (s *side) hangUp() error {
 	s.forget()
 	for _, c := range s.conns {
@@ -223,7 +224,7 @@ func (s *side) drain(c *conn, queue, key string) error {
 		case err != nil || e.Name == "basic.get-empty":
 			return err
 		case e.Name == "channel.close":
-			if e.Number(0) != 404 { // an auto-delete queue may take its time
+			if e.Number(0) != 404 { // an auto-delete queue may be deleted late
 				s.say(key, "%d", e.Number(0))
 			}
 			return c.reopen()
@@ -259,7 +260,8 @@ func (c *conn) drop(method, name string) error {
 	return err
 }
 
-// ask asks on the channel that is for it, and leaves out what comes on others.
+// ask sends a method on the barrier channel and returns the reply. It discards events on other
+// channels.
 func (c *conn) ask(method string, arguments ...any) (*rawclient.Event, error) {
 	if err := c.Send(barrierChannel, method, arguments...); err != nil {
 		return nil, err

@@ -9,10 +9,10 @@ import (
 
 // form is a valid request body or entry of definitions, with the route that shows its effect.
 type form struct {
-	route  string // of the request, or the section of definitions
+	route  string // the request's route, or the section of the definitions
 	valid  string
 	effect string
-	needs  []int // of creations
+	needs  []int // the prerequisites, as indexes into creations
 }
 
 // Indexes of creations.

@@ -2,11 +2,12 @@ package differential
 
 import "strings"
 
-// choice is a method that a walk may choose: how often, and how its arguments are made.
+// choice is a method that a random walk may send, with its weight and the generator of its
+// arguments.
 type choice struct {
 	weight  int
 	method  string
-	settles bool // it needs deliveries
+	settles bool // the method needs unsettled deliveries
 	fill    func(w *walk, s *step, held int)
 }
 
@@ -86,7 +87,7 @@ type queueArgument struct {
 	good, bad list
 }
 
-// queueArguments leaves out what the brokers are known to do otherwise: see accepted.go.
+// queueArguments omits the arguments on which the brokers are known to differ; see accepted.go.
 var queueArguments = []queueArgument{
 	{"x-max-length", list{1, 2, 3, int64(2)}, list{-1, "1", nil, 1.5, true}},
 	{"x-max-length-bytes", list{4, 10}, list{-1, "1"}},

@@ -12,7 +12,7 @@ var omitted = strings.Join(strings.Fields(`
 	callbacks (experiment|require)_level explanation original_\w+_name
 	blocked_status remaining_unacked local_(channel|connection)`), "|")
 
-// omittedOfNodes are those of /api/nodes.
+// omittedOfNodes are the fields of RabbitMQ's /api/nodes that Understudy lacks.
 var omittedOfNodes = strings.Join(strings.Fields(`
 	(io|gc|mnesia|msg_store|queue_index)_\w+ (channel|connection|queue)_(created|closed|declared|deleted) context_switches \w+_details
 	cluster_links contexts (config|log)_files mem_calculation_strategy metrics_gc_queue_length net_ticktime ra_open_file_metrics`), "|")
@@ -23,7 +23,7 @@ const (
 	anyAnswer = `^(\d{3}|["\[{0-9-]|true|false|null)`
 )
 
-// httpDeclarations are the declarations of the HTTP API and of definitions.
+// httpDeclarations are the documented differences in the HTTP API and in definitions.
 var httpDeclarations = []declaration{
 	{"Omitted fields", `^field (\.items)?\.(` + omitted + `) `, absent, anyAnswer, false},
 	{"Omitted fields", `^field \.(` + omittedOfNodes + `) of GET /nodes`, absent, anyAnswer, false},

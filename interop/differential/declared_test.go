@@ -11,7 +11,7 @@ import (
 
 // declaration recognises a difference that the manual declares.
 type declaration struct {
-	subject                string // of its row in the table of docs/rabbitmq.md, which has the reason
+	subject                string // names the row in docs/rabbitmq.md that gives the reason
 	question, ours, theirs string // regular expressions
 	diverges               bool   // the rest of the dialogue cannot be compared
 }
@@ -45,7 +45,7 @@ var amqpDeclarations = []declaration{
 	{"AMQP 1.0 header", `^1.0 to 0-9-1 DeliveryMode`, `^uint8 1$`, `^uint8 0$`, false},
 }
 
-var compiled sync.Map // of patterns
+var compiled sync.Map // caches regular expressions by their text
 
 func matches(pattern, text string) bool {
 	re, ok := compiled.Load(pattern)
@@ -71,7 +71,7 @@ func TestTheManualDeclaresEveryAcceptedDifference(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	subjects := []string{"Requeue into a full queue"} // isRequeuedIntoFullQueue
+	subjects := []string{"Requeue into a full queue"} // detected by isRequeuedIntoFullQueue
 	for _, x := range declarations {
 		subjects = append(subjects, x.subject)
 	}

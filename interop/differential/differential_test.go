@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// pairsOfOne are a node beside itself: two vhosts for each pair.
+// pairsOfOne returns pairs that compare one node with itself, using two vhosts each.
 func pairsOfOne(t *testing.T, count int) []*Pair {
 	t.Helper()
 	n := harness.Start(t, harness.Options{}).Node(1)
@@ -55,7 +55,7 @@ func TestABrokerBesideItselfDiffersInNothing(t *testing.T) {
 	}
 }
 
-// planted are differences, by what one of the brokers is made to say.
+// planted are artificial differences, made by distorting one broker's replies.
 var planted = []struct {
 	what    string
 	distort func(*rawclient.Event)

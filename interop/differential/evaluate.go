@@ -12,31 +12,31 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// Broker is one of a pair, with a vhost that nobody else uses.
+// Broker is one of the two compared brokers. Nothing else may use its vhost.
 type Broker struct {
 	URL     string                 // amqp://USER:PASSWORD@HOST:PORT/VHOST
-	Distort func(*rawclient.Event) // changes what it says, to see that this is found; nil for nothing
+	Distort func(*rawclient.Event) // alters the broker's replies, to test the comparison; may be nil
 }
 
-// Pair is two brokers to compare. What the conversation goes by where it has a choice is what
-// Theirs says.
+// Pair is two brokers to compare. Where the next step depends on earlier replies, those of Theirs
+// decide.
 type Pair struct {
 	Ours, Theirs Broker
-	Patience     time.Duration // how long they may take to say the same
+	Patience     time.Duration // how long the brokers may take to agree
 	played       int
 	reset        func() error // empties both vhosts before a conversation; may be nil
 }
 
-// Result is what became of a conversation.
+// Result is the outcome of a conversation.
 type Result struct {
 	Steps      int
-	Difference string // what only one of them said; "" for nothing
-	Unclear    bool   // it was broken off where the brokers may differ
+	Difference string // the replies that only one broker sent; "" if they agree
+	Unclear    bool   // the conversation was abandoned at an allowed difference
 	moves      []move
-	kind       string // the difference without what follows from it
+	kind       string // the difference without its consequences
 }
 
-// Walk plays the conversation of a seed, with so many moves at most.
+// Walk plays the random conversation of a seed, up to the given number of moves.
 func (p *Pair) Walk(seed uint64, moves int) (Result, error) {
 	w := newWalk(seed)
 	return p.play(func(v view, done int) (move, bool) {
@@ -64,7 +64,7 @@ func (b both) heldBy(conn int, channel uint16) int {
 	return len(b[1].conns[conn].channels[channel].held)
 }
 
-// each does something on both sides at once.
+// each calls do for both brokers concurrently.
 func (b both) each(do func(s *side) error) error {
 	var wg sync.WaitGroup
 	var errs [2]error
@@ -79,7 +79,8 @@ func (b both) each(do func(s *side) error) error {
 	return errors.Join(errs[:]...)
 }
 
-// same says whether both have said the same; same turns are not asked for.
+// same reports whether both brokers sent the same replies. It ignores how deliveries from different
+// queues interleave.
 func (b both) same() bool { return maps.EqualFunc(b[0].said, b[1].said, slices.Equal) }
 
 func (p *Pair) play(next func(v view, done int) (move, bool)) (r Result, err error) {
@@ -101,7 +102,7 @@ func (p *Pair) play(next func(v view, done int) (move, bool)) (r Result, err err
 	return r, b.each((*side).clean)
 }
 
-// converse plays the moves, and compares what is left behind them.
+// converse plays the moves, and then compares the messages that remain in the queues.
 func (p *Pair) converse(b both, r *Result, next func(v view, done int) (move, bool)) error {
 	for {
 		m, more := next(b, len(r.moves))
@@ -132,10 +133,11 @@ func (p *Pair) converse(b both, r *Result, next func(v view, done int) (move, bo
 	return nil
 }
 
-// roundsMin is how often both are asked at least, however slow they are.
+// roundsMin is the minimum number of polls before a disagreement counts, however slow the brokers
+// are.
 const roundsMin = 10
 
-// agree asks until both have said the same. A broker that does not answer differs as well.
+// agree polls both brokers until their replies are equal. A missing reply is also a difference.
 func (p *Pair) agree(b both, r *Result) {
 	end := time.Now().Add(p.Patience)
 	for round := 1; ; round++ {
@@ -156,7 +158,7 @@ func (p *Pair) agree(b both, r *Result) {
 	}
 }
 
-// differ notes what only one of them said, if that is no accepted difference.
+// differ records the replies that only one broker sent, unless the difference is allowed.
 func (r *Result) differ(b both) {
 	if r.Unclear = isAccepted(b) || len(r.moves) > 0 && isRaced(b, r.moves[len(r.moves)-1]) ||
 		isRequeuedIntoFullQueue(b, r.moves); r.Unclear {
@@ -183,7 +185,7 @@ func (r Result) String() string {
 	return s.String() + r.Difference
 }
 
-// Shrink leaves out moves that the difference does not need, as far as it comes within the time.
+// Shrink removes moves that are not needed to reproduce the difference, until the time is up.
 func (p *Pair) Shrink(r Result, within time.Duration) Result {
 	end := time.Now().Add(within)
 	for size := (len(r.moves) + 1) / 2; size > 0; size /= 2 {

@@ -224,7 +224,7 @@ func (e export) exchanges() list {
 	if !e.byCtl {
 		all[0].(jsonObject)["internal"] = e.chance(20)
 	}
-	if e.chance(30) { // of a plugin
+	if e.chance(30) { // as a plugin would add it
 		all = append(all, jsonObject{
 			"name":        "amq.plugin",
 			"vhost":       "{vhost}",

@@ -12,11 +12,11 @@ import (
 
 // RabbitMQ publishes statistics every 5 s, so all seeds of the surface "fields" read one vhost with
 // clients and traffic, which is set up once for each broker. Its connection ends with the broker.
-var busyVhosts sync.Map // of target to func() (map[string]string, error)
+var busyVhosts sync.Map // maps a target to a func() (map[string]string, error)
 
 const busyMark = "-busy"
 
-// readings are the routes of the surface.
+// readings are the routes whose fields are compared.
 var readings = routesOf(`
 	GET /queues/{vhost}/classic /queues/{vhost}/quorum /queues/{vhost}/stream /aliveness-test/%2F /deprecated-features /overview
 	GET /queues/{vhost}/classic?lengths_age=1800&lengths_incr=600 /queues /queues/{vhost} /queues/detailed /queues/{vhost}?page=1
@@ -64,7 +64,7 @@ func (v *visit) busyVhost() map[string]string {
 		"port":    v.address[strings.LastIndex(v.address, ":")+1:],
 	}
 	for _, vhost := range []string{"{vhost}", "{bridges}"} {
-		_, _ = v.send("DELETE /vhosts/"+vhost, nil) // of an earlier run
+		_, _ = v.send("DELETE /vhosts/"+vhost, nil) // an earlier run may have left the vhost
 		v.prepare("PUT /vhosts/"+vhost, nil)
 	}
 	routesAsked.Store("PUT /cluster-name", true)

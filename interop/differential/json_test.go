@@ -128,7 +128,7 @@ func typesOf(value any) any {
 			if strings.Contains(name, "@") {
 				name = "NODE"
 			}
-			if name != "idle_since" { // it comes and goes
+			if name != "idle_since" { // this field is present only at times
 				types[name] = typesOf(field)
 			}
 		}

@@ -20,7 +20,8 @@ func (d *dialogue) session(user string) *amqp10.Session {
 	return s
 }
 
-// verdict is "ok", or the condition of a refusal with what the refusal ended.
+// verdict returns "ok", or the error condition and whether it ended the link, session or
+// connection.
 func verdict(err error) string {
 	var (
 		link    *amqp10.LinkError
@@ -158,7 +159,8 @@ func (d *dialogue) priorities(owner *client) {
 		d.send(sender, amqp10.NewMessage(fmt.Append(nil, "m", i)))
 		m, err := high.Receive(d.ctx, nil)
 		d.must(err)
-		if d.note("rabbitmq:priority", "", string(m.GetData())); i == 0 { // so its credit has arrived
+		// the first delivery proves that the receiver's credit has arrived
+		if d.note("rabbitmq:priority", "", string(m.GetData())); i == 0 {
 			attach(1)
 		}
 	}
@@ -211,7 +213,7 @@ func playOutcomes(d *dialogue) {
 	}
 }
 
-// redelivery notes what a message tells about its earlier deliveries.
+// redelivery records the fields of a message that describe its earlier deliveries.
 func (d *dialogue) redelivery(what, kind string, m *amqp10.Message) {
 	d.note(what+" first-acquirer", kind, m.Header.FirstAcquirer)
 	d.note(what+" delivery-count", kind, m.Header.DeliveryCount)

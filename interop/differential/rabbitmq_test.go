@@ -23,7 +23,7 @@ var (
 	runs      = flag.Int("runs", 300, "conversations to walk through")
 )
 
-// pairsAtOnce is how many conversations go on at once.
+// pairsAtOnce is how many conversations run at once.
 const pairsAtOnce = 6
 
 // walkMoves is the length of a walk.

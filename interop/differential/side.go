@@ -13,25 +13,25 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// Channels of a connection: the conversation's are below barrierChannel, which asks for nothing in
-// particular; each above it asks for a queue.
+// The conversation uses the channels below barrierChannel. That channel is for round trips that
+// flush pending replies, and each channel above it probes one queue.
 const (
 	barrierChannel = 10
 	probeChannel   = 11
 )
 
-// side is a broker in a conversation: what the client has to know of it, and what it has said since
-// the last move.
+// side is one broker in a conversation: the client's state, and the broker's replies since the last
+// move.
 type side struct {
 	Broker
 	vhost string
-	mark  string // in this conversation's names
+	mark  string // makes this conversation's names unique
 	conns [2]*conn
-	named string          // the last name that the broker gave
-	maybe map[string]bool // queues that were declared, and there when last asked for
+	named string          // the last name that the broker generated
+	maybe map[string]bool // declared queues that existed at the last probe
 	tidy  []string        // all queues that were declared, in order
 
-	said  map[string][]string // by what keeps an order of its own
+	said  map[string][]string // replies, grouped into independently ordered sequences
 	turns map[string][]string // by connection and channel: the queues whose deliveries came, in order
 }
 
@@ -42,16 +42,16 @@ type conn struct {
 	channels map[uint16]*channel
 }
 
-// channel is what the client knows of one.
+// channel is the client's state of an AMQP channel.
 type channel struct {
 	open       bool
-	committing bool                // RabbitMQ takes nothing else then
+	committing bool                // RabbitMQ accepts no other method during a commit
 	awaiting   int                 // answers that settle waits for
-	next       uint64              // delivery tag
+	next       uint64              // the next expected delivery tag
 	held       []held              // unsettled deliveries
 	asked      []consumer          // get and consume that wait for an answer, in order
 	consumers  map[string]consumer // by tag
-	confirmed  map[uint64]bool     // publishes
+	confirmed  map[uint64]bool     // by publish sequence number
 }
 
 type held struct {
@@ -92,14 +92,14 @@ func (s *side) close() (err error) {
 	return err
 }
 
-// forget begins a move.
+// forget clears the recorded replies at the start of a move.
 func (s *side) forget() {
 	s.said = map[string][]string{}
 	s.turns = map[string][]string{}
 }
 
-// connect opens a connection and its channels. The first one wants to be told of cancels by the
-// broker.
+// connect opens connection i and its channels. Only the first connection announces
+// consumer_cancel_notify.
 func (s *side) connect(i int) error {
 	capabilities := table{"consumer_cancel_notify": i == 0, "basic.nack": true, "publisher_confirms": true}
 	f, err := rawclient.DialFrames(s.URL, rawclient.Handshake{Properties: table{"capabilities": capabilities}})
@@ -140,12 +140,13 @@ func (s *side) do(m move) error {
 	return c.Write(b)
 }
 
-// name puts the conversation's mark and the broker's last name into a text.
+// name replaces the placeholders in text with the conversation's mark and the last broker-generated
+// name.
 func (s *side) name(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, markPlace, s.mark), namedPlace, s.named)
 }
 
-// resolve puts what only the conversation knows into an argument.
+// resolve replaces the placeholders for names and delivery tags in a method's argument.
 func (s *side) resolve(ch *channel, a any) any {
 	switch a := a.(type) {
 	case string:
@@ -167,7 +168,7 @@ func (s *side) resolve(ch *channel, a any) any {
 		return l
 	case tagOf:
 		if int(a) >= len(ch.held) {
-			return 1000 + int(a) // of nothing
+			return 1000 + int(a) // a tag that matches no delivery
 		}
 		return slices.SortedFunc(slices.Values(ch.held), func(a, b held) int {
 			return cmp.Or(cmp.Compare(a.name, b.name), cmp.Compare(a.tag, b.tag))
@@ -176,8 +177,8 @@ func (s *side) resolve(ch *channel, a any) any {
 	return a
 }
 
-// expect notes what a request means for the answers and deliveries to come and for those that are
-// held.
+// expect updates the channel's expected replies and unsettled deliveries for a request that is
+// being sent.
 func (s *side) expect(ch *channel, method string, arguments list) {
 	is := func(i int) bool {
 		v, _ := arguments[i].(bool)
@@ -195,7 +196,7 @@ func (s *side) expect(ch *channel, method string, arguments list) {
 	case "basic.recover":
 		ch.held = nil
 	case "channel.close":
-		ch.open = false // for settle
+		ch.open = false // settle skips closed channels
 	case "tx.commit":
 		ch.committing = true
 		ch.awaiting++
@@ -210,17 +211,17 @@ func (c *channel) settle(tag any, multiple bool) {
 	c.held = slices.DeleteFunc(c.held, func(h held) bool { return ok && (h.tag == t || multiple && (h.tag < t || t == 0)) })
 }
 
-// given are names that a broker makes.
+// given matches the queue names and consumer tags that a broker generates.
 var given = regexp.MustCompile(`amq\.(gen|ctag)-[-_A-Za-z0-9]{22}`)
 
-// plain takes out of a text what only this conversation with this broker has.
+// plain removes the parts of a text that are specific to this conversation and broker.
 func (s *side) plain(text string) string {
 	text = strings.ReplaceAll(strings.ReplaceAll(text, s.mark, ""), "vhost '"+s.vhost+"'", "vhost")
 	return given.ReplaceAllString(text, "amq.$1")
 }
 
-// settle is a round of questions whose answers stand behind what a move has caused, as far as a
-// client can tell: first the channels that walk, then the queues, then the channels again.
+// settle makes round trips whose replies follow all visible effects of a move: first on the
+// conversation's channels, then to the queues, then on the channels again.
 func (s *side) settle() error {
 	for _, probe := range []bool{false, true, false} {
 		for _, c := range s.conns {
@@ -257,10 +258,10 @@ func (s *side) ask(c *conn, probe bool) error {
 	return c.Write(b)
 }
 
-// answers reads until all that was asked on a connection has its answer.
+// answers reads from connection i until every request has its reply.
 func (s *side) answers(i int) error {
 	for {
-		c := s.conns[i] // which may be another one after an answer
+		c := s.conns[i] // handling a reply may have replaced the connection
 		waiting := 0
 		for _, ch := range c.channels {
 			waiting += ch.awaiting

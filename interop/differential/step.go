@@ -12,7 +12,8 @@ type (
 	list  = []any
 )
 
-// Names hold places for what tells conversations apart and for the name that the broker gave last.
+// These placeholders in names stand for the conversation's unique mark, and for the last name that
+// the broker generated.
 const (
 	markPlace  = "<mark>"
 	namedPlace = "<named>"
@@ -22,7 +23,7 @@ const (
 // order of queue and body.
 type tagOf int
 
-// step is a method, with what of a message goes with it.
+// step is an AMQP method, with its message if it has one.
 type step struct {
 	method     string
 	arguments  list
@@ -46,7 +47,7 @@ func (s step) String() string {
 	return b.String()
 }
 
-// move is steps on a channel that are sent together.
+// move is a sequence of steps that are sent on one channel in a single write.
 type move struct {
 	conn    int
 	channel uint16

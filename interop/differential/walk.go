@@ -10,7 +10,7 @@ import (
 type walk struct {
 	*rand.Rand
 	bodies  int    // messages published
-	sane    bool   // nothing is wrong on purpose
+	sane    bool   // generate no deliberate errors
 	narrow  bool   // every message is for one queue, so that queues may refuse messages
 	opening []move // a topology to begin with
 }
@@ -21,7 +21,7 @@ func newWalk(seed uint64) *walk {
 	return w
 }
 
-// view is what a walk has to know of its conversation.
+// view is the state of the conversation that a walk needs to choose its next move.
 type view interface {
 	isOpen(conn int, channel uint16) bool
 	heldBy(conn int, channel uint16) int
@@ -29,12 +29,12 @@ type view interface {
 
 func (w *walk) chance(percent int) bool { return w.IntN(100) < percent }
 
-// wrong says whether something is to be wrong.
+// wrong decides at random whether to generate an invalid value.
 func (w *walk) wrong() bool { return !w.sane && w.chance(4) }
 
 func pick[T any](w *walk, from []T) T { return from[w.IntN(len(from))] }
 
-// open has the conversation begin with a topology in which most things are there.
+// open generates opening moves that declare most of the exchanges and queues.
 func (w *walk) open() {
 	for i, x := range exchangeNames[:3] {
 		if w.chance(80) {
@@ -91,9 +91,9 @@ func (w *walk) move(v view) move {
 	return m
 }
 
-// alone says whether nothing is to be sent with a step: RabbitMQ goes on with what is behind it
-// before the queue has answered, or the connection ends for it and what was before it has no
-// answer.
+// alone reports whether a step must not be pipelined. For such a step, RabbitMQ either executes
+// later steps before the queue has replied, or closes the connection and drops the replies to
+// earlier steps.
 func (s *step) alone() bool {
 	switch s.method {
 	case "queue.declare", "basic.consume", "basic.cancel", "basic.recover", "tx.commit", "channel.close", "channel.flow":
@@ -129,7 +129,8 @@ func (w *walk) queue() string {
 	return pick(w, queueNames)
 }
 
-// lately is a queue, or the one that was declared last on the channel.
+// lately returns a random queue name, or sometimes "", which means the channel's last declared
+// queue.
 func (w *walk) lately() string {
 	if w.chance(8) {
 		return ""
@@ -181,7 +182,7 @@ func (w *walk) publish(s *step) {
 		p.MessageID = "id"
 	}
 	if !slices.Contains(exchangeNames[3:], exchange) {
-		return // RabbitMQ looks for the exchange before it judges the rest
+		return // RabbitMQ looks up the exchange before it validates the rest
 	}
 	switch {
 	case w.wrong():

@@ -14,10 +14,11 @@ import (
 	"time"
 )
 
-// adminClient keeps no connections: nodes are killed and paused under it.
+// adminClient reuses no connections, because tests kill and pause nodes.
 var adminClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
-// A look is soon taken again; a change may have to wait for a slow hash or a slow disk.
+// Reads have a short timeout, because callers retry them. A write may wait for a slow password hash
+// or a slow disk.
 const (
 	lookLimit   = 10 * time.Second
 	changeLimit = 30 * time.Second
@@ -59,7 +60,7 @@ func (n *Node) Get(ctx context.Context, path string, out any) error {
 	return nil
 }
 
-// Do sends a request to the admin API as guest and answers the body of a 2xx reply.
+// Do sends a request to the admin API as guest and returns the body of a 2xx reply.
 func (n *Node) Do(ctx context.Context, method, path string, body io.Reader) ([]byte, error) {
 	answer, err := ask(ctx, method, "http://"+n.Admin+path, body)
 	if err != nil {
@@ -68,7 +69,7 @@ func (n *Node) Do(ctx context.Context, method, path string, body io.Reader) ([]b
 	return answer, nil
 }
 
-// ask sends a request as guest and answers the body of a 2xx reply.
+// ask sends a request as guest and returns the body of a 2xx reply.
 func ask(ctx context.Context, method, url string, body io.Reader) ([]byte, error) {
 	limit := changeLimit
 	if method == http.MethodGet {
@@ -99,8 +100,8 @@ func ask(ctx context.Context, method, url string, body io.Reader) ([]byte, error
 	return answer, nil
 }
 
-// MakeVhost makes a vhost for guest over the HTTP API at an admin URL, be it this broker's or
-// RabbitMQ's. A disk that stalls is waited for.
+// MakeVhost creates a vhost with permissions for guest through the HTTP API of Understudy or
+// RabbitMQ. It retries, in case a disk stalls.
 func MakeVhost(admin, vhost string) error {
 	return Await(Patience, func(ctx context.Context) error {
 		if _, err := ask(ctx, http.MethodPut, admin+"/api/vhosts/"+vhost, strings.NewReader("{}")); err != nil {
@@ -151,8 +152,8 @@ func (n *Node) Queue(ctx context.Context, name string) (Queue, error) {
 	return Queue{}, fmt.Errorf("node %d: no queue %s in vhost /", n.ID, url.QueryEscape(name))
 }
 
-// Metrics reads /metrics: each sample's value by its name with labels as written; and summed over
-// labels by bare name.
+// Metrics reads /metrics. The result has each sample under its name with labels, and the sum over
+// all labels under the bare name.
 func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	body, err := n.Do(ctx, http.MethodGet, "/metrics", nil)
 	if err != nil {
@@ -179,10 +180,10 @@ func (n *Node) Metrics(ctx context.Context) (map[string]float64, error) {
 	return values, lines.Err()
 }
 
-// QueueName is that of one of the queues of DeclareQueues.
+// QueueName returns the name of the i-th queue that DeclareQueues creates.
 func QueueName(i int) string { return fmt.Sprintf("queue-%06d", i) }
 
-// DeclareQueues makes so many durable queues in the vhost "/".
+// DeclareQueues makes the given number of durable queues in the vhost "/".
 func (n *Node) DeclareQueues(ctx context.Context, count int) error {
 	list := make([]string, count)
 	for i := range list {

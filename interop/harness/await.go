@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Patience bounds a wait for what has to come. Nothing is expected to take nearly as long, but a
-// machine may be busy with something else.
+// Patience is the timeout for events that must happen. It is generous, because the host may be busy
+// with other work.
 const Patience = 2 * time.Minute
 
 // Await polls until the condition holds, or returns its last error after the timeout.

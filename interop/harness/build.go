@@ -18,7 +18,7 @@ var (
 	})
 )
 
-// Binary answers the path of the broker's binary, built on first use. UNDERSTUDY_BINARY names a
+// Binary returns the path of the broker's binary, built on first use. UNDERSTUDY_BINARY names a
 // ready one instead.
 func Binary(t testing.TB) string {
 	t.Helper()
@@ -29,8 +29,8 @@ func Binary(t testing.TB) string {
 	return path
 }
 
-// cuttable is the binary of nodes whose power can be cut: it differs from the shipped one in its
-// file system alone. UNDERSTUDY_POWERCUT_BINARY names a ready one.
+// cuttable returns the binary that can simulate power cuts. It differs from the shipped one only in
+// its file system. UNDERSTUDY_POWERCUT_BINARY names a prebuilt one.
 func cuttable(t testing.TB) string {
 	t.Helper()
 	path, err := buildCuttableOnce()
@@ -51,12 +51,13 @@ func Main(m *testing.M) int {
 // Clean removes the binary, for packages whose TestMain does more than Main.
 func Clean() { _ = os.RemoveAll(buildDir()) }
 
-// buildDir is this process's own folder for the binary.
+// buildDir is this process's own directory for the binary.
 func buildDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("understudy-interop-%d", os.Getpid()))
 }
 
-// ready is the binary that the variable names or, where it names none, one that is built now.
+// ready returns the binary that the environment variable names. If the variable is unset, it builds
+// one.
 func ready(variable, name string, flags ...string) (string, error) {
 	if path := os.Getenv(variable); path != "" {
 		return path, nil

@@ -21,13 +21,14 @@ type Options struct {
 	Env    []string // further environment, KEY=VALUE
 	Wrap   func(n *Node) []string
 	Direct bool // no proxies between nodes: for measurements
-	// Fronts keeps cuts exact while replicas move: see front.go. Traffic to spares is never cut.
+	// Fronts puts one proxy in front of each node, so that partitions stay correct while replicas
+	// move; see front.go. Traffic to spares is never cut.
 	Fronts bool
 	// Binary is what all nodes run at first, "" for this version's; Node.SetBinary changes it for one.
 	Binary string
 	// Cuttable nodes can lose their power (CutPower): they run a binary with another file system.
 	Cuttable bool
-	// Spare nodes get ports, a data folder and proxies but are not members and are not started. One
+	// Spare nodes get ports, a data directory and proxies but are not members and are not started. One
 	// that joins later is reached by its peers without proxies.
 	Spare int
 	// LinkTokens is a file of tokens with which standbys may read and fence the cluster; "" for none.
@@ -72,8 +73,8 @@ func (c *Cluster) startAll() error {
 	return c.WaitReady(Patience)
 }
 
-// JoinSpares has the spare nodes join the first member and makes voters of them: they are members
-// from then on.
+// JoinSpares joins the spare nodes to the cluster and promotes them to voters. Members then
+// includes them.
 func (c *Cluster) JoinSpares(ctx context.Context) error { return c.joinUpTo(ctx, len(c.nodes)) }
 
 func (c *Cluster) joinUpTo(ctx context.Context, last int) error {
@@ -202,8 +203,8 @@ func (c *Cluster) connect() {
 	}
 }
 
-// serve are a node's arguments. Its own address in --cluster is its own listener; the others' are
-// its proxies to them.
+// serve returns a node's arguments. In --cluster, the node's own address is its listener, and the
+// other addresses are its proxies to its peers.
 func (c *Cluster) serve(n *Node) []string {
 	args := []string{
 		"serve", "--disk-free-min", "0", "--node-id", fmt.Sprint(n.ID), "--data", n.Data,
@@ -230,7 +231,8 @@ func (c *Cluster) serve(n *Node) []string {
 	return args
 }
 
-// PeerAddress is where node from finds node to: its proxy to it.
+// PeerAddress returns the address at which node from reaches node to, which is a proxy's if there
+// is one.
 func (c *Cluster) PeerAddress(from, to int) string {
 	if p := cmp.Or(c.proxies[pair{from, to}], c.proxies[pair{0, to}]); p != nil {
 		return p.address()
@@ -241,7 +243,7 @@ func (c *Cluster) PeerAddress(from, to int) string {
 // Node is the node with the id, counted from 1.
 func (c *Cluster) Node(id int) *Node { return c.nodes[id-1] }
 
-// Members are the first members (spares are not among them).
+// Members returns the initial members, without the spare nodes.
 func (c *Cluster) Members() []*Node { return c.nodes[:c.opts.Nodes] }
 
 // Running are the nodes whose process runs.
@@ -287,8 +289,8 @@ func kill9(nodes []*Node) {
 	wg.Wait()
 }
 
-// Stop ends the cluster before its test ends. Unless the test has failed so far, what the nodes
-// left is removed.
+// Stop stops the cluster before its test ends. It removes the nodes' files unless the test has
+// failed.
 func (c *Cluster) Stop() { c.stopped.Do(c.stop) }
 
 func (c *Cluster) stop() {

@@ -2,7 +2,7 @@ package harness
 
 import "time"
 
-// CutOneWay holds everything that node from says to node to; the other direction stays open.
+// CutOneWay blocks the traffic from one node to another. The opposite direction stays open.
 func (c *Cluster) CutOneWay(from, to int) {
 	c.gates[pair{from, to}].set(func(g *gate) { g.cut = true })
 }
@@ -22,7 +22,8 @@ func (c *Cluster) Isolate(id int) {
 	}
 }
 
-// Delay makes everything that from says to to late by d, in order and without a loss of bandwidth.
+// Delay delays the traffic from one node to another by d, without reordering it or reducing the
+// bandwidth.
 func (c *Cluster) Delay(from, to int, d time.Duration) {
 	c.gates[pair{from, to}].set(func(g *gate) { g.delay = d })
 }

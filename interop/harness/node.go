@@ -18,15 +18,16 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Node is one broker process and what it keeps over restarts: its data folder, its ports, its log.
+// Node is one broker process and what it keeps over restarts: its data directory, its ports, its
+// log.
 type Node struct {
 	ID    int
 	AMQP  string // host:port
 	Admin string // host:port
-	Peer  string // host:port, the real one, behind the proxies
-	Link  string // host:port, likewise
-	Data  string // data folder
-	Log   string // file with everything it has printed
+	Peer  string // host:port of the peer listener itself, not of a proxy
+	Link  string // host:port of the replication listener itself, not of a proxy
+	Data  string // data directory
+	Log   string // the file with the node's output
 
 	wrap   []string // the command that runs the binary, if there is one
 	binary string
@@ -42,7 +43,7 @@ type Node struct {
 // URL is where AMQP clients find the node.
 func (n *Node) URL() string { return "amqp://guest:guest@" + n.AMQP + "/" }
 
-// start begins the process; Pdeathsig ends it with the test process, whatever becomes of that.
+// start starts the process. Pdeathsig kills it when the test process ends, for whatever reason.
 func (n *Node) start() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -57,7 +58,7 @@ func (n *Node) start() error {
 	argv := slices.Concat(n.wrap, []string{n.binary}, n.args)
 	fmt.Fprintf(log, "--- start %s\n", strings.Join(argv, " "))
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), "GOGC=") // the tests' own is not for nodes
+	cmd.Env = append(os.Environ(), "GOGC=") // nodes must not inherit the tests' GOGC
 	cmd.Env = append(cmd.Env, n.env...)
 	cmd.Stdout = log
 	cmd.Stderr = log
@@ -86,7 +87,7 @@ func (n *Node) Pid() int {
 	return n.cmd.Process.Pid
 }
 
-// Running says whether the process was started and has not ended.
+// Running reports whether the process was started and has not ended.
 func (n *Node) Running() bool {
 	n.mu.Lock()
 	exited := n.exited
@@ -102,7 +103,7 @@ func (n *Node) Running() bool {
 	}
 }
 
-// Paused says whether SIGSTOP holds it.
+// Paused reports whether the process is stopped by SIGSTOP.
 func (n *Node) Paused() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -137,7 +138,7 @@ func (n *Node) Kill9() {
 	_, _ = n.wait(context.Background())
 }
 
-// Terminate asks the process to end (SIGTERM) and answers its exit code, or an error if it has not
+// Terminate asks the process to end (SIGTERM) and returns its exit code, or an error if it has not
 // ended with ctx.
 func (n *Node) Terminate(ctx context.Context) (int, error) {
 	if err := n.signal(syscall.SIGTERM); err != nil {
@@ -169,8 +170,7 @@ func (n *Node) wait(ctx context.Context) (int, error) {
 	return cmd.ProcessState.ExitCode(), nil
 }
 
-// Pause stops the process with SIGSTOP, and waits until each of its threads stands still; Resume
-// lets it go on.
+// Pause stops the process with SIGSTOP, and waits until all its threads have stopped.
 func (n *Node) Pause() error {
 	if err := n.signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -178,7 +178,8 @@ func (n *Node) Pause() error {
 	return Await(Patience, func(context.Context) error { return standsStill(n.Pid()) })
 }
 
-// standsStill fails while a thread of a process is not stopped. A process that is gone has none.
+// standsStill returns an error if any thread of the process is not stopped. It returns nil if the
+// process has exited.
 func standsStill(pid int) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
@@ -187,10 +188,10 @@ func standsStill(pid int) error {
 	for _, path := range threads {
 		stat, err := os.ReadFile(path)
 		if err != nil {
-			continue // it has ended
+			continue // the thread has exited
 		}
-		_, state, _ := strings.Cut(string(stat), ") ")                        // behind the program's name
-		if state = state[:min(1, len(state))]; state != "T" && state != "t" { // t under a tracer
+		_, state, _ := strings.Cut(string(stat), ") ")                        // the state follows the program's name
+		if state = state[:min(1, len(state))]; state != "T" && state != "t" { // "t" means stopped under a tracer
 			return fmt.Errorf("a thread of process %d has not stopped: %s", pid, state)
 		}
 	}
@@ -210,7 +211,7 @@ func (n *Node) Start(args ...string) error {
 	return n.start()
 }
 
-// Without takes a flag of serve and its value from the node's later starts.
+// Without removes a flag and its value from the arguments of the node's later starts.
 func (n *Node) Without(flag string) {
 	if i := slices.Index(n.args, flag); i >= 0 {
 		n.args = slices.Delete(n.args, i, i+2)
@@ -220,7 +221,7 @@ func (n *Node) Without(flag string) {
 // SetBinary has the node's later starts run another binary: another version.
 func (n *Node) SetBinary(path string) { n.binary = path }
 
-// Replace ends the node in good order and starts another binary in its place, until it is ready.
+// Replace stops the node cleanly, restarts it with another binary, and waits until it is ready.
 func (n *Node) Replace(ctx context.Context, binary string) error {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -234,7 +235,7 @@ func (n *Node) Replace(ctx context.Context, binary string) error {
 	return n.WaitReady(ctx)
 }
 
-// Ready says whether the node answers 200 on /health/ready.
+// Ready reports whether the node answers 200 on /health/ready.
 func (n *Node) Ready(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, lookLimit)
 	defer cancel()
@@ -267,7 +268,7 @@ func (n *Node) WaitReady(ctx context.Context) error {
 	}
 }
 
-// LogTail is the end of the node's log, at most so many bytes.
+// LogTail is the end of the node's log, at most the given number of bytes.
 func (n *Node) LogTail(bytesMax int) string {
 	data, err := os.ReadFile(n.Log)
 	if err != nil {
@@ -291,11 +292,11 @@ func CPU(pid int) (time.Duration, error) {
 		return 0, errors.New("no process runs")
 	}
 	var used unix.Timespec
-	err := unix.ClockGettime(int32(^pid<<3|2), &used) // the clock that clock_getcpuclockid(3) answers
+	err := unix.ClockGettime(int32(^pid<<3|2), &used) // the clock that clock_getcpuclockid(3) returns
 	return time.Duration(used.Nano()), os.NewSyscallError("clock_gettime", err)
 }
 
-// IO answers a counter of /proc/PID/io: syscr, syscw, read_bytes, write_bytes.
+// IO returns a counter of /proc/PID/io: syscr, syscw, read_bytes, write_bytes.
 func (n *Node) IO(counter string) (int64, error) {
 	return procField(fmt.Sprintf("/proc/%d/io", n.Pid()), counter+":")
 }
@@ -318,7 +319,7 @@ func procField(path, field string) (int64, error) {
 	return 0, fmt.Errorf("%s has no %s", path, field)
 }
 
-// DataBytes is the size of the data folder's files in bytes as du counts them: blocks in use.
+// DataBytes is the size of the data directory's files in bytes as du counts them: blocks in use.
 func (n *Node) DataBytes() (int64, error) {
 	var total int64
 	err := filepath.WalkDir(n.Data, func(_ string, d os.DirEntry, err error) error {
@@ -337,7 +338,7 @@ func (n *Node) DataBytes() (int64, error) {
 	return total, err
 }
 
-// skipGone forgives a file that went away while the folder was walked.
+// skipGone ignores the error for a file that was deleted during a directory walk.
 func skipGone(err error) error {
 	if errors.Is(err, os.ErrNotExist) {
 		return nil

@@ -15,23 +15,23 @@ import (
 	"time"
 )
 
-// PairOptions say what kind of source and standby a test wants.
+// PairOptions say what kind of primary and standby a test wants.
 type PairOptions struct {
-	Nodes       int      // of each; 1 if 0
+	Nodes       int      // nodes per cluster; 1 if 0
 	Args        []string // further arguments of serve, on both sides
 	SourceArgs  []string
 	StandbyArgs []string // instead of --standby
-	Seeded      bool     // the standby's first node begins with a seed, and the others join it
+	Seeded      bool     // the standby's first node starts from a snapshot, and the others join it
 	Direct      bool     // no proxies anywhere: for measurements
-	LinkHost    string   // with Direct, the host at which the standby reaches the source; "" for loopback
+	LinkHost    string   // with Direct, the host at which the standby reaches the primary; "" for loopback
 	Cuttable    bool     // as in Options
-	Fronts      bool     // as in Options, for the source
+	Fronts      bool     // as in Options, for the primary
 	// SourceBinary and StandbyBinary are as Options.Binary, for one side each.
 	SourceBinary, StandbyBinary string
 	// StandbyNodes is the size of the standby, if it differs from Nodes.
 	StandbyNodes int
 	// SourceSpare and StandbySpare are nodes that Cluster.Join starts later. The standby is not given
-	// the addresses of the source's spares.
+	// the addresses of the primary's spares.
 	SourceSpare, StandbySpare int
 	Zones                     []string // as in Options, on both sides
 }
@@ -43,7 +43,7 @@ type Pair struct {
 	t               testing.TB
 	standbyNodes    int // without StandbySpare
 	proxies         []*proxy
-	asks, answers   map[pair]*gate // from a standby's node to a source's node, and back
+	asks, answers   map[pair]*gate // from a standby's node to a primary's node, and back
 }
 
 // NewPair prepares both clusters; no node runs yet.
@@ -108,11 +108,11 @@ func StartPair(t testing.TB, o PairOptions) *Pair {
 	return p
 }
 
-// StartSource starts the source and waits until it is ready.
+// StartSource starts the primary and waits until it is ready.
 func (p *Pair) StartSource() error { return p.Source.startAll() }
 
-// StartStandby starts the standby and waits until it is ready: all nodes at once, or of a seeded
-// one the first and then those that join it.
+// StartStandby starts the standby and waits until it is ready. With Seeded, the first node starts
+// alone and the others then join it.
 func (p *Pair) StartStandby(ctx context.Context) error {
 	if err := p.Standby.startAll(); err != nil {
 		return err
@@ -120,7 +120,8 @@ func (p *Pair) StartStandby(ctx context.Context) error {
 	return p.Standby.joinUpTo(ctx, p.standbyNodes)
 }
 
-// addresses are where a standby's node finds the source's nodes: its proxies to them.
+// addresses returns the addresses at which a standby node reaches the primary's nodes, usually
+// through proxies.
 func (p *Pair) addresses(n *Node, o PairOptions) string {
 	var list []string
 	for _, s := range p.Source.Members() {
@@ -140,7 +141,7 @@ func (p *Pair) addresses(n *Node, o PairOptions) string {
 	return strings.Join(list, ",")
 }
 
-// CutLink cuts a standby's node from a source's node.
+// CutLink cuts a standby's node from a primary's node.
 func (p *Pair) CutLink(standby, source int) {
 	way := pair{standby, source}
 	for _, g := range []*gate{p.asks[way], p.answers[way]} {
@@ -150,22 +151,22 @@ func (p *Pair) CutLink(standby, source int) {
 
 func cutGate(g *gate) { g.cut = true }
 
-// CutAnswers holds all that the source says to the standby, which goes on being heard.
+// CutAnswers blocks the traffic from the primary to the standby. The opposite direction stays open.
 func (p *Pair) CutAnswers() {
 	for _, g := range p.answers {
 		g.set(cutGate)
 	}
 }
 
-// CutAsks holds all that the standby says to the source; what it has been asked already the source
-// goes on answering.
+// CutAsks blocks the traffic from the standby to the primary, which still responds to earlier
+// requests.
 func (p *Pair) CutAsks() {
 	for _, g := range p.asks {
 		g.set(cutGate)
 	}
 }
 
-// CutLinksOf cuts a standby's node from all of the source.
+// CutLinksOf cuts a standby's node from all of the primary.
 func (p *Pair) CutLinksOf(standby int) {
 	for _, s := range p.Source.Members() {
 		p.CutLink(standby, s.ID)
@@ -197,7 +198,7 @@ func (p *Pair) HealLinks() {
 	}
 }
 
-// RequireSync sets link-confirm: sync on the vhost "/", and waits until every node of the source,
+// RequireSync sets link-confirm: sync on the vhost "/", and waits until every node of the primary,
 // which must have one data group, waits for the standby.
 func (p *Pair) RequireSync(ctx context.Context, onLoss string) error {
 	policy := fmt.Sprintf(`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":%q}}`, onLoss)
@@ -229,7 +230,7 @@ type Link struct {
 	Groups     []LinkGroup `json:"groups"`
 	Switch     *LinkSwitch `json:"switch"`
 	Level      struct {
-		Members uint64 `json:"members"` // 0: a node has not told of itself
+		Members uint64 `json:"members"` // 0 if some node has not reported its level
 	} `json:"level"`
 	Readers []struct {
 		Name      string  `json:"name"`
@@ -246,7 +247,7 @@ type Link struct {
 	} `json:"holds"`
 }
 
-// LinkSwitch is how far a switchover is.
+// LinkSwitch is the progress of a switchover.
 type LinkSwitch struct {
 	ID   string `json:"id"`
 	Step string `json:"step"`
@@ -269,7 +270,7 @@ type LinkGroup struct {
 	Error       *string  `json:"error"`
 }
 
-// stands is the group's state, and why.
+// stands returns the group's state, with its error if it has one.
 func (g *LinkGroup) stands() string {
 	if g.Error == nil {
 		return g.State
@@ -286,7 +287,7 @@ type Promotion struct {
 	SessionsLive int              `json:"sessions_live"`
 }
 
-// PromotionGroup is a group's cut.
+// PromotionGroup describes the point at which one group was promoted.
 type PromotionGroup struct {
 	Group    uint64 `json:"group"`
 	Position struct {
@@ -300,7 +301,7 @@ type PromotionGroup struct {
 	MissingSince *int64 `json:"missing_since"` // Unix ms
 }
 
-// Link asks a node for its part in the standby link.
+// LinkStatus returns the node's replication status.
 func (n *Node) LinkStatus(ctx context.Context) (Link, error) {
 	var l Link
 	return l, n.Get(ctx, "/api/link", &l)
@@ -311,7 +312,8 @@ func (n *Node) Promote(ctx context.Context, how string) (Promotion, error) {
 	return n.takeOver(ctx, how, nil)
 }
 
-// Switchover has the source hand over, with time for its consumers to acknowledge what they have.
+// Switchover performs a planned switchover. The primary's consumers get the time drain to
+// acknowledge their deliveries.
 func (n *Node) Switchover(ctx context.Context, drain time.Duration) (Promotion, error) {
 	return n.takeOver(ctx, "switchover", strings.NewReader(fmt.Sprintf(`{"drain_seconds":%g}`, drain.Seconds())))
 }
@@ -337,11 +339,12 @@ func (n *Node) takeOver(ctx context.Context, how string, body io.Reader) (Promot
 	return p, json.NewDecoder(resp.Body).Decode(&p)
 }
 
-// CaughtUp is nil if the standby has replayed, in every group, what the source's nodes have
+// CaughtUp is nil if the standby has replayed, in every group, what the primary's nodes have
 // applied.
 func (p *Pair) CaughtUp(ctx context.Context) error { return p.Within(ctx, 0) }
 
-// Within is nil if every node of the standby is at most so many entries behind, in every group.
+// Within is nil if every node of the standby is at most the given number of entries behind, in
+// every group.
 func (p *Pair) Within(ctx context.Context, entries uint64) error {
 	limit := map[uint64]uint64{}
 	for _, n := range p.Source.Running() {
@@ -374,8 +377,8 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 // WaitCaughtUp waits for CaughtUp.
 func (p *Pair) WaitCaughtUp(timeout time.Duration) error { return Await(timeout, p.CaughtUp) }
 
-// WaitCaughtUpWithin waits, under load, until the standby is at most so many entries behind in
-// every group.
+// WaitCaughtUpWithin waits, under load, until the standby is at most the given number of entries
+// behind in every group.
 func (p *Pair) WaitCaughtUpWithin(entries uint64, timeout time.Duration) error {
 	return Await(timeout, func(ctx context.Context) error { return p.Within(ctx, entries) })
 }

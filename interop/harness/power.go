@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/powercut"
 )
 
-// keeps are how much of what is not synced outlasts a cut, in percent: nothing of it, in every
-// other one.
+// keeps lists the percentages of unsynced writes that may survive a power cut. In half of the cuts
+// none survive.
 var keeps = []int{0, 0, 30, 80}
 
-// PowerLoss is what cuts have taken from nodes.
+// PowerLoss counts the unsynced data that power cuts have discarded.
 type PowerLoss struct {
 	Cuts int
 	powercut.Loss
@@ -28,8 +28,8 @@ func (l PowerLoss) String() string {
 	return fmt.Sprintf("%d power cuts took %d blocks and %d names", l.Cuts, l.Blocks, l.Names)
 }
 
-// CutPower ends nodes at the same moment, and takes from each one's disk what it had not synced, or
-// some of it. Their cluster must be Cuttable. Nodes that do not run lose their power too.
+// CutPower kills the nodes at once, and discards some or all of their unsynced writes. The cluster
+// must be Cuttable. Stopped nodes lose their unsynced writes too.
 func CutPower(nodes []*Node, rng *rand.Rand) (all PowerLoss, err error) {
 	kill9(nodes)
 	for _, n := range nodes {

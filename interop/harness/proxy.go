@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// gate rules one direction of traffic between two nodes: bytes from a to b, whichever of the two
-// dialled.
+// gate blocks or delays the bytes from one node to another, whichever of them opened the
+// connection.
 type gate struct {
 	mu    sync.Mutex
 	cut   bool
@@ -27,7 +27,8 @@ func (g *gate) set(change func(*gate)) {
 	g.moved = make(chan struct{})
 }
 
-// pass holds a chunk that came at the given time until it may go on; false if the link ended first.
+// pass waits until a chunk that arrived at the given time may be forwarded. It returns false if the
+// connection ends first.
 func (g *gate) pass(came time.Time, end <-chan struct{}) bool {
 	for {
 		g.mu.Lock()
@@ -94,7 +95,8 @@ func (p *proxy) accept() {
 	}
 }
 
-// serve waits with the dial until the way is open: a cut network opens no connections.
+// serve forwards one connection. It dials only once the gate is open, because no connection can be
+// made across a partition.
 func (p *proxy) serve(accepted net.Conn) {
 	defer func() { _ = accepted.Close() }()
 	near, out, in := p.route(accepted)
@@ -129,8 +131,8 @@ type chunk struct {
 	data []byte
 }
 
-// pump moves bytes from src to dst through the gate. Reading and writing are apart, so that a delay
-// costs latency and not bandwidth; what is under way is bounded by the channel.
+// pump copies bytes from src to dst through the gate. Separate goroutines read and write, so that a
+// delay adds latency without reducing bandwidth. A channel limits the bytes in transit.
 func (p *proxy) pump(dst io.Writer, src io.Reader, g *gate, done <-chan struct{}) {
 	under := make(chan chunk, 64)
 	p.wg.Go(func() {

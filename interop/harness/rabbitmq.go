@@ -18,10 +18,10 @@ import (
 // rabbitMQBoot is how long RabbitMQ may take to start on a busy machine.
 const rabbitMQBoot = 10 * time.Minute
 
-// RabbitMQ is a node of the RabbitMQ that is installed, in folders and on ports of its own. It ends
-// with the test.
+// RabbitMQ is a node of the RabbitMQ that is installed, in directories and on ports of its own. It
+// ends with the test.
 type RabbitMQ struct {
-	Admin, URL string   // of its HTTP API and of its AMQP port
+	Admin, URL string   // the URLs of the HTTP API and the AMQP port
 	Wrap       []string // a command that runs the server from the next Start on
 
 	t    testing.TB
@@ -31,7 +31,7 @@ type RabbitMQ struct {
 	cmd  *exec.Cmd // nil while it does not run
 }
 
-// StartRabbitMQ starts a RabbitMQ of one node, and answers the URLs of its HTTP API and of its AMQP
+// StartRabbitMQ starts a RabbitMQ of one node, and returns the URLs of its HTTP API and of its AMQP
 // port.
 func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
 	t.Helper()
@@ -103,10 +103,10 @@ func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string
 			"RABBITMQ_CONFIG_FILE="+filepath.Join(dir, "rabbitmq"), "RABBITMQ_ENABLED_PLUGINS_FILE="+filepath.Join(dir, "enabled_plugins"),
 			"RABBITMQ_MNESIA_BASE="+dir, "RABBITMQ_LOG_BASE="+dir, "RABBITMQ_PID_FILE="+filepath.Join(dir, "pid"),
 			"RABBITMQ_DIST_PORT="+port(addresses[2]), "ERL_EPMD_PORT="+epmd, "ERL_EPMD_ADDRESS=127.0.0.1",
-			// It sets files aside for each quorum queue that it does not open, and with thousands of those
-			// would accept no client.
+			// RabbitMQ reserves file handles for each quorum queue. With thousands of queues it would accept
+			// no client.
 			"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS=-rabbit file_handles_high_watermark 1000000",
-			"ERL_EPMD_RELAXED_COMMAND_CHECK=1") // epmd, which is in no group, is to end although it thinks that RabbitMQ lives
+			"ERL_EPMD_RELAXED_COMMAND_CHECK=1") // lets the test stop epmd while it still lists RabbitMQ as running
 		t.Cleanup(r.Kill9)
 		r.Start()
 		all = append(all, r)
@@ -114,7 +114,7 @@ func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string
 	return all
 }
 
-// Start starts it with what it has on disk, and waits until it serves.
+// Start starts RabbitMQ with its existing data, and waits until it serves.
 func (r *RabbitMQ) Start() {
 	t := r.t
 	t.Helper()
@@ -135,7 +135,7 @@ func (r *RabbitMQ) Start() {
 	}
 	r.cmd = cmd
 	for end := time.Now().Add(rabbitMQBoot); ; time.Sleep(200 * time.Millisecond) {
-		// It answers before it knows anything of itself.
+		// RabbitMQ's API responds before it has the nodes' statistics.
 		text, err := ask(t.Context(), http.MethodGet, r.Admin+"/api/nodes?columns=name,os_pid", nil)
 		if n := strings.Count(string(text), `"os_pid"`); err == nil && n > 0 && n == strings.Count(string(text), `"name"`) {
 			return
@@ -156,16 +156,16 @@ func (r *RabbitMQ) Ctl(args ...string) error {
 	return nil
 }
 
-// Pause stops all its processes with SIGSTOP.
+// Pause stops all of RabbitMQ's processes with SIGSTOP.
 func (r *RabbitMQ) Pause() error { return syscall.Kill(-r.Pid(), syscall.SIGSTOP) }
 
-// Resume continues them.
+// Resume continues the processes that Pause has stopped.
 func (r *RabbitMQ) Resume() error { return syscall.Kill(-r.Pid(), syscall.SIGCONT) }
 
-// Pid is the id of the process that all its others come from.
+// Pid returns the id of RabbitMQ's root process.
 func (r *RabbitMQ) Pid() int { return r.cmd.Process.Pid }
 
-// Kill9 ends all its processes with SIGKILL, if it runs.
+// Kill9 kills all of RabbitMQ's processes with SIGKILL, if it is running.
 func (r *RabbitMQ) Kill9() {
 	if r.cmd != nil {
 		_ = syscall.Kill(-r.Pid(), syscall.SIGKILL)
@@ -174,5 +174,5 @@ func (r *RabbitMQ) Kill9() {
 	}
 }
 
-// port is what stands behind the last colon of an address or an admin URL.
+// port returns the text after the last colon of an address or an admin URL.
 func port(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }

@@ -10,10 +10,9 @@ import (
 	"time"
 )
 
-// SlowDisk makes every fdatasync and fsync of the node take longer by delay, by attaching strace
-// with an injected delay, until stop is called. It needs strace and the right to trace another
-// process; where that right is missing, the process is stopped and let go in turn instead (50 ms
-// each), which how says.
+// SlowDisk attaches strace to delay each fdatasync and fsync of the node, until stop is called.
+// Without permission to trace, it pauses and resumes the process every 50 ms instead. how names the
+// method used.
 func (n *Node) SlowDisk(delay time.Duration) (stop func(), how string, err error) {
 	stop, attached, err := n.inject("fdatasync,fsync", fmt.Sprintf("delay_exit=%d", delay.Microseconds()))
 	if err != nil {
@@ -34,9 +33,8 @@ func Delaying(calls string, delay time.Duration) []string {
 	}
 }
 
-// HangDisk has no fdatasync or fsync of the node's return, neither well nor with an error, until
-// stop is called: as on a volume whose paths are all gone. It needs strace and the right to trace
-// another process.
+// HangDisk blocks every fdatasync and fsync of the node until stop is called, as an unreachable
+// volume would. It needs strace and permission to trace.
 func (n *Node) HangDisk() (stop func(), err error) {
 	stop, attached, err := n.inject("fdatasync,fsync,sync_file_range", fmt.Sprintf("delay_enter=%d", time.Hour.Microseconds()))
 	if err == nil && !attached {
@@ -48,8 +46,8 @@ func (n *Node) HangDisk() (stop func(), err error) {
 	return stop, nil
 }
 
-// FullDisk lets the node find no room for another file of its log, by attaching strace with an
-// injected error, until stop is called. It needs strace and the right to trace another process.
+// FullDisk makes the allocation of new log files fail with ENOSPC, until stop is called. It needs
+// strace and permission to trace.
 func (n *Node) FullDisk() (stop func(), err error) {
 	stop, attached, err := n.inject("fallocate", "error=ENOSPC")
 	if err == nil && !attached {
@@ -61,8 +59,8 @@ func (n *Node) FullDisk() (stop func(), err error) {
 	return stop, nil
 }
 
-// inject attaches strace, which does something to the node's calls of some kinds until stop is
-// called; attached is false where it may not trace another process.
+// inject attaches strace, which injects a delay or an error into the given system calls until stop
+// is called. attached is false if tracing is not permitted.
 func (n *Node) inject(calls, what string) (stop func(), attached bool, err error) {
 	if _, err := exec.LookPath("strace"); err != nil {
 		return nil, false, fmt.Errorf("%w: install strace", err)
@@ -87,7 +85,7 @@ func (n *Node) inject(calls, what string) (stop func(), attached bool, err error
 	}, true, nil
 }
 
-// strobe stops the process and lets it go in turn until the answered function is called.
+// strobe alternately pauses and resumes the process until stop is called.
 func (n *Node) strobe(period time.Duration) (stop func()) {
 	end := make(chan struct{})
 	ended := make(chan struct{})

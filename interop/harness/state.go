@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Leader is the node that leads the group, by the word of the running node with the newest term; 0
-// if none does.
+// Leader returns the group's leader according to the running node with the highest term, or 0 if
+// there is none.
 func (c *Cluster) Leader(ctx context.Context, group uint64) (leader int, term uint64) {
 	for _, n := range c.Running() {
 		if n.Paused() {
@@ -25,7 +25,7 @@ func (c *Cluster) Leader(ctx context.Context, group uint64) (leader int, term ui
 	return leader, term
 }
 
-// WaitLeader waits until the group has a leader that leads by its own word too.
+// WaitLeader waits until the group has a leader that also reports itself as the leader.
 func (c *Cluster) WaitLeader(group uint64, timeout time.Duration) (leader int, term uint64, err error) {
 	err = Await(timeout, func(ctx context.Context) error {
 		leader, term = c.Leader(ctx, group)
@@ -44,7 +44,8 @@ func (c *Cluster) WaitLeader(group uint64, timeout time.Duration) (leader int, t
 	return leader, term, err
 }
 
-// BusiestGroup is the data group that has applied most: the one of the vhost under load.
+// BusiestGroup returns the data group with the highest applied index, which is that of the vhost
+// under load.
 func (c *Cluster) BusiestGroup(ctx context.Context) (uint64, error) {
 	var busiest, highest uint64
 	var last error
@@ -69,7 +70,7 @@ func (c *Cluster) BusiestGroup(ctx context.Context) (uint64, error) {
 	return busiest, nil
 }
 
-// Applied is what a node has applied of a group, 0 if it does not answer.
+// Applied returns a node's applied index in a group, or 0 if the node does not respond.
 func (c *Cluster) Applied(ctx context.Context, id int, group uint64) uint64 {
 	groups, err := c.Node(id).Groups(ctx)
 	if err != nil {

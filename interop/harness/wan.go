@@ -67,7 +67,7 @@ const WANHost = "127.9.0.1"
 // WAN delays the IP packets between 127.0.0.1 and WANHost. Unlike a proxy it leaves TCP's windows
 // and retransmissions to the two ends. It needs InNamespace, iproute2 and nftables.
 type WAN struct {
-	Bytes atomic.Int64 // of all packets so far
+	Bytes atomic.Int64 // the total size of all packets so far
 
 	t     testing.TB
 	delay atomic.Int64

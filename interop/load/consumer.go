@@ -11,15 +11,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// A consumer asks for a synchronous reply behind its acks after so many deliveries, or when it has
-// been idle.
+// A consumer makes a round trip to learn that its acks are committed: after barrierEvery
+// deliveries, or when it has been idle for barrierIdle.
 const (
 	barrierEvery = 100
 	barrierIdle  = 100 * time.Millisecond
 )
 
-// One first delivery in requeueEvery is given back. Every other consumer acknowledges ackTogether
-// deliveries at once.
+// A consumer requeues one in requeueEvery first deliveries. Every second consumer acknowledges
+// ackTogether deliveries at once.
 const (
 	requeueEvery = 200
 	ackTogether  = 10
@@ -30,14 +30,14 @@ type message struct {
 	body        []byte
 	redelivered bool
 	death       *checker.Death
-	handle      any // the client library's own
+	handle      any // the client library's delivery object
 }
 
 // inlet is where a consumer gets its messages from.
 type inlet interface {
-	// messages end with the connection.
+	// messages returns the deliveries. The channel is closed when the connection ends.
 	messages() <-chan message
-	// accept acknowledges what has come since the last time and was not refused.
+	// accept acknowledges the messages received since the last call, except refused ones.
 	accept([]message) error
 	refuse(m message, how Verdict) error
 	// barrier returns when all that was settled is known to be committed.
@@ -66,7 +66,7 @@ func (l *Load) consumeForever(ctx context.Context, queue Queue, n int, rng *rand
 	})
 }
 
-// consumer takes what one queue has, on one connection after the other.
+// consumer consumes one queue, and reconnects when its connection breaks.
 type consumer struct {
 	load     *Load
 	node     int
@@ -76,11 +76,12 @@ type consumer struct {
 	ackEvery int
 
 	record     *checker.Consumer
-	unsettled  []message // that are to be acknowledged
+	unsettled  []message // deliveries that await their ack
 	sinceReply int       // deliveries since the last barrier
 }
 
-// run takes and settles deliveries until the connection breaks or ctx ends; true if there were any.
+// run receives and settles deliveries until the connection breaks or ctx ends. It reports whether
+// any arrived.
 func (c *consumer) run(ctx context.Context, in inlet) bool {
 	c.in, c.record = in, c.load.History.Consumer(false)
 	for {
@@ -98,13 +99,13 @@ func (c *consumer) run(ctx context.Context, in inlet) bool {
 				return true
 			}
 		case <-ctx.Done():
-			_ = c.barrier() // what is not settled by now returns to its queue
+			_ = c.barrier() // unsettled messages return to their queue
 			return true
 		}
 	}
 }
 
-// take writes a delivery down and settles it, or lets it wait for others to be settled with.
+// take records a delivery, and settles it at once or later in a batch.
 func (c *consumer) take(m message) error {
 	seen := c.load.delivery(c.node, c.queue.Name, m)
 	verdict := c.classify(&seen, m)
@@ -126,7 +127,7 @@ func (c *consumer) take(m message) error {
 	return nil
 }
 
-// ack acknowledges what was taken and not given back.
+// ack acknowledges the pending deliveries.
 func (c *consumer) ack() error {
 	if len(c.unsettled) == 0 {
 		return nil
@@ -137,7 +138,7 @@ func (c *consumer) ack() error {
 	return err
 }
 
-// barrier has all acks committed.
+// barrier acknowledges the pending deliveries, and waits until all acks are committed.
 func (c *consumer) barrier() error {
 	if err := c.ack(); err != nil {
 		return err
@@ -193,11 +194,11 @@ func (i *channelInlet) refuse(m message, how Verdict) error {
 	return d.Reject(how == Return)
 }
 
-// barrier waits for a reply behind all acks: basic.qos is answered in their order, and concerns new
-// consumers only.
+// barrier makes a round trip with basic.qos. Its reply follows all earlier acks, and it affects
+// only new consumers.
 func (i *channelInlet) barrier() error { return i.ch.Qos(i.prefetch, 0, false) }
 
-// delivery is what is written down of a delivery.
+// delivery converts a message to its record in the history.
 func (l *Load) delivery(node int, queue string, m message) checker.Delivery {
 	id, ok := checker.BodyID(m.body)
 	return checker.Delivery{
@@ -235,9 +236,9 @@ func (l *Load) WaitEmpty(ctx context.Context) error {
 	}
 }
 
-// Drain empties the queues with basic.get once producers and consumers have ended. It asks again
-// until everything confirmed was seen, since deliveries of consumers that died return late, or
-// until ctx ends (the checker says then what is missing).
+// Drain empties the queues with basic.get after the clients have stopped. It repeats until every
+// confirmed message was seen, because the deliveries of dead consumers are requeued late. If ctx
+// ends first, the checker reports the missing messages.
 func (l *Load) Drain(ctx context.Context) error {
 	for first := true; ; first = false {
 		// After the first round, the checker reports the messages that are missing.

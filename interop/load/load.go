@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// Queue is one queue of a load and who works on it.
+// Queue describes one queue of a load, with its producers and consumers.
 type Queue struct {
 	Name                 string
 	Producers, Consumers int
@@ -35,12 +35,13 @@ type Options struct {
 	// BacklogMax is the number of confirmed and undelivered messages at which the producers of a
 	// load without Rules pause; 2,000 if 0.
 	BacklogMax int
-	// Heartbeat of the connections; a dead node is noticed after three. 1 s if 0.
+	// Heartbeat is the connections' heartbeat interval; 1 s if 0. A client notices a dead node after
+	// three intervals.
 	Heartbeat time.Duration
 	// Rules say what may become of the messages of a mixed load; nil for a plain one.
 	Rules *checker.Rules
-	// BothProtocols has half of the clients speak AMQP 1.0, by the seed; but for those with
-	// transactions.
+	// BothProtocols makes a random half of the clients use AMQP 1.0. Clients with transactions always
+	// use 0-9-1.
 	BothProtocols bool
 	// Offset shifts the URLs at which the clients begin: each takes the next, from URLs[Offset+1] on.
 	Offset int
@@ -59,7 +60,7 @@ type Load struct {
 	stopProducers, stopConsume context.CancelFunc
 }
 
-// Start declares the queues and sets everybody to work.
+// Start declares the queues and starts the producers and consumers.
 func Start(ctx context.Context, o Options) (*Load, error) {
 	o = o.withDefaults()
 	l := &Load{Options: o, History: checker.NewHistory()}
@@ -107,7 +108,7 @@ func (o Options) withDefaults() Options {
 
 func (l *Load) rng(n int) *rand.Rand { return rand.New(rand.NewPCG(l.Seed, uint64(n))) }
 
-// Single says whether a queue has one consumer at a time, which is what the checker's order rule
+// Single reports whether a queue has one consumer at a time, which is what the checker's order rule
 // needs to know.
 func (l *Load) Single(queue string) bool {
 	for _, q := range l.Queues {
@@ -128,13 +129,13 @@ func (l *Load) StopProducers() {
 	l.producing.Wait()
 }
 
-// StopConsumers ends the consumers, each behind a last barrier.
+// StopConsumers stops the consumers. Each first waits until its acks are committed.
 func (l *Load) StopConsumers() {
 	l.stopConsume()
 	l.consuming.Wait()
 }
 
-// Stop ends everybody at once.
+// Stop stops all producers and consumers at once.
 func (l *Load) Stop() {
 	l.stopProducers()
 	l.StopConsumers()
@@ -155,8 +156,8 @@ func (l *Load) connect(address string, timeout time.Duration) (net.Conn, error) 
 	return conn, nil
 }
 
-// dial opens a connection and a channel to URL i. The whole handshake is bounded: a stopped node
-// accepts and is silent.
+// dial opens a connection and a channel to URL i. The handshake has a timeout, because a paused
+// node accepts connections but never responds.
 func (l *Load) dial(i int) (*amqp.Connection, *amqp.Channel, error) {
 	conn, err := amqp.DialConfig(l.URLs[i], amqp.Config{Heartbeat: l.Heartbeat, Dial: func(_, address string) (net.Conn, error) {
 		return l.connect(address, 3*time.Second)
@@ -171,9 +172,8 @@ func (l *Load) dial(i int) (*amqp.Connection, *amqp.Channel, error) {
 	return conn, ch, nil
 }
 
-// visit goes to one node after the other until ctx ends, from the given one on and with back-off.
-// There, work connects and does what it is for. It answers whether it was connected, and whether
-// that was of use, which resets the back-off.
+// visit calls work for each node in turn, starting at index at and with back-off, until ctx ends.
+// work reports whether it connected, and whether it made progress, which resets the back-off.
 func (l *Load) visit(ctx context.Context, at int, rng *rand.Rand, work func(node int) (connected, useful bool)) {
 	wait := 20 * time.Millisecond
 	for ; ctx.Err() == nil; at++ {
@@ -205,7 +205,7 @@ func (l *Load) on(node int, work func(*amqp.Channel) bool) (connected, useful bo
 	return true, work(ch)
 }
 
-// speaksV10 says whether the n-th client speaks AMQP 1.0, which its seed decides.
+// speaksV10 reports whether the n-th client speaks AMQP 1.0, which its seed decides.
 func (l *Load) speaksV10(n int) bool { return l.BothProtocols && l.rng(n+1<<32).IntN(2) == 0 }
 
 // declare makes the queues, trying the nodes until one does it.

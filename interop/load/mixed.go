@@ -11,17 +11,18 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// Manner is how a queue's producers and consumers go about it. The zero value confirms and
-// acknowledges.
+// Manner configures the behaviour of a queue's clients. With the zero value, producers use confirms
+// and consumers acknowledge.
 type Manner struct {
-	// Transactions names a second queue: publishes come in transactions of batchSize, to either in
-	// turn. "" for confirms.
+	// Transactions names a second queue. If it is set, producers use transactions of batchSize
+	// messages instead of confirms, and alternate between the two queues.
 	Transactions string
 	// TransactionPace is the time between two transactions; 30 ms if 0.
 	TransactionPace time.Duration
-	Priorities      int           // publishes have one from 0 to this
-	Slow            time.Duration // what a consumer takes over a message
-	// Verdict of a consumer on a message, by its sequence number; nil accepts all.
+	Priorities      int           // the highest priority of a publish
+	Slow            time.Duration // a consumer's processing time per message
+	// Verdict decides by a message's sequence number how a consumer settles it. nil accepts all
+	// messages.
 	Verdict func(seq uint64) Verdict
 }
 
@@ -38,13 +39,13 @@ const (
 
 const (
 	batchSize     = 6
-	rollbackEvery = 5 // one transaction in so many is rolled back
+	rollbackEvery = 5 // one in this many transactions is rolled back
 	batchPace     = 30 * time.Millisecond
 )
 
-// Mixture is a load of all that makes messages end otherwise than by being consumed: age, limits,
-// rejection, a delivery limit, transactions; and priorities. All dead letters come to one queue.
-// Names end with suffix.
+// Mixture returns the queues and rules of a load with TTLs, length limits, rejections, a delivery
+// limit, transactions and priorities. All dead letters go to one queue. The queues' names end with
+// suffix.
 func Mixture(suffix string) ([]Queue, *checker.Rules) {
 	const ttl = 400 * time.Millisecond
 	name := func(s string) string { return s + "-" + suffix }
@@ -99,11 +100,11 @@ func Mixture(suffix string) ([]Queue, *checker.Rules) {
 	}}
 }
 
-// Mixed is the account of a load with Rules.
+// Mixed checks the history of a load that has Rules.
 func (l *Load) Mixed() *checker.MixedReport { return checker.CheckMixed(l.History, *l.Rules) }
 
-// left is how many messages are missing, as far as the history tells; with Rules also those that
-// may still be on their way from one queue to another.
+// left returns the number of messages that the history shows as missing. With Rules it includes
+// those that may still be moving between queues.
 func (l *Load) left() int {
 	if l.Rules == nil {
 		return l.History.Outstanding()
@@ -111,7 +112,7 @@ func (l *Load) left() int {
 	return l.Mixed().Lost + l.drained
 }
 
-// deathOf reads the newest death of a dead letter, nil if it is none.
+// deathOf returns a delivery's newest x-death entry, or nil if it is no dead letter.
 func deathOf(d amqp.Delivery) *checker.Death {
 	deaths, _ := d.Headers["x-death"].([]any)
 	if len(deaths) == 0 {
@@ -125,7 +126,7 @@ func deathOf(d amqp.Delivery) *checker.Death {
 	return &death
 }
 
-// classify says what the consumer does with a message, and notes it.
+// classify decides how the consumer settles a message, and records that in seen.
 func (c *consumer) classify(seen *checker.Delivery, m message) Verdict {
 	verdict := Accept
 	switch {
@@ -140,7 +141,7 @@ func (c *consumer) classify(seen *checker.Delivery, m message) Verdict {
 	return verdict
 }
 
-// rest is the time that a slow consumer takes.
+// rest sleeps for a slow consumer's processing time.
 func (c *consumer) rest(ctx context.Context) {
 	if c.queue.Slow == 0 {
 		return
@@ -151,8 +152,8 @@ func (c *consumer) rest(ctx context.Context) {
 	}
 }
 
-// transact publishes in transactions until its channel fails, and answers how many it committed.
-// What was published and never followed by a commit was refused, as far as the broker is concerned.
+// transact publishes in transactions until its channel fails, and returns the number committed.
+// Publishes that no commit followed are recorded as refused.
 func (p *producer) transact(ctx context.Context, node int, out channelOutlet) (committed int) {
 	ch := out.ch
 	if ch.Tx() != nil {

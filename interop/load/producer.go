@@ -11,16 +11,16 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// pace is how often a producer with a rate looks whether something is due.
+// pace is the interval at which a rate-limited producer checks whether publishes are due.
 const pace = 5 * time.Millisecond
 
-// lastConfirms is how long a producer that is to stop waits for what is not confirmed yet.
+// lastConfirms is how long a stopping producer waits for outstanding confirms.
 const lastConfirms = 15 * time.Second
 
 type producer struct {
 	load    *Load
 	record  *checker.Producer
-	place   int // among all clients; it tells the node to begin at, too
+	place   int // the index among all clients, which also selects the first node
 	number  int
 	queue   Queue
 	rng     *rand.Rand
@@ -31,14 +31,14 @@ type producer struct {
 
 // outlet is what a producer publishes to, whichever the protocol.
 type outlet interface {
-	// publish does not wait for the broker's word. After an error it is unknown whether the broker has
-	// the message.
+	// publish sends a message without waiting for its confirm. After an error it is unknown whether
+	// the broker has the message.
 	publish(queue string, body []byte, priority uint8) error
-	// words are the broker's on what was published. They end with the connection.
+	// words returns the outcomes of the publishes. The channel is closed when the connection ends.
 	words() <-chan word
 }
 
-// word is what the broker says of the i-th publish of a connection.
+// word is the outcome of a connection's i-th publish.
 type word struct {
 	i       int
 	outcome checker.Fate
@@ -65,7 +65,7 @@ func (p *producer) run(ctx context.Context) {
 	})
 }
 
-// produce publishes on one connection until it breaks or ctx ends, and answers how many publishes
+// produce publishes on one connection until it breaks or ctx ends, and returns how many publishes
 // were confirmed.
 func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed int) {
 	p.conns++
@@ -108,7 +108,8 @@ func (p *producer) produce(ctx context.Context, node int, out outlet) (confirmed
 	}
 }
 
-// interval returns the time between two looks: pace, or at a low rate the time between publishes.
+// interval returns the producer's polling interval: pace, or at a low rate the time between
+// publishes.
 func (p *producer) interval() time.Duration {
 	if p.load.Rate == 0 {
 		return pace
@@ -116,8 +117,8 @@ func (p *producer) interval() time.Duration {
 	return max(pace, time.Second/time.Duration(p.load.Rate)+time.Microsecond) // due rounds down
 }
 
-// behindMax is how many messages of a plain load may wait for consumers that are slow: on a machine
-// that has other work, a queue would grow for minutes, and a test wait as long for it to be empty.
+// behindMax is the default backlog at which a plain load's producers pause. On a busy host a queue
+// would otherwise grow for minutes, and take as long to drain.
 const behindMax = 2000
 
 // due is how many publishes the rate asks for now.
@@ -150,7 +151,8 @@ func (p *producer) publish(node int, out outlet, queue string, batch uint64) boo
 	return out.publish(queue, body, priority) == nil
 }
 
-// size is small mostly; the biggest bodies travel through the cluster in several pieces.
+// size returns a random body size. Most are small, and the largest are replicated in several
+// pieces.
 func (p *producer) size() int {
 	size := checker.HeaderBytes + p.rng.IntN(p.load.Bytes)
 	switch n := p.rng.IntN(1024); {

@@ -14,14 +14,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// handshake bounds what a client of AMQP 1.0 waits for while it connects: a stopped node accepts
-// and is silent.
+// handshake is the timeout of an AMQP 1.0 handshake. A paused node accepts connections but never
+// responds.
 const handshake = 3 * time.Second
 
 // sessionV10 is a session on a connection of its own.
 type sessionV10 struct {
 	*amqp.Session
-	//nolint:containedctx // the connection's life
+	//nolint:containedctx // ends with the connection
 	life context.Context
 }
 
@@ -106,7 +106,7 @@ func (o *linkOutlet) listen(life context.Context) {
 func (o *linkOutlet) publish(_ string, body []byte, priority uint8) error {
 	m := amqp.NewMessage(body)
 	m.Header = &amqp.MessageHeader{Durable: true, Priority: priority}
-	ctx, cancel := context.WithTimeout(context.Background(), lastConfirms) // for credit, too
+	ctx, cancel := context.WithTimeout(context.Background(), lastConfirms) // the timeout includes the wait for link credit
 	defer cancel()
 	receipt, err := o.sender.SendWithReceipt(ctx, m, nil)
 	if err == nil {
@@ -122,7 +122,7 @@ func (o *linkOutlet) words() <-chan word { return o.heard }
 type linkInlet struct {
 	receiver *amqp.Receiver
 	in       chan message
-	life     context.Context //nolint:containedctx // the connection's life
+	life     context.Context //nolint:containedctx // ends with the connection
 
 	settling sync.WaitGroup
 	mu       sync.Mutex
@@ -199,7 +199,7 @@ func (i *linkInlet) refuse(m message, how Verdict) error {
 	return nil
 }
 
-// settle does not wait for the answer.
+// settle settles a message without waiting for the broker's disposition.
 func (i *linkInlet) settle(m message, how func(context.Context, *amqp.Message) error) {
 	i.settling.Go(func() {
 		if err := how(i.life, m.handle.(*amqp.Message)); err != nil {

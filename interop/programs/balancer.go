@@ -8,15 +8,16 @@ import (
 	"time"
 )
 
-// Forward listens on the address and forwards each connection to the first of the targets that
-// takes it, until the test ends. It answers where it listens. Where a client knows a single
-// address, it stands for the load balancer that people put before a cluster.
+// Forward listens on the address until the test ends, and forwards each connection to the first
+// target that accepts it. It returns its own address. It is the load balancer for clients that
+// accept only one address.
 func Forward(t testing.TB, address string, targets ...string) string {
 	t.Helper()
 	return forwardUntil(t, &loss{}, address, targets...)
 }
 
-// loss makes what nodes say to clients go lost, but for connections made since, and counts it.
+// loss discards and counts the bytes from nodes to clients. Connections opened after the loss began
+// are unaffected.
 type loss struct {
 	begun  atomic.Bool
 	writes atomic.Int64
@@ -35,7 +36,7 @@ func (a answers) Write(b []byte) (int, error) {
 	return a.Writer.Write(b)
 }
 
-// forwardUntil is Forward until what the targets say goes lost.
+// forwardUntil is like Forward, but discards the targets' output once the loss begins.
 func forwardUntil(t testing.TB, lost *loss, address string, targets ...string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", address)

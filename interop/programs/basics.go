@@ -12,16 +12,16 @@ import (
 //   - publishes 100 persistent messages, bodies 1 to 100, with confirms and the mandatory flag to basics.x with key a.b
 //   - asks for the queue's depth by a passive declare
 //   - consumes with a prefetch of 10 until it holds 10, and asks again
-//   - acks the first eight with one multiple ack, nacks the ninth with requeue, rejects the tenth for good, acks the rest
+//   - acks the first eight with one multiple ack, nacks the ninth with requeue, rejects the tenth without requeue, acks the rest
 //   - gets the dead letter of the tenth and reads its x-death
-//   - publishes what nothing is bound for
+//   - publishes an unroutable message
 //   - declares an exclusive queue and asks for it on another connection
 //   - declares basics.q with other arguments, then passively a queue that is not there, each on a channel of its own
 //   - lets a message expire in basics.ttl (50 ms, dead letters to basics.dead)
 //   - publishes and gets a message with headers of every type, then its 13 properties but for the cluster id
 //   - publishes and gets 5 MiB
 //   - consumes as "watcher" from a queue that is then deleted
-//   - asks 21 of a server at basics.rpc over direct reply-to
+//   - sends the request 21 to a server at basics.rpc over direct reply-to
 //   - closes
 var transcript = []string{
 	"declared: 0 messages, 0 consumers",
@@ -43,8 +43,8 @@ var transcript = []string{
 	"closed",
 }
 
-// Basics runs program "basics" and compares it with the transcript. Lacks names the headers whose
-// type the library cannot write or read, by their key; the program leaves them out.
+// Basics runs the program "basics" and compares its output with the transcript. missing names the
+// headers whose type the library cannot write or read, which the program leaves out.
 func (c Client) Basics(t *testing.T, url string, missing ...string) {
 	t.Helper()
 	c.Prints(t, url, "basics", without(transcript, missing)...)
@@ -59,7 +59,7 @@ func (c Client) Older(t *testing.T, missing ...string) {
 	t.Run("failover", func(t *testing.T) { c.Failover(t) })
 }
 
-// Prints runs a program of the family's own, which must print the lines and end.
+// Prints runs a program, and checks that it prints the lines and exits.
 func (c Client) Prints(t *testing.T, url, program string, lines ...string) {
 	t.Helper()
 	p := c.Start(t, []string{"AMQP_URL=" + url}, program)

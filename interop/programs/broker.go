@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Broker starts a node and answers where it is; INTEROP_AMQP_URL names another broker instead, to
-// compare with.
+// Broker starts a node and returns its URL. If INTEROP_AMQP_URL is set, it returns that instead,
+// for comparisons with another broker.
 func Broker(t testing.TB) string {
 	t.Helper()
 	if url := os.Getenv("INTEROP_AMQP_URL"); url != "" {

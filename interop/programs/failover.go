@@ -14,24 +14,24 @@ import (
 
 const (
 	failoverCount = 2000
-	killAfter     = 300 // confirms
+	killAfter     = 300 // the number of confirms before a node is killed
 	failoverQueue = "failover.q"
 )
 
-// Failover runs program "failover" against three nodes and kills the one that it is attached to,
-// for good, after 300 confirms. The program connects to one of AMQP_URLS, or to AMQP_BALANCED if
-// its library knows one address only; it declares the durable queue failover.q, publishes
-// persistent messages 1 to COUNT there with confirms, few at a time, and consumes them with a
-// prefetch of 20 or so, acking each. It loses its connection, reconnects by the library's own
-// means, publishes again what was not confirmed, and goes on. It prints
+// Failover runs the program "failover" against three nodes, and permanently kills its node after
+// 300 confirms. The program connects to one of AMQP_URLS, or to AMQP_BALANCED if its library
+// accepts only one address. It declares the durable queue failover.q, publishes the persistent
+// messages 1 to COUNT with confirms, a few at a time, and consumes and acknowledges them with a
+// prefetch of about 20. After losing its connection it reconnects by the library's own means,
+// resends the unconfirmed messages and continues. It prints
 //
 //	confirmed N          a confirm came
 //	published N again    N is published once more
 //	received N [again]   a delivery, with its redelivered flag
 //	reconnected          the broker was reached anew
-//	done                 all is confirmed and received; it goes on consuming what may come again, until it is killed
+//	done                 all is confirmed and received; it keeps consuming redeliveries, until it is killed
 //
-// The judgement is ledger.faults. In `make interop` the program then runs against proxies too.
+// ledger.faults checks the output. In `make interop` the program then runs against proxies too.
 func (c Client) Failover(t *testing.T) {
 	t.Helper()
 	t.Run("three nodes", func(t *testing.T) {
@@ -55,7 +55,7 @@ func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 	}
 	kill := func(afterLeader int) func() {
 		return func() {
-			for _, n := range cluster.Members() { // the last victim
+			for _, n := range cluster.Members() { // restart the node that was killed last
 				if !n.Running() {
 					if err := errors.Join(n.Start(), n.WaitReady(t.Context())); err != nil {
 						t.Fatal(err)
@@ -98,7 +98,7 @@ func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env 
 	}
 }
 
-// noted takes the line into the ledger, which ends the test if no program should print it.
+// noted records a line in the ledger, and fails the test if the line is unexpected.
 func (p *Program) noted(l *ledger, line string) {
 	p.t.Helper()
 	if err := l.note(line); err != nil {
@@ -126,8 +126,8 @@ func addressesOf(t testing.TB, nodes []*harness.Node) []string {
 	}
 }
 
-// KillAttached kills the node with the most client connections, but for those named, and answers
-// it.
+// KillAttached kills the node with the most client connections, excluding the given nodes, and
+// returns it.
 func KillAttached(t testing.TB, c *harness.Cluster, but ...*harness.Node) *harness.Node {
 	t.Helper()
 	limit, attached := 0, (*harness.Node)(nil)
@@ -173,16 +173,16 @@ func awaitEmpty(t testing.TB, c *harness.Cluster, queue string) {
 	}
 }
 
-// ledger is what a failover program told.
+// ledger records the output of a failover program.
 type ledger struct {
 	count                        int
-	known                        bool // what is published again is recognised, and not enqueued twice
+	known                        bool // the broker must deduplicate resent messages
 	killed                       bool
-	lateConfirms                 int // after the kill
+	lateConfirms                 int // confirms after the kill
 	reconnects                   int
-	confirmed, republished, seen map[int]int // times by number
-	fresh                        map[int]int // of those seen, the ones without the redelivered flag
-	anew                         map[int]int // of those fresh, the ones that were seen before
+	confirmed, republished, seen map[int]int // counts by message number
+	fresh                        map[int]int // deliveries without the redelivered flag
+	anew                         map[int]int // repeated deliveries without the redelivered flag
 }
 
 func newLedger(count int) *ledger {
@@ -196,7 +196,7 @@ func newLedger(count int) *ledger {
 	}
 }
 
-// note takes a line; it refuses what no program should print.
+// note records a line. It returns an error for an unexpected one.
 func (l *ledger) note(line string) error {
 	if line == "reconnected" {
 		l.reconnects++
@@ -232,9 +232,9 @@ func (l *ledger) note(line string) error {
 	return nil
 }
 
-// faults is what the run shows that must not be: a message neither confirmed nor received, one
-// delivered twice though it was published once and is not marked as redelivered, and a run in which
-// the kill was not felt.
+// faults returns the run's violations: a message that was not confirmed or not received, one that
+// was published once and delivered twice without the redelivered flag, or a kill that had no
+// effect.
 func (l *ledger) faults() []string {
 	var faults []string
 	for n := 1; n <= l.count; n++ {

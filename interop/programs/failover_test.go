@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// told is a run of 200 messages with a kill after the first 50, changed line by line.
+// told returns the ledger of a run of 200 messages with a kill after the first 50. change may alter
+// each line.
 func told(t *testing.T, change func(line string) []string) *ledger {
 	t.Helper()
 	l := newLedger(200)

@@ -12,12 +12,12 @@ import (
 	"testing"
 )
 
-// tries is how often an installation is begun.
+// tries is the number of attempts at an installation.
 const tries = 3
 
-// Install answers the folder of what a family needs, kept in the user's cache under the key (which
-// holds the pinned versions), and fills it on first use. The folder goes to fill empty; if fill
-// fails three times the test does.
+// Install returns a directory in the user's cache, named by key, which should contain the pinned
+// versions. On first use it calls fill with the empty directory. The test fails if fill fails three
+// times.
 func Install(t testing.TB, key string, fill func(dir string) error) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -32,11 +32,11 @@ func Install(t testing.TB, key string, fill func(dir string) error) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer func() { _ = lock.Close() }() // and with it goes the lock
+	defer func() { _ = lock.Close() }() // closing the file releases the lock
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		t.Fatalf("locking %s: %v", lock.Name(), err)
 	}
-	for try := 1; ; try++ { // a registry that does not answer once says nothing of the broker
+	for try := 1; ; try++ { // a registry's transient failure must not fail the test
 		err := fillOnce(dir, fill)
 		if err == nil {
 			return dir
@@ -48,7 +48,7 @@ func Install(t testing.TB, key string, fill func(dir string) error) string {
 	}
 }
 
-// fillOnce fills the folder unless that was done to the end before.
+// fillOnce calls fill, unless an earlier call has completed.
 func fillOnce(dir string, fill func(dir string) error) error {
 	done := filepath.Join(dir, ".complete")
 	if _, err := os.Stat(done); err == nil {
@@ -66,7 +66,7 @@ func fillOnce(dir string, fill func(dir string) error) error {
 	return os.WriteFile(done, nil, 0o644)
 }
 
-// Run runs a command of an installation in the folder; the error holds what it printed.
+// Run runs a command of an installation in the directory; the error holds what it printed.
 func Run(dir, name string, args ...string) error {
 	cmd := exec.Command(name, args...)
 	cmd.Dir = dir
@@ -76,7 +76,7 @@ func Run(dir, name string, args ...string) error {
 	return nil
 }
 
-// Python answers a client that runs the .py files in the folder programs of the test's package,
+// Python returns a client that runs the .py files in the directory programs of the test's package,
 // with the packages (name==version) and what they depend on in a virtual environment.
 func Python(t testing.TB, key string, packages ...string) Client {
 	t.Helper()
@@ -119,7 +119,7 @@ func GoModule(t testing.TB, module string) string {
 	return dir
 }
 
-// Maven answers a Java class path of the jar files that a pom.xml pins, kept under a hash of it.
+// Maven returns a Java class path of the jar files that a pom.xml pins, kept under a hash of it.
 func Maven(t testing.TB, pom string) string {
 	t.Helper()
 	text, err := os.ReadFile(pom)
@@ -134,7 +134,7 @@ func Maven(t testing.TB, pom string) string {
 	}) + "/*"
 }
 
-// Java answers a client that runs the classes in the folder programs of the test's package, with
+// Java returns a client that runs the classes in the directory programs of the test's package, with
 // the libraries that its pom.xml pins. A program is a class with its name, each word with a
 // capital.
 func Java(t testing.TB) Client {
@@ -164,8 +164,8 @@ func JavaWith(t testing.TB, pom string) Client {
 	}
 }
 
-// Node answers a client that runs the .js files in the folder programs of the test's package, with
-// the npm packages (name@version) and what they depend on.
+// Node returns a client that runs the .js files in the directory programs of the test's package,
+// with the npm packages (name@version) and what they depend on.
 func Node(t testing.TB, key string, packages ...string) Client {
 	t.Helper()
 	dir := NodeModules(t, key, packages...)
@@ -176,7 +176,7 @@ func Node(t testing.TB, key string, packages ...string) Client {
 	}
 }
 
-// NodeModules answers a folder whose node_modules has the packages.
+// NodeModules returns a directory whose node_modules has the packages.
 func NodeModules(t testing.TB, key string, packages ...string) string {
 	t.Helper()
 	return Install(t, key, func(dir string) error {

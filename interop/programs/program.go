@@ -23,26 +23,26 @@ const timeout = harness.Patience
 // lineMax bounds what a program may print in one line.
 const lineMax = 1 << 20
 
-// A program that prints is stopped by its full pipe once it is this far ahead of its test: so many
-// bytes on their way and so many lines read. What the test does at a line, the kill of a node say,
-// is done while the program has most of its work before it, however fast it is.
+// These limits block a program that prints faster than its test reads: the pipe's size, and the
+// number of buffered lines. So when the test reacts to a line, such as by killing a node, even a
+// fast program still has most of its work to do.
 const (
 	pipeBytes  = 4096
 	linesAhead = 100
 )
 
-// Client makes the command for a family's program: an interpreter with a file, or a binary. Its
-// environment gains what the package doc says.
+// Client returns the command for one of a library's programs: an interpreter with a file, or a
+// binary. The package comment lists the environment variables that are added.
 type Client func(program string, args ...string) *exec.Cmd
 
-// Program is a running one.
+// Program is a running client program.
 type Program struct {
 	t     testing.TB
 	name  string
 	in    io.Writer
 	lines chan string
 	said  []string
-	ahead []string // deliveries told of before what was waited for
+	ahead []string // delivery lines that arrived while the test waited for another line
 }
 
 // Start starts the family's program with the environment variables (KEY=VALUE) added. It is killed
@@ -64,7 +64,7 @@ func (c Client) Start(t testing.TB, env []string, program string, args ...string
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd.Stderr = cmd.Stdout // a traceback is a line that nobody expects
+	cmd.Stderr = cmd.Stdout // a traceback then fails the test as unexpected output
 	if err := cmd.Start(); err != nil {
 		t.Fatalf("%s: %v", program, err)
 	}
@@ -147,7 +147,7 @@ func (p *Program) mustLine() string {
 	return line
 }
 
-// saidMeanwhile are the lines that nobody has waited for yet.
+// saidMeanwhile returns the unread lines, without waiting.
 func (p *Program) saidMeanwhile() []string {
 	var lines []string
 	for {
@@ -173,7 +173,7 @@ func (p *Program) Says(lines ...string) {
 	}
 }
 
-// Ends waits for the program's end, before which it says nothing more.
+// Ends waits for the program to exit, and fails the test if it prints another line.
 func (p *Program) Ends() {
 	p.t.Helper()
 	if line, more := p.Line(); more {
@@ -181,12 +181,12 @@ func (p *Program) Ends() {
 	}
 }
 
-// tail is the last of what it said.
+// tail returns the last lines that the program printed.
 func (p *Program) tail() string {
 	return strings.Join(p.said[max(0, len(p.said)-40):], "\n")
 }
 
-// rest is what more it says within a moment: a traceback has many lines.
+// rest returns the output that follows within a moment, such as the rest of a traceback.
 func (p *Program) rest() string {
 	var b strings.Builder
 	for {

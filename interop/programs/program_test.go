@@ -12,8 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// A program that could be done in a moment must have most of its work before it when its test acts
-// upon a line.
+// Even a fast program must still have most of its work to do when its test reacts to a line.
 func TestAFastProgramWaitsUntilItsLinesAreRead(t *testing.T) {
 	const lines = 2000
 	ended := filepath.Join(t.TempDir(), "ended")

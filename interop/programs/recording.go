@@ -13,18 +13,17 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// framesFolder is the variable that names a folder in which every frame between clients and nodes
-// is written down: a file per address that clients are given, a line per frame with its time, its
-// connection, its direction and what it says.
+// framesFolder is the environment variable that names a directory for frame logs. Each address
+// given to clients gets a file, with a line per frame: its time, connection, direction and content.
 const framesFolder = "INTEROP_FRAMES"
 
-// recorder writes frames down; a nil one does not.
+// recorder logs frames. A nil recorder logs nothing.
 type recorder struct {
 	mu   sync.Mutex
 	file *os.File
 }
 
-// recording answers the recorder that the environment asks for, which ends with the test.
+// recording returns the recorder that the environment asks for, which ends with the test.
 func recording(t testing.TB) *recorder {
 	t.Helper()
 	dir := os.Getenv(framesFolder)
@@ -45,8 +44,8 @@ func recording(t testing.TB) *recorder {
 	return r
 }
 
-// watched is the node's URL for clients, by way of a balancer of its own where frames are written
-// down.
+// watched returns the node's URL for clients. If frames are logged, it is the URL of a logging
+// proxy.
 func watched(t testing.TB, n *harness.Node) string {
 	t.Helper()
 	if os.Getenv(framesFolder) == "" {

@@ -41,8 +41,8 @@ func TestFramesOfBothDirectionsAreWrittenDownWhereAFolderIsNamed(t *testing.T) {
 	}
 }
 
-// answering listens as a node that reads something of its one client, answers and closes; it tells
-// where.
+// answering starts a fake node that reads from one client, sends answer and closes. It returns the
+// address.
 func answering(t *testing.T, answer []byte) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,7 +62,7 @@ func answering(t *testing.T, answer []byte) string {
 	return l.Addr().String()
 }
 
-// awaitWritten waits until a file in the folder holds the text.
+// awaitWritten waits until a file in the directory holds the text.
 func awaitWritten(t *testing.T, dir, text string) {
 	t.Helper()
 	var all []byte

@@ -19,9 +19,8 @@ const (
 	sessionQueue  = "session.q"
 )
 
-// Session runs program "session" against three nodes. Its library is configured with the session id
-// of AMQP_SESSION (in client properties, or as connection_name's suffix), and with nothing else of
-// sessions. The program
+// Session runs the program "session" against three nodes. The library's only session setting is the
+// id from AMQP_SESSION, in the client properties or as a suffix of connection_name. The program
 //
 //   - declares the exclusive queue session.own and publishes one message there
 //   - declares the durable queue session.q, publishes 1 to 100 there with confirms and the header x-dedup-id, and says
@@ -64,7 +63,7 @@ func (c Client) Session(t *testing.T) {
 	awaitEmpty(t, cluster, sessionQueue)
 }
 
-// mustSay waits for the line, whatever deliveries are told of before it.
+// mustSay waits for the line. It sets aside the delivery lines that precede it.
 func (p *Program) mustSay(want string) {
 	p.t.Helper()
 	for {
@@ -79,8 +78,8 @@ func (p *Program) mustSay(want string) {
 	}
 }
 
-// holds waits until the program holds all messages, and answers their tags by message. If it held
-// them before, under these tags, they must be the same and say that they come again.
+// holds waits until the program holds all messages, and returns their delivery tags by message. If
+// before is not nil, the tags must equal it and the messages must be marked as redelivered.
 func (p *Program) holds(before map[string]string) map[string]string {
 	p.t.Helper()
 	tags := map[string]string{}
@@ -111,7 +110,7 @@ func (p *Program) nextHeld() string {
 	return p.mustLine()
 }
 
-// Rival is a consumer of a session's queue that belongs to nobody's session. It must get nothing.
+// Rival is a second consumer, without a session, on a session's queue. It must receive nothing.
 type Rival struct {
 	t    testing.TB
 	node *harness.Node
@@ -146,10 +145,10 @@ func startRivalAt(t testing.TB, n *harness.Node, queue string) *Rival {
 	return r
 }
 
-// Node is where it consumes.
+// Node returns the node at which the rival consumes.
 func (r *Rival) Node() *harness.Node { return r.node }
 
-// Stop ends it; that it got something, or was cut off, fails the test.
+// Stop stops the rival. The test fails if it received a message or lost its connection.
 func (r *Rival) Stop() {
 	r.t.Helper()
 	if r.conn.IsClosed() {

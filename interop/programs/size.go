@@ -2,14 +2,14 @@
 
 package programs
 
-// takeOverNodes is how many nodes source and standby of TakeOver have: one in the run that a
-// machine of two cores does all the time, three in `make interop`.
+// takeOverNodes is the number of nodes per cluster in TakeOver: one in `make test`, and three in
+// `make interop`.
 const takeOverNodes = 1
 
-// ChannelsInTurn is how many channels each of eight goroutines of amqp091-go's own tests opens and
-// closes: more than a connection has numbers for, and in `make interop` more than there are
+// ChannelsInTurn is how many channels each of eight goroutines opens and closes in amqp091-go's own
+// tests. The total exceeds a connection's channel_max, and in `make interop` the range of channel
 // numbers.
 const ChannelsInTurn = 500
 
-// withProxies says whether the failover programs also run against proxies.
+// withProxies reports whether the failover programs also run against proxies.
 const withProxies = false

@@ -15,19 +15,18 @@ import (
 
 const (
 	tailQueue = "tail.q"
-	tailEach  = 20 // messages that the standby has, and as many that only the source has
+	tailEach  = 20 // the number of replicated messages, and of unreplicated ones
 )
 
-// TakeOver runs program "session", as Session does, against a source and its standby: AMQP_URLS has
-// the addresses of both, the balancer knows both, and nothing in the program knows which is which.
-// In its first cycle the whole source is killed with -9 and started again; the standby lets nobody
-// in meanwhile. In the second the source is killed for good, while the link is cut, and the standby
-// is promoted.
+// TakeOver runs the program "session", as Session does, against a primary and its standby.
+// AMQP_URLS and the balancer have the addresses of both, and the program cannot tell them apart.
+// First the whole primary is killed and restarted, while the standby refuses clients. Then
+// replication is cut, the primary is killed permanently, and the standby is promoted.
 //
-// The program must find everything at the promoted cluster as it was, under the same tags, its
-// exclusive queue its own, what it publishes again recognised; a rival that is there before it gets
-// nothing. Of another client's messages exactly those are missing that only the source had, and the
-// report says from when on something may be.
+// At the promoted cluster, the program must get its deliveries with the same tags, own its
+// exclusive queue, and have its resent messages deduplicated. A rival consumer that connects first
+// gets nothing. Of another client's messages, exactly the unreplicated ones are missing, and the
+// report gives the time from which messages may be lost.
 func (c Client) TakeOver(t *testing.T) {
 	t.Helper()
 	pair := harness.StartPair(t, harness.PairOptions{Nodes: takeOverNodes, Args: []string{"--groups", "2"}})
@@ -63,8 +62,8 @@ func (c Client) TakeOver(t *testing.T) {
 	checkTail(t, pair.Standby.Node(1), report, since)
 }
 
-// loseTail has a client publish messages that the standby gets and, with the link cut, some that it
-// does not; then the source is killed. It answers when the first of the latter was sent.
+// loseTail publishes messages before and after cutting replication, and kills the primary. It
+// returns the time at which the first unreplicated message was sent.
 func loseTail(t testing.TB, pair *harness.Pair) (since time.Time) {
 	t.Helper()
 	publishTail(t, pair.Source.Node(1), 1)
@@ -100,7 +99,7 @@ func publishTail(t testing.TB, n *harness.Node, first int) {
 	}
 }
 
-// checkTail wants all that the standby had, in order, and no more; and the report must have told of
+// checkTail checks that exactly the replicated messages exist, in order, and that the report admits
 // the loss.
 func checkTail(t testing.TB, n *harness.Node, report harness.Promotion, since time.Time) {
 	t.Helper()

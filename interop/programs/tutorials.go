@@ -22,7 +22,7 @@ func (c Client) Tutorials(t *testing.T, url string) {
 	t.Run("7 publisher confirms", s.confirms)
 }
 
-// school is where the tutorials' programs run.
+// school runs the tutorials' programs against one broker.
 type school struct {
 	client Client
 	env    []string

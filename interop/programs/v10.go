@@ -44,9 +44,9 @@ var transcript10 = []string{
 	"closed",
 }
 
-// Basics10 runs program "basics" of a client of AMQP 1.0 and compares it with the transcript. Lacks
-// names the properties that the library cannot write or read, by their key; the program leaves them
-// out.
+// Basics10 runs the program "basics" of an AMQP 1.0 client and compares its output with the
+// transcript. missing names the properties that the library cannot write or read, which the program
+// leaves out.
 func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
 	node := harness.StartNode(t, harness.Options{})
@@ -58,7 +58,8 @@ func (c Client) Basics10(t *testing.T, missing ...string) {
 	c.Prints(t, node.URL(), "basics", without(transcript10, missing)...)
 }
 
-// assist is the client of AMQP 0-9-1 that the transcript speaks of. It ends with the test.
+// assist starts the AMQP 0-9-1 client with which the program exchanges messages. It ends with the
+// test.
 func assist(t *testing.T, n *harness.Node) {
 	t.Helper()
 	conn := connectTo(t, n)
@@ -106,28 +107,28 @@ func assist(t *testing.T, n *harness.Node) {
 	})
 }
 
-// Failover10 runs program "failover" of a client of AMQP 1.0 as Failover does, over three nodes,
-// and over one that is started again. What the node says last goes lost, so that the client has to
-// send again what is in the queue, and gets again what it never had. A delivery comes again if it
-// is not its first-acquirer's.
+// Failover10 is Failover for an AMQP 1.0 client, on three nodes and on one node that restarts. The
+// node's last frames are discarded, so the client resends messages that are already enqueued, and
+// gets redeliveries of messages that it never saw. A delivery counts as redelivered if
+// first-acquirer is false.
 func (c Client) Failover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, false)
 }
 
-// SessionFailover10 is Failover10 of a program that gives the session AMQP_SESSION in the
-// properties of its open frames, and each message its number as x-opt-dedup-id; or that has
-// AMQP_SESSION for its container-id, by which a policy gives it a session that knows messages by
-// their message-id. What it sends again must not come twice.
+// SessionFailover10 is Failover10 in a named session, where resent messages must not be delivered
+// twice. The program either puts AMQP_SESSION into its open frame's properties and sets
+// x-opt-dedup-id, or uses AMQP_SESSION as its container-id, for which a policy creates a session
+// that deduplicates by message-id.
 func (c Client) SessionFailover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, true, sessionName)
 }
 
-// sessionName is what a program hears of its session.
+// sessionName is the environment variable that gives a program its session id.
 const sessionName = "AMQP_SESSION=interop"
 
-// nameSessions sets the policy for programs that do nothing for their session themselves.
+// nameSessions sets the policy that gives a session to programs that request none.
 func nameSessions(t *testing.T, n *harness.Node) {
 	t.Helper()
 	if err := n.Put(t.Context(), "/api/policies/%2F/interop",
@@ -136,9 +137,8 @@ func nameSessions(t *testing.T, n *harness.Node) {
 	}
 }
 
-// TakeOver10 runs program "failover", as SessionFailover10 does, against a source and its standby,
-// whose addresses it has all. Once the source is killed and the standby promoted, once they change
-// roles by a switchover.
+// TakeOver10 is like SessionFailover10, against a primary and its standby; the program has the
+// addresses of both. It runs once with a failover and once with a switchover.
 func (c Client) TakeOver10(t *testing.T) {
 	t.Helper()
 	for name, take := range map[string]func(*testing.T, *harness.Pair, *loss){"promotion": promote10, "switchover": switch10} {
@@ -154,8 +154,8 @@ func (c Client) TakeOver10(t *testing.T) {
 	}
 }
 
-// promote10 kills the source when it has told its clients nothing of its last steps, and the
-// standby knows of them.
+// promote10 discards the primary's last frames to its clients, waits until the standby has caught
+// up, kills the primary and promotes the standby.
 func promote10(t *testing.T, pair *harness.Pair, lost *loss) {
 	t.Helper()
 	lost.all(t)
@@ -169,7 +169,7 @@ func promote10(t *testing.T, pair *harness.Pair, lost *loss) {
 	lost.begun.Store(false)
 }
 
-// switch10 has them change roles under load.
+// switch10 performs a switchover under load.
 func switch10(t *testing.T, pair *harness.Pair, _ *loss) {
 	t.Helper()
 	if _, err := pair.Standby.Node(1).Switchover(t.Context(), time.Second); err != nil {
@@ -202,7 +202,7 @@ func (c Client) failovers10(t *testing.T, known bool, env ...string) {
 	}
 }
 
-// behind are the variables of Addresses, by way of what loses the nodes' answers.
+// behind is like Addresses, but through proxies that can discard the nodes' output.
 func behind(t *testing.T, members []*harness.Node, lost *loss) []string {
 	t.Helper()
 	url := func(nodes ...string) string {
@@ -216,7 +216,7 @@ func behind(t *testing.T, members []*harness.Node, lost *loss) []string {
 	return []string{"AMQP_URL=" + urls[0], "AMQP_URLS=" + strings.Join(urls, ","), "AMQP_BALANCED=" + url(targets...)}
 }
 
-// all has answers go lost until the client waits for them, and nothing more is said.
+// all starts discarding the nodes' output, and waits until the traffic stalls.
 func (l *loss) all(t *testing.T) {
 	t.Helper()
 	l.begun.Store(true)

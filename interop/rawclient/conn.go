@@ -95,8 +95,7 @@ func (c *Conn) Close() error { return c.nc.Close() }
 // Flush sends what is buffered.
 func (c *Conn) Flush() error { return c.w.Flush() }
 
-// Pending says whether a part of another frame has been read already, so that an ack may wait for
-// more.
+// Pending reports whether more input is buffered, in which case the caller may delay its ack.
 func (c *Conn) Pending() bool { return c.r.Buffered() > 0 }
 
 // DeclareQueue declares a durable queue.

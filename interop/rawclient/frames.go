@@ -14,16 +14,16 @@ import (
 	"time"
 )
 
-// Frames is a connection on which nothing happens by itself: each method and each octet is the
-// caller's. What comes is read as events, a message with its content as one.
+// Frames is a connection that sends only what the caller writes. It reads incoming frames as
+// events; a method and its content form one event.
 type Frames struct {
 	nc       net.Conn
 	r        *bufio.Reader
-	FrameMax int           // octets of the largest frame, as agreed on; a larger one that comes is an error
+	FrameMax int           // the negotiated frame size in bytes; a larger incoming frame is an error
 	Patience time.Duration // bounds every read and write
 }
 
-// Handshake is what a client says of itself before the connection is open.
+// Handshake holds a client's parameters for opening a connection.
 type Handshake struct {
 	Properties Table // client properties
 	ChannelMax int   // 0 for what the server proposes
@@ -31,8 +31,7 @@ type Handshake struct {
 	Heartbeat  int   // seconds, 0 for none
 }
 
-// Event is a method that came, with its content if it has any, a heartbeat, or the end of the
-// connection.
+// Event is a received method with any content, a heartbeat, or the end of the connection.
 type Event struct {
 	Channel    uint16
 	Name       string // queue.declare-ok, heartbeat, end
@@ -87,7 +86,7 @@ func vhostOf(amqpURL string) string {
 	return strings.TrimPrefix(u.Path, "/")
 }
 
-// Login goes as far as connection.tune, which it answers.
+// Login performs the handshake up to the broker's connection.tune, and returns that method.
 func (f *Frames) Login(amqpURL string, properties Table) (tune *Event, err error) {
 	u, err := url.Parse(amqpURL)
 	if err != nil {
@@ -146,7 +145,7 @@ func AppendCall(b []byte, channel uint16, name string, arguments ...any) []byte 
 
 // encode is a method's arguments; bits that follow each other share an octet.
 func encode(kinds string, arguments []any) (b []byte) {
-	place := 0 // of the next bit in the last octet
+	place := 0 // the position of the next bit in the last byte
 	for _, kind := range kinds {
 		var v any
 		if !strings.ContainsRune("rzi", kind) && len(arguments) > 0 {
@@ -186,7 +185,7 @@ func appendArgument(b []byte, kind rune, v any) []byte {
 		return append(b, short(s)...)
 	case 'S':
 		return append(b, long(s)...)
-	default: // t
+	default: // 't', a field table
 		t, _ := v.(Table)
 		return AppendTable(b, t)
 	}
@@ -209,8 +208,8 @@ func AppendFrame(b []byte, kind byte, channel uint16, payload []byte) []byte {
 	return append(append(appendHead(b, kind, channel, len(payload)), payload...), frameEnd)
 }
 
-// Next reads the next event. A connection that ended is an event as well; nothing within Patience
-// is an error.
+// Next reads the next event. The end of the connection is an event too. It returns an error if
+// nothing arrives within Patience.
 func (f *Frames) Next() (*Event, error) {
 	_ = f.nc.SetReadDeadline(time.Now().Add(f.Patience))
 	kind, channel, p, err := f.read()
@@ -300,7 +299,7 @@ func (f *Frames) content(e *Event) error {
 	return c.err
 }
 
-// read reads one frame; its payload is its own.
+// read reads one frame into a newly allocated payload.
 func (f *Frames) read() (kind byte, channel uint16, payload []byte, err error) {
 	var head [7]byte
 	if _, err = io.ReadFull(f.r, head[:]); err != nil {
@@ -317,8 +316,8 @@ func (f *Frames) read() (kind byte, channel uint16, payload []byte, err error) {
 	return head[0], binary.BigEndian.Uint16(head[1:]), p[:size], err
 }
 
-// ReadRaw reads up to n octets as they come, for what is not a frame; at the connection's end it
-// answers what came.
+// ReadRaw reads n bytes without parsing frames. If the connection ends first, it returns the bytes
+// read.
 func (f *Frames) ReadRaw(n int) ([]byte, error) {
 	_ = f.nc.SetReadDeadline(time.Now().Add(f.Patience))
 	b := make([]byte, n)

@@ -11,7 +11,7 @@ type Publisher struct {
 	conn  *Conn
 	frame []byte // publish method, header and body, of which only the body and maybe the headers change
 	body  []byte // the body's place in frame
-	table []byte // that of the headers
+	table []byte // the headers' place in frame
 }
 
 // Publisher turns on confirms and prepares the frames.
@@ -49,7 +49,8 @@ func (p *Publisher) Body() []byte { return p.body }
 // Headers is where the next message's headers are, to be changed in place.
 func (p *Publisher) Headers() []byte { return p.table }
 
-// Publish buffers a message with the body as it stands; Conn.Flush sends it at last.
+// Publish buffers a message with the current content of Body. Conn.Flush sends any buffered
+// messages.
 func (p *Publisher) Publish() error {
 	_, err := p.conn.w.Write(p.frame)
 	return err
@@ -78,13 +79,13 @@ func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 // Consume starts a consumer with manual acknowledgement.
 func (c *Conn) Consume(queue string, prefetch int) error { return c.ConsumeWith(queue, prefetch, nil) }
 
-// ConsumeWith starts one that has arguments.
+// ConsumeWith is Consume with consumer arguments.
 func (c *Conn) ConsumeWith(queue string, prefetch int, arguments Table) error {
 	if err := c.call(basicQosOk, basicQos, u32(0), []byte{byte(prefetch >> 8), byte(prefetch), 0}); err != nil {
 		return err
 	}
 	c.send(1, basicConsume, []byte{0, 0}, short(queue), short("raw"), []byte{0}, AppendTable(nil, arguments))
-	return c.Flush() // consume-ok is passed over by Next
+	return c.Flush() // Next skips the consume-ok
 }
 
 // Delivery is a message that has come. Body is valid until the next call of Next.
@@ -106,7 +107,7 @@ func (c *Conn) Next() (Delivery, error) {
 		}
 		switch {
 		case kind == frameMethod && methodOf(p) == basicDeliver:
-			at := 5 + int(p[4]) // behind the consumer tag
+			at := 5 + int(p[4]) // the offset after the consumer tag
 			if len(p) < at+9 {
 				return d, errors.New("a basic.deliver that is too short")
 			}
@@ -138,8 +139,8 @@ func (c *Conn) Ack(tag uint64, multiple bool) {
 	_, _ = c.w.Write(append(b, bit, frameEnd)) // an error comes with Flush
 }
 
-// Barrier waits for a synchronous reply: all acks before it are committed. Deliveries that come
-// meanwhile are dropped, so it belongs behind the last one.
+// Barrier makes a round trip, after which all earlier acks are committed. It discards deliveries
+// that arrive meanwhile, so call it after the last one.
 func (c *Conn) Barrier() error {
 	return c.call(basicQosOk, basicQos, u32(0), []byte{0, 1, 0})
 }

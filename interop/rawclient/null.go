@@ -8,9 +8,9 @@ import (
 	"sync"
 )
 
-// ServeNull is a broker that stores nothing, until the listener is closed: it confirms each message
-// at once and writes it to the newest consumer of its queue, whatever that one has acknowledged.
-// Each exchange with a name leads to all queues; a connection has channel 1.
+// ServeNull runs a broker that stores nothing, until the listener is closed. It confirms each
+// message at once and sends it to its queue's newest consumer, ignoring prefetch. Every named
+// exchange routes to all queues. Only channel 1 is supported.
 func ServeNull(l net.Listener) error {
 	return ServeStored(l, nil)
 }
@@ -18,7 +18,7 @@ func ServeNull(l net.Listener) error {
 // ServeStored is ServeNull with confirms that wait for store. Store copies the messages before it
 // returns, and calls the confirm functions in order. A nil store confirms at once.
 func ServeStored(l net.Listener, store func(messages []byte, confirm func())) error {
-	var queues sync.Map // of *nullConsumer, by name
+	var queues sync.Map // maps a queue's name to its *nullConsumer
 	for {
 		nc, err := l.Accept()
 		if err != nil {
@@ -35,7 +35,7 @@ func ServeStored(l net.Listener, store func(messages []byte, confirm func())) er
 
 type nullConsumer struct {
 	conn *nullConn
-	tag  []byte // encoded
+	tag  []byte // the encoded consumer tag
 }
 
 // nullConn is a null broker's end of a connection.
@@ -46,13 +46,13 @@ type nullConn struct {
 
 	unstored             []byte
 	published, confirmed uint64
-	unflushed            []*nullConn // consumers' that this one has written to
+	unflushed            []*nullConn // consumer connections with deliveries buffered by this connection
 
 	mu        sync.Mutex // guards w too
 	delivered uint64
 }
 
-// nullAnswers are those that depend on nothing.
+// nullAnswers are the constant replies, by request.
 var nullAnswers = map[method][]byte{
 	connStartOk:   AppendCall(nil, 0, "connection.tune", 1, frameBytesMax),
 	connOpen:      AppendCall(nil, 0, "connection.open-ok"),
@@ -127,7 +127,8 @@ func (c *nullConn) publish(arguments *cursor) error {
 	return nil
 }
 
-// deliver writes the message at hand. A consumer that is gone loses it.
+// deliver writes the current message to a consumer. The message is lost if the consumer has
+// disconnected.
 func (c *nullConn) deliver(consumer *nullConsumer) {
 	to := consumer.conn
 	to.mu.Lock()
@@ -161,7 +162,7 @@ func (c *nullConn) flush() {
 	c.unstored = c.unstored[:0]
 }
 
-// answer sends frames at once. Where that fails the connection's next read does too.
+// answer writes frames and flushes. A write error shows in the connection's next read.
 func (c *nullConn) answer(frames []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

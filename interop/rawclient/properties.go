@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// Properties are a message's. Zero values are not sent, but for a Priority that is pointed to.
+// Properties are a message's properties. Zero values are not sent, except for a non-nil Priority.
 type Properties struct {
 	ContentType, ContentEncoding     string
 	Headers                          Table
@@ -16,7 +16,7 @@ type Properties struct {
 	Timestamp                        *uint64
 	Type, UserID, AppID, ReservedID  string
 	Raw                              []byte // flags and values as they stand on the wire; if set, they alone are sent
-	HasHeaders, HasExpiration, Empty bool   // of what came: a property was there, none was there
+	HasHeaders, HasExpiration, Empty bool   // set on receipt; Empty means that no property was present
 }
 
 // Append appends the property flags and values.

@@ -6,13 +6,13 @@ import (
 	"fmt"
 )
 
-// Tap is an io.Writer that is given one direction of a connection as it passes and says a line for
-// each whole frame: the channel, and the method with its arguments, the size of the content or the
-// begin of its octets. At what is no frame it says so and falls silent; it never fails, so it can
-// stand beside a connection without being a part of it.
+// Tap is an io.Writer that receives a copy of one direction of a connection, and reports a line for
+// each frame: the channel, and the method with its arguments, the content's size or the first
+// bytes. After an invalid frame it reports that and stops. Write never fails, so a Tap cannot
+// affect the connection.
 type Tap struct {
 	Say     func(line string)
-	rest    []byte // a frame whose end has not passed yet
+	rest    []byte // the start of an incomplete frame
 	foreign bool
 }
 
@@ -25,7 +25,7 @@ func (t *Tap) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// next says the first frame of the rest; false if that is not whole.
+// next reports the first buffered frame. It returns false if that frame is incomplete.
 func (t *Tap) next() bool {
 	const head, greeting = 7, 8 // octets; a protocol header is as long as the shortest frame
 	if len(t.rest) < greeting {
@@ -53,7 +53,7 @@ func (t *Tap) said(octets int, line string) bool {
 	return true
 }
 
-// told is a frame's payload in words.
+// told describes a frame's payload.
 func told(kind byte, payload []byte) string {
 	switch {
 	case kind == frameMethod && len(payload) >= 4:

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// frameBytesMax is the frame size that is said.
+// frameBytesMax is the maximum frame size that the client announces.
 const frameBytesMax = 128 << 10
 
 // windowMax is the session's window in either direction: large enough never to matter.
@@ -24,13 +24,13 @@ type Conn struct {
 	r   *bufio.Reader
 	buf []byte // the last frame
 
-	mu     sync.Mutex // of what the writer and the reader share
+	mu     sync.Mutex // guards the state that the writer and the reader share
 	w      *bufio.Writer
 	moved  *sync.Cond
 	limit  uint32 // deliveries that may be sent in all
 	failed error
 
-	settled  uint32 // publishes or deliveries, as the link goes
+	settled  uint32 // settled publishes on a sending link, or deliveries on a receiving link
 	received uint32 // deliveries
 	prefetch uint32
 }
@@ -124,8 +124,7 @@ func (c *Conn) Flush() error {
 	return c.w.Flush()
 }
 
-// Pending says whether a part of another frame has been read already, so that an ack may wait for
-// more.
+// Pending reports whether more input is buffered, in which case the caller may delay its ack.
 func (c *Conn) Pending() bool { return c.r.Buffered() > 0 }
 
 // send buffers a frame; an error of the buffer comes with the next Flush.
@@ -152,8 +151,8 @@ func (c *Conn) expect(want byte) (fields, error) {
 	}
 }
 
-// frame reads the next performative and what follows it; both are valid until the next call. What
-// the broker ends is an error.
+// frame reads the next performative and its payload, which are valid until the next call. A detach,
+// end or close from the broker is an error.
 func (c *Conn) frame() (performative byte, f fields, payload []byte, err error) {
 	for {
 		head, err := c.r.Peek(4)
@@ -172,7 +171,7 @@ func (c *Conn) frame() (performative byte, f fields, payload []byte, err error) 
 			return 0, f, nil, err
 		}
 		if size == 8 {
-			continue // a sign of life
+			continue // an empty frame is a heartbeat
 		}
 		performative, f, payload, err = fieldsOf(b[8:])
 		switch {
@@ -189,7 +188,7 @@ func (c *Conn) frame() (performative byte, f fields, payload []byte, err error) 
 	}
 }
 
-// broken puts an error field into words.
+// broken converts a performative's error field to an error.
 func broken(what string, f fields) error {
 	_, value := f.next()
 	if len(value) < 3 {

@@ -13,12 +13,12 @@ type Publisher struct {
 	conn  *Conn
 	frame []byte // transfer, header and body, of which only the body and the ids change
 	body  []byte // the body's place in frame
-	id    int    // where the delivery's id is, and behind it its tag
+	id    int    // the offset of the delivery id in frame; the tag follows it
 	sent  uint32
 }
 
-// idAt is where the frame of a transferHead has the delivery's id: behind the frame's head, the
-// list's and the handle.
+// idAt is the offset of the delivery id in a transfer frame: after the frame header, the list
+// header and the handle.
 const idAt = 8 + 12 + 5 + 1
 
 func transferHead() []byte {
@@ -44,8 +44,8 @@ func (c *Conn) Publisher(queue string, bodyBytes int) (*Publisher, error) {
 // Body is where the next message's body is to be written.
 func (p *Publisher) Body() []byte { return p.body }
 
-// Publish buffers a message with the body as it stands, once there is credit; Conn.Flush sends it
-// at last.
+// Publish waits for credit, and buffers a message with the current content of Body. Conn.Flush
+// sends any buffered messages.
 func (p *Publisher) Publish() error {
 	binary.BigEndian.PutUint32(p.frame[p.id:], p.sent)
 	binary.BigEndian.PutUint32(p.frame[p.id+4+2:], p.sent)
@@ -83,8 +83,9 @@ func (c *Conn) granted(f fields) {
 	c.moved.Broadcast()
 }
 
-// Confirm reads the next outcome: the last publish that it is for, counted from 1. It stands for
-// all before it. Anything but accepted, and what comes out of turn, is an error.
+// Confirm reads the next disposition, and returns the number of the last publish that it covers,
+// counted from 1. All earlier publishes are then accepted too. Any other outcome, or one out of
+// order, is an error.
 func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 	defer func() {
 		if err != nil {
@@ -117,7 +118,7 @@ func (c *Conn) Confirm() (tag uint64, multiple bool, err error) {
 	}
 }
 
-// fail lets go of whoever waits for credit.
+// fail records an error, and wakes a publisher that waits for credit.
 func (c *Conn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -125,7 +126,7 @@ func (c *Conn) fail(err error) {
 	c.moved.Broadcast()
 }
 
-// Consume attaches a link that settles by hand, with a credit that is kept up by Ack.
+// Consume attaches a receiving link with manual settlement. Ack replenishes its credit.
 func (c *Conn) Consume(queue string, prefetch int) error {
 	c.send(0, composite(nil, attach, text("in"), uint32Of(0), boolean(true), ubyte(0), ubyte(0),
 		composite(nil, source, text("/queues/"+queue)), composite(nil, target)))
@@ -139,7 +140,7 @@ func (c *Conn) Consume(queue string, prefetch int) error {
 	return c.Flush()
 }
 
-// grant says how many more may come behind those that are settled.
+// grant buffers a flow frame that allows prefetch deliveries beyond the settled ones.
 func (c *Conn) grant(settled uint32) {
 	_, _ = c.w.Write(frameOf(0, composite(nil, flow, uint32Of(settled), uint32Of(windowMax), uint32Of(0), uint32Of(windowMax),
 		uint32Of(0), uint32Of(settled), uint32Of(c.prefetch))))

@@ -9,9 +9,9 @@ import (
 // nullBacklog is how many messages a null broker holds before it stops reading its publishers.
 const nullBacklog = 10_000
 
-// ServeNull is a broker that stores nothing, until the listener is closed: it accepts each message
-// at once, and hands it to whoever receives. A client can go no faster with any other. It has one
-// queue, and a connection has one link.
+// ServeNull runs a broker that stores nothing, until the listener is closed. It accepts each
+// message at once and passes it to any receiver, so it shows a client's maximum speed. It has one
+// queue, and one link per connection.
 func ServeNull(l net.Listener) error {
 	queue := make(chan []byte, nullBacklog)
 	for {
@@ -26,7 +26,7 @@ func ServeNull(l net.Listener) error {
 	}
 }
 
-// greet lets anybody in, up to the begin of a session.
+// greet performs the server's handshake up to the session's begin. It accepts any credentials.
 func (c *Conn) greet() error {
 	if err := c.protocol("AMQP\x03\x01\x00\x00"); err != nil {
 		return err

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// Descriptors of what is sent and read.
+// The AMQP 1.0 descriptor codes that this package uses.
 const (
 	open, begin, attach, flow, transfer, disposition, detach, end, closing = 0x10, 0x11, 0x12, 0x13, 0x14, 0x15, 0x16, 0x17, 0x18
 	saslMechanisms, saslInit, saslOutcome                                  = 0x40, 0x41, 0x44

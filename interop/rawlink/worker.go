@@ -9,22 +9,22 @@ import (
 // Descriptors of transactions, and of a body that is a value.
 const coordinator, declare, discharge, declared, transactional, value = 0x30, 0x31, 0x32, 0x33, 0x34, 0x77
 
-// Worker moves messages between queues in transactions, one at a time. It is one goroutine's, and
-// sends less than the credit that a link begins with.
+// Worker moves messages between queues, in one transaction at a time. Only one goroutine may use
+// it, and it must send fewer messages than a link's initial credit.
 type Worker struct {
 	conn        *Conn
-	handles     uint32            // of links; 0 is the coordinator's
+	handles     uint32            // the next link handle; 0 is the coordinator's
 	to          map[string]uint32 // handles by queue
 	from        map[uint32]string // queues by handle
 	sent        uint32
-	transaction []byte            // its transactional-id, as it is encoded
-	came        []Received        // and nobody has asked for
-	outcomes    map[uint32][]byte // of what was sent
+	transaction []byte            // the encoded id of the current transaction
+	came        []Received        // deliveries that Next has not returned yet
+	outcomes    map[uint32][]byte // outcomes of sent messages, by delivery id
 }
 
 // Received is a delivery to a Worker.
 type Received struct {
-	ID          uint32 // in the session
+	ID          uint32 // the delivery id within the session
 	Queue, Body string
 }
 
@@ -41,7 +41,7 @@ func (w *Worker) attach(name string, receives bool, from, to []byte) error {
 	if receives {
 		return w.until(attach)
 	}
-	return w.until(flow) // behind the answer: credit
+	return w.until(flow) // the broker grants credit after its attach
 }
 
 // SendsTo attaches a link to a queue.
@@ -50,8 +50,8 @@ func (w *Worker) SendsTo(queue string) error {
 	return w.attach("to "+queue, false, composite(nil, source), composite(nil, target, text("/queues/"+queue)))
 }
 
-// ReceivesFrom attaches a link from a queue, which gets so many messages in all. What it holds
-// outlives its connection by so many seconds.
+// ReceivesFrom attaches a receiving link with a fixed total credit. Its unsettled deliveries
+// outlive the connection by the given number of seconds.
 func (w *Worker) ReceivesFrom(queue string, credit, seconds uint32) error {
 	handle := w.handles
 	w.from[handle] = queue
@@ -137,7 +137,7 @@ func (w *Worker) send(handle uint32, state, payload []byte) (id uint32) {
 	return id
 }
 
-// outcome waits for what becomes of something that was sent.
+// outcome waits for the outcome of a sent message.
 func (w *Worker) outcome(id uint32) (state byte, f fields, err error) {
 	for w.outcomes[id] == nil {
 		if err := w.until(disposition); err != nil {
@@ -176,13 +176,13 @@ func (w *Worker) Accept(d Received) {
 		composite(nil, transactional, w.transaction, composite(nil, accepted))))
 }
 
-// End asks for the end of the transaction: all of it, or nothing.
+// End requests a commit of the transaction, or a rollback if nothing is set.
 func (w *Worker) End(nothing bool) (request uint32, err error) {
 	request = w.send(0, null, composite([]byte{0x00, 0x53, value}, discharge, slices.Clone(w.transaction), boolean(nothing)))
 	return request, w.conn.Flush()
 }
 
-// Ended waits for the answer to End, and says whether it was done as asked.
+// Ended waits for the answer to End, and reports whether it was done as asked.
 func (w *Worker) Ended(request uint32) (done bool, err error) {
 	state, _, err := w.outcome(request)
 	return state == accepted, err

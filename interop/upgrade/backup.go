@@ -13,7 +13,7 @@ import (
 // hasBackups reports whether the release can take backups.
 func (r Release) hasBackups() bool { return r.Version != "0.1.0" }
 
-// takeBackup has the release back up the pair's source into testdata.
+// takeBackup has the release back up the pair's primary into testdata.
 func (r Release) takeBackup(t testing.TB, p *harness.Pair) error {
 	dir := t.TempDir()
 	if err := programs.Run(dir, r.Binary(t), "backup", "run", "--source", p.Source.Node(1).Link,

@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/internal/slapd"
 )
 
-// The issuers are no URLs, so a node asks nobody for keys. The rules hold the key.
+// The issuers are not URLs, so a node fetches no keys. The rules contain the key.
 const issuer, otherIssuer = "urn:upgrade:main", "urn:upgrade:other"
 
 // oauthRules takes the JSON of the key. The provider of the audience "lenient" names no issuer.
@@ -33,7 +33,7 @@ const ldapRules = `{"value":{"dn_lookup_base":"` + slapd.Base + `","dn_lookup_at
 // tokenKey is symmetric and fixed, so that a later version can sign tokens for the stored rules.
 var tokenKey = oidc.Key{ID: "fixed", Algorithm: "HS256", Private: []byte("a key of the upgrade tests, and of nothing else")}
 
-// The directory has one person.
+// The LDAP directory has one user.
 const person, personPassword = "dora", "password of dora"
 
 // directoryArgs starts the directory, and returns the arguments of a node that uses it.

@@ -15,11 +15,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// folders are those that each release left in testdata: of a source that was killed and of one that
-// was closed, and of the standby that had followed the first.
+// folders names the data directories that each release has in testdata: of a killed primary, of a
+// cleanly stopped one, and of the killed primary's standby.
 var folders = []string{"killed", "closed", "standby"}
 
-// dataGroups is how many they have at their first start.
+// dataGroups is the number of data groups with which the clusters start.
 const dataGroups = 2
 
 // logEnds returns the argument of fingerprint that names the end of each group's log.
@@ -35,15 +35,16 @@ func (r Release) logEnds() string {
 	return strings.Join(ends, ",")
 }
 
-// file is where a release's folder is, and with ".txt" what the release said of it.
+// file returns the path of a release's archived data directory or, with ".txt", of the release's
+// recorded output for it.
 func (r Release) file(folder, extension string) string {
 	return filepath.Join("testdata", r.Version, folder+extension)
 }
 
-// versions are what a node and its standby run.
+// versions holds the binaries of a primary and its standby.
 type versions struct{ source, standby string }
 
-// newPair prepares the two.
+// newPair prepares a primary and a standby with the given binaries.
 func (r Release) newPair(t testing.TB, v versions) *harness.Pair {
 	t.Helper()
 	args := []string{"--groups", fmt.Sprint(dataGroups)}
@@ -53,7 +54,8 @@ func (r Release) newPair(t testing.TB, v versions) *harness.Pair {
 	return harness.NewPair(t, harness.PairOptions{Direct: true, Args: args, SourceBinary: v.source, StandbyBinary: v.standby})
 }
 
-// leave has the release leave its folders and say what it finds in them.
+// leave runs the release to write its data directories into testdata, and records what the release
+// reads from them.
 func (r Release) leave(t testing.TB) error {
 	if err := os.MkdirAll(r.file("", ""), 0o755); err != nil {
 		return err
@@ -101,7 +103,7 @@ func (r Release) leave(t testing.TB) error {
 	return nil
 }
 
-// closeWell starts a node that was killed, and has it end in good order.
+// closeWell restarts a killed node, and stops it cleanly.
 func closeWell(ctx context.Context, n *harness.Node) error {
 	if err := n.Start(); err != nil {
 		return err
@@ -115,9 +117,9 @@ func closeWell(ctx context.Context, n *harness.Node) error {
 	return nil
 }
 
-// open has versions open one of the release's folders, and answers what they say of it: the
-// fingerprints of the log's end, which is replayed for that, and what clients find. The standby
-// takes over first.
+// open runs the given binaries on one of the release's data directories. It returns the
+// fingerprints at the end of the replayed log, and the data that clients find. A standby is first
+// promoted by a switchover.
 func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	p := r.newPair(t, v)
 	defer p.Source.Stop()
@@ -149,7 +151,7 @@ func (r Release) open(t testing.TB, folder string, v versions) (string, error) {
 	return string(prints) + found, err
 }
 
-// takeOver starts the standby, which goes on following its source, and has it take over as planned.
+// takeOver starts the standby, which resumes replication, and performs a switchover.
 func takeOver(ctx context.Context, p *harness.Pair) error {
 	if err := p.StartStandby(ctx); err != nil {
 		return err
@@ -161,8 +163,8 @@ func takeOver(ctx context.Context, p *harness.Pair) error {
 	return err
 }
 
-// pack keeps a data folder. A log's files are as long as they will ever be, and nearly empty yet:
-// their copies have holes for that.
+// pack archives a data directory. Log files are preallocated and nearly empty, so they are stored
+// as sparse files.
 func pack(t testing.TB, dir, file string) error {
 	path, err := filepath.Abs(file)
 	if err != nil {

@@ -12,10 +12,9 @@ import (
 // go test ./interop/upgrade -run FolderOfEachRelease -args -leave=0.1.0
 var leave = flag.String("leave", "", "have this release leave its data folders in testdata first")
 
-// A folder that a release left is the same to this version: its log replays to the fingerprints
-// that the release printed, sessions go on with their deliveries in flight, and every message is
-// there. So it is on a standby that has taken over, also where only one of the two clusters is of
-// this version.
+// This version must read a release's data directory as the release did: the log replays to the same
+// fingerprints, sessions resume with their unsettled deliveries, and every message is present. The
+// same holds for a promoted standby, also if only one of the two clusters runs this version.
 func TestAFolderOfEachReleaseIsTheSameToThisVersion(t *testing.T) {
 	for _, r := range Releases(t) {
 		if *leave == r.Version {

@@ -16,7 +16,7 @@ import (
 // decade is the longest delay that the broker takes, in milliseconds.
 const decade = int64(10 * 365 * 24 * time.Hour / time.Millisecond)
 
-// settings are what is put into a source by its HTTP API, in this order; no body is a deletion.
+// settings are sent to the primary's HTTP API in this order. An entry without a body is a DELETE.
 var settings = []struct{ path, body string }{
 	{"vhosts/second", `{"description":"the second","tags":"one,two","default_queue_type":"quorum"}`},
 	{"vhosts/gone", `{}`},
@@ -69,8 +69,8 @@ var bindings = []struct {
 	{"marks", "", "other", amqp.Table{"x-match": "any", "colour": "blue"}}, {"shares", "1", "plain", nil}, {"shares", "2", "other", nil},
 }
 
-// furnish puts into a source some of all that a data folder can hold, and answers connections that
-// are to stay open while the folder is taken.
+// furnish creates every kind of state that a data directory can hold. It returns the connections
+// that must stay open until the directory is archived.
 func (r Release) furnish(ctx context.Context, n *harness.Node) (open []*amqp.Connection, err error) {
 	for _, s := range settings {
 		if s.body == "" {
@@ -154,7 +154,7 @@ func publish(ch *amqp.Channel, exchange, key string, p amqp.Publishing) error {
 	return nil
 }
 
-// fill publishes messages of every kind that simply wait.
+// fill publishes messages of every kind, which stay in their queues.
 func fill(ch *amqp.Channel) error {
 	full := amqp.Publishing{
 		Headers: amqp.Table{
@@ -209,7 +209,8 @@ func fill(ch *amqp.Channel) error {
 	return nil
 }
 
-// deadLetterMessages has messages die of each cause, and one wait for its next try.
+// deadLetterMessages creates a dead letter for each reason, and a message that waits for a delayed
+// retry.
 func deadLetterMessages(ch *amqp.Channel) error {
 	for _, queue := range []string{"aged", "short", "short", "picky", "limited", "again"} {
 		if err := publish(ch, "", queue, amqp.Publishing{
@@ -252,7 +253,7 @@ func transact(ch *amqp.Channel) error {
 	return nil
 }
 
-// hold holds a message of a connection that nobody will resume.
+// hold leaves a message unacknowledged on a connection without a session.
 func hold(ch *amqp.Channel) error {
 	if _, ok, err := ch.Get("big", false); err != nil || !ok {
 		return fmt.Errorf("get from big: %v, %w", ok, err)
@@ -260,8 +261,8 @@ func hold(ch *amqp.Channel) error {
 	return nil
 }
 
-// furnished says whether all that takes its time has come: messages that die of their age, and one
-// that is delayed for a moment.
+// furnished returns an error until the messages with a TTL have expired, and the briefly delayed
+// one has arrived.
 func furnished(ctx context.Context, n *harness.Node) error {
 	for queue, want := range map[string]int64{"letters": 5, "late": 1} {
 		q, err := n.Queue(ctx, queue)

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 )
 
-// Golden files are only added to: each line that a release had is in one of today's, wherever that
-// lies.
+// Golden files may only grow: each line of a release's golden files must be in some current golden
+// file.
 func TestNoFormatOfAReleaseHasChanged(t *testing.T) {
 	const root = "../.."
 	today := map[string]string{}

@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// inventory takes everything out of a broker that furnish has put into one, as its clients would,
-// and answers what they were told, a line each.
+// inventory reads everything that furnish has stored, as clients would, and returns a line for each
+// item.
 func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder
 	tell := func(format string, arguments ...any) { fmt.Fprintf(&told, format+"\n", arguments...) }
@@ -86,8 +86,8 @@ func empty(conn *amqp.Connection, queue string, tell func(format string, argumen
 	}
 }
 
-// properties are all that a message says, without what is empty; times as seconds, a long body as
-// its hash.
+// properties returns a message's non-empty fields. Times are in seconds, and a long body is
+// replaced by its hash.
 func properties(d amqp.Delivery) map[string]any {
 	body := string(d.Body)
 	if len(body) > 100 {
@@ -116,7 +116,7 @@ func properties(d amqp.Delivery) map[string]any {
 	return all
 }
 
-// plain is a header's value without what JSON or a time zone would change.
+// plain normalises a header value, so that neither JSON encoding nor the time zone changes it.
 func plain(v any) any {
 	switch v := v.(type) {
 	case time.Time:

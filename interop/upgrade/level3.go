@@ -27,7 +27,7 @@ const (
 	jobsEach = 3
 )
 
-// level3Settings are put into a source by its HTTP API, in this order.
+// level3Settings are put into a primary by its HTTP API, in this order.
 var level3Settings = []struct{ method, path, body string }{
 	{"PUT", "global-parameters/placement",
 		`{"value":{"memory":{"vhosts":"^memory$","sync":"memory"},"single":{"vhosts":"^single$","replicas":1}}}`},
@@ -51,7 +51,7 @@ var level3Settings = []struct{ method, path, body string }{
 // connection with a client id open, which ends with the node.
 func addLevel3(ctx context.Context, n *harness.Node) error {
 	for _, s := range level3Settings {
-		if err := harness.Await(harness.Patience, func(ctx context.Context) error { // a rule's group takes a moment
+		if err := harness.Await(harness.Patience, func(ctx context.Context) error { // a placement rule's group takes a moment to start
 			_, err := n.Do(ctx, s.method, "/api/"+s.path, strings.NewReader(s.body))
 			return err
 		}); err != nil {

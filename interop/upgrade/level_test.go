@@ -17,8 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// newer builds a binary that differs from this version's in what it reads: a feature level more,
-// which it answers.
+// newer builds this version with its feature level raised by one, and returns the binary and that
+// level.
 func newer(t *testing.T) (binary string, level int) {
 	t.Helper()
 	root, err := filepath.Abs(filepath.Join("..", ".."))
@@ -74,8 +74,8 @@ func roll(t *testing.T, binary string, nodes ...*harness.Node) {
 	}
 }
 
-// holds waits until the node names the others as those of an older version, which is what the page
-// shows of an upgrade.
+// holds waits until node at reports exactly the nodes in older as outdated. The web UI shows this
+// list during an upgrade.
 func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	t.Helper()
 	want := []string{}
@@ -96,8 +96,8 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 	})
 }
 
-// Three nodes of each release come to a version that reads more, and all of them can go back, until
-// somebody finishes the upgrade.
+// Three nodes of each release are upgraded to a version with a higher feature level. All can be
+// downgraded until the upgrade is finalized.
 func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 	next, level := newer(t)
 	for _, r := range built(t) {
@@ -134,7 +134,7 @@ func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 			says("no upgrade is in progress")
 
 			why := fmt.Sprintf("(feature level %d); this is %s", level, r.Version)
-			if r.Version == "0.1.0" { // it notices the level in the log, not in node.json
+			if r.Version == "0.1.0" { // this release detects the level in the log, not in node.json
 				why = fmt.Sprintf("it needs feature level %d", level)
 			}
 			refused(t, last, old, why)
@@ -143,7 +143,8 @@ func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
 	}
 }
 
-// refused starts another binary on the node's folder, which has to say why it does not serve.
+// refused starts another binary on the node's data directory, and checks that it refuses to serve
+// with the reason why.
 func refused(t *testing.T, n *harness.Node, binary, why string) {
 	t.Helper()
 	n.Kill9()

@@ -19,7 +19,7 @@ var releasesText string
 // Release is a version that people may run, and the commit that it was built from.
 type Release struct{ Version, Commit string }
 
-// parseReleases reads what releases.txt says: all releases, oldest first.
+// parseReleases parses releases.txt, which lists the releases oldest first.
 func parseReleases(text string) (list []Release, err error) {
 	for line := range strings.Lines(text) {
 		f := strings.Fields(line)
@@ -37,7 +37,7 @@ func parseReleases(text string) (list []Release, err error) {
 	return list, nil
 }
 
-// Releases are all of them, oldest first.
+// Releases returns all releases, oldest first.
 func Releases(t testing.TB) []Release {
 	t.Helper()
 	list, err := parseReleases(releasesText)
@@ -50,19 +50,19 @@ func Releases(t testing.TB) []Release {
 //go:embed testdata/*.tar.gz
 var sources embed.FS
 
-// source is what the release was made of, packed: its own code without tests, its golden files and
-// its records of names. So nobody needs the history.
+// source returns the archive of the release's code without tests, with its golden files and its
+// records of names. The tests therefore need no git history.
 func (r Release) source() ([]byte, error) {
 	return sources.ReadFile("testdata/" + r.Version + ".tar.gz")
 }
 
-// Binary answers the path of the release's binary. It is built on first use, and kept.
+// Binary returns the path of the release's binary. It is built on first use, and kept.
 func (r Release) Binary(t testing.TB) string {
 	t.Helper()
 	return filepath.Join(programs.Install(t, "release-"+r.Commit, r.build), "understudy")
 }
 
-// build leaves the binary in the folder.
+// build builds the release's binary into dir.
 func (r Release) build(dir string) error {
 	packed := filepath.Join(dir, "source.tar.gz")
 	source := filepath.Join(dir, "source")
@@ -95,8 +95,8 @@ func (r Release) stamp(source string) error {
 	return os.WriteFile(path, []byte(stamped), 0o644)
 }
 
-// share gives the release's source this version's golang.org/x, which has no part in what a broker
-// writes: so what stands on it, such as the store's library, is not compiled once more.
+// share makes the release use this version's golang.org/x modules, which do not affect stored data.
+// Their dependents, such as Pebble, then need not be compiled again.
 func share(source string) error {
 	require, err := exec.Command("go", "list", "-m", "-f", "-require={{.Path}}@{{.Version}}",
 		"golang.org/x/exp", "golang.org/x/sync", "golang.org/x/sys", "golang.org/x/text").Output()

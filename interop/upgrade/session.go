@@ -10,19 +10,19 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// named is a session that a folder holds: a consumer with some deliveries in flight, an exclusive
-// queue, and what it has published.
+// named is a session stored in a data directory. It has a consumer with unsettled deliveries, an
+// exclusive queue and deduplication state.
 type named struct {
 	id       string
 	inflight string // x-session-inflight
-	attached bool   // its connection is open when the folder is taken
+	attached bool   // the connection is still open when the directory is archived
 }
 
 var sessions = []named{{"attached", "redeliver", true}, {"detached", "redeliver", false}, {"keeping", "keep", false}}
 
 const (
 	sessionPrefetch = 4
-	sessionMessages = 6 // published to its queue
+	sessionMessages = 6 // messages published to a session's queue
 )
 
 // settled are the tags that a session has acknowledged of its first deliveries.
@@ -31,7 +31,7 @@ var settled = map[uint64]bool{1: true, 3: true}
 func (s named) queue() string { return "work-" + s.id }
 func (s named) own() string   { return "own-" + s.id }
 
-// dial attaches to the session and answers its channel 1.
+// dial attaches to the session and returns its channel 1.
 func (s named) dial(url string) (*amqp.Connection, *amqp.Channel, error) {
 	conn, err := amqp.DialConfig(url, amqp.Config{Properties: amqp.Table{
 		"x-session-id": s.id, "x-session-expiry": int64(86400), "x-session-on-close": "keep", "x-session-inflight": s.inflight,
@@ -46,8 +46,8 @@ func (s named) dial(url string) (*amqp.Connection, *amqp.Channel, error) {
 	return conn, ch, err
 }
 
-// publishOnce publishes something that counts once, however often it is sent: when the session
-// begins, and when it is resumed.
+// publishOnce publishes a message that the session deduplicates. It is sent when the session
+// begins, and again when it resumes.
 func (s named) publishOnce(ch *amqp.Channel) error {
 	headers := amqp.Table{"x-pub-name": "counter", "x-pub-seq": int64(7)}
 	return publish(ch, "", "once", amqp.Publishing{Headers: headers, Body: []byte("once, of " + s.id)})

@@ -36,7 +36,7 @@ func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t
 	must(t, err)
 	recorded, err := os.ReadFile(r.file("killed", ".txt"))
 	must(t, err)
-	// Fingerprints and the times in messages belong to the recorded folder.
+	// Fingerprints and the times in messages belong to the recorded directory.
 	lines := func(text string) []string {
 		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !timeless.MatchString(line) })
 	}

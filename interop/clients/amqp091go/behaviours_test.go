@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// What applications rely on; the codes are those of public bug reports about other brokers.
+// These are behaviours that applications rely on. Most come from public bug reports about other
+// brokers.
 func TestBehaviours(t *testing.T) {
 	run(t, []behaviour{
 		{"publish, confirm, consume, acknowledge", wholePath},
@@ -99,7 +100,7 @@ func returnBeforeConfirm(t *testing.T, b broker) {
 	ch := b.channel(t)
 	queue := b.queue(t, ch)
 	must(t, ch.Confirm(false))
-	// Without buffers, the library hands over what it reads in the order in which it came.
+	// With unbuffered Go channels, the library delivers returns and confirms in wire order.
 	returns := ch.NotifyReturn(make(chan amqp.Return))
 	acks := ch.NotifyPublish(make(chan amqp.Confirmation))
 	const n = 1000
@@ -172,7 +173,7 @@ func requeueOrder(t *testing.T, b broker) {
 	if !a.Redelivered || second.Redelivered {
 		t.Errorf("redelivered: a %v, b %v", a.Redelivered, second.Redelivered)
 	}
-	must(t, second.Nack(true, true)) // both
+	must(t, second.Nack(true, true)) // requeues both messages
 	get(t, ch, queue, "a")
 	get(t, ch, queue, "b")
 	get(t, ch, queue, "c")
@@ -223,7 +224,7 @@ func ackAfterCancel(t *testing.T, b broker) {
 	}
 }
 
-// received counts what comes in until it is as much as wanted.
+// received waits for the wanted number of deliveries.
 func received(t *testing.T, in <-chan amqp.Delivery, want int) {
 	t.Helper()
 	for range want {
@@ -280,7 +281,7 @@ func cancelNotify(t *testing.T, b broker) {
 func ackNothing(t *testing.T, b broker) {
 	ch := b.channel(t)
 	must(t, ch.Ack(0, true))
-	must(t, ch.Qos(1, 0, false)) // the channel lives
+	must(t, ch.Qos(1, 0, false)) // the channel is still open
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	must(t, ch.Ack(0, false))
 	refused(t, <-closed, amqp.PreconditionFailed, "PRECONDITION_FAILED - unknown delivery tag 0")
@@ -297,7 +298,7 @@ func roundRobin(t *testing.T, b broker) {
 	}
 	counts := make([]int, 3)
 	publishConfirmed(t, conn, "", queue, make([]string, 300)...)
-	for range 100 { // each has one; all acknowledge, each gets the next
+	for range 100 { // each consumer holds one message, acknowledges it and gets the next
 		for i, in := range ins {
 			d := next(t, in)
 			counts[i]++
@@ -341,7 +342,7 @@ func autoDelete(t *testing.T, b broker) {
 	_, err := ch.QueueDeclare(name, false, true, false, false, nil)
 	must(t, err)
 	publish(t, ch, "", name, "x")
-	get(t, ch, name, "x") // a get is no consumer
+	get(t, ch, name, "x") // basic.get does not count as a consumer
 	if q := ready(t, ch, name); q.Name != name {
 		t.Fatal("gone without ever having had a consumer")
 	}
@@ -601,7 +602,7 @@ func TestWhatWasConfirmedIsThereInOrderAfterAKillAndARestart(t *testing.T) {
 	must(t, node.WaitReady(ctx))
 	ch = b.channel(t)
 	_, err = open(t, b.connect(t)).QueueDeclarePassive("transient", false, false, false, false, nil)
-	refused(t, err, amqp.NotFound, "NOT_FOUND") // what was deleted stays so
+	refused(t, err, amqp.NotFound, "NOT_FOUND") // the deletion survives the restart
 	in := consume(t, ch, "durable", false)
 	if d := expect(t, in, string(held.Body)); !d.Redelivered {
 		t.Error("what was held before the kill does not say redelivered")

@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Nodes that want more free disk than there is, and less memory than they use: their publishers are
-// told, and wait; what makes room goes on. (That they go on after the alarm is a test of the
-// node's, which has its gauges in hand.)
+// The nodes start with a disk or memory alarm. Publishers are notified and blocked, while
+// operations that free space continue. Package node tests the end of an alarm, because it can
+// control the gauges.
 func TestPublishersAreToldOfAlarmsAndAllElseGoesOn(t *testing.T) {
 	if os.Getenv(otherBroker) != "" {
 		t.Log("the limits of another broker are not ours to set")
@@ -49,8 +49,8 @@ func TestPublishersAreToldOfAlarmsAndAllElseGoesOn(t *testing.T) {
 	}
 }
 
-// publishUntilBlocked publishes until the client is told to wait: a node looks at its gauges now
-// and then. The answer is the publish that waits.
+// publishUntilBlocked publishes until the client receives connection.blocked, because a node polls
+// its gauges only periodically. It returns the blocked publish.
 func (b broker) publishUntilBlocked(
 	t *testing.T, ch *amqp.Channel, queue string, told <-chan amqp.Blocking, reason string,
 ) *amqp.DeferredConfirmation {

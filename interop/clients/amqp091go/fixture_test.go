@@ -18,7 +18,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // timeout bounds every wait for something that must come.
 const timeout = harness.Patience
 
-// broker is what a test talks to.
+// broker is the broker under test.
 type broker struct{ url string }
 
 // otherBroker names an environment variable with the URL of another broker to run the tests

@@ -9,9 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// A client that lost its node declares its exclusive queue again at another one, at once. The queue
-// is the lost connection's until the cluster has given the node up; to hear 405 meanwhile would be
-// the end of many programs. What the client does on another channel does not wait for that.
+// A client that has lost its node immediately redeclares its exclusive queue at another node. The
+// queue belongs to the lost connection until the cluster declares that node down. A 405 in the
+// meantime would end many programs, so the declaration waits. The client's other channels do not.
 func TestAnExclusiveQueueOfADeadNodesClientIsDeclaredAgainWithoutARefusal(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	dying, surviving := broker{cluster.Node(1).URL()}, broker{cluster.Node(2).URL()}

@@ -18,7 +18,8 @@ func built(t *testing.T, name string) programs.Client {
 	return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
 }
 
-// sessionProgram builds programs/session; who is the one that reconnects.
+// sessionProgram builds programs/session. who selects whether the application or the library
+// reconnects.
 func sessionProgram(t *testing.T, who string) programs.Client {
 	t.Helper()
 	session := built(t, "session")

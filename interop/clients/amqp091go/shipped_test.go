@@ -31,7 +31,8 @@ var shippedFiles = []string{"connection_test.go", "integration_test.go", "recove
 // minutes.
 var alone = []string{"TestChannelCounterShouldNotPanicIssue136"}
 
-// verdict is what a shipped test came to: pass, fail, skip, or none when its process ended before.
+// verdict is the result of one of the library's tests: pass, fail, skip, or none if its process
+// ended first.
 type verdict struct{ action, output string }
 
 // alarming names the shipped test that raises a memory alarm with rabbitmqctl. It runs last.

@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// What RabbitMQ's tutorials teach, one after the other.
+// The subtests follow RabbitMQ's tutorials 1 to 7.
 func TestTutorials(t *testing.T) {
 	run(t, []behaviour{
 		{"1 hello world", helloWorld},
@@ -155,13 +155,13 @@ func publisherConfirms(t *testing.T, b broker) {
 	ch := b.channel(t)
 	queue := b.queue(t, ch)
 	must(t, ch.Confirm(false))
-	for i := range 10 { // one by one
+	for i := range 10 { // wait for each confirm
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte(strconv.Itoa(i))})
 		must(t, err)
 		confirmed(t, c)
 	}
 	var batch []*amqp.DeferredConfirmation
-	for i := range 1000 { // many under way
+	for i := range 1000 { // many unconfirmed publishes at once
 		c, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp.Publishing{Body: []byte(strconv.Itoa(i))})
 		must(t, err)
 		batch = append(batch, c)
@@ -169,7 +169,7 @@ func publisherConfirms(t *testing.T, b broker) {
 	for _, c := range batch {
 		confirmed(t, c)
 	}
-	// What is confirmed is there for everybody.
+	// Confirmed messages are visible to other connections.
 	if q := ready(t, b.channel(t), queue); q.Messages != 1010 {
 		t.Errorf("%d messages, want 1010", q.Messages)
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// shippedVersion is the last one whose npm package holds its tests, generatorVersion the one of the
-// library by which some of them make their cases.
+// shippedVersion is the last version of amqplib whose npm package includes its tests.
+// generatorVersion is the version of the library that generates some of their inputs.
 const (
 	shippedVersion   = "2.2.0"
 	generatorVersion = "0.4.1"
@@ -61,8 +61,8 @@ func copyPackage(t *testing.T, modules string, node *harness.Node) string {
 	return dir
 }
 
-// viaIPv6 has the one test that goes to the IPv6 loopback reach the node there, or on a machine
-// that has none over IPv4.
+// viaIPv6 makes the node reachable for the one test that connects to the IPv6 loopback. On a host
+// without IPv6 it patches the test to use IPv4.
 func viaIPv6(t *testing.T, dir string, node *harness.Node) {
 	t.Helper()
 	if l, err := net.Listen("tcp", "[::1]:0"); err != nil {
@@ -120,7 +120,7 @@ func verdicts(tap string) (failed []string, passed int) {
 	return failed, passed
 }
 
-// failures are the parts of the TAP that tell of a failure.
+// failures returns the parts of the TAP output that describe failures.
 func failures(tap string) string {
 	var b strings.Builder
 	left := 0

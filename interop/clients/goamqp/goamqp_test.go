@@ -62,13 +62,13 @@ func TestDurableMessagesOutliveKill9AndServeBothVersions(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := receiver.Close(ctx); err != nil { // what it had beyond is given back
+	if err := receiver.Close(ctx); err != nil { // this requeues the messages that the receiver had prefetched
 		t.Fatal(err)
 	}
 	consume091(t, node, messages/2, messages)
 }
 
-// publish sends messages without waiting for one before the next, and then for all of them.
+// publish pipelines the messages, and then waits for all their outcomes.
 func publish(t *testing.T, ctx context.Context, s *amqp.Session, messages int) {
 	t.Helper()
 	sender, err := s.NewSender(ctx, "orders", nil)

@@ -20,8 +20,7 @@ func rabbitmq(t *testing.T) programs.Client {
 	}
 }
 
-// TestEveryPartOfTheProtocolWithRabbitMQsClient lacks failures: the client has no word for a
-// delivery that has failed and may be tried again.
+// The step "failed" is left out, because the client cannot mark a delivery as failed and retryable.
 func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { rabbitmq(t).Basics10(t, "failed") }
 
 func TestNodeKilledUnderRabbitMQsClientsSession(t *testing.T) { rabbitmq(t).SessionFailover10(t) }

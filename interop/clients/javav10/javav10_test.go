@@ -24,8 +24,7 @@ func TestEveryPartOfTheProtocolWithRabbitMQsClient(t *testing.T) { client(t, "ra
 
 func TestNodeKilledUnderRabbitMQsClient(t *testing.T) { client(t, "rabbitmq").Failover10(t) }
 
-// TestEveryPartOfTheProtocolWithQpidJMS lacks the properties that JMS has no words for, or sets
-// itself.
+// The test leaves out the message properties that JMS cannot express or sets itself.
 func TestEveryPartOfTheProtocolWithQpidJMS(t *testing.T) {
 	client(t, "jms").Basics10(t, "ttl", "id", "user", "type", "encoding", "created", "t", "x")
 }

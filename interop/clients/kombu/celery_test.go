@@ -16,10 +16,9 @@ func celery(plain programs.Client) programs.Client {
 
 func TestNodeKilledUnderCelery(t *testing.T) { celery(client(t)).Failover(t) }
 
-// TestWhatCeleryDoesWithoutRemoteControl: results over the rpc backend, failures, retries, chains
-// and groups, states on the way, countdowns, rejected tasks as dead letters and requeued ones as
-// redelivered, priorities. With quorum queues Celery lays no global prefetch on, and delays tasks
-// through 28 queues whose messages expire into each other.
+// The test covers results over the rpc backend, failures, retries, chains, groups, intermediate
+// states, countdowns, rejected and requeued tasks, and priorities. With quorum queues Celery sets
+// no global prefetch, and delays tasks through a chain of 28 queues with TTLs.
 func TestWhatCeleryDoesWithoutRemoteControl(t *testing.T) {
 	for _, kind := range []string{"classic", "quorum"} {
 		t.Run(kind, func(t *testing.T) { runsTasks(t, celery(client(t)), kind) })
@@ -45,8 +44,8 @@ func runsTasks(t *testing.T, c programs.Client, kind string) {
 	tasks.Ends()
 }
 
-// TestWhatCeleryDoesWithRemoteControl: two workers that find each other (mingle, gossip) and send
-// events are asked, told and stopped over their mailboxes, by the library and by its command.
+// Two Celery workers discover each other (mingle, gossip) and send events. The library and the
+// celery command inspect, control and stop them through their mailboxes.
 func TestWhatCeleryDoesWithRemoteControl(t *testing.T) {
 	env := []string{"AMQP_URL=" + programs.Broker(t), "CELERY_CONTROL=yes"}
 	var workers []*programs.Program

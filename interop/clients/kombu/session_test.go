@@ -17,9 +17,9 @@ const (
 	queue = "session.q"
 )
 
-// TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode kills the node while the worker runs its
-// first task and holds the others. Each task must be run exactly once, by this worker: another one
-// that waits at the queue gets none. Its remote control's exclusive queue must be its own at once.
+// The node is killed while a worker runs its first task and holds the others. This worker must run
+// each task exactly once, and a second worker on the queue must get none. The worker must regain
+// its exclusive remote-control queue without delay.
 func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	p := client(t).Start(t, append(programs.Addresses(t, cluster), "AMQP_SESSION=celery-worker"), "celery-session")
@@ -44,7 +44,7 @@ func TestSessionKeepsTheTasksOfACeleryWorkerThatLosesItsNode(t *testing.T) {
 	rival.Stop()
 }
 
-// holds waits until so many messages are in flight, and none ready.
+// holds waits until count messages are unacknowledged and none is ready.
 func holds(t *testing.T, c *harness.Cluster, count int64) {
 	t.Helper()
 	harness.Eventually(t, func(ctx context.Context) error {

@@ -16,7 +16,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// publishes is how many are made, one after the other, each confirmed before the next.
+// publishes is the number of messages that the test publishes, each after the previous confirm.
 const publishes = 1000
 
 func TestEachSequentialConfirmCostsASyncOnAMajority(t *testing.T) {

@@ -127,17 +127,17 @@ func TestEncryptionCase11PowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t
 		progress()
 		s.keys.Rotate()
 		switch round % 3 {
-		case 0: // while files are copied
+		case 0: // cut the power while files are copied
 			s.run("encryption", "rewrite", "--detach")
 			harness.Eventually(s.t, func(context.Context) error {
 				return until(encrypted.StatusOf(t, s.first()).Rewritten > 0, "nothing is copied")
 			})
-		case 1: // at once after the new key is reported, and without the old ones
+		case 1: // cut right after the new key is reported, and restart without the old keys
 			for _, n := range s.Members() {
 				encrypted.StatusOf(t, n)
 			}
 			s.keys.Write(s.keys.Lines[0])
-		default: // at once after a rewrite
+		default: // cut right after a rewrite
 			s.run("encryption", "rewrite")
 		}
 		loss, err := harness.CutPower(s.Members(), rng)
@@ -184,7 +184,7 @@ func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 		t.Fatalf("the sites have %+v and %+v", a, b)
 	}
 	west.KillAll()
-	east.publish(100, 103) // the lost tail
+	east.publish(100, 103) // these messages are not replicated
 	east.KillAll()
 	west.start().run("link", "promote", "--yes")
 	west.publish(20, 30)
@@ -213,7 +213,7 @@ func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	if *long {
 		return
 	}
-	west.KillAll() // and back, by the rewind of a stopped node
+	west.KillAll() // fail back, by rewinding a stopped node
 	source := east.first().Link
 	wantExit(t, 0, append([]string{"link", "rejoin", "--data", west.first().Data, "--source", source}, west.keys.Args()...),
 		"was rewound", "--encryption-key-file")
@@ -257,7 +257,7 @@ func TestEncryptionCase13ABackupRestoresWithItsAgeKeyAlone(t *testing.T) {
 func TestAMissingOrWrongKeyStopsEveryCommandAndChangesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, harness.Options{Nodes: 1})
-	key := strings.Fields(encrypted.Succeed(t, "encryption", "generate-key")) // KEY # id ID
+	key := strings.Fields(encrypted.Succeed(t, "encryption", "generate-key")) // the output has the form "KEY # id ID"
 	s.keys.Write(strings.Join(key, " "))
 	right := []string{"--encryption-key-command", "cat " + s.keys.Path}
 	s.start(right...).publish(0, 5)

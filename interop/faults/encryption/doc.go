@@ -1,5 +1,5 @@
-// Package encryption tests encryption at rest and encrypted backups from outside. Case 12, on a
-// release's data, is in interop/upgrade.
+// Package encryption tests encryption at rest and encrypted backups from outside. interop/upgrade
+// tests the encryption of a release's data.
 //
 // Guarantees: it finds a plain file of any name in a data directory, and a file key that a later
 // process writes with.

@@ -25,7 +25,8 @@ var (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// marker is in bodies, headers, names and passwords.
+// marker is a text that the tests put into bodies, headers, names and passwords, and then search
+// for on disk.
 const marker = "zq7MARKERx9"
 
 const queue, stream = "queue-" + marker, "stream-" + marker
@@ -82,7 +83,7 @@ func (s *site) startEncrypted(args ...string) *site {
 	return s.start(append(args, s.keys.Args()...)...)
 }
 
-// stop ends all members in good order, which writes their stores.
+// stop ends all members cleanly, which writes their stores.
 func (s *site) stop() {
 	for _, n := range s.Running() {
 		_, err := n.Terminate(s.t.Context())
@@ -98,7 +99,7 @@ func (s *site) run(args ...string) string {
 // invite returns the arguments of a standby.
 func (s *site) invite() []string {
 	invitation := ""
-	for word := range strings.FieldsSeq(s.run("link", "invite")) { // among the advice
+	for word := range strings.FieldsSeq(s.run("link", "invite")) { // the output has advice around the invitation
 		if len(word) > len(invitation) {
 			invitation = word
 		}

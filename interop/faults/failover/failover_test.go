@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-// plan is which faults to do: four of them, unless the command line asks for more.
+// plan returns the fault of each round. There are four rounds, unless the flags ask for more.
 func plan(t *testing.T, first uint64) []fault {
 	hung, _ := named("hang-leader")
 	hung.lasts = 10 * time.Second
@@ -62,7 +62,7 @@ func TestNothingConfirmedIsLostDoubledOrDisorderedWhateverHappensToANode(t *test
 	var cluster *harness.Cluster
 	var results []result
 	for i, f := range rounds {
-		// an upgraded cluster keeps its level for a day
+		// An upgraded cluster keeps its old feature level for a day, so it cannot be reused.
 		if cluster != nil && (f.released || rounds[i-1].released || f.power != rounds[i-1].power) {
 			cluster.Stop()
 			cluster = nil
@@ -75,7 +75,7 @@ func TestNothingConfirmedIsLostDoubledOrDisorderedWhateverHappensToANode(t *test
 		t.Log(res.line())
 		if res.err != nil {
 			t.Errorf("round %d %s: %v\nreplay: %s", res.number, res.fault, res.err, res.replay())
-			cluster.Stop() // what is broken would spoil the next round
+			cluster.Stop() // a broken cluster would spoil the next round
 			cluster = nil
 		}
 	}

@@ -12,22 +12,22 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
-// fault is something bad with a name. do does it, holds it and makes it good again; it answers the
-// node that suffered (0: all or none) and what was done in words.
+// fault is a named failure. do injects it, lets it last and repairs it. It returns the affected
+// node (0 for all or none) and a description.
 type fault struct {
 	name string
 	do   func(ctx context.Context, r *round) (victim int, what string, err error)
-	// power: it needs nodes whose power can be cut.
+	// power is set if the fault needs nodes that can simulate a power cut.
 	power bool
-	lasts time.Duration // where that is not its own choice
-	// released: it begins with nodes of a release, and leaves them of this version.
+	lasts time.Duration // the duration, for faults that do not choose one
+	// released is set if the nodes start on a release and end on this version.
 	released bool
 	// firstOrNewest leaves out the releases in between, which make test does not build.
 	firstOrNewest bool
-	sites         bool // it makes the clients move to the standby
+	sites         bool // the fault makes the clients move to the standby
 }
 
-// faults in the order in which rounds take them.
+// faults lists the faults in the order in which the rounds use them.
 var faults = []fault{
 	{name: "kill-leader", do: killLeader},
 	{name: "pause-leader", do: pauseLeader},
@@ -45,7 +45,7 @@ var faults = []fault{
 	{name: "upgrade", do: roll(3), released: true},
 }
 
-// rolled is the last fault in short.
+// rolled is the short form of the fault "upgrade".
 var rolled = fault{name: "upgrade", do: roll(1), released: true, firstOrNewest: true}
 
 func named(name string) (fault, bool) {
@@ -86,7 +86,7 @@ func killAll(ctx context.Context, r *round) (int, string, error) {
 	return 0, "kill -9 of all nodes", nil
 }
 
-// powerAll is killAll of nodes that lose what they had not synced.
+// powerAll kills all nodes and discards their unsynced writes.
 func powerAll(ctx context.Context, r *round) (int, string, error) {
 	what, err := cutPower(ctx, r, r.cluster.Members())
 	return 0, what, err
@@ -129,8 +129,8 @@ func pause(ctx context.Context, r *round, id int) (int, string, error) {
 	return id, fmt.Sprintf("node %d stopped for 5 s", id), r.cluster.Node(id).Resume()
 }
 
-// partitionFull cuts one node off for long enough that it closes its clients: the leader, two times
-// in three.
+// partitionFull isolates one node for long enough that it disconnects its clients. Two times in
+// three, that node is the leader.
 func partitionFull(ctx context.Context, r *round) (int, string, error) {
 	victim := r.leader
 	if r.rng.IntN(3) == 0 {
@@ -143,7 +143,7 @@ func partitionFull(ctx context.Context, r *round) (int, string, error) {
 	return victim, fmt.Sprintf("node %d cut off", victim), nil
 }
 
-// partitionOneWay lets the leader hear and not speak, or speak and not hear.
+// partitionOneWay blocks either the leader's outgoing or its incoming traffic.
 func partitionOneWay(ctx context.Context, r *round) (int, string, error) {
 	victim, what := r.leader, fmt.Sprintf("node %d cannot be heard", r.leader)
 	isolated := r.rng.IntN(2) == 0
@@ -165,9 +165,8 @@ func partitionOneWay(ctx context.Context, r *round) (int, string, error) {
 	return victim, what, nil
 }
 
-// slowDisk makes each sync of one node, leader or not, take 100 ms longer for 6 s. A follower with
-// a slow disk slows nobody down, so that the node's own account of its syncs is what tells that the
-// fault bit.
+// slowDisk delays each sync of one node by 100 ms, for 6 s. A slow follower delays no client, so
+// the node's sync metrics must prove that the fault took effect.
 func slowDisk(ctx context.Context, r *round) (int, string, error) {
 	victim := r.leader
 	if r.rng.IntN(2) == 0 {
@@ -200,8 +199,7 @@ func hangFollower(ctx context.Context, r *round) (int, string, error) {
 	return hang(ctx, r, r.follower())
 }
 
-// hang has a node's disk neither take nor refuse anything for a while, in which the others have to
-// go on.
+// hang blocks a node's syncs for a while. The other nodes must keep confirming.
 func hang(ctx context.Context, r *round, victim int) (int, string, error) {
 	r.begin()
 	stop, err := r.cluster.Node(victim).HangDisk()
@@ -223,7 +221,7 @@ func hang(ctx context.Context, r *round, victim int) (int, string, error) {
 	return victim, fmt.Sprintf("the disk of node %d hung for %v", victim, time.Duration(r.healed-r.began).Round(time.Second)), err
 }
 
-// syncs is a node's account of its log's syncs.
+// syncs holds a node's metrics for the syncs of its log.
 type syncs struct {
 	count int
 	took  time.Duration
@@ -251,8 +249,8 @@ func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 	return 0, fmt.Sprintf("leadership handed to node %d", to), nil
 }
 
-// roll replaces nodes of a release by this version's, one at a time; then so many go back, and
-// forward again.
+// roll returns a fault that upgrades the nodes from a release one at a time, then downgrades back
+// of them, and upgrades those again.
 func roll(back int) func(context.Context, *round) (int, string, error) {
 	return func(ctx context.Context, r *round) (int, string, error) {
 		old := r.fault.release(r.t, r.seed)
@@ -275,8 +273,8 @@ func roll(back int) func(context.Context, *round) (int, string, error) {
 	}
 }
 
-// tellOutdated waits until the nodes of this version say of all others, and of none besides, that
-// they are outdated.
+// tellOutdated waits until every node of this version reports exactly the nodes of the release as
+// outdated.
 func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 	for id, binary := range runs {
 		if binary != now {
@@ -303,7 +301,7 @@ func tellOutdated(c *harness.Cluster, runs map[int]string, now string) error {
 	return nil
 }
 
-// release is the one that a round with a seed begins with.
+// release returns the release on which the round with this seed starts.
 func (f fault) release(t testing.TB, seed uint64) upgrade.Release {
 	all := upgrade.Releases(t)
 	if f.firstOrNewest {

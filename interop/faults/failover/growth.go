@@ -103,7 +103,7 @@ func urls(c *harness.Cluster) (list []string) {
 type moving struct {
 	cancel func()
 	ended  sync.WaitGroup
-	moves  atomic.Int64 // that were seen to finish
+	moves  atomic.Int64 // the number of moves that were seen to finish
 }
 
 // startMoving moves the busy group, and every third time another.

@@ -46,7 +46,7 @@ func failBack(ctx context.Context, sites *harness.Pair) error {
 	}
 	var rejoin struct{ State, Reason string }
 	err := harness.Await(3*harness.Patience, func(ctx context.Context) error {
-		rejoin.Reason = "" // an empty one is left out of the answer
+		rejoin.Reason = "" // the response omits an empty reason
 		if err := sites.Standby.Node(1).Get(ctx, "/api/link/rejoin", &rejoin); err != nil || rejoin.State != "done" {
 			time.Sleep(time.Second / 2)
 			return errors.Join(err, fmt.Errorf("the rejoin: %+v", rejoin))

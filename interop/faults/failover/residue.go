@@ -12,13 +12,13 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// residue is what lies in the state over a fault: messages that nobody consumes, some of them held
-// unacknowledged by a connection to each node. Fingerprints are compared with it in place, since
-// states that differed while there were messages may be equal again once all queues are empty.
+// residue is a queue of messages that stay unconsumed throughout a fault. A connection to each node
+// holds some of them unacknowledged. Fingerprints are compared while they exist, because replicas
+// that have diverged may become equal again once all queues are empty.
 type residue struct {
 	queue string
 
-	mu      sync.Mutex // held while messages are left
+	mu      sync.Mutex // held while the messages are published
 	sent    int
 	holders []*amqp.Connection
 }
@@ -30,7 +30,7 @@ func leaveResidue(urls []string, queue string) (*residue, error) {
 	r := &residue{queue: queue}
 	errs := make([]error, len(urls))
 	var all sync.WaitGroup
-	for i, url := range urls { // at once, because each step may wait for a standby
+	for i, url := range urls { // concurrently, because each step may wait for a standby
 		all.Go(func() {
 			if err := r.leave(url); err != nil {
 				errs[i] = fmt.Errorf("leaving messages behind at %s: %w", url, err)
@@ -92,8 +92,7 @@ func (r *residue) publish(ch *amqp.Channel) error {
 	return nil
 }
 
-// letGo closes the connections that still hold something; those that the fault broke are closed
-// already.
+// letGo closes the connections that hold messages, unless the fault has closed them.
 func (r *residue) letGo() error {
 	for _, conn := range r.holders {
 		if err := conn.CloseDeadline(time.Now().Add(2 * time.Second)); err != nil && !errors.Is(err, amqp.ErrClosed) {
@@ -103,7 +102,7 @@ func (r *residue) letGo() error {
 	return nil
 }
 
-// collect takes everything back, in order, each once, and removes the queue.
+// collect checks that every message is in the queue once and in order, and deletes the queue.
 func (r *residue) collect(ch *amqp.Channel) error {
 	for want := range r.sent {
 		d, ok, err := ch.Get(r.queue, false)

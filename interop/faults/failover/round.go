@@ -19,24 +19,25 @@ import (
 
 const (
 	confirmedMin  = 1000 // messages to be confirmed during or after a fault
-	steadyMin     = 500  // messages to be confirmed and delivered before it
+	steadyMin     = 500  // messages to be confirmed and delivered before a fault
 	mixedRate     = 40   // publishes per second and producer of the mixed load
 	fellBehindMin = 20   // entries that a node must lack to have fallen behind
 )
 
-// result is what a round came to.
+// result is the outcome of a round.
 type result struct {
 	number     int
 	fault      string
 	seed       uint64
 	what, bite string
 	after      int64 // confirmed since the fault began
-	// first new confirm and first new delivery of something published after the fault began, on a node
-	// that did not suffer; 0 if there was none
+	// confirm and delivery are the times from the start of the fault until an unaffected node first
+	// confirmed and delivered a new message; 0 if none did.
 	confirm, delivery time.Duration
-	// pause is the longest time in which those nodes confirmed nothing, where the fault asks for it
+	// pause is the longest time without a confirm on the unaffected nodes. Only some faults measure
+	// it.
 	pause  time.Duration
-	moves  int // of replicas, in the grown topology
+	moves  int // finished replica moves, in the grown topology
 	report *checker.Report
 	mixed  *checker.MixedReport
 	err    error
@@ -47,12 +48,12 @@ type result struct {
 type round struct {
 	t       testing.TB
 	cluster *harness.Cluster
-	sites   *harness.Pair // of the grown topology, else nil
+	sites   *harness.Pair // nil except in the grown topology
 	rng     *rand.Rand
 	seed    uint64
 	fault   fault
 	load    *load.Load
-	mixed   *load.Load // beside it: what ends otherwise than by being consumed
+	mixed   *load.Load // a second load, whose messages also expire, overflow or are rejected
 	residue *residue
 
 	group  uint64 // the group under load
@@ -63,8 +64,8 @@ type round struct {
 	beganBreaks int64
 	beganCount  int64
 	watch       *watch
-	noticed     string       // what the fault itself saw of its bite
-	healed      checker.Time // when it ended; 0 unless the others had to go on meanwhile
+	noticed     string       // evidence from the fault's own code that it took effect
+	healed      checker.Time // when the fault ended; 0 unless the other nodes had to keep confirming
 }
 
 // runRound does one fault on a healthy cluster and leaves it healthy.
@@ -128,7 +129,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 	return errors.Join(settled, r.evaluate(res), r.evaluateSites())
 }
 
-// evaluate says what is wrong with a round that ran to its end.
+// evaluate returns the violations of a completed round.
 func (r *round) evaluate(res *result) error {
 	err := faultsOf(res)
 	if prints := r.cluster.Fingerprints(harness.Patience); prints != nil {
@@ -154,8 +155,8 @@ func faultsOf(res *result) error {
 	return errors.Join(faults...)
 }
 
-// mixed says whether the mixed loads of all rounds that were judged had messages end in every way.
-// One round alone may see nothing of what is rare.
+// mixed returns an error unless every way for a message to end occurred in some checked round. A
+// single round may miss the rare ones.
 func mixed(results []result) error {
 	ends := map[string]int{}
 	for _, res := range results {
@@ -177,7 +178,7 @@ func mixed(results []result) error {
 	return nil
 }
 
-// prepare starts the load, waits until it runs steadily and looks who leads.
+// prepare starts the loads, waits until they run steadily, and records the leader.
 func (r *round) prepare(ctx context.Context) error {
 	if err := r.cluster.WaitReady(harness.Patience); err != nil {
 		return err
@@ -185,7 +186,7 @@ func (r *round) prepare(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, harness.Patience)
 	defer cancel()
 	var err error
-	both := !r.fault.released // which knows AMQP 0-9-1 alone
+	both := !r.fault.released // the first release supports only AMQP 0-9-1
 	addresses := urls(r.cluster)
 	share := 1
 	offset := 0
@@ -221,7 +222,7 @@ func (r *round) prepare(ctx context.Context) error {
 	return nil
 }
 
-// steady waits until the load runs steadily and looks who leads.
+// steady waits until the load runs steadily, and records the leader.
 func (r *round) steady(ctx context.Context) (err error) {
 	if r.residue, err = leaveResidue(urls(r.cluster), fmt.Sprintf("left-%d", r.seed)); err != nil {
 		return err
@@ -247,7 +248,7 @@ func (r *round) begin() {
 	r.began = r.load.History.Now()
 }
 
-// hold lets the fault last.
+// hold waits for d, or until ctx ends.
 func (r *round) hold(ctx context.Context, d time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -269,8 +270,8 @@ func (r *round) follower() int {
 	return others[r.rng.IntN(len(others))]
 }
 
-// recover waits until the healed cluster serves: nodes ready, as much again confirmed and
-// delivered.
+// recover waits until the repaired cluster's nodes are ready, and further messages have been
+// confirmed and delivered.
 func (r *round) recover() error {
 	if err := r.cluster.WaitReady(harness.Patience); err != nil {
 		return fmt.Errorf("after the fault: %w", err)
@@ -281,7 +282,7 @@ func (r *round) recover() error {
 	return nil
 }
 
-// progress waits for so many more messages to be confirmed and delivered.
+// progress waits until n more messages are confirmed and delivered.
 func (r *round) progress(timeout time.Duration, n int64) error {
 	h := r.load.History
 	confirmed := h.Confirmed()
@@ -376,7 +377,7 @@ func (r *round) longestPause(victim int) time.Duration {
 	return time.Duration(longest)
 }
 
-// bites says how the fault was seen to bite; "" if it was not.
+// bites describes the observed effects of the fault. It returns "" if there were none.
 func (r *round) bites(victim int) string {
 	var seen []string
 	leader, behind, limit := r.watch.seen(r.leader, r.term)
@@ -416,7 +417,7 @@ func (r *round) confirmTimes() (before, during time.Duration) {
 	return percentile(was, 90), percentile(is, 90)
 }
 
-// percentile sorts ds and answers its p-th percentile, 0 of nothing.
+// percentile sorts ds and returns its p-th percentile, or 0 if ds is empty.
 func percentile(ds []time.Duration, p int) time.Duration {
 	if len(ds) == 0 {
 		return 0
@@ -425,14 +426,14 @@ func percentile(ds []time.Duration, p int) time.Duration {
 	return ds[min(len(ds)*p/100, len(ds)-1)]
 }
 
-// watch looks at a group on all nodes while a fault lasts.
+// watch polls a Raft group's state on all nodes during a fault.
 type watch struct {
 	end, ended chan struct{}
 	once       sync.Once
 
 	mu      sync.Mutex
 	leaders map[uint64]int // term -> leader
-	lag     map[int]uint64 // node -> most entries it was seen to lack
+	lag     map[int]uint64 // by node: the largest observed lag, in entries
 }
 
 func startWatch(c *harness.Cluster, group uint64) *watch {
@@ -452,7 +453,7 @@ func startWatch(c *harness.Cluster, group uint64) *watch {
 	return w
 }
 
-// look asks every node that can answer; a node that cannot keeps what it last had.
+// look polls every node once. An unreachable node keeps its last known applied index.
 func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
@@ -492,7 +493,8 @@ func (w *watch) stop() {
 	<-w.ended
 }
 
-// seen answers a change of leader in words, and which node lacked most and how much.
+// seen returns a description of any leader change, the node that lagged most, and its lag in
+// entries.
 func (w *watch) seen(leader int, term uint64) (change string, node int, highest uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// line is a round in one line.
+// line summarises a round in one line.
 func (r *result) line() string {
 	verdict, checked := "ok", "not judged"
 	if r.err != nil {
@@ -83,8 +83,8 @@ func add(rs []result) map[string]*totals {
 	return all
 }
 
-// table is the account of all rounds: one row per fault, times from the fault to the first new
-// confirm and delivery on a node that did not suffer, as median and maximum.
+// table summarises the rounds with one row per fault. It gives the median and maximum time from the
+// fault to the first new confirm and delivery on an unaffected node.
 func table(rs []result) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%-18s %6s %6s %9s %5s %7s %6s %8s %7s %6s %7s  %-18s %-18s\n",

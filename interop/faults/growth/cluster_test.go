@@ -53,7 +53,7 @@ func (o operator) isRefused(command, reason string) {
 func (o operator) settle(timeout time.Duration, check func(groups []harness.Group) error) {
 	o.t.Helper()
 	err := harness.Await(timeout, func(ctx context.Context) error {
-		time.Sleep(200 * time.Millisecond) // each look asks all nodes
+		time.Sleep(200 * time.Millisecond) // each poll queries all nodes
 		var p struct {
 			Balance     bool
 			Moves, Plan []json.RawMessage

@@ -17,14 +17,14 @@ func TestADrainUnderLoadEmptiesTheNodeAndLosesNothing(t *testing.T) {
 	loads := loadVhosts(t, 3, c.Members()...)
 	o.isRefused("members drain 2", "add a node first")
 	must(t, c.Join(t.Context(), 4))
-	harness.Eventually(t, func(context.Context) error { // once node 4 has told its settings
+	harness.Eventually(t, func(context.Context) error { // succeeds once node 4 has reported its settings
 		_, err := o.try("members drain 2")
 		return err
 	})
 	if out := o.run("members drain 2 --json"); !strings.Contains(out, `"done":true`) {
 		t.Errorf("a repeated drain prints %s", out)
 	}
-	o.run("groups balance off") // leaders are evened at a slow pace
+	o.run("groups balance off") // balancing the leaders would take long
 	o.settle(harness.Patience, threeAmong(1, 3, 4))
 	harness.Eventually(t, func(ctx context.Context) error {
 		groups, err := drained.Groups(ctx)

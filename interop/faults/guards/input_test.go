@@ -55,7 +55,7 @@ func TestAnArrayOfDescribedValuesIsDeliveredWithoutACrash(t *testing.T) {
 	s := session10(t, n)
 	send10(t, s, "q", &amqp10.Message{Annotations: amqp10.Annotations{"x-opt-list": standIn}, Data: [][]byte{[]byte("the body")}})
 
-	in, err := rawlink.Dial(n.URL()) // it does not decode annotations
+	in, err := rawlink.Dial(n.URL()) // this client does not decode annotations
 	check(t, err)
 	defer in.Close()
 	check(t, in.Consume("q", 1), in.Flush())
@@ -71,7 +71,7 @@ func longKeys(count, length int) (keys []any) {
 	return keys
 }
 
-// Without a bound, this publish takes ten minutes of apply.
+// Without a limit, applying this publish takes ten minutes.
 func TestSelectorsTimesCCKeysDoNotStallTheGroup(t *testing.T) {
 	t.Parallel()
 	n := start(t)

@@ -18,8 +18,8 @@ import (
 
 const token = "a-token-that-is-long-enough-for-the-link\n"
 
-// startWithBackup starts a node that accepts some tokens, and returns the arguments of a backup
-// that shows one. The last argument is the backup's directory.
+// startWithBackup starts a node that accepts the given tokens, and returns the arguments of a
+// backup command that presents the token shown. The last argument is the backup's directory.
 func startWithBackup(t *testing.T, accepted, shown string) (*harness.Node, []string) {
 	n := harness.Start(t, harness.Options{Args: oneGroup, LinkTokens: file(t, accepted)}).Node(1)
 	return n, []string{"backup", "run", "--source", n.Link, "--link-token-file", file(t, shown), "--to", t.TempDir()}
@@ -75,11 +75,11 @@ func TestRestoreAtIncludesNothingLaterAlsoAfterARestart(t *testing.T) {
 		}
 		return nil
 	})
-	time.Sleep(1100 * time.Millisecond) // the moment is after the start of the backup
+	time.Sleep(1100 * time.Millisecond) // the restore point must be after the start of the backup
 	at := time.Now()
 	time.Sleep(50 * time.Millisecond)
 	send(t, ch, "q", "after")
-	time.Sleep(1100 * time.Millisecond) // and before its end
+	time.Sleep(1100 * time.Millisecond) // the restore point must be before the end of the backup
 	send(t, ch, "q", "last")
 	check(t, follow.Process.Signal(syscall.SIGTERM), follow.Wait())
 
@@ -102,7 +102,7 @@ func TestAFormerPrimaryWithAShovelStopsWriting(t *testing.T) {
 	check(t, err)
 	harness.Eventually(t, func(ctx context.Context) error {
 		before, err := old.Groups(ctx)
-		time.Sleep(3 * time.Second) // of silence
+		time.Sleep(3 * time.Second) // the node must write nothing in this time
 		after, err2 := old.Groups(ctx)
 		if !maps.EqualFunc(before, after, func(a, b harness.Group) bool { return a.Applied == b.Applied }) {
 			return fmt.Errorf("the groups went from %+v to %+v", before, after)

@@ -101,7 +101,7 @@ func TestWithSyncAShovelDuplicatesNothingOverAFailover(t *testing.T) {
 
 	p.CutLinks()
 	check(t, ch.Publish("", "out", false, false, amqp.Publishing{Body: []byte("once")}))
-	_ = harness.Await(time.Second, func(ctx context.Context) error { // time for the shovel to do wrong
+	_ = harness.Await(time.Second, func(ctx context.Context) error { // give a faulty shovel time to move the message
 		if q, err := destination.Queue(ctx, "in"); err != nil || q.Messages == 0 {
 			return errors.New("nothing has arrived")
 		}

@@ -15,9 +15,9 @@ type cause func(t *testing.T, r *rig) (expectation, func())
 type state struct {
 	name         string
 	cause        cause
-	alerts       string // that have to fire, without the prefix Understudy
-	noSwitchover bool   // link plan must not promise one
-	quick        bool   // it runs without -long
+	alerts       string // the alerts that must fire, without the prefix Understudy
+	noSwitchover bool   // link plan must not promise a switchover
+	quick        bool   // the state is also tested without -long
 }
 
 // groups run at the same time, each on one rig.

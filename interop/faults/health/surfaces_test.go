@@ -29,8 +29,8 @@ type problem struct{ ID, Severity, What, Why, Remedy string }
 
 // want is what one node has to show. The zero value is a green node.
 type want struct {
-	problem string // the only one
-	says    string // in its text or its remedy
+	problem string // the only problem that the node may report
+	says    string // must occur in the problem's text or remedy
 	// down are the members that must not be shown as running. A node that is among them serves
 	// no clients.
 	down    []*harness.Node

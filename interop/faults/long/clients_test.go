@@ -14,16 +14,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// crowd is many clients that come back as soon as they have lost their connection, to the next
-// node, each with a queue that it consumes from and a message that it publishes there whenever it
-// has come.
+// crowd is a set of clients that reconnect to the next node as soon as they lose their connection.
+// Each consumes from its own queue, and publishes one message to it on every connect.
 type crowd struct {
 	urls     []string
 	wait     sync.WaitGroup
 	ctx      context.Context
 	up       atomic.Int64
 	received atomic.Int64
-	refused  atomic.Int64 // right logins
+	refused  atomic.Int64 // valid logins that were refused
 	mu       sync.Mutex
 	last     error
 }
@@ -37,12 +36,12 @@ func (c *crowd) live(i int) {
 			if errors.Is(err, amqp.ErrCredentials) {
 				c.refused.Add(1)
 			}
-			time.Sleep(100 * time.Millisecond) // as libraries do; nothing waits for it
+			time.Sleep(100 * time.Millisecond) // the reconnect delay of a typical library
 		}
 	}
 }
 
-// session is one connection's life. The error says why it never came to be.
+// session runs one connection until it ends. It returns an error only if the set-up failed.
 func (c *crowd) session(i int, url string) error {
 	conn, err := amqp.Dial(url)
 	if err != nil {
@@ -81,7 +80,8 @@ func (c *crowd) session(i int, url string) error {
 	}
 }
 
-// all waits until n are there and have received n messages in all since before.
+// all waits until n clients are connected, and the count of received messages has grown by n from
+// before.
 func (c *crowd) all(t *testing.T, n int64, before int64, what string) {
 	t.Helper()
 	begin := time.Now()
@@ -96,8 +96,8 @@ func (c *crowd) all(t *testing.T, n int64, before int64, what string) {
 	t.Logf("%s: %d clients are there after %.1f s", what, n, time.Since(begin).Seconds())
 }
 
-// Clients of a node that is gone come back all at once. Their logins are right: not one is refused,
-// however many wait for theirs to be checked.
+// The clients of a dead node all reconnect at once. No valid login may be refused, however many are
+// waiting to be checked.
 func TestThousandsOfClientsComeBackAtOnce(t *testing.T) {
 	clients := int64(scaled(6000))
 	cluster := harness.Start(t, harness.Options{Nodes: 3, Direct: true})
@@ -110,7 +110,7 @@ func TestThousandsOfClientsComeBackAtOnce(t *testing.T) {
 	defer stop()
 	c.all(t, clients, 0, "at first")
 
-	// What is counted is what comes to those that had lost their connection: a third of them.
+	// Only the third of the clients that lose their connection will receive a new message.
 	before := c.received.Load() - clients + clients/3
 	cluster.Node(1).Kill9()
 	c.all(t, clients, before, "a node was killed")

@@ -26,7 +26,7 @@ func scaled(n int) int {
 	return n / 100
 }
 
-// checkAtOrBelow checks a promise that is made for full sizes.
+// checkAtOrBelow logs a size in bytes. With -long it also fails the test if the size exceeds limit.
 func checkAtOrBelow(t *testing.T, what string, got, limit int64) {
 	t.Helper()
 	t.Logf("%s: %.1f MB (at most %d MB promised)", what, float64(got)/(1<<20), limit>>20)
@@ -51,8 +51,8 @@ func must1(t *testing.T) func(int64, error) int64 {
 	}
 }
 
-// largest samples the size of a node's data folder until the answered function is called, which
-// answers the largest.
+// largest samples the size of a node's data directory until stop is called. stop returns the
+// maximum.
 func largest(n *harness.Node) (stop func() int64) {
 	end, answer := make(chan struct{}), make(chan int64)
 	go func() {

@@ -14,7 +14,7 @@ import (
 )
 
 func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
-	// Without proxies: a node that joins has one address for all.
+	// Run without the harness's proxies, because a joining node advertises one address to all peers.
 	c := harness.Start(t, harness.Options{Nodes: 3, Spare: 1, Direct: true})
 	ctx, cancel := context.WithTimeout(t.Context(), 3*harness.Patience)
 	defer cancel()
@@ -40,7 +40,7 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	members(t, helper, "remove", fmt.Sprint(dead))
 	progress(t, l, 500)
 
-	// The new node carries its share: with one more of the old ones gone there is still a majority.
+	// The new node must be a working voter: a majority remains after another old node dies.
 	other := 6 - leader - dead
 	c.Node(other).Kill9()
 	progress(t, l, 500)
@@ -58,7 +58,7 @@ func TestADeadNodeIsReplacedUnderLoad(t *testing.T) {
 	must(t, c.Fingerprints(harness.Patience))
 }
 
-// progress waits for so many more messages to be confirmed and delivered.
+// progress waits until n more messages are confirmed and delivered.
 func progress(t *testing.T, l *load.Load, n int64) {
 	t.Helper()
 	confirmed, delivered := l.History.Confirmed(), l.History.Delivered()
@@ -70,8 +70,8 @@ func progress(t *testing.T, l *load.Load, n int64) {
 	})
 }
 
-// members runs a verb against a node until it succeeds: a learner cannot be promoted before it has
-// caught up.
+// members retries a subcommand of `members` until it succeeds, because a learner cannot be promoted
+// before it has caught up.
 func members(t *testing.T, n *harness.Node, args ...string) {
 	t.Helper()
 	begin := time.Now()

@@ -43,8 +43,8 @@ func TestAFollowerFarBehindCatchesUpAndServesClients(t *testing.T) {
 	must(t, c.Fingerprints(harness.Patience))
 }
 
-// logBegins waits until the leader's log begins behind what the follower had: only a snapshot can
-// help it then.
+// logBegins waits until the leader has truncated its log beyond the follower's last entry, so that
+// the follower needs a snapshot.
 func logBegins(ctx context.Context, c *harness.Cluster, leader int, group, had uint64) error {
 	return harness.Await(harness.Patience, func(context.Context) error {
 		metrics, err := c.Node(leader).Metrics(ctx)

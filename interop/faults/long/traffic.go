@@ -16,10 +16,10 @@ const window = 2000
 type traffic struct {
 	queue    string
 	messages int
-	bytes    int // of a body, 16 at least
+	bytes    int // body size, at least 16
 }
 
-// fill writes body i: its number at both ends, so that a cut one is seen.
+// fill writes the number i at both ends of a body, so that truncation is detected.
 func (tr traffic) fill(body []byte, i int) {
 	binary.BigEndian.PutUint64(body, uint64(i))
 	binary.BigEndian.PutUint64(body[len(body)-8:], uint64(i))
@@ -121,8 +121,8 @@ func (c *confirms) wait(n int, flush func() error) error {
 	return c.err
 }
 
-// consume takes all messages in order and acknowledges them; it ends behind a reply that says that
-// the acks are committed.
+// consume receives and acknowledges all messages in order. It returns after a reply that proves
+// that the acks are committed.
 func (tr traffic) consume(url string) error {
 	conn, err := rawclient.Dial(url)
 	if err != nil {

@@ -29,5 +29,5 @@ func TestOneUnackedMessagePinsNoDiskWhileTwoGigabytesPass(t *testing.T) {
 	checkAtOrBelow(t, "largest data folder meanwhile", limit, 512<<20)
 
 	must(t, holder.Close())
-	must(t, forgotten.consume(node.URL())) // it comes back whole
+	must(t, forgotten.consume(node.URL())) // the message is redelivered intact
 }

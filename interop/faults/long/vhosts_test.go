@@ -27,7 +27,7 @@ func api(t *testing.T, n *harness.Node, method, path, body string) {
 
 func vhostURL(n *harness.Node, vhost string) string { return n.URL() + vhost }
 
-// each calls do for 0 to n-1 from several goroutines and answers the first error.
+// each calls do for 0 to n-1 from several goroutines and returns the first error.
 func each(n, workers int, do func(i int) error) error {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -54,7 +54,7 @@ func TestAThousandVhostsOfAHundredQueuesCostNextToNothing(t *testing.T) {
 	first := cluster.Node(1)
 	begin := time.Now()
 	must(t, each(vhosts, 8, func(i int) error {
-		return harness.Await(timeout, func(ctx context.Context) error { // again after a time-out: it may be there by then
+		return harness.Await(timeout, func(ctx context.Context) error { // a request that timed out may have succeeded; retry
 			_, err := first.Do(ctx, http.MethodPut, fmt.Sprint("/api/vhosts/v", i), nil)
 			return err
 		})
@@ -94,7 +94,7 @@ func TestAThousandVhostsOfAHundredQueuesCostNextToNothing(t *testing.T) {
 			return err
 		}))
 	}
-	must(t, declareMany(vhostURL(cluster.Node(2), "v0"), queues)) // they serve
+	must(t, declareMany(vhostURL(cluster.Node(2), "v0"), queues)) // the vhosts are usable
 }
 
 func declareMany(url string, queues int) error {
@@ -111,19 +111,19 @@ func declareMany(url string, queues int) error {
 	return nil
 }
 
-// report tells what the nodes cost while nobody uses them.
+// report logs the resource use of the idle nodes.
 func report(t *testing.T, cluster *harness.Cluster, when string) {
 	t.Helper()
 	idle := time.Duration(scaled(10_000)) * time.Millisecond
 	settle := time.Duration(scaled(5_000)) * time.Millisecond
-	time.Sleep(settle) // what was done last is over
+	time.Sleep(settle) // let earlier work finish
 	before := map[int]time.Duration{}
 	for _, n := range cluster.Members() {
 		used, err := n.CPU()
 		must(t, err)
 		before[n.ID] = used
 	}
-	time.Sleep(idle) // measured, not waited for
+	time.Sleep(idle) // the measuring period
 	for _, n := range cluster.Members() {
 		used, err := n.CPU()
 		must(t, err)
@@ -147,7 +147,7 @@ func TestAMillionMessagesGoWithoutStallingTheirNeighbours(t *testing.T) {
 	must(t, neighbour.stop())
 }
 
-// goes fills vhost big with dead letters and deletes path, which holds them.
+// goes fills the vhost "big" with dead letters, and removes them with a DELETE request to path.
 func goes(t *testing.T, node *harness.Node, neighbour *steady, tr traffic, path string) {
 	api(t, node, http.MethodPut, "/api/vhosts/big", "")
 	api(t, node, http.MethodPut, "/api/queues/big/dead", `{"durable":true}`)
@@ -221,7 +221,7 @@ func (s *steady) run(p *rawclient.Publisher) error {
 	return nil
 }
 
-// longest is the longest wait for a confirm since the last call, one that goes on included.
+// longest returns the longest wait for a confirm since the last call, including a wait in progress.
 func (s *steady) longest() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

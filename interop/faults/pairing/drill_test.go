@@ -169,7 +169,7 @@ func TestADrillFailsOnAMessageThatIsDamagedOnTheStandbysDisk(t *testing.T) {
 	second := start(t, site(t, 1, 0), "--pair-file", invite(t, first))
 	awaitStandby(t, first, second)
 	publish(t, first.Node(1), 1, 1000)
-	publish(t, first.Node(1), 600, 64<<10) // so that the first one is no longer in memory
+	publish(t, first.Node(1), 600, 64<<10) // push the first message out of the in-memory cache
 	awaitStandby(t, first, second)
 	n := second.Node(1)
 	segments, err := filepath.Glob(filepath.Join(n.Data, "log", "*"))

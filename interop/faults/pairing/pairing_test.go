@@ -97,7 +97,7 @@ func TestABadInvitationIsRefusedWithItsCauseAndRemedy(t *testing.T) {
 	harness.Eventually(t, func(context.Context) error { return expiredBy(expiring) })
 	wantRefused(t, n, expiring, "expired at", "link invite")
 
-	awaitStandby(t, first, start(t, second, "--pair-file", file)) // the refusals have left nothing
+	awaitStandby(t, first, start(t, second, "--pair-file", file)) // the refused attempts have left no state that prevents pairing
 	third := site(t, 1, 0)
 	wantRefused(t, third.Node(1), file, "already been used", "link invite")
 	wantRefused(t, site(t, 2, 0).Node(2), file, "already been used by another cluster")

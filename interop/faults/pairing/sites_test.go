@@ -20,7 +20,7 @@ var long = flag.Bool("long", false, "three nodes a site in every test, and a dri
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// size returns the nodes of a site in the tests that also work with one.
+// size returns the number of nodes per site for tests that also work with one node.
 func size() int {
 	if *long {
 		return 3

@@ -32,7 +32,7 @@ const (
 	user, secret = "backups", "a-secret-of-the-tests"
 	bucket       = "backups"
 	place        = "s3://" + bucket + "/cluster"
-	messages     = 40 // of 1 MiB: the snapshot is a multipart upload
+	messages     = 40 // 1 MiB each, so that the snapshot needs a multipart upload
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// holding is a session on node 1 that holds the deliveries 1, 2 and 3 of a queue on channel 1, and
-// whose connection is lost.
+// holding creates a session on node 1 that holds deliveries 1, 2 and 3 on channel 1, and cuts its
+// connection.
 func holding(t *testing.T, flags ...any) (id, q string) {
 	t.Helper()
 	c := shared()
@@ -50,7 +50,7 @@ func TestAConsumerOnAnotherChannelTakesOverWhatIsHeldUnderNewTags(t *testing.T) 
 			t.Errorf("%s has tag %d, redelivered %t", body, tag, redelivered)
 		}
 	}
-	b.send(1, "basic.ack", 2, false) // the old tag: no longer anything
+	b.send(1, "basic.ack", 2, false) // the old delivery tag no longer refers to a message
 	b.quiet()
 	b.send(2, "basic.ack", 1, false)
 	b.call("basic.qos-ok", 2, "basic.qos", 0, 5)
@@ -79,7 +79,7 @@ func TestNobodyElseGetsWhatASessionHolds(t *testing.T) {
 	for _, body := range []string{"1", "2", "3"} {
 		b.deliver(body)
 	}
-	b.call("connection.close-ok", 0, "connection.close", 200, "done") // unsettled: they return
+	b.call("connection.close-ok", 0, "connection.close", 200, "done") // the unsettled messages return to the queue
 	for _, body := range []string{"1", "2", "3"} {
 		other.deliver(body)
 	}

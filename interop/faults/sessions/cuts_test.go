@@ -14,12 +14,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// atOnce is how many conversations go on at the same time.
+// atOnce is how many conversations run at the same time.
 const atOnce = 24
 
 var talks atomic.Int64
 
-// newTalk is a conversation that begins at one node and goes on at the others.
+// newTalk returns a conversation that starts at one node and reconnects to the others.
 func newTalk(c *harness.Cluster, first int, properties table) *talk {
 	id := fmt.Sprintf("t%06d", talks.Add(1))
 	t := &talk{prefix: id + ".", frameMax: talkFrameMax, properties: table{
@@ -70,9 +70,8 @@ func runCut(c *harness.Cluster, at cutAt, properties table) (t *talk, passed [2]
 	return t, [2]int64{cut.passed[0].Load(), cut.passed[1].Load()}, err
 }
 
-// TestACutConversationIsTheConversationWithoutACut is the guarantee of sessions in one: at whatever
-// octet the connection is cut, the conversation that goes on at another node is the one that would
-// have been held without it.
+// This tests the central guarantee of sessions: at whichever byte the connection is cut, the
+// conversation that resumes at another node equals the one without a cut.
 func TestACutConversationIsTheConversationWithoutACut(t *testing.T) {
 	c := shared()
 	uncut, passed, err := runCut(c, cutAt{octet: -1}, nil)
@@ -94,7 +93,7 @@ func TestACutConversationIsTheConversationWithoutACut(t *testing.T) {
 // sampleSize is how many cut points the short run has.
 const sampleSize = 300
 
-// cutPoints are all places, or a sample of them.
+// cutPoints returns all byte offsets at which to cut the connection, or a sample of them.
 func cutPoints(passed [2]int64, first uint64) []cutAt {
 	var all []cutAt
 	for way, n := range passed {
@@ -153,7 +152,7 @@ func sameTrace(c *harness.Cluster, at cutAt, want []string) error {
 	return nil
 }
 
-// difference shows where two traces part.
+// difference describes the first difference between two traces.
 func difference(got, want []string) string {
 	i := 0
 	for i < len(got) && i < len(want) && got[i] == want[i] {

@@ -11,21 +11,21 @@ type ending uint8
 
 const (
 	endClosed   ending = iota // the connection is closed
-	endReset                  // it is reset
-	endHalfOpen               // it hears nothing more: the client is gone without a word
+	endReset                  // the connection is reset
+	endHalfOpen               // the broker's socket stays open, and receives nothing more
 )
 
-// cutter forwards one connection, and cuts it after so many octets of one direction. The client's
-// side is closed at the cut.
+// cutter forwards one connection, and cuts it after the given number of octets of one direction.
+// The client's side is closed at the cut.
 type cutter struct {
 	listener net.Listener
 	target   string
 	up       bool  // count the octets from the client to the broker, not those back
-	after    int64 // octets that pass; below 0 all
+	after    int64 // bytes to forward before the cut; negative for no cut
 	end      ending
 
 	passed [2]atomic.Int64 // octets: from the client, to the client
-	cut    atomic.Bool     // the place was reached
+	cut    atomic.Bool     // the cut has happened
 	over   sync.Once
 	wg     sync.WaitGroup
 	near   net.Conn
@@ -49,7 +49,7 @@ func (c *cutter) serve() {
 	if err != nil {
 		return
 	}
-	defer near.Close() //nolint:errcheck // the client's side has nothing left to say
+	defer near.Close() //nolint:errcheck // no data is pending
 	far, err := net.Dial("tcp", c.target)
 	if err != nil {
 		return
@@ -87,13 +87,13 @@ func (c *cutter) pump(to, from net.Conn, way int, counted bool) {
 	}
 }
 
-// hangUp ends the connection on both sides, the broker's in the way given.
+// hangUp closes the client's side of the connection, and ends the broker's side as how specifies.
 func (c *cutter) hangUp(how ending) {
 	c.over.Do(func() {
 		_ = c.near.Close()
 		switch how {
 		case endHalfOpen:
-			return // until close
+			return // the broker's socket stays open until close is called
 		case endReset:
 			if t, ok := c.far.(*net.TCPConn); ok {
 				_ = t.SetLinger(0)

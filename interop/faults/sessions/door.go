@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// door forwards clients' connections to a node, and cuts them all when it is told to.
+// door is a TCP proxy in front of a node, whose client connections a test can cut.
 type door struct {
 	listener net.Listener
 	target   string

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// fault is what becomes of a cluster while a conversation goes on; node is the one that the client
-// is connected to.
+// fault is a failure that is injected during a conversation. node is the node that the client is
+// connected to.
 type fault struct {
 	name string
 	do   func(ctx context.Context, c *harness.Cluster, node *harness.Node) error
@@ -70,8 +70,8 @@ var faults = []fault{
 
 var binary string
 
-// TestAConversationSurvivesWhatBecomesOfItsNode: a step of the conversation comes after the fault,
-// and the trace is that of one without it.
+// A fault is injected before one step of the conversation. The trace must equal that of a run
+// without the fault.
 func TestAConversationSurvivesWhatBecomesOfItsNode(t *testing.T) {
 	binary = harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -120,8 +120,8 @@ func nodeOf(c *harness.Cluster, url string) *harness.Node {
 	return members[slices.IndexFunc(members, func(n *harness.Node) bool { return n.URL() == url })]
 }
 
-// TestASessionGoesOnAtANodeThatCameBackBySnapshot: the node was down while the others dropped the
-// log that it would need. (In the short run they have not: it catches up from the log.)
+// The node is down while the others truncate the log entries that it needs. In the short run they
+// truncate nothing, and it catches up from the log.
 func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
 	megabytes := 8
 	if *long {
@@ -143,7 +143,7 @@ func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
 	victim := leader%3 + 1
 	k := newTalk(c, victim-1, table{"x-session-expiry": "600"})
 	k.before = func(step int) {
-		if step != 14 { // deliveries are in flight, and publishes are known
+		if step != 14 { // at this step, deliveries are unsettled and dedup ids are stored
 			return
 		}
 		had := c.Applied(t.Context(), victim, group)
@@ -162,7 +162,7 @@ func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
 		if err := c.WaitReady(harness.Patience); err != nil {
 			t.Fatal(err)
 		}
-		k.dials = 0 // go on at the node that came back
+		k.dials = 0 // reconnect to the restarted node
 	}
 	if err := k.conversation(); err != nil || !slices.Equal(k.told(), uncut.told()) {
 		t.Errorf("%v\n%s", err, difference(k.told(), uncut.told()))
@@ -173,7 +173,7 @@ func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
 	}
 }
 
-// pass publishes and consumes so much.
+// pass publishes and consumes the given number of megabytes.
 func pass(url string, megabytes int) error {
 	const bodyBytes, burst = 16 << 10, 64
 	in, err := rawclient.Dial(url)
@@ -219,7 +219,7 @@ func pass(url string, megabytes int) error {
 	return out.Barrier()
 }
 
-// logBegins waits until the leader's log begins behind what the other had.
+// logBegins waits until the leader has truncated its log beyond the index had.
 func logBegins(c *harness.Cluster, leader int, group, had uint64) error {
 	return harness.Await(harness.Patience, func(ctx context.Context) error {
 		metrics, err := c.Node(leader).Metrics(ctx)
@@ -233,8 +233,8 @@ func logBegins(c *harness.Cluster, leader int, group, had uint64) error {
 	})
 }
 
-// outcome is a scenario on a feature that a resumed session must not change: what it answers is the
-// same with interruptions as without.
+// outcome is a scenario for one feature. Its result must be the same with and without interruptions
+// of the session.
 type outcome struct {
 	name string
 	run  func(t *talk, interrupt func() error) error
@@ -289,7 +289,7 @@ var outcomes = []outcome{
 			func() error { return t.publish(1, t.message("", t.prefix+"q", "m")) },
 			func() error { return t.consume(1, t.prefix+"q", "c", table{}) },
 			func() error { return t.receive(1, "c", 1) },
-			interrupt, interrupt, interrupt, interrupt, // none counts as failed
+			interrupt, interrupt, interrupt, interrupt, // no interruption counts as a failed delivery
 			func() error { return t.reject(1, 1) },
 			func() error { return t.receive(1, "c", 2) },
 			interrupt,
@@ -354,13 +354,14 @@ var outcomes = []outcome{
 			func() error { return t.awaitCount("q", 3) },
 			func() error { return t.transaction(2, interrupt, t.messages("", t.prefix+"q", "b", 3)...) },
 			func() error { return t.awaitCount("q", 6) },
-			func() error { return t.transaction(2, interrupt, t.messages("", t.prefix+"q", "a", 3)...) }, // committed before
+			// duplicates of committed messages
+			func() error { return t.transaction(2, interrupt, t.messages("", t.prefix+"q", "a", 3)...) },
 			func() error { return t.awaitCount("q", 6) },
 		)
 	}},
 }
 
-// interrupt cuts the connection, and waits until the talk goes on on another one.
+// interrupt cuts the connection, and waits until the conversation has resumed on a new one.
 func (t *talk) interrupt() error {
 	if err := t.f.Close(); err != nil {
 		return err
@@ -374,7 +375,7 @@ func (t *talk) reject(channel uint16, tag uint64) error {
 	return t.settle(channel, func(l *lane) error { return t.f.Send(l.number, "basic.reject", tag, true) })
 }
 
-// transaction publishes and commits; the whole of it again where the connection was lost.
+// transaction publishes and commits. It repeats the whole transaction if the connection is lost.
 func (t *talk) transaction(channel uint16, interrupt func() error, parcels ...*parcel) error {
 	return t.do(func() error {
 		l := t.lane(channel)
@@ -395,7 +396,7 @@ func (t *talk) transaction(channel uint16, interrupt func() error, parcels ...*p
 				return err
 			}
 			if t.resumed > resumed {
-				return errCut // what was not committed is gone
+				return errCut // the broker has discarded the uncommitted publishes
 			}
 		}
 		_, err := t.call(l, "tx.commit-ok", "tx.commit")

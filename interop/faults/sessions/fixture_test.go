@@ -75,8 +75,7 @@ var counter atomic.Int64
 // unique is a name that no other test of this run has.
 func unique(prefix string) string { return fmt.Sprintf("%s%d", prefix, counter.Add(1)) }
 
-// client is a connection with channel 1 open, for tests in which every wait is for one certain
-// thing.
+// client is a raw connection with channel 1 open, for tests that know which event must come next.
 type client struct {
 	*rawclient.Frames
 	t testing.TB
@@ -132,7 +131,7 @@ func (c *client) next(name string) *event {
 	return e
 }
 
-// quiet wants nothing to come before the reply of a call.
+// quiet makes a round trip, and fails the test if any event precedes the reply.
 func (c *client) quiet() {
 	c.t.Helper()
 	c.call("basic.qos-ok", 1, "basic.qos", 0, 0, true)
@@ -166,7 +165,7 @@ func (c *client) consume(queue, tag string) {
 	c.call("basic.consume-ok", 1, "basic.consume", queue, tag)
 }
 
-// deliver is the next delivery: its tag and whether it is a repetition.
+// deliver reads the next delivery, checks its body, and returns its tag and redelivered flag.
 func (c *client) deliver(body string) (tag uint64, redelivered bool) {
 	c.t.Helper()
 	e := c.next("basic.deliver")
@@ -183,7 +182,7 @@ func (c *client) status() table {
 	return c.call("basic.get-ok", 1, "basic.get", "amq.session", true).Properties.Headers
 }
 
-// cut ends the connection without a word.
+// cut closes the socket without sending connection.close.
 func (c *client) cut() {
 	c.t.Helper()
 	if err := c.Close(); err != nil {
@@ -191,7 +190,8 @@ func (c *client) cut() {
 	}
 }
 
-// refusal opens a connection that is refused behind its open-ok, and answers code and text.
+// refusal opens a connection that the broker closes right after open-ok, and returns the reply code
+// and text.
 func refusal(t testing.TB, url string, properties table) (uint64, string) {
 	t.Helper()
 	c := connectBare(t, url, properties)
@@ -202,7 +202,7 @@ func refusal(t testing.TB, url string, properties table) (uint64, string) {
 	return e.Number(0), e.Text(1)
 }
 
-// session is the properties of a client that asks for one.
+// session returns the client properties that request a named session.
 func session(id string, more ...string) table {
 	p := table{"x-session-id": id}
 	for i := 0; i < len(more); i += 2 {

@@ -21,8 +21,8 @@ import (
 
 // The application under test. It has no code for failover.
 
-// publishUntil publishes "NAME NUMBER" with numbers from 1 until stop, and answers the last one
-// once all are confirmed.
+// publishUntil publishes "NAME NUMBER" with numbers from 1 until stop is closed. It returns the
+// last number once all are confirmed.
 func publishUntil(ctx context.Context, s *resume.Session, queue, name string, stop <-chan struct{}) (int, error) {
 	p, err := s.Publisher(ctx)
 	if err != nil {
@@ -41,7 +41,7 @@ func publishUntil(ctx context.Context, s *resume.Session, queue, name string, st
 	}
 }
 
-// seen is what a consumer has had, by publisher.
+// seen records the messages that a consumer has received, by publisher.
 type seen struct {
 	mu     sync.Mutex
 	last   map[string]int
@@ -78,15 +78,16 @@ func consumeInto(c *resume.Consumer, x *seen) error {
 	return nil
 }
 
-// later is a queue that a consumer comes to when all is over.
+// later is a queue that is consumed only after the faults have ended.
 const later = "later"
 
-// helped is a run of the application on nodes that are behind doors.
+// helped is a run of an application that uses session/resume, and connects through proxies that can
+// cut its connections.
 type helped struct {
 	t     *testing.T
 	ctx   context.Context
 	doors []*door
-	event func(resume.Event) // hears of what happens to the sessions' connections
+	event func(resume.Event) // receives the sessions' connection events
 
 	publishing, consuming *resume.Session
 	consumer              *resume.Consumer
@@ -120,7 +121,7 @@ func newHelped(t *testing.T, ctx context.Context, nodes []*harness.Node, event f
 	return h
 }
 
-// dial opens a session that tries the doors in turn, from one of them on.
+// dial opens a session that tries the proxies in turn, starting at index first.
 func (h *helped) dial(first int) *resume.Session {
 	h.t.Helper()
 	var urls []string
@@ -145,8 +146,8 @@ func (h *helped) dial(first int) *resume.Session {
 	return s
 }
 
-// publish runs publishers by those names until stop is closed, and answers how many messages are
-// in.
+// publish runs the named publishers until stop is closed. wait returns the number of confirmed
+// messages.
 func (h *helped) publish(stop <-chan struct{}, names ...string) (wait func() int) {
 	var running sync.WaitGroup
 	for _, name := range names {
@@ -176,7 +177,7 @@ func (h *helped) delivered() int {
 	return h.seen.total
 }
 
-// evaluate waits until all is delivered, and no more than that.
+// evaluate waits until exactly total messages have been delivered.
 func (h *helped) evaluate(total int) {
 	h.t.Helper()
 	err := harness.Await(harness.Patience, func(context.Context) error {
@@ -218,7 +219,7 @@ func TestHelperPublishesAndDeliversOnceInOrderWhileNodesDie(t *testing.T) {
 	h.evaluate(total())
 }
 
-// disturb kills a node and starts it again, or cuts connections at the doors, every two seconds.
+// disturb restarts a node with kill -9, or cuts client connections, every two seconds.
 func disturb(t *testing.T, ctx context.Context, c *harness.Cluster, doors []*door, length time.Duration, random *rand.Rand) {
 	t.Helper()
 	end := time.After(length)
@@ -232,7 +233,7 @@ func disturb(t *testing.T, ctx context.Context, c *harness.Cluster, doors []*doo
 		}
 		if random.IntN(2) == 0 {
 			i := slices.IndexFunc(doors, func(d *door) bool { return d.connections() > 0 })
-			if i >= 0 { // else they are being made
+			if i >= 0 { // otherwise the clients are still reconnecting
 				t.Logf("cut %d connections of node %d", doors[i].cut(), i+1)
 			}
 			continue
@@ -264,7 +265,7 @@ func TestTheHelpersExampleRuns(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	// Once it is under way, the node that it is connected to is killed.
+	// Kill the example program's node once the program is running.
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
 		q, err := c.Node(2).Queue(ctx, "example.orders")
 		if err == nil && q.Messages == 0 {

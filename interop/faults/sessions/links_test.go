@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// link10 is a connection of AMQP 1.0 with one session, over frames: client libraries that recover
-// links by their unsettled maps are rare.
+// link10 is a raw AMQP 1.0 connection with one session. Few client libraries can resume links with
+// unsettled maps.
 type link10 struct {
 	t testing.TB
 	net.Conn
@@ -52,7 +52,7 @@ func (c *link10) write(b []byte) {
 
 func (c *link10) send(x wire.Composite) { c.write(wire.AppendFrame(nil, wire.TypeAMQP, 0, x)) }
 
-// await skips flows up to a frame of x's type, and answers its payload.
+// await skips flows up to a frame of x's type, and returns its payload.
 func (c *link10) await(x wire.Composite) []byte {
 	c.t.Helper()
 	for {
@@ -87,8 +87,8 @@ func (c *link10) await(x wire.Composite) []byte {
 	}
 }
 
-// attach attaches a link whose terminus outlives its connection, with a map of these tags, and
-// answers the tags of the broker's map.
+// attach attaches a link whose terminus outlives its connection, with the tags as its unsettled
+// map. It returns the tags in the broker's unsettled map.
 func (c *link10) attach(receiver bool, tags ...string) (theirs []string) {
 	c.t.Helper()
 	x := &wire.Attach{Name: "link", Receiver: receiver, Source: wire.Append(nil, &wire.Source{}), Target: wire.Append(nil, &wire.Target{})}
@@ -129,8 +129,8 @@ func (c *link10) publish(id uint32, body string, resume bool) {
 	}
 }
 
-// receive takes n messages, and answers their tags and what they are: a body, behind a + if it is
-// resumed.
+// receive reads n messages, and returns their tags and bodies. The body of a resumed delivery has
+// the prefix "+".
 func (c *link10) receive(n int) (tags, got []string) {
 	c.t.Helper()
 	c.send(&wire.Flow{IncomingWindow: 1000, Handle: wire.Some(1), DeliveryCount: wire.Some(0), LinkCredit: wire.Some(uint32(n))})
@@ -151,9 +151,8 @@ func (c *link10) receive(n int) (tags, got []string) {
 	return tags, got
 }
 
-// A client goes on with its links where they were, over the death of its node and the promotion of
-// the standby: what it had not settled comes again under its tags, what it sends again is there
-// once.
+// A client resumes its links after its node dies and after the standby is promoted. Unsettled
+// deliveries come again with their old tags, and resent messages are enqueued once.
 func TestLinksGoOnBehindADeadNodeAndAPromotion(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
@@ -173,7 +172,7 @@ func TestLinksGoOnBehindADeadNodeAndAPromotion(t *testing.T) {
 		c = dial10(t, n)
 		want(t, "the sender's map", fmt.Sprint(c.attach(false, sent, fresh)), fmt.Sprint([]string{sent, fresh}))
 		c.publish(0, sent, true)
-		c.publish(1, fresh, true) // it had never come
+		c.publish(1, fresh, true) // resend a message that the broker never received
 		if left := c.attach(true, holds...); !slices.Equal(left, tags) {
 			t.Errorf("unsettled are %x, want %x", left, tags)
 		}

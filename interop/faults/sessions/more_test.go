@@ -95,13 +95,13 @@ func TestAClientThatFallsSilentIsDetached(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // it is cut
+	defer f.Close() //nolint:errcheck // the broker has closed the connection
 	cut.hangUp(endHalfOpen)
 	awaitDetached(t, c.Node(2), id)
 }
 
-// awaitDetached waits until the cluster has noticed that the session's connection is gone: who
-// comes before that takes it over.
+// awaitDetached waits until the cluster has noticed that the session's connection is gone. An
+// earlier attach would count as a takeover.
 func awaitDetached(t *testing.T, n *harness.Node, id string) {
 	t.Helper()
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
@@ -118,7 +118,7 @@ func awaitDetached(t *testing.T, n *harness.Node, id string) {
 
 func TestAUserHasABoundNumberOfSessions(t *testing.T) {
 	c := harness.Start(t, harness.Options{Args: []string{"--sessions-per-user-max=3", "--session-expiry-max=100"}})
-	for range 3 { // attached or not
+	for range 3 { // sessions count towards the limit whether attached or not
 		connect(t, c.Node(1).URL(), session(unique("s"))).cut()
 	}
 	code, text := refusal(t, c.Node(1).URL(), session(unique("s")))

@@ -9,16 +9,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// TestADeclarationOutlivesAPartitionFromItsQueuesOwner: the node of a plain client's connection is
-// cut off, in silence, and the client declares its exclusive queue again on a connection to another
-// node that has been open all the time. To hear 405 would be the end of many programs; the queue is
-// free as soon as the cluster has given the node up.
+// The node of a client without a session is partitioned away. The client redeclares its exclusive
+// queue on an existing connection to another node. A 405 would end many programs, so the
+// declaration must succeed once the cluster has declared the first node down.
 func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 	c := harmed()
 	for _, l := range []struct {
 		name string
-		// owner's node is lost by cut, from the view of the node that the declaration comes to; until is
-		// waited for.
+		// leads is set if the queue owner's node is the leader. cut makes that node unreachable, and
+		// until waits for the moment at which to redeclare.
 		leads bool
 		cut   func(leader, owner *harness.Node)
 		until func(t *testing.T, owner *client, leader, at *harness.Node)
@@ -69,8 +68,7 @@ func TestADeclarationOutlivesAPartitionFromItsQueuesOwner(t *testing.T) {
 	}
 }
 
-// TestADeclarationAtANodeThatIsCutOffEndsTheConnection: the client's own node is the lost one.
-// Nobody can say what became of the queue.
+// The declaring client's own node is cut off, so it cannot learn whether the queue is free.
 func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 	c := harmed()
 	again(t, c)
@@ -83,7 +81,7 @@ func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 	owner := connect(t, leader.URL(), nil)
 	declarer := connect(t, others[0].URL(), nil)
 	owner.declare(q, true)
-	harness.Eventually(t, func(context.Context) error { // the client's node has heard of the queue
+	harness.Eventually(t, func(context.Context) error { // wait until the client's node knows the queue
 		return others[0].Get(context.Background(), "/api/queues/%2F/"+q, new(harness.Queue))
 	})
 	c.Isolate(others[0].ID)
@@ -91,7 +89,8 @@ func TestADeclarationAtANodeThatIsCutOffEndsTheConnection(t *testing.T) {
 	want(t, "it is closed with", declarer.next("connection.close").Number(0), 320)
 }
 
-// awaitAnotherLeader waits until a node knows another leader in the place of one, in every group.
+// awaitAnotherLeader waits until node at sees a new leader in place of the given one, in every
+// group.
 func awaitAnotherLeader(t *testing.T, _ *client, leader, at *harness.Node) {
 	t.Helper()
 	harness.Eventually(t, func(context.Context) error {

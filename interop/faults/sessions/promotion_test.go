@@ -13,11 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
-// promotedRun is the application, over a source and its standby.
+// promotedRun is a run of the application against a primary and its standby.
 type promotedRun struct {
 	*helped
 	pair     *harness.Pair
-	promoted chan struct{} // one for each session that has noticed
+	promoted chan struct{} // gets a value from each session that notices the promotion
 }
 
 func pairOf(t *testing.T, o harness.PairOptions) *harness.Pair {
@@ -40,8 +40,8 @@ func newPromotedRun(t *testing.T, ctx context.Context, pair *harness.Pair) *prom
 	return r
 }
 
-// loseTheLastMoment cuts the standby off, kills the source once n more messages were delivered and
-// acknowledged, and promotes the standby when the source has been silent for longer than silence.
+// loseTheLastMoment cuts replication, kills the primary after n more messages were delivered and
+// acknowledged, and promotes the standby once the primary has been down for longer than silence.
 func (r *promotedRun) loseTheLastMoment(n int, silence time.Duration) {
 	r.t.Helper()
 	r.pair.CutLinks()
@@ -82,8 +82,8 @@ func (r *promotedRun) awaitPromoted() {
 	}
 }
 
-// publishForLater publishes to a queue from which nobody consumes until the returned function is
-// called: it waits for the end of the publishing, and wants to be handed all of it once, in order.
+// publishForLater publishes to a queue that has no consumer. The returned function waits for the
+// publishing to end, and checks that each message is delivered once and in order.
 func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 	r.t.Helper()
 	published := make(chan int, 1)
@@ -121,7 +121,7 @@ func (r *promotedRun) publishForLater(stop <-chan struct{}) (consume func()) {
 }
 
 // disturbBoth kills a node of either cluster and starts it again, or cuts connections of clients,
-// until so many messages were delivered.
+// until the given number of messages were delivered.
 func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
 	r.t.Helper()
 	for r.delivered() < messages && r.ctx.Err() == nil {
@@ -133,10 +133,9 @@ func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
 	}
 }
 
-// TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment: the standby
-// is cut off for a moment while the source confirms and delivers, and then the source dies. What
-// was confirmed in that moment is published again; the consumer that has worked it off is not
-// handed it twice, and what nobody had yet is there.
+// Replication is cut briefly while the primary confirms and delivers, and then the primary dies.
+// session/resume must republish the messages confirmed in that time. Those already processed must
+// not reach the application twice, and the others must not be lost.
 func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment(t *testing.T) {
 	nodes := 1
 	lost := 200
@@ -156,7 +155,7 @@ func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheL
 	silence := time.Duration(0)
 	if *long {
 		r.disturbBoth(18_000, rand.New(rand.NewPCG(first, 2)))
-		silence = 12 * time.Second // longer than a session looks back
+		silence = 12 * time.Second // longer than the session's replay window
 	}
 	if err := r.pair.WaitCaughtUpWithin(500, harness.Patience); err != nil {
 		t.Fatal(err)
@@ -195,7 +194,8 @@ func TestHelperLosesNothingOfASessionThatBeganInTheLastMoment(t *testing.T) {
 	r.evaluate(total())
 }
 
-// wantHosts wants clients to be told of the promoted cluster's nodes, and not of the dead source's.
+// wantHosts checks that clients receive the addresses of the promoted cluster, and not those of the
+// dead primary.
 func (r *promotedRun) wantHosts() {
 	r.t.Helper()
 	first := r.pair.Standby.Node(1)

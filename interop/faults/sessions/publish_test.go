@@ -11,7 +11,7 @@ import (
 
 func dedup(headers table) props { return props{DeliveryMode: 2, Headers: headers} }
 
-// confirming is a client of a session with a queue, in confirm mode.
+// confirming connects in a session, declares a queue and enables confirms.
 func confirming(t *testing.T, c *harness.Cluster, node int, q string, properties table) *client {
 	t.Helper()
 	a := connect(t, c.Node(node).URL(), properties)
@@ -25,7 +25,7 @@ func TestAPublishSentAgainIsConfirmedAndEnqueuedOnce(t *testing.T) {
 	for name, k := range map[string]struct {
 		properties []string
 		p          props
-		enqueued   uint64 // of the same publish, three times
+		enqueued   uint64 // the copies expected after the same publish is sent three times
 	}{
 		"by its id":                      {nil, dedup(table{"x-dedup-id": "i"}), 1},
 		"by publisher and sequence":      {nil, dedup(table{"x-pub-name": "p", "x-pub-seq": int64(7)}), 1},
@@ -37,7 +37,7 @@ func TestAPublishSentAgainIsConfirmedAndEnqueuedOnce(t *testing.T) {
 		"but not by another's own names": {nil, dedup(table{"x-deduplication-header": "i"}), 3},
 	} {
 		id, q := unique("s"), unique("q")
-		for node := 1; node <= 3; node++ { // each time on another connection, the one before is lost
+		for node := 1; node <= 3; node++ { // each attempt has a new connection, and the previous one is cut
 			a := confirming(t, c, node, q, session(id, k.properties...))
 			a.publish(1, q, "body", k.p)
 			if node == 3 {

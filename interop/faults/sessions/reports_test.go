@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// The tests of this file are those reports of cases/ that need three nodes or a named session.
+// Like interop/rabbitmq/cases, this file reproduces bug reports against other brokers. These need
+// three nodes or a named session.
 
 // harmed is a cluster of three nodes that tests may harm, if they leave all of them up, started on
 // first use.
@@ -32,7 +33,7 @@ func again(t *testing.T, c *harness.Cluster) {
 	}
 }
 
-// leaderAndOthers are the nodes by what they are to the vhost / now.
+// leaderAndOthers returns the current leader of the default vhost, and the other nodes.
 func leaderAndOthers(t *testing.T, c *harness.Cluster) (leader *harness.Node, others []*harness.Node) {
 	t.Helper()
 	var vhosts []struct {
@@ -81,7 +82,7 @@ func TestS1PublishCutBetweenStoredAndConfirmedIsKnownAfterFailoverAndRestart(t *
 	a.declare(q, false)
 	a.call("confirm.select-ok", 1, "confirm.select")
 	a.sendMessage(q, "m", false, numbered(1))
-	harness.Eventually(t, func(context.Context) error { // stored, and the confirm is read by nobody
+	harness.Eventually(t, func(context.Context) error { // wait until the message is stored, without reading its confirm
 		if n := watch.count(q); n != 1 {
 			return fmt.Errorf("%d messages", n)
 		}
@@ -132,7 +133,7 @@ func TestS2CloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *test
 			b.quiet()
 			want(t, "in flight", b.call("queue.declare-ok", 1, "queue.declare", "amq.session", true).Number(1), 0)
 			b.sendMessage(q, "next", false, props{})
-			b.deliver("next") // its channel, its consumer and its queue are there
+			b.deliver("next") // the session's channel, consumer and queue still exist
 			r, err := listed(t.Context(), c.Node(3), id)
 			if err != nil || r.State != "attached" {
 				t.Errorf("the session is %q, %v", r.State, err)
@@ -141,16 +142,15 @@ func TestS2CloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *test
 	}
 }
 
-// TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession: the old connection's node stands
-// still while the client says that it closes, which would end the session, and another connection
-// takes the session over; then the node goes on, and tells the others of the close before it hears
-// of the takeover.
+// A client sends connection.close, which would end its session, to a paused node. Another
+// connection takes the session over. The node then resumes, and replicates the close before it
+// learns of the takeover.
 func TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	_, others := leaderAndOthers(t, c)
 	slow, other := others[0], others[1]
-	const sessions = 20 // any of them may happen to be read later
+	const sessions = 20 // the race does not occur for every session
 	ids := make([]string, sessions)
 	queues := make([]string, sessions)
 	olds := make([]*client, sessions)
@@ -175,11 +175,11 @@ func TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession(t *testing.T)
 	}
 	for i, b := range news {
 		want(t, "state", b.status()["x-session-state"], "taken-over")
-		b.declare(queues[i], true) // its own still
+		b.declare(queues[i], true) // the session still owns its exclusive queue
 	}
 }
 
-// readToTheEnd reads what the broker still says, and answers its close.
+// readToTheEnd reads until the connection ends, and replies to the broker's connection.close.
 func (c *client) readToTheEnd() {
 	for e, err := c.Next(); err == nil && e.Name != "end"; e, err = c.Next() {
 		if e.Name == "connection.close" {
@@ -232,7 +232,7 @@ func TestS4DuplicateThatMustBeRoutedIsConfirmedAndNotReturned(t *testing.T) {
 	}
 	want(t, "messages", a.count(q), 1)
 	a.call("queue.delete-ok", 1, "queue.delete", q)
-	a.sendMessage(q, "m", true, numbered(1)) // it was routed when it was new
+	a.sendMessage(q, "m", true, numbered(1)) // a duplicate of a message that was routable the first time
 	a.next("basic.ack")
 	a.sendMessage(q, "m", true, numbered(2))
 	want(t, "code of a new one that has no queue", a.next("basic.return").Number(0), 312)
@@ -253,7 +253,7 @@ func TestS6WhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.
 	a.call("queue.bind-ok", 1, "queue.bind", q, x)
 	a.publish(1, q, "m", props{DeliveryMode: 2})
 	leader.Kill9()
-	if err := lost.Start(); err != nil { // with the witness it is a majority; it had heard of nothing
+	if err := lost.Start(); err != nil { // this node, which missed all writes, completes the majority
 		t.Fatal(err)
 	}
 	for _, n := range []*harness.Node{lost, witness} {
@@ -272,7 +272,7 @@ func TestS6WhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.
 	if err := b.Write(rawclient.AppendContent(bound, 1, b.FrameMax, &props{}, []byte("bound"))); err != nil {
 		t.Fatal(err)
 	}
-	b.next("basic.ack") // and no return: the binding is there
+	b.next("basic.ack") // no basic.return precedes the confirm, so the binding has survived
 	want(t, "messages", b.count(q), 2)
 	again(t, c)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// links are where a cluster's nodes serve their link.
+// links returns the replication addresses of a cluster's nodes.
 func links(c *harness.Cluster) string {
 	var list []string
 	for _, n := range c.Members() {
@@ -24,8 +24,8 @@ func links(c *harness.Cluster) string {
 	return strings.Join(list, ",")
 }
 
-// comeBack makes a former source, all nodes of which are stopped, a standby of the cluster that
-// serves: its first node is wound back, the others join that one with empty folders.
+// comeBack makes a stopped former primary the standby of the serving cluster. Its first node is
+// rewound, and the others join that node with empty data directories.
 func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 	t.Helper()
 	understudy := func(args ...string) ([]byte, error) {
@@ -70,7 +70,8 @@ func comeBack(t *testing.T, former, serving *harness.Cluster, token string) {
 	}
 }
 
-// keeper is a session that holds deliveries and has an exclusive queue, by nothing but its id.
+// keeper is a session that holds deliveries and an exclusive queue. Its client sets only the
+// session properties, and uses no helper library.
 type keeper struct {
 	t    *testing.T
 	id   string
@@ -79,7 +80,7 @@ type keeper struct {
 
 const keeps = 3
 
-// begin declares what it has, and takes what it holds.
+// begin declares the session's queues, and takes deliveries without acknowledging them.
 func (k *keeper) begin(url string) {
 	k.t.Helper()
 	c := connect(k.t, url, session(k.id, "x-session-expiry", "300"))
@@ -98,7 +99,8 @@ func (k *keeper) begin(url string) {
 	c.cut()
 }
 
-// find wants everything as it was; with settle it acknowledges what it holds.
+// find resumes the session and checks that its state is unchanged. With settle, it acknowledges the
+// held deliveries.
 func (k *keeper) find(url string, settle bool) {
 	k.t.Helper()
 	c := connect(k.t, url, session(k.id, "x-session-expiry", "300"))
@@ -120,11 +122,12 @@ func (k *keeper) find(url string, settle bool) {
 	c.cut()
 }
 
-// wantSent wants a client of a cluster that has handed over to be told of every node of the other.
+// wantSent checks that a former primary refuses a client, and names every node of the new primary
+// in the refusal.
 func wantSent(t *testing.T, from *harness.Node, to *harness.Cluster) {
 	t.Helper()
 	var told *amqp.Error
-	harness.Eventually(t, func(context.Context) error { // who comes just as it is fenced sees a closed socket
+	harness.Eventually(t, func(context.Context) error { // a client that connects during the fencing sees only a closed socket
 		_, err := amqp.Dial(from.URL())
 		if !errors.As(err, &told) || told.Code != amqp.ConnectionForced {
 			return fmt.Errorf("a client of a fenced cluster is told %w", err)
@@ -136,9 +139,8 @@ func wantSent(t *testing.T, from *harness.Node, to *harness.Cluster) {
 	}
 }
 
-// TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice: under load the source hands
-// over, comes back as a standby, and is handed everything again. The sessions go both ways, with
-// what they hold.
+// Under load, the primary switches over, rejoins as a standby and becomes the primary again. The
+// sessions follow both switches with their unsettled deliveries.
 func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testing.T) {
 	nodes, each := 1, 300
 	if *long {
@@ -168,7 +170,7 @@ func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testin
 		generation uint64
 	}{{former, next, 1}, {next, former, 2}} {
 		if way.generation == 2 {
-			former.KillAll() // fenced
+			former.KillAll() // the former primary is fenced by now
 			comeBack(t, former, next, r.pair.Token)
 			more()
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// bigBytes is more than the frame size that talks agree on.
+// bigBytes exceeds the negotiated frame size, so such a body needs two frames.
 const (
 	talkFrameMax = 4096
 	bigBytes     = talkFrameMax + 200
@@ -29,9 +29,9 @@ func (t *talk) messages(exchange, key, name string, n int) []*parcel {
 	return list
 }
 
-// conversation is the scripted one: two channels, topology, confirms, dedup ids, every way to
-// settle, gets, a cancel, a body larger than a frame, exclusive and server-named queues, and direct
-// replies.
+// conversation runs the scripted conversation: two channels, topology, confirms, dedup ids, every
+// way to settle, gets, a cancel, a body larger than a frame, exclusive and server-named queues, and
+// direct replies.
 func (t *talk) conversation() error {
 	for _, act := range []func() error{t.actOpen, t.actWork, t.actBig, t.actGet, t.actOwn, t.actReply, t.actEnd} {
 		if err := act(); err != nil {
@@ -41,7 +41,7 @@ func (t *talk) conversation() error {
 	return nil
 }
 
-// steps carries out one after the other.
+// steps runs the functions in order, until one fails.
 func steps(list ...func() error) error {
 	for i, step := range list {
 		if err := step(); err != nil {
@@ -160,7 +160,7 @@ func (t *talk) actOwn() error {
 	)
 }
 
-// same declares the server-named queue once more: it is the one that was there.
+// same declares the server-named queue again, and checks that it gets the same name.
 func (t *talk) same(channel uint16, named string) error {
 	e, err := t.ask(channel, "queue.declare-ok", "queue.declare", "", false, false, true, true, false, table{"x-session-name": "mine"})
 	if err == nil && e.Text(0) != named {
@@ -169,8 +169,8 @@ func (t *talk) same(channel uint16, named string) error {
 	return err
 }
 
-// actReply asks over direct reply-to and answers: the address of the request holds, whatever
-// happened in between.
+// actReply sends a request with direct reply-to, and replies to it. The reply address must stay
+// valid across reconnects.
 func (t *talk) actReply() error {
 	request := t.message("", t.prefix+"r", "ask")
 	request.properties.ReplyTo = "amq.rabbitmq.reply-to"
@@ -201,7 +201,8 @@ func (t *talk) restoreReplies() error {
 	return err
 }
 
-// answer takes the request and publishes to its reply address, mandatory: it must be there.
+// answer consumes the request and publishes to its reply address. The mandatory flag proves that
+// the address exists.
 func (t *talk) answer() error {
 	return steps(
 		func() error { return t.consume(2, t.prefix+"r", "c5", table{}) },

@@ -48,13 +48,13 @@ func TestADeliveryMadeOnALostConnectionComesAgainUnderItsTagAndIsSettled(t *test
 		}
 	}
 	b.call("confirm.select-ok", 1, "confirm.select")
-	b.send(1, "basic.ack", 2, false) // settled already: no fault
+	b.send(1, "basic.ack", 2, false) // repeating an ack is no error
 	b.send(1, "basic.ack", 3, true)
 	b.send(1, "basic.cancel", "c", true)
 	b.publish(1, q, "4", props{})
 	got := b.call("basic.get-ok", 1, "basic.get", q)
 	want(t, "the next tag", got.Number(0), 4)
-	b.send(1, "basic.ack", 9, false) // never sent
+	b.send(1, "basic.ack", 9, false) // this tag was never delivered
 	hasText(t, "an ack of a tag that was never sent", b.next("channel.close").Text(1), "PRECONDITION_FAILED", "unknown delivery tag 9")
 }
 
@@ -92,7 +92,7 @@ func TestATakeoverClosesTheOldConnectionAtOnce(t *testing.T) {
 	code, text := refusal(t, c.Node(1).URL(), session(id, "x-session-incarnation", "one"))
 	want(t, "the code for the process that was followed", code, 320)
 	hasText(t, "its text", text, "session taken over")
-	b.quiet() // the one that has it keeps it
+	b.quiet() // the attached connection keeps the session
 }
 
 func TestExclusiveQueuesAreTheSessionsAtOnceWhenTheOldConnectionIsHalfOpen(t *testing.T) {
@@ -123,7 +123,7 @@ func TestTwoProcessesThatFightForASessionAreToldToStop(t *testing.T) {
 		next := connect(t, c.Node(i%3+1).URL(), session(id))
 		next.status()
 		want(t, "code", holder.next("connection.close").Number(0), 320)
-		holder.send(0, "connection.close-ok") // alive
+		holder.send(0, "connection.close-ok") // the reply shows that the old client is alive
 		holder = next
 	}
 	err := harness.Await(harness.Patience, func(context.Context) error {
@@ -165,7 +165,7 @@ func TestAResumeOfNothingIsRefusedAndDoesNotTellWhoseItIs(t *testing.T) {
 	want(t, "the state of another user's session of the same id", fresh.status()["x-session-state"], "new")
 }
 
-// textID is the id in a refusal's text: what stands in quotes.
+// textID returns the quoted session id in a refusal's text.
 func textID(text string) string {
 	_, rest, _ := strings.Cut(text, "'")
 	id, _, _ := strings.Cut(rest, "'")
@@ -271,7 +271,7 @@ func TestKeptDeliveriesAreSettledByTheirOldTags(t *testing.T) {
 	b := connect(t, c.Node(2).URL(), keep)
 	b.consume(q, "c")
 	b.send(1, "basic.ack", 1, false)
-	b.quiet() // none is sent again
+	b.quiet() // no delivery is sent again
 	b.call("basic.recover-ok", 1, "basic.recover", false)
 	for _, want := range []struct {
 		tag  uint64

@@ -20,43 +20,42 @@ type (
 // timeout bounds each wait of a talk.
 const timeout = harness.Patience
 
-// errCut says that the connection is lost; what was under way is to be done again on the next one.
+// errCut reports a lost connection. The interrupted step must be repeated on the next one.
 var errCut = errors.New("the connection is lost")
 
-// talk is a conversation on one session, and a client that keeps it up: after a lost connection it
-// makes another one to the next address, opens its channels, consumes again, publishes again what
-// was not confirmed, and repeats the call that was interrupted. What the application sees is
-// written to trace.
+// talk is a client that holds a conversation in one named session. After a lost connection it
+// connects to the next address, restores its channels and consumers, resends unconfirmed publishes
+// and repeats the interrupted call. It writes the events that an application would see to trace.
 type talk struct {
-	urls       []string // the first one is dialled first, then the others in turn
+	urls       []string // dialled in turn
 	dials      int
 	dialled    func()         // called once the first connection was tried; may be nil
 	before     func(step int) // called ahead of each step; may be nil
 	step       int
 	properties table
-	prefix     string // of this talk's names, which the trace leaves out
+	prefix     string // prefix of this conversation's names, omitted from the trace
 	frameMax   int
 
 	f        *rawclient.Frames
 	channels []*lane
 	replies  uint16 // channel of direct replies, 0 for none
-	replyTo  string // the address that the last request had
+	replyTo  string // the reply address of the last request
 	trace    []string
-	resumed  int // connections after the first
+	resumed  int // the number of reconnects
 }
 
-// lane is a channel and what is to be restored on it.
+// lane is an AMQP channel, with the state to restore after a reconnect.
 type lane struct {
 	number    uint16
 	confirms  bool
 	prefetch  int
 	consumers []*reader
 	pending   []*parcel // published and not confirmed, in order
-	sent      []*parcel // on this connection, and not answered
+	sent      []*parcel // published on the current connection, in the order of their confirm tags
 	got       map[uint64]string
 }
 
-// reader is a consumer: its queue, and the messages that it has received, each once.
+// reader is a consumer, with its queue and the number of distinct messages that it has received.
 type reader struct {
 	tag, queue string
 	arguments  table
@@ -76,8 +75,8 @@ func (t *talk) say(format string, arguments ...any) {
 	t.trace = append(t.trace, strings.ReplaceAll(fmt.Sprintf(format, arguments...), t.prefix, "~"))
 }
 
-// told is the trace in an order that does not depend on what overtook what: what each consumer
-// received, and all else. Confirms and deliveries have no order between them.
+// told returns the trace with each consumer's deliveries grouped together. This makes traces
+// comparable, because confirms and deliveries may interleave in any order.
 func (t *talk) told() []string {
 	lines := slices.Clone(t.trace)
 	class := func(line string) string {
@@ -90,7 +89,7 @@ func (t *talk) told() []string {
 	return lines
 }
 
-// node is the place among urls of the node that the talk is connected to.
+// node returns the index in urls of the node that the client is connected to.
 func (t *talk) node() int { return (t.dials - 1) % len(t.urls) }
 
 // attach makes a connection and restores what the conversation had. An error other than errCut ends
@@ -172,7 +171,7 @@ func (t *talk) do(step func() error) error {
 	return err
 }
 
-// call sends a method and waits for its reply; what comes before is taken note of.
+// call sends a method and waits for its reply. It records the events that arrive first.
 func (t *talk) call(l *lane, reply, name string, arguments ...any) (*event, error) {
 	if err := t.f.Send(l.number, name, arguments...); err != nil {
 		return nil, errors.Join(errCut, err)
@@ -180,7 +179,7 @@ func (t *talk) call(l *lane, reply, name string, arguments ...any) (*event, erro
 	return t.until(func(e *event) bool { return e.Channel == l.number && e.Name == reply })
 }
 
-// until reads events, taking note of them, up to the one that is looked for.
+// until reads and records events until one matches, and returns that one.
 func (t *talk) until(is func(*event) bool) (*event, error) {
 	for {
 		e, err := t.f.Next()
@@ -207,7 +206,7 @@ func (t *talk) until(is func(*event) bool) (*event, error) {
 	}
 }
 
-// note takes in what may come at any time: confirms, returns and deliveries.
+// note records an asynchronous event: a confirm, a return or a delivery.
 func (t *talk) note(e *event) error {
 	if e.Channel == 0 {
 		return nil
@@ -223,7 +222,7 @@ func (t *talk) note(e *event) error {
 		return fmt.Errorf("returned: %s", e)
 	case "basic.deliver":
 		if e.Text(0) == repliesTag {
-			return nil // at most once, and so no part of the trace
+			return nil // direct replies are delivered at most once, so the trace omits them
 		}
 		if to := e.Properties.ReplyTo; to != "" {
 			if t.replyTo != "" && t.replyTo != to {
@@ -246,7 +245,8 @@ func (t *talk) note(e *event) error {
 	return nil
 }
 
-// first says whether a tag is seen for the first time. The same tag always means the same message.
+// first reports whether a tag is seen for the first time. The same tag always means the same
+// message.
 func (l *lane) first(tag uint64, what string) (bool, error) {
 	before, seen := l.got[tag]
 	if seen && before != what {
@@ -268,8 +268,8 @@ func content(e *event) string {
 	return fmt.Sprintf("%s/%s %d:%.24s %v", exchange, key, len(e.Body), e.Body, e.Properties.Headers)
 }
 
-// answered takes a confirm of the connection's n-th publish on the channel, with multiple of all up
-// to it.
+// answered records the confirm of the channel's n-th publish on this connection, and with multiple
+// of all earlier ones.
 func (l *lane) answered(n uint64, multiple bool) error {
 	if n == 0 || n > uint64(len(l.sent)) {
 		return fmt.Errorf("channel %d: a confirm for publish %d of %d", l.number, n, len(l.sent))
@@ -302,7 +302,7 @@ func (t *talk) openChannel(number uint16, prefetch int) error {
 	fresh := true
 	return t.do(func() error {
 		if !fresh && t.resumed > 0 {
-			return nil // opened by attach
+			return nil // attach has already opened the channel
 		}
 		fresh = false
 		return t.restore(l)
@@ -313,7 +313,7 @@ func (t *talk) lane(number uint16) *lane {
 	return t.channels[slices.IndexFunc(t.channels, func(l *lane) bool { return l.number == number })]
 }
 
-// ask makes a call that may be repeated, and shows its reply.
+// ask makes an idempotent call, and returns its reply.
 func (t *talk) ask(channel uint16, reply, name string, arguments ...any) (e *event, err error) {
 	err = t.do(func() error {
 		e, err = t.call(t.lane(channel), reply, name, arguments...)
@@ -340,7 +340,7 @@ func (t *talk) publish(channel uint16, parcels ...*parcel) error {
 	sent := false
 	err := t.do(func() error {
 		if !sent {
-			sent = true // by restore, if this connection is lost
+			sent = true // if the connection is lost, restore sends the pending messages
 			l.pending = append(l.pending, parcels...)
 			for _, p := range parcels {
 				if err := t.send(l, p); err != nil {
@@ -366,14 +366,14 @@ func (t *talk) consume(channel uint16, queue, tag string, arguments table) error
 	first := t.resumed
 	return t.do(func() error {
 		if t.resumed > first {
-			return nil // by restore
+			return nil // restore has already started the consumer
 		}
 		_, err := t.call(l, "basic.consume-ok", "basic.consume", queue, tag, false, false, false, false, arguments)
 		return err
 	})
 }
 
-// receive waits until a consumer has had so many messages in all.
+// receive waits until a consumer has had the given number of messages in all.
 func (t *talk) receive(channel uint16, tag string, n int) error {
 	l := t.lane(channel)
 	r := l.consumers[slices.IndexFunc(l.consumers, func(r *reader) bool { return r.tag == tag })]
@@ -387,7 +387,8 @@ func (t *talk) receive(channel uint16, tag string, n int) error {
 	})
 }
 
-// settle sends what has no reply, and then a call that has one: with its reply all before it is in.
+// settle sends a method that has no reply, and then makes a round trip to be sure that the broker
+// has applied it.
 func (t *talk) settle(channel uint16, send func(l *lane) error) error {
 	l := t.lane(channel)
 	return t.do(func() error {
@@ -404,8 +405,8 @@ func (t *talk) ack(channel uint16, tag uint64, multiple bool) error {
 	return t.settle(channel, func(l *lane) error { return t.f.Send(l.number, "basic.ack", tag, multiple) })
 }
 
-// ackAll acknowledges all that the channel has received: with tag 0, and when that has to be said
-// again with the highest tag, as 0 means what has come on this connection.
+// ackAll acknowledges all the channel's deliveries with tag 0. After a reconnect it uses the
+// highest tag instead, because 0 covers only the deliveries of the current connection.
 func (t *talk) ackAll(channel uint16) error {
 	t.say("channel %d: ack all", channel)
 	var tag, highest uint64
@@ -424,7 +425,8 @@ func (t *talk) nack(channel uint16, tag uint64, requeue bool) error {
 	return t.settle(channel, func(l *lane) error { return t.f.Send(l.number, "basic.nack", tag, false, requeue) })
 }
 
-// get takes one message from a queue; one that it has already, sent once more, does not count.
+// get fetches one new message from a queue. It skips messages that the broker resends after a
+// reconnect.
 func (t *talk) get(channel uint16, queue string) (tag uint64, err error) {
 	l := t.lane(channel)
 	err = t.do(func() error {
@@ -465,8 +467,8 @@ func (t *talk) cancel(channel uint16, tag string) error {
 	return err
 }
 
-// close ends the session in good order. One that is interrupted is done again, on a session made
-// anew if it had ended.
+// close ends the session cleanly. An interrupted close is repeated, on a new session if the old one
+// has already ended.
 func (t *talk) close() error {
 	for _, l := range t.channels {
 		l.consumers = nil

@@ -18,7 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/load"
 )
 
-// program is the command line's, which ends with the test.
+// program returns a command that runs the binary and ends with the test, with buffers for its
+// output and errors.
 func program(t *testing.T, args ...string) (cmd *exec.Cmd, printed, complained *bytes.Buffer) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
@@ -62,7 +63,7 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 		return verify.Run()
 	})
 	for _, n := range source.Members() {
-		time.Sleep(time.Second) // of load between the kills
+		time.Sleep(time.Second) // let the load run between the kills
 		n.Kill9()
 		if _, _, err := source.WaitLeader(1, harness.Patience); err != nil {
 			t.Fatal(err)
@@ -147,7 +148,7 @@ func TestABackupTakenWhileNodesAreKilledInTurnIsRestoredToOneNodeAndToFive(t *te
 	has(target.Node(5))
 }
 
-// private wants nobody but the owner to be able to read what is in a folder.
+// private checks that only the owner can read the files in a directory.
 func private(t *testing.T, dir string) {
 	t.Helper()
 	err := filepath.WalkDir(dir, func(name string, x fs.DirEntry, err error) error {

@@ -12,9 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// The leader of a source is stopped; the others elect another and confirm something. When it goes
-// on, alone with the standby, it answers what waited, and what is asked then, as if it led: the
-// report of a promotion must not take it at its word.
+// The primary's leader is paused, and the others elect a new one and confirm a message. The old
+// leader resumes, reaching only the standby, and responds as if it still led. The promotion's
+// report must not use those responses to claim that nothing is missing.
 func TestALeaderThatWasStoppedAndIsAllThatAStandbyReachesMovesNoBound(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "1"}})
 	standby := p.Standby.Node(1)
@@ -74,7 +74,7 @@ func TestALeaderThatWasStoppedAndIsAllThatAStandbyReachesMovesNoBound(t *testing
 	}
 }
 
-// confirms has a node of the source confirm a message.
+// confirms publishes a message at a node of the primary, and waits for its confirm.
 func confirms(ctx context.Context, n *harness.Node) error {
 	conn, err := amqp.Dial(n.URL())
 	if err != nil {

@@ -13,19 +13,19 @@ import (
 const (
 	window   = 300 // unconfirmed publishes of a publisher
 	prefetch = 100
-	backlog  = 1000 // of a vhost's work: publishers slow down beyond it, as a busy machine would be long in reading what they can write
-	// answerTimeout bounds the wait for the confirm of an answer; it is sent again then.
+	backlog  = 1000 // undelivered messages per vhost at which publishers slow down; a busy host drains slowly
+	// answerTimeout limits the wait for the confirm of a reply. The reply is then sent again.
 	answerTimeout = 5 * time.Second
 )
 
-// place is an address and whose it is.
+// place is a node's AMQP address, with the node's id and cluster.
 type place struct {
 	address string
 	node    int
 	source  bool
 }
 
-// client is a session that comes back, to whichever cluster lets it in.
+// client is a named session that reconnects to whichever cluster accepts it.
 type client struct {
 	places  []place
 	vhost   string
@@ -33,7 +33,7 @@ type client struct {
 	at      int
 }
 
-// try connects to one place.
+// try connects to one node.
 func (c *client) try(p place) (*amqp.Connection, *amqp.Channel, error) {
 	conn, err := amqp.DialConfig("amqp://guest:guest@"+p.address+"/"+c.vhost, amqp.Config{
 		Vhost: c.vhost, Heartbeat: 2 * time.Second, Dial: amqp.DefaultDial(2 * time.Second),
@@ -49,7 +49,7 @@ func (c *client) try(p place) (*amqp.Connection, *amqp.Channel, error) {
 	}
 	_ = conn.CloseDeadline(time.Now().Add(time.Second))
 	select {
-	case why := <-closed: // a refusal comes behind open-ok
+	case why := <-closed: // the broker refuses a session after open-ok
 		if why != nil {
 			err = why
 		}
@@ -58,13 +58,13 @@ func (c *client) try(p place) (*amqp.Connection, *amqp.Channel, error) {
 	return nil, nil, err
 }
 
-// dial connects to one place after the other until one lets the session in.
+// dial tries the nodes in turn until one accepts the session.
 func (c *client) dial(ctx context.Context) (*amqp.Connection, *amqp.Channel, place, error) {
 	for {
 		p := c.places[c.at%len(c.places)]
 		conn, ch, err := c.try(p)
 		if err == nil {
-			return conn, ch, p, nil // and here first the next time
+			return conn, ch, p, nil // the next dial starts at this node
 		}
 		c.at++
 		select {
@@ -75,10 +75,10 @@ func (c *client) dial(ctx context.Context) (*amqp.Connection, *amqp.Channel, pla
 	}
 }
 
-// drop ends a connection without a word, so that the session stays.
+// drop cuts a connection without a clean close, so that its session survives.
 func drop(conn *amqp.Connection) { _ = conn.CloseDeadline(time.Now()) }
 
-// attached is a session's channel at the place that has let it in, and who takes deliveries there.
+// attached is a session's open channel, with its node and its consuming goroutines.
 type attached struct {
 	*amqp.Channel
 	conn *amqp.Connection
@@ -86,7 +86,7 @@ type attached struct {
 	busy *sync.WaitGroup
 }
 
-// visit has the session work wherever it is let in, again and again, until ctx ends.
+// visit calls work on a new connection again and again, until ctx ends.
 func (c *client) visit(ctx context.Context, work func(attached)) {
 	for ctx.Err() == nil {
 		conn, ch, at, err := c.dial(ctx)
@@ -115,13 +115,13 @@ type outgoing struct {
 	letter
 }
 
-// publisher publishes numbered messages and never sends one again that was confirmed. When its time
-// is over it waits for what is unconfirmed, and stays for as long as stay says (nil: no longer).
+// publisher publishes numbered messages, and resends only unconfirmed ones. When stopped, it waits
+// for the outstanding confirms. If stay is not nil, it remains connected until stay ends.
 type publisher struct {
 	client
 	h       *history
-	number  int // of the vhost
-	rate    int // a second
+	number  int // the vhost's index
+	rate    int // publishes per second
 	write   func(n int) letter
 	ready   func(attached) error // on each connection, before anything is sent; may be nil
 	stay    context.Context
@@ -255,11 +255,11 @@ func (c *consumer) run(ctx context.Context) {
 	})
 }
 
-// linger is how long some consumers keep what they have: over a switch, some of it.
+// linger is how long some consumers hold a delivery, so that some deliveries are unsettled at the
+// switch.
 const linger = 150 * time.Millisecond
 
-// take notes deliveries until the channel ends, and has each handled when it has been kept for so
-// long.
+// take records deliveries until the channel closes, and passes each to handle after the delay keep.
 func (h *history) take(in <-chan amqp.Delivery, queue string, a attached, keep time.Duration, handle handler) {
 	type kept struct {
 		amqp.Delivery
@@ -281,7 +281,7 @@ func (h *history) take(in <-chan amqp.Delivery, queue string, a attached, keep t
 	}
 }
 
-// deathOf reads a dead letter's newest death, nil if it is none.
+// deathOf returns a delivery's newest x-death entry, or nil if it is no dead letter.
 func deathOf(d amqp.Delivery) *death {
 	deaths, _ := d.Headers["x-death"].([]any)
 	if len(deaths) == 0 {

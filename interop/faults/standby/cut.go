@@ -13,9 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// sameState compares the state that the former source's nodes had at the cut, which is worked out
-// from their stopped disks, with what the promoted nodes say that theirs was there. A node with a
-// checkpoint beyond the cut can no longer tell.
+// sameState compares the two clusters' fingerprints at the promotion point. The former primary's
+// are computed from its stopped nodes' disks, and the promoted nodes report theirs. A node whose
+// checkpoint is past that point cannot be compared.
 func (r *round) sameState(ctx context.Context) error {
 	var at []string
 	for _, g := range r.cut.Groups {
@@ -64,8 +64,8 @@ func (r *round) sameState(ctx context.Context) error {
 	return nil
 }
 
-// compare says whether the promoted nodes were cut at the same place in the same state, and whether
-// what they replayed up to there is the source's log, entry by entry. It ends both clusters.
+// compare checks that all promoted nodes stopped replaying at the same entry and in the same state,
+// and that each replayed entry equals the primary's. It stops both clusters.
 func (r *round) compare(ctx context.Context) error {
 	for i, p := range r.res.promotions {
 		if err := sameCut(r.cut, p); err != nil {
@@ -90,7 +90,7 @@ func (r *round) compare(ctx context.Context) error {
 	return err
 }
 
-// sameCut says whether two reports tell of the same cuts and states.
+// sameCut returns an error unless two reports have the same promotion points and states.
 func sameCut(a, b harness.Promotion) error {
 	if a.Kind != b.Kind || a.Generation != b.Generation || len(a.Groups) != len(b.Groups) {
 		return fmt.Errorf("%s, generation %d with %d groups, and %s, generation %d with %d",
@@ -105,11 +105,11 @@ func sameCut(a, b harness.Promotion) error {
 	return nil
 }
 
-// logged is an entry in the log of the cluster that made it.
+// logged identifies a log entry by its position in the cluster that wrote it.
 type logged struct{ group, index, term uint64 }
 
-// nodeLog is what a node's log holds: the sums of its own entries, and of those that it has
-// replayed.
+// nodeLog holds the checksums of a node's log entries: its own cluster's, and those replayed from
+// the primary.
 type nodeLog struct{ own, replayed map[logged]string }
 
 // logs reads the logs of a stopped cluster's nodes.
@@ -157,15 +157,15 @@ func readLog(out io.Reader) (nodeLog, error) {
 	}
 }
 
-// isPrefix says whether what the promoted nodes replayed up to the cuts is what the source's nodes
-// logged, without a gap: from the first entry on, or of a seeded standby from somewhere, if it has
-// replayed anything of a group at all. It answers how many entries were compared.
+// isPrefix checks that the promoted nodes replayed the primary's log without a gap up to the
+// promotion points. The replay must start at the first entry, except on a standby that began with a
+// snapshot, which may also have replayed nothing. It returns the number of compared entries.
 func isPrefix(source, promoted []nodeLog, cuts map[uint64]uint64, seeded bool) (compared int, err error) {
 	at := map[uint64][]uint64{} // by group, the indexes that were replayed
 	for _, p := range promoted {
 		for e, sum := range p.replayed {
 			if e.index > cuts[e.group] {
-				continue // not counted by the machine
+				continue // the state machine did not apply this entry
 			}
 			found := false
 			for _, s := range source {

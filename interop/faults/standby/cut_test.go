@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// log is a log of a group's entries up to an index.
+// logUpTo returns a log with one group's entries up to the index last.
 func logUpTo(last uint64) map[logged]string {
 	l := map[logged]string{}
 	for i := uint64(1); i <= last; i++ {
@@ -108,7 +108,7 @@ func TestAStoppedNodeTellsTheStateThatItHadAtAnEntryUnlessItsCheckpointIsBeyond(
 	if err := n.WaitReady(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.Terminate(t.Context()); err != nil { // which makes a checkpoint
+	if _, err := n.Terminate(t.Context()); err != nil { // a clean stop writes a checkpoint
 		t.Fatal(err)
 	}
 	out, err := exec.CommandContext(t.Context(), harness.Binary(t), "fingerprint", "--data", n.Data, "--at", at).CombinedOutput()

@@ -8,22 +8,23 @@ import (
 	"time"
 )
 
-// kind is how the standby came to take over.
+// kind is a way for the standby to take over, with the guarantees that apply.
 type kind struct {
 	name string
-	// lossless: nothing confirmed may be missing. whole: nothing at all; both clusters never serve at
-	// the same time.
+	// With lossless, no confirmed message may be missing. With whole, nothing at all may be missing,
+	// and the clusters must never serve at the same time.
 	lossless, whole bool
-	// released: one side is of a release, the other of this version.
+	// released is set if one cluster runs a release and the other this version.
 	released bool
-	// fromRelease: that side is the source.
+	// fromRelease is set if the primary runs the release.
 	fromRelease bool
 }
 
-// grace is for what a socket and its client still had in hand when a node was fenced.
+// grace is how long after a node is fenced its clients may still read frames that were already
+// buffered.
 const grace = 2 * time.Second
 
-// tally counts faults by their names.
+// tally counts occurrences by name.
 type tally map[string]int
 
 func (t tally) String() string {
@@ -37,47 +38,47 @@ func (t tally) String() string {
 	return strings.Join(list, ", ")
 }
 
-// verdict is what a round came to.
+// verdict is the result of checking a round.
 type verdict struct {
 	Confirmed int
-	Lost      int           // confirmed by the source before it fell, and not there
+	Lost      int           // messages that were confirmed and never delivered
 	Tail      time.Duration // age of the oldest lost confirm at the last contact; negative: after it
-	Stale     int           // confirmed by a former source that was back and not fenced yet
+	Stale     int           // lost messages that a former primary confirmed before it was fenced
 	Faults    tally
-	Over      tally // what came over the switch and was seen to end on the other side, by how
+	Over      tally // by route: messages confirmed by the primary and delivered by the promoted cluster
 	examples  []string
 }
 
-// fault counts one, and keeps the first few of each kind as examples.
+// fault counts a violation, and keeps the first few of each kind as examples.
 func (v *verdict) fault(name, format string, args ...any) {
 	if v.Faults[name]++; v.Faults[name] <= 3 {
 		v.examples = append(v.examples, name+": "+fmt.Sprintf(format, args...))
 	}
 }
 
-// trial is what is judged: what clients saw, and what the promotion's reports and the former source
-// say.
+// trial is the evidence of a round: the clients' history, the promotion's reports and the former
+// primary's status.
 type trial struct {
 	kind     kind
 	h        *history
-	contact  time.Time              // the last contact with the source
-	cutOff   time.Time              // when the source was killed or cut off, if it was: later contacts are with one that came back
-	since    map[uint64]time.Time   // by group: what was confirmed before is said to be here; none: nothing is said
-	back     time.Time              // from when on the source served though the standby took over; zero: it never did
-	fenced   map[int][]span         // when the source's nodes are known to be fenced
-	next     time.Time              // since when the promoted cluster serves
-	group    func(vhost int) uint64 // where a vhost lies
+	contact  time.Time              // the standby's last contact with the primary
+	cutOff   time.Time              // when the primary was killed or cut off, if it was; later contacts are ignored
+	since    map[uint64]time.Time   // by group: the report promises all messages confirmed before this time
+	back     time.Time              // when the primary began to serve despite the failover; zero if never
+	fenced   map[int][]span         // when the primary's nodes are known to be fenced
+	next     time.Time              // when the promoted cluster began to serve
+	group    func(vhost int) uint64 // returns a vhost's Raft group
 	journals []readers              // by vhost
 	lives    map[string]*life
 	batches  map[int][]*message
 	verdict  verdict
 }
 
-// life is how a message was seen.
+// life records where a message was delivered.
 type life struct {
-	came     bool // where it is to end
-	promoted bool // anywhere on the promoted cluster
-	picked   bool // in the hands of the consumer that rejects
+	came     bool // delivered from its final queue
+	promoted bool // delivered by the promoted cluster
+	picked   bool // delivered to the consumer that rejects messages
 }
 
 // evaluate applies the rules of a kind to a history.
@@ -117,7 +118,7 @@ func evaluate(t trial) verdict {
 	return t.verdict
 }
 
-// look judges a delivery by itself.
+// look checks a single delivery.
 func (t *trial) look(s *seen) {
 	m := t.h.messages[s.id]
 	t.served(s.id, "delivered", s.by, s.at)
@@ -141,13 +142,13 @@ func (t *trial) look(s *seen) {
 
 func (t *trial) came(m *message) bool { return t.lives[m.id] != nil && t.lives[m.id].came }
 
-// stale says whether a message was confirmed by a former source that came back, or went on: nobody
-// has ever had it but that.
+// stale reports whether a former primary confirmed the message while it served despite the
+// failover. Such a message is never replicated.
 func (t *trial) stale(m *message) bool {
 	return m.by.source && !t.back.IsZero() && m.confirmed.After(t.back)
 }
 
-// lost judges a message that was confirmed and never came.
+// lost counts a confirmed message that was never delivered, and checks whether its loss is allowed.
 func (t *trial) lost(m *message) {
 	v := &t.verdict
 	v.Lost++
@@ -166,9 +167,9 @@ func (t *trial) lost(m *message) {
 	}
 }
 
-// gaps finds messages that came although one was lost that had been confirmed before they were
-// sent, in the same group. An answer that was given again, to a request that came again, may be the
-// promoted cluster's own.
+// gaps checks that only a suffix of each group's log was lost: no message may survive that was sent
+// after a lost one was confirmed. Resent replies are exempt, because the promoted cluster may have
+// received them directly.
 func (t *trial) gaps(oldest map[uint64]*message) {
 	for _, m := range t.h.messages {
 		o, l := oldest[t.group(m.vhost)], t.lives[m.id]
@@ -182,8 +183,9 @@ func (t *trial) gaps(oldest map[uint64]*message) {
 	}
 }
 
-// doubled finds messages that a cluster delivered as new twice, or both did although the standby
-// must have known: always where it has everything.
+// doubled finds messages that one cluster delivered twice without the redelivered flag. It also
+// finds those that both clusters delivered as new, although the first delivery must have been
+// replicated.
 func (t *trial) doubled() {
 	type key struct{ id, queue string }
 	type side struct {
@@ -219,15 +221,15 @@ func (t *trial) doubled() {
 	}
 }
 
-// deliveryReplicated reports whether the promoted cluster must know that the source delivered a
+// deliveryReplicated reports whether the promoted cluster must know that the primary delivered a
 // message at a time. A direct reply leaves no state, so one that was sent again is new.
 func (t *trial) deliveryReplicated(id string, at time.Time) bool {
 	m := t.h.messages[id]
 	return m != nil && (m.route != direct || m.again == 0) && t.survives(m.vhost, at)
 }
 
-// served finds what a node of the source did for clients while it was fenced, or after a
-// switchover.
+// served records a violation if a node of the primary served a client while it was fenced, or after
+// a switchover.
 func (t *trial) served(id, what string, by place, at time.Time) {
 	if !by.source {
 		return

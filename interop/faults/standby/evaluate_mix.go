@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// right judges where and when a message came, and what a dead letter says of its death.
+// right checks a delivery's queue and time, and the x-death header of a dead letter.
 func (t *trial) right(m *message, s *seen) {
 	v := &t.verdict
 	wants := map[route]death{aged: {"aged", "expired"}, picky: {"picky", "rejected"}}
@@ -15,7 +15,7 @@ func (t *trial) right(m *message, s *seen) {
 		age += checker.ReleaseLag
 	}
 	switch want, dies := wants[m.route]; {
-	case m.route == picky && s.queue == "picky": // to be rejected
+	case m.route == picky && s.queue == "picky": // the consumer is about to reject the message
 	case !m.route.endsIn(s.queue):
 		v.fault("astray", "%s came from queue %s", m.id, s.queue)
 	case dies && s.death == nil:
@@ -34,22 +34,20 @@ func (t *trial) right(m *message, s *seen) {
 	}
 }
 
-// stepped is the share of a long delay that is left at least by a client's clock where the broker's
-// has stepped forward to the wall clock, having been behind it: all nodes of a cluster were down
-// for a while.
+// stepped is the minimum percentage of a long delay that must pass on the client's clock. Cluster
+// time can jump forward to the wall clock after all nodes were down.
 const stepped = 80
 
-// early is the least that a time of the broker's may take by a client's clock: stamps are slewed by
-// a hundredth.
+// early returns the shortest time that a duration of the broker may take on a client's clock.
+// Cluster time is slewed by a hundredth.
 func early(d time.Duration) time.Duration { return d * 95 / 100 }
 
-// rejected says whether a message was in its consumer's hands by now: deliveries are looked at in
-// their order.
+// rejected reports whether a message has reached the rejecting consumer so far. Deliveries are
+// checked in order.
 func (t *trial) rejected(id string) bool { return t.lives[id] != nil && t.lives[id].picked }
 
-// torn finds transactions of which the promoted cluster has a part, and the rest never was
-// anywhere. Where nothing at all may be lost a part must not come without the rest from the source
-// either.
+// torn finds transactions of which the promoted cluster delivered a part while the rest was never
+// delivered. If nothing at all may be lost, a part delivered by the primary counts too.
 func (t *trial) torn() {
 	for _, batch := range t.batches {
 		var came, missing *message
@@ -69,9 +67,9 @@ func (t *trial) torn() {
 	}
 }
 
-// thin says what a round did not see, so that its rules were not put to the test; "" if nothing is
-// lacking. What is under way for a moment only, like an answer, need not be at the very moment of
-// the switch: something of the kind must.
+// thin describes the kinds of message that failed to cross the switch, which makes the round
+// vacuous. It returns "" if none is missing. Of the short-lived kinds, such as replies, any one
+// suffices.
 func (v *verdict) thin() string {
 	for _, r := range []route{aged, later} {
 		if v.Over[string(r)] == 0 {

@@ -12,7 +12,7 @@ var (
 	fromNext = place{"next", 1, false}
 )
 
-// at is so many seconds after the last contact.
+// at returns the time that is the given number of seconds after the last contact with the primary.
 func at(seconds float64) time.Time { return contact.Add(time.Duration(seconds * float64(time.Second))) }
 
 // scene is a history that is put together by hand.
@@ -35,7 +35,8 @@ func newScene(k kind) *scene {
 	return s
 }
 
-// sent adds a message that the source confirmed, if it did (0: it did not).
+// sent adds a message that was sent to the primary. confirmed is the time of its confirm, or 0 for
+// none.
 func (s *scene) sent(r route, id string, when, confirmed float64) *message {
 	m := &message{id: id, route: r, sent: at(when), by: fromOld}
 	if confirmed != 0 {
@@ -45,7 +46,7 @@ func (s *scene) sent(r route, id string, when, confirmed float64) *message {
 	return m
 }
 
-// came adds a delivery as new.
+// came adds a delivery without the redelivered flag.
 func (s *scene) came(id, queue string, by place, when float64) *seen {
 	s.seen = append(s.seen, seen{id: id, queue: queue, by: by, at: at(when)})
 	return &s.seen[len(s.seen)-1]
@@ -71,7 +72,7 @@ func (s *scene) twin(id string, confirmed float64) *message {
 	return m
 }
 
-// both has a client be served by the promoted cluster, and later another one by the source.
+// both has a client be served by the promoted cluster, and later another one by the primary.
 func (s *scene) both() {
 	s.sent(work, "a", 0.5, 1).by = fromNext
 	s.came("a", "work", fromNext, 1.1)

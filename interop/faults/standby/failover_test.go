@@ -20,8 +20,8 @@ var (
 	only = flag.String("only", "", "only this kind: planned, crash, crash-cut, sync or upgrade")
 )
 
-// shortSeed has the link cut in the midst of the switchover, and the source of one kind go on
-// serving.
+// shortSeed selects rounds in which replication is cut during the switchover, and in which one
+// primary keeps serving during a failover.
 const shortSeed = 19
 
 func TestMain(m *testing.M) {

@@ -7,15 +7,15 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// fault is something bad that happens for a while, and is made good.
+// fault is a temporary failure, including its repair.
 type fault struct {
 	name string
 	do   func(*round) error
-	// between: it needs the standby's nodes to reach one another through proxies, which those that
-	// have joined a seeded one do not.
+	// between is set if the fault needs proxies between the standby's nodes. A standby that began with
+	// a snapshot has none, because its other nodes joined later.
 	between bool
-	power   bool // it needs nodes whose power can be cut
-	dark    bool // likewise, and takes that of all of a cluster
+	power   bool // the fault needs nodes that can simulate a power cut
+	dark    bool // the fault cuts the power of a whole cluster
 }
 
 var faults = []fault{
@@ -47,12 +47,13 @@ var faults = []fault{
 	}},
 }
 
-// faultsFor are those that bite.
+// faultsFor returns the faults that can be injected into such a round.
 func faultsFor(seeded, powered bool) []fault {
 	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return seeded && f.between || !powered && f.power })
 }
 
-// choose draws the next fault. Where power can be cut, the first one cuts that of a whole cluster.
+// choose picks the next fault at random. In a round with power cuts, the first fault cuts the power
+// of a whole cluster.
 func (r *round) choose() fault {
 	choice := faultsFor(r.seeded, r.powered)
 	if r.powered && len(r.res.faults) == 0 {
@@ -61,7 +62,7 @@ func (r *round) choose() fault {
 	return choice[r.rng.IntN(len(choice))]
 }
 
-// last lets a fault last.
+// last sleeps for the random duration of a fault.
 func (r *round) last() { time.Sleep(time.Duration(300+r.rng.IntN(1200)) * time.Millisecond) }
 
 func (r *round) one(c *harness.Cluster) *harness.Node { return c.Node(1 + r.rng.IntN(3)) }
@@ -76,8 +77,8 @@ func (r *round) killOne(c *harness.Cluster) error {
 	return c.WaitReady(harness.Patience)
 }
 
-// fell kills all nodes of a cluster at the same moment. What they have written and not synced stays
-// with the kernel: dark takes that too.
+// fell kills all nodes of a cluster at once, and restarts them. Unlike in a power cut, their
+// unsynced writes survive in the kernel.
 func (r *round) fell(c *harness.Cluster) error {
 	c.KillAll()
 	r.last()
@@ -109,7 +110,8 @@ func (r *round) cutPower(nodes []*harness.Node) error {
 	return err
 }
 
-// loseSource is the end of the source: by a power cut where its power can be cut.
+// loseSource stops the whole primary: by a power cut if the round supports that, otherwise by kill
+// -9.
 func (r *round) loseSource() error {
 	if !r.powered {
 		r.Source.KillAll()
@@ -134,7 +136,7 @@ func (r *round) partOne(c *harness.Cluster) error {
 	return nil
 }
 
-// deafenOne lets a node speak to the others and not hear them.
+// deafenOne blocks one node's incoming peer traffic, but not its outgoing traffic.
 func (r *round) deafenOne(c *harness.Cluster) error {
 	isolated := r.one(c).ID
 	for _, n := range c.Members() {

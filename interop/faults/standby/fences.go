@@ -12,10 +12,10 @@ import (
 // span is a time in which a node said that it was fenced.
 type span struct {
 	from time.Time
-	to   time.Time // when it said so last; zero: to the end
+	to   time.Time // when the node last reported being fenced; zero if it still does
 }
 
-// fences watches when the nodes of the former source say that they are fenced.
+// fences watches when the nodes of the former primary say that they are fenced.
 type fences struct {
 	mu    sync.Mutex
 	spans map[int][]span
@@ -43,7 +43,7 @@ func (f *fences) watch(ctx context.Context, nodes []*harness.Node) {
 	}
 }
 
-// saw takes down what a node says now, and had said last when it was asked at the moment last.
+// saw records whether a node reports being fenced now. last is the time of the previous poll.
 func (f *fences) saw(node int, fenced bool, last time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -57,7 +57,7 @@ func (f *fences) saw(node int, fenced bool, last time.Time) {
 	}
 }
 
-// all says whether every node is fenced.
+// all returns an error unless every node is fenced.
 func (f *fences) all() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

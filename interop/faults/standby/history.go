@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// route is what becomes of a message: through which queues it goes, and in which it ends.
+// route is a kind of message, which determines the queues that it passes through.
 type route string
 
 const (
-	work    route = "work"    // consumed
-	aged    route = "aged"    // a dead letter once its time is over
-	picky   route = "picky"   // a dead letter, for its consumer rejects it
+	work    route = "work"    // consumed normally
+	aged    route = "aged"    // expires and is dead-lettered
+	picky   route = "picky"   // rejected by its consumer and dead-lettered
 	later   route = "later"   // delayed by its exchange
-	twins   route = "tx"      // of a transaction, in either of two queues
-	calls   route = "calls"   // a request, which names where to answer
-	replies route = "replies" // an answer, to an exclusive queue
-	direct  route = "direct"  // an answer, to direct reply-to: nobody acknowledges it
+	twins   route = "tx"      // published in a transaction, to one of two queues
+	calls   route = "calls"   // a request with a reply address
+	replies route = "replies" // a reply to an exclusive queue
+	direct  route = "direct"  // a reply by direct reply-to, which is not acknowledged
 )
 
 // ends are the queues in which messages of a route end, as consumers name them in the history.
@@ -31,17 +31,17 @@ type message struct {
 	id        string
 	route     route
 	vhost     int
-	sent      time.Time // first
-	again     int       // times that it was sent again
-	by        place     // who confirmed it, or before that to whom it was sent first
-	confirmed time.Time // zero: never
+	sent      time.Time // when the message was first sent
+	again     int       // the number of resends
+	by        place     // the confirming node, or until then the first node tried
+	confirmed time.Time // zero if never confirmed
 	delay     time.Duration
-	batch     int  // of a transaction, 0 for none
+	batch     int  // the transaction's number, 0 for none
 	undone    bool // rolled back
-	came      bool // to a consumer
+	came      bool // delivered to a consumer
 }
 
-// death is what a dead letter says of itself.
+// death is the queue and reason in a dead letter's x-death header.
 type death struct{ queue, reason string }
 
 // seen is one delivery.
@@ -60,10 +60,10 @@ type history struct {
 	messages  map[string]*message
 	seen      []seen
 	confirmed int
-	behind    [vhosts]int // work that has not come to a consumer
+	behind    [vhosts]int // by vhost: plain messages not yet delivered
 }
 
-// crowded says whether a vhost's consumers have not kept up with its publishers.
+// crowded reports whether a vhost's consumers have not kept up with its publishers.
 func (h *history) crowded(vhost int) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -93,7 +93,7 @@ func (h *history) begin(m message) *message {
 	return &m
 }
 
-// settle notes who confirmed messages.
+// settle records that a node has confirmed the messages.
 func (h *history) settle(by place, ms ...*message) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -127,7 +127,8 @@ func (h *history) deliveries() int {
 	return len(h.seen)
 }
 
-// flowing says whether every kind of message was confirmed in every vhost since a moment.
+// flowing returns an error unless every kind of message was confirmed in every vhost since the
+// given time.
 func (h *history) flowing(since time.Time) error {
 	type kind struct {
 		route route
@@ -152,8 +153,8 @@ func (h *history) flowing(since time.Time) error {
 	return nil
 }
 
-// lastDue is when the last of the delayed messages is to come: its delay began before it was
-// confirmed, but not when it was sent first.
+// lastDue returns the time by which all delayed messages are due. It counts from each confirm,
+// because a resent message's delay may begin long after its first sending.
 func (h *history) lastDue() (last time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -165,7 +166,7 @@ func (h *history) lastDue() (last time.Time) {
 	return last
 }
 
-// confirmedSince says whether the promoted cluster has confirmed something after a moment.
+// confirmedSince reports whether the promoted cluster has confirmed something after a moment.
 func (h *history) confirmedSince(at time.Time) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -177,8 +178,8 @@ func (h *history) confirmedSince(at time.Time) bool {
 	return false
 }
 
-// firstPromoted is when the promoted cluster first did something for a client; zero: never. h.mu is
-// not held.
+// firstPromoted returns the time of the promoted cluster's first confirm or delivery, or zero. It
+// does not lock h.mu.
 func (h *history) firstPromoted() (first time.Time) {
 	earlier := func(by place, at time.Time) {
 		if !by.source && !at.IsZero() && (first.IsZero() || at.Before(first)) {

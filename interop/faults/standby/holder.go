@@ -18,7 +18,7 @@ const (
 // holder keeps deliveries unsettled over the switch, and has an exclusive queue.
 type holder struct {
 	client
-	conn *amqp.Connection // of one that stays attached for as long as its node lives; nil for one that went away
+	conn *amqp.Connection // nil if the holder disconnects before the switch
 	ids  []string
 }
 
@@ -93,9 +93,8 @@ func next(in <-chan amqp.Delivery) (amqp.Delivery, error) {
 	}
 }
 
-// finish says whether what was held is still the session's own and can be settled: each comes
-// again, its acknowledgement makes room for the next one. It answers once all that it has
-// acknowledged is committed.
+// finish checks that the session still owns its deliveries: each is redelivered, and its ack makes
+// room for the next message. It returns once the acks are committed.
 func (h *holder) finish(ctx context.Context) error {
 	if h.conn != nil {
 		drop(h.conn)

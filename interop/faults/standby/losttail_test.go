@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// publishRouted declares queue "routed", bound to amq.topic, and publishes messages through it that
-// only their routing finds.
+// publishRouted binds the queue "routed" to amq.topic, and publishes messages that reach it only
+// through that binding.
 func publishRouted(t *testing.T, n *harness.Node, messages ...amqp.Publishing) {
 	t.Helper()
 	ch := channelTo(t, n, "/")
@@ -50,7 +50,7 @@ func channelTo(t *testing.T, n *harness.Node, vhost string) *amqp.Channel {
 	return ch
 }
 
-// all takes what a queue has.
+// all gets every message from a queue.
 func all(t *testing.T, ch *amqp.Channel, queue string) (list []amqp.Delivery) {
 	t.Helper()
 	for {
@@ -65,8 +65,8 @@ func all(t *testing.T, ch *amqp.Channel, queue string) (list []amqp.Delivery) {
 	}
 }
 
-// Whatever the tail's queues would do with the messages, in quarantine they stay as they were, and
-// are there once.
+// Unreplicated messages are stored in the quarantine unchanged and only once, whatever their
+// original queues would do with them.
 func TestTheLostTailGoesIntoAQuarantineOnceHoweverOftenItIsPutThere(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Args: []string{"--groups", "2"}})
 	old, next := p.Source.Node(1), p.Standby.Node(1)
@@ -136,7 +136,7 @@ func TestTheTailsMessagesTellTheVhostsOfOneGroupApart(t *testing.T) {
 	}
 	p.CutLinks()
 	want := map[string]string{"a": "/", "b": "orders", "c": "/"}
-	for _, id := range []string{"a", "b", "c"} { // their connections stay
+	for _, id := range []string{"a", "b", "c"} { // the connections stay open
 		ch := channelTo(t, old, want[id])
 		if _, err := ch.QueueDeclare("work", true, false, false, false, nil); err != nil {
 			t.Fatal(err)

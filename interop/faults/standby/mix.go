@@ -11,17 +11,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// What every vhost has beside its work: messages that end otherwise than by being consumed,
-// transactions, requests.
+// Besides plain messages, each vhost has a mixed load: expiry, rejections, delays, transactions and
+// requests.
 const (
 	mixedRate  = 60 // publishes a second of messages that age, are rejected or delayed
 	callRate   = 15 // requests a second
 	ageLimit   = 300 * time.Millisecond
 	shortDelay = 400 * time.Millisecond
-	longDelay  = 5 * time.Second // of messages that are to come after the switch
+	longDelay  = 5 * time.Second // for messages that must be due after the switch
 	batchSize  = 4
 	batchPause = 80 * time.Millisecond
-	undoEvery  = 5 // one transaction in so many is rolled back
+	undoEvery  = 5 // one in this many transactions is rolled back
 )
 
 // furnish declares a vhost's queues and exchange.
@@ -45,11 +45,11 @@ func furnish(ch *amqp.Channel) error {
 	return ch.QueueBind("late", "late", "later", false, nil)
 }
 
-// writeWork publishes what is simply consumed.
+// writeWork returns a plain message, which is consumed normally.
 func writeWork(int) letter { return letter{route: work, key: "work"} }
 
-// mixture writes messages that age, are rejected or come later, in turn. While ahead is set, some
-// of the latter come much later.
+// mixture generates expiring, rejected and delayed messages in turn. While ahead is set, some of
+// the delays are long.
 func mixture(ahead *atomic.Bool) func(int) letter {
 	return func(n int) letter {
 		switch n % 4 {
@@ -66,7 +66,8 @@ func mixture(ahead *atomic.Bool) func(int) letter {
 	}
 }
 
-// writeCall asks for answers in an exclusive queue and by direct reply-to in turn.
+// writeCall returns a request. The reply address alternates between an exclusive queue and direct
+// reply-to.
 func writeCall(n int) letter {
 	if n%2 == 0 {
 		return letter{route: calls, key: "calls", replyTo: "amq.rabbitmq.reply-to"}
@@ -74,7 +75,7 @@ func writeCall(n int) letter {
 	return letter{route: calls, key: "calls", replyTo: "replies"}
 }
 
-// listen has a caller take its answers, on the channel that it asks on.
+// listen consumes a caller's replies on the channel on which it sends its requests.
 func listen(h *history) func(attached) error {
 	return func(a attached) error {
 		if _, err := a.QueueDeclare("replies", false, false, true, false, nil); err != nil {
@@ -94,9 +95,8 @@ func listen(h *history) func(attached) error {
 	}
 }
 
-// answer publishes the answer to a request, and takes the request as done once that is confirmed. A
-// request that comes again gets the same answer again: the session's dedup id is to see to it that
-// it comes once.
+// answer replies to a request, and acknowledges it once the reply is confirmed. A redelivered
+// request gets the same reply, which the session must deduplicate.
 func answer(h *history, vhost int) handler {
 	return func(a attached, d amqp.Delivery) error {
 		r := replies
@@ -122,8 +122,8 @@ func answer(h *history, vhost int) handler {
 	}
 }
 
-// transactor publishes in transactions. One whose commit was not answered it lets be: nobody knows
-// what became of it.
+// transactor publishes in transactions. It does not repeat a commit that got no reply, whose
+// outcome is unknown.
 type transactor struct {
 	client
 	h       *history
@@ -171,7 +171,7 @@ func (x *transactor) transact(a attached) error {
 	return nil
 }
 
-// cast is who works in one vhost: those who publish, and those who consume.
+// cast returns the publishers and consumers of vhost i.
 func (r *round) cast(i int) (publish, consume []func(context.Context)) {
 	who := func(role string) client {
 		return client{places: r.places, vhost: vhostName(i), session: fmt.Sprintf("%s-%d", role, i), at: r.rng.IntN(3)}
@@ -192,5 +192,5 @@ func (r *round) cast(i int) (publish, consume []func(context.Context)) {
 	return publish, consume
 }
 
-// endsIn says whether messages of the route end in a queue.
+// endsIn reports whether messages of the route end in a queue.
 func (x route) endsIn(queue string) bool { return slices.Contains(ends[x], queue) }

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// understudy runs a verb and answers what it printed.
+// understudy runs a subcommand and returns its output.
 func understudy(t *testing.T, args ...string) []byte {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
@@ -68,7 +68,7 @@ type rejoined struct {
 	Seconds   float64 `json:"seconds"`
 }
 
-// rejoin makes a former source's stopped node a standby of the cluster that serves.
+// rejoin makes a former primary's stopped node a standby of the cluster that serves.
 func rejoin(t *testing.T, former, serving *harness.Node, token string, args ...string) (r rejoined) {
 	t.Helper()
 	args = append([]string{

@@ -19,44 +19,44 @@ import (
 )
 
 const (
-	nodes  = 3 // of each cluster
+	nodes  = 3 // nodes per cluster
 	vhosts = 4
 )
 
-// extent is how much a round is.
+// extent is the size of a round.
 type extent struct {
-	load time.Duration // before the switch
-	rate int           // a second and vhost, of messages that are simply consumed
+	load time.Duration // how long the load runs before the switch
+	rate int           // plain messages per second and vhost
 }
 
 // The kinds of round.
 var kinds = []kind{
 	{name: "planned", lossless: true, whole: true},
 	{name: "crash"},
-	{name: "crash-cut"}, // with the standby's leaders cut off from the source
+	{name: "crash-cut"}, // with the standby's leaders cut off from the primary
 	{name: "sync", lossless: true},
 }
 
 // versions is a planned switch between clusters of different versions, either way round.
 var versions = kind{name: "upgrade", lossless: true, whole: true, released: true}
 
-// turn is a seed as a kind counts it, so that the kinds meet with different things at the same
-// seed.
+// turn offsets the random seed by the kind's index, so that different kinds get different faults
+// from the same seed.
 func (k kind) turn(seed uint64) uint64 {
 	return seed + uint64(slices.IndexFunc(kinds, func(x kind) bool { return x.name == k.name }))
 }
 
-// seeded says whether a round's standby begins with a seed: one kind in four, whatever the seed
-// number.
+// seeded reports whether the round's standby starts from a snapshot. For any seed, that holds for
+// one kind in four.
 func (k kind) seeded(seed uint64) bool { return k.turn(seed)%uint64(len(kinds)) == 0 }
 
-// powered says whether nodes of a round can lose their power: of two kinds in three, whatever the
-// seed number.
+// powered reports whether the round has power cuts. For any seed, that holds for two kinds in
+// three.
 func (k kind) powered(seed uint64) bool { return k.turn(seed)%3 != 0 && !k.released }
 
-// binaries are what the source and the standby of a round begin with, "" for this version. Where
-// the standby is of a release, the source comes to this version afterwards: a cluster that began
-// with it may have written what no release reads.
+// binaries returns the binaries on which the primary and the standby start; "" means this version.
+// If the standby runs a release, the primary starts on it too and is then upgraded, because a new
+// cluster of this version may write entries that no release reads.
 func (k kind) binaries(t testing.TB, seed uint64) (source, standby string) {
 	if !k.released {
 		return "", ""
@@ -69,7 +69,7 @@ func (k kind) binaries(t testing.TB, seed uint64) (source, standby string) {
 	return old, old
 }
 
-// result is a round, for the table.
+// result is the outcome of a round, for the summary table.
 type result struct {
 	kind   kind
 	seed   uint64
@@ -77,12 +77,12 @@ type result struct {
 	power  harness.PowerLoss
 	verdict
 	again      int      // publishes that were sent again
-	midst      []string // what happened in the midst of the take-over
-	refusals   []string // what those who asked for it were told before it was done
+	midst      []string // the faults during the switch
+	refusals   []string // the errors of promotion requests before the successful one
 	promotions []harness.Promotion
 	took       time.Duration // from asking for the promotion to the first confirm of the promoted cluster; 0: there was none
-	compared   string        // at the cut
-	entries    int           // of the log, compared
+	compared   string        // the result of comparing the states at the promotion point
+	entries    int           // the number of compared log entries
 	lasted     time.Duration
 	err        error
 }
@@ -105,7 +105,7 @@ func (r *result) line() string {
 	return line
 }
 
-// met is what happened in the midst of the take-over.
+// met describes the faults during the switch.
 func (r *result) met() string {
 	if len(r.midst) == 0 {
 		return "nothing"
@@ -113,7 +113,7 @@ func (r *result) met() string {
 	return strings.Join(r.midst, ", ")
 }
 
-// start is how the standby began.
+// start describes whether the standby began with a snapshot or with the log.
 func (r *result) start() string {
 	if r.kind.seeded(r.seed) {
 		return "seed"
@@ -131,7 +131,7 @@ func (r *result) row() string {
 		r.kind.name, r.seed, r.start(), r.met(), r.power.Cuts, r.Confirmed, r.Lost, r.Faults, over, r.again, r.entries, r.took.Seconds())
 }
 
-// why is the error in one line that a cut-off log still shows.
+// why returns the error as one line, short enough to survive in a truncated log.
 func (r *result) why() string {
 	const limit = 600
 	text := strings.Join(strings.Fields(r.err.Error()), " ")
@@ -142,7 +142,7 @@ func (r *result) replay() string {
 	return fmt.Sprintf("make failover ONLY=%s RUNS=1 SEED=%d", r.kind.name, r.seed)
 }
 
-// round is one take-over under load.
+// round is one switch under load.
 type round struct {
 	*harness.Pair
 	t       testing.TB
@@ -154,17 +154,17 @@ type round struct {
 	h        *history
 	ahead    atomic.Bool // until the switch some messages are delayed to after it
 	places   []place
-	groups   map[int]uint64 // of vhosts
+	groups   map[int]uint64 // the Raft group of each vhost
 	holders  []*holder
 	journals []readers // by vhost
 	plan     plan
 	noting   sync.Mutex // guards res.midst
 	fences   fences
-	other    <-chan error      // what became of a second switchover, or one that a promotion came before; nil: there was none
-	forced   bool              // the promotion came before a switchover
-	cut      harness.Promotion // the report of the node that was asked
-	lost     time.Time         // when the source was killed or cut off; zero: never
-	back     time.Time         // when the fallen source was started again, or the standby of one that lives was promoted
+	other    <-chan error      // the result of a competing switchover request; nil if there was none
+	forced   bool              // a forced promotion overtook a switchover
+	cut      harness.Promotion // the report of the node that received the promotion request
+	lost     time.Time         // when the primary was killed or cut off; zero: never
+	back     time.Time         // when the dead primary was restarted, or a live primary's standby was promoted
 	res      *result
 
 	publishing, consuming         context.Context
@@ -231,8 +231,8 @@ func (r *round) all(ctx context.Context) error {
 	return nil
 }
 
-// prepare makes the vhosts and sets everybody to work. A standby that begins with a seed finds a
-// history.
+// prepare creates the vhosts and starts the clients. A standby that begins with a snapshot starts
+// only after some traffic.
 func (r *round) prepare(ctx context.Context) error {
 	for _, c := range []*harness.Cluster{r.Source, r.Standby} {
 		for id := range nodes {
@@ -266,7 +266,7 @@ func (r *round) prepare(ctx context.Context) error {
 		}
 	}
 	err := harness.Await(harness.Patience, func(context.Context) error {
-		if n := r.h.confirms(); n < 500 && r.kind.name != "sync" { // nobody is waited for before there is a standby
+		if n := r.h.confirms(); n < 500 && r.kind.name != "sync" { // a sync round does not wait for confirms here
 			return fmt.Errorf("%d messages were confirmed", n)
 		}
 		return nil
@@ -277,7 +277,8 @@ func (r *round) prepare(ctx context.Context) error {
 	return err
 }
 
-// populate has the holder hold what it is to hold and sets the others of a vhost to work.
+// populate starts the clients of vhost i, including the one that holds deliveries across the
+// switch.
 func (r *round) populate(ctx context.Context, i int) error {
 	h := &holder{client: client{places: r.places, vhost: vhostName(i), session: fmt.Sprint("holder-", i), at: r.rng.IntN(3)}}
 	if err := h.begin(ctx, i%2 == 0); err != nil {
@@ -337,7 +338,7 @@ func (r *round) makeVhost(ctx context.Context, i int) error {
 	})
 }
 
-// injectFault does things to both sides while the load runs, and leaves everything in order.
+// injectFault injects random faults into both clusters while the load runs, and repairs them.
 func (r *round) injectFault(ctx context.Context) error {
 	for end := time.Now().Add(r.load); time.Now().Before(end) && ctx.Err() == nil; {
 		f := r.choose()
@@ -359,7 +360,7 @@ func (r *round) injectFault(ctx context.Context) error {
 		if err := r.h.flowing(since); err != nil {
 			return err
 		}
-		return r.Within(ctx, 30) // what is behind at the switch is to be of the last moments
+		return r.Within(ctx, 30) // the standby may lack only recent entries at the switch
 	})
 }
 
@@ -370,7 +371,7 @@ func (r *round) stopClients() {
 	r.consumersDone.Wait()
 }
 
-// evaluate judges the round by what its clients saw and the promoted nodes' reports.
+// evaluate checks the round by what its clients saw and the promoted nodes' reports.
 func (r *round) evaluate(ctx context.Context) error {
 	r.stopClients()
 	r.fences.wait()
@@ -387,7 +388,7 @@ func (r *round) evaluate(ctx context.Context) error {
 		cutOff:   r.lost,
 		journals: r.journals,
 	}
-	if r.forced { // what it says of itself counts
+	if r.forced { // after a forced promotion, the report decides which guarantees apply
 		t.kind.lossless = r.cut.Kind == "planned"
 		t.kind.whole = false
 	}
@@ -413,7 +414,7 @@ func (r *round) evaluate(ctx context.Context) error {
 	return errors.Join(append(faults, r.Standby.Fingerprints(harness.Patience))...)
 }
 
-// named says whether a report calls the take-over what it was.
+// named checks that a report correctly calls the promotion planned or forced.
 func named(k kind, report string) error {
 	if want := map[bool]string{true: "planned", false: "forced"}[k.whole]; report != want {
 		return fmt.Errorf("the report says that the take-over was %s, not %s", report, want)
@@ -421,7 +422,7 @@ func named(k kind, report string) error {
 	return nil
 }
 
-// believe takes over what a node's report says: every node's is to be true.
+// believe adds the claims of one node's report to the evidence. Every node's claims must hold.
 func (t *trial) believe(p harness.Promotion) {
 	for _, g := range p.Groups {
 		if g.LastContact != nil {

@@ -13,28 +13,28 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// journal is the stream that gets a copy of a vhost's work. Clusters with a node of a release have
+// journal is a stream that receives a copy of a vhost's plain messages. Rounds with a release have
 // none.
 const journal = "journal"
 
 // journalEnd is the id of the message that a journal gets last.
 const journalEnd = "end"
 
-// kept is a message in its place in a journal.
+// kept is a message of a stream, with its offset.
 type kept struct {
 	offset int64
 	id     string
 }
 
-// reader reads a journal in a named session. It asks for the first message wherever it comes back,
-// as libraries do.
+// reader reads a stream in a named session. Like client libraries, it requests the first offset
+// again on every reconnect.
 type reader struct {
 	client
 	mu       sync.Mutex
 	read     map[kept]bool
-	promoted []kept // what the promoted cluster has sent it, in order
+	promoted []kept // the messages received from the promoted cluster, in order
 
-	noted   int64 // a place of it that the source had in its log
+	noted   int64 // an offset of this reader that the primary has logged
 	notedAt time.Time
 }
 
@@ -77,12 +77,12 @@ func (x *reader) atEnd(context.Context) error {
 	return nil
 }
 
-// readers are those of one journal: one that has read all along, and one that came when all was
-// over.
+// readers are a stream's two readers: one that reads throughout the round, and one that starts at
+// its end.
 type readers struct{ steady, late *reader }
 
-// placesNoted learns how far the source knows the steady readers to be. Nodes that are killed each
-// second never get to say it.
+// placesNoted records the offsets that the primary has stored for the continuous readers. Nodes
+// that are killed every second never get to store one.
 func (r *round) placesNoted(ctx context.Context) error {
 	for _, x := range r.journals {
 		var consumers []struct{ Offset int64 }
@@ -102,7 +102,7 @@ func (r *round) placesNoted(ctx context.Context) error {
 	return nil
 }
 
-// readJournals ends each journal and has it read to its end.
+// readJournals appends an end marker to each stream, and waits until the readers reach it.
 func (r *round) readJournals(ctx context.Context) error {
 	for _, x := range r.journals {
 		body := fmt.Sprintf(`{"routing_key":%q,"properties":{"message_id":%q},"payload":"","payload_encoding":"string"}`,
@@ -119,8 +119,8 @@ func (r *round) readJournals(ctx context.Context) error {
 	return nil
 }
 
-// journal judges what a vhost's stream has on the promoted cluster, and what its steady reader got
-// of it.
+// journal checks a vhost's stream on the promoted cluster, and the messages that its continuous
+// reader received.
 func (t *trial) journal(vhost int, x readers) {
 	has := map[string]bool{}
 	for k := range x.late.read {
@@ -145,8 +145,8 @@ func (t *trial) journal(vhost int, x readers) {
 	}
 }
 
-// promised says whether the promoted cluster has to have had a message: it has delivered it, or a
-// confirm or its report says so.
+// promised reports whether the promoted cluster must have a message: because it delivered it, or
+// because a confirm or its report guarantees it.
 func (t *trial) promised(m *message) bool {
 	if l := t.lives[m.id]; l != nil && l.promoted {
 		return true
@@ -154,7 +154,7 @@ func (t *trial) promised(m *message) bool {
 	return !m.confirmed.IsZero() && (!m.by.source || t.survives(m.vhost, m.confirmed))
 }
 
-// survives says whether the promoted cluster has to have what the source had at a time.
+// survives reports whether the promoted cluster must have the primary's state as of the given time.
 func (t *trial) survives(vhost int, at time.Time) bool {
 	return t.kind.lossless || at.Before(t.since[t.group(vhost)])
 }

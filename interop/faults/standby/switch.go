@@ -42,7 +42,7 @@ func (r *round) takeOver(ctx context.Context) error {
 	}
 	if r.splits() {
 		r.back = asked
-		r.pin(false) // the others stay where they are served
+		r.pin(false) // add clients at the standby; the others stay at the primary
 	}
 	if err := r.ask(ctx, promote); err != nil {
 		return err
@@ -56,13 +56,13 @@ func (r *round) takeOver(ctx context.Context) error {
 	})
 }
 
-// splits says whether the former source goes on serving while the standby is promoted.
+// splits reports whether the former primary keeps serving while the standby is promoted.
 func (r *round) splits() bool {
 	return r.forced || r.plan.end == alive || r.plan.end == mute || r.plan.end == surfacing
 }
 
-// ask asks the standby's nodes in turn to take over until one says that it has, while the plan's
-// upset happens.
+// ask sends the promotion request to the standby's nodes in turn until one succeeds. Meanwhile it
+// injects the planned fault.
 func (r *round) ask(ctx context.Context, promote func(context.Context, *harness.Node) (harness.Promotion, error)) error {
 	over, end := context.WithCancel(ctx)
 	defer end()
@@ -77,7 +77,7 @@ func (r *round) ask(ctx context.Context, promote func(context.Context, *harness.
 	during.Go(func() { surfaced = r.surface(over) })
 	err := harness.Await(harness.Patience, func(ctx context.Context) error {
 		n := r.Standby.Node(1 + list[0])
-		list = append(list[1:], list[0]) // the next one, if this one does not answer
+		list = append(list[1:], list[0]) // a retry goes to the next node
 		var err error
 		if r.cut, err = promote(ctx, n); err != nil && !slices.Contains(r.res.refusals, err.Error()) {
 			r.res.refusals = append(r.res.refusals, err.Error())
@@ -89,7 +89,7 @@ func (r *round) ask(ctx context.Context, promote func(context.Context, *harness.
 	return errors.Join(err, upset, surfaced)
 }
 
-// lose has the source be lost as the plan says.
+// lose kills or cuts off the primary, as the plan specifies.
 func (r *round) lose() error {
 	if r.plan.end == "" {
 		return nil
@@ -122,8 +122,8 @@ func (r *round) lose() error {
 	return nil
 }
 
-// cutOff cuts the standby's leaders of two groups off from the source, so that one node at least
-// still reaches that, for a while.
+// cutOff cuts the standby's leaders of two groups off from the primary, and waits a while. At least
+// one standby node still reaches the primary.
 func (r *round) cutOff() error {
 	for g := range uint64(2) {
 		leader, _, err := r.Standby.WaitLeader(g, harness.Patience)
@@ -136,7 +136,7 @@ func (r *round) cutOff() error {
 	return nil
 }
 
-// surface heals the link to a source that was cut off while the standby is being promoted.
+// surface heals the link to a primary that was cut off while the standby is being promoted.
 func (r *round) surface(over context.Context) error {
 	if r.plan.end != surfacing {
 		return nil
@@ -147,8 +147,8 @@ func (r *round) surface(over context.Context) error {
 	return nil
 }
 
-// afterwards brings a source back that was out of reach, which is to be fenced, lets the load go on
-// meanwhile, and empties the queues.
+// afterwards makes the former primary reachable again under load, checks that it is fenced, and
+// empties the queues.
 func (r *round) afterwards(ctx context.Context) error {
 	if r.plan.end == dead {
 		if err := r.sameState(ctx); err != nil {
@@ -158,7 +158,7 @@ func (r *round) afterwards(ctx context.Context) error {
 			return err
 		}
 	} else if r.splits() {
-		time.Sleep(r.plan.lasts) // both serve
+		time.Sleep(r.plan.lasts) // both clusters serve clients in this time
 		r.HealLinks()
 	}
 	if err := harness.Await(harness.Patience, func(context.Context) error { return r.fences.all() }); err != nil {
@@ -191,8 +191,8 @@ func (r *round) afterwards(ctx context.Context) error {
 	return r.waitQuiet()
 }
 
-// bringBack starts a fallen source again. Until it is fenced it serves whoever asks it: some do,
-// and nobody but them.
+// bringBack restarts the dead primary, with new publishers that use only that cluster. It serves
+// them until it is fenced.
 func (r *round) bringBack() error {
 	r.back = time.Now()
 	if err := r.startSource(nil); err != nil {
@@ -203,7 +203,8 @@ func (r *round) bringBack() error {
 	return nil
 }
 
-// pin has further clients publish to nobody but the source, or the standby.
+// pin starts additional publishers that connect only to the primary if source is set, and otherwise
+// only to the standby.
 func (r *round) pin(source bool) {
 	var places []place
 	for _, p := range r.places {
@@ -218,7 +219,8 @@ func (r *round) pin(source bool) {
 	}
 }
 
-// refused says whether each node of the old source turns clients away, and tells them where to go.
+// refused checks that each node of the former primary refuses clients, and names the promoted nodes
+// in the refusal.
 func (r *round) refused() error {
 	for i, n := range r.Source.Members() {
 		c := client{vhost: vhostName(i), session: fmt.Sprint("intruder-", i)}
@@ -247,7 +249,7 @@ func (r *round) refused() error {
 	return nil
 }
 
-// heldNothing says whether the queues that were held are empty, in flight too.
+// heldNothing checks that the queues named "held" have no ready or unacknowledged messages.
 func (r *round) heldNothing(ctx context.Context) error {
 	queues, err := r.Standby.Node(1).Queues(ctx)
 	if err != nil {
@@ -269,8 +271,8 @@ func (r *round) heldNothing(ctx context.Context) error {
 	return nil
 }
 
-// waitQuiet waits until what is delayed has come, and then until nothing comes any more and no
-// queue has anything.
+// waitQuiet waits until all delayed messages are due, deliveries have stopped and all queues are
+// empty.
 func (r *round) waitQuiet() error {
 	due := r.h.lastDue()
 	quiet, last := 0, -1

@@ -20,7 +20,7 @@ const siteDelay = 50 * time.Millisecond
 type receipts struct {
 	mu       sync.Mutex
 	times    map[string]int   // deliveries from the queue, by message id
-	offsets  map[string]int64 // in the stream, by message id
+	offsets  map[string]int64 // stream offsets, by message id
 	by       map[string]int   // receipts, by client and site
 	promoted map[string]bool  // ids that the promoted cluster's stream has
 	again    int              // deliveries that were marked as redelivered
@@ -129,7 +129,7 @@ func (r *receipts) consume10(places []place, queue string) func(context.Context,
 				} else {
 					r.delivered(who, at, id, m.Header == nil || !m.Header.FirstAcquirer)
 				}
-				_ = in.AcceptMessage(ctx, m) // as above
+				_ = in.AcceptMessage(ctx, m) // a broken connection ends the deliveries
 			}
 			_ = conn.Close()
 		}
@@ -197,8 +197,8 @@ func crashWithSync(t *testing.T, size int, rng *rand.Rand) {
 	}
 
 	until(t, "all clients work at the source", func(context.Context) error { return r.busy(clients, true) })
-	time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond) // the moment of the crash
-	p.CutLinks()                                                // a site takes what is on the wire with it
+	time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond) // crash at a random moment
+	p.CutLinks()                                                // data in transit is lost with the site
 	p.Source.KillAll()
 	_, err := p.Standby.Node(1+rng.IntN(size)).Promote(t.Context(), "promote")
 	must(t, err)

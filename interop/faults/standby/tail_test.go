@@ -55,9 +55,8 @@ func publishUntilLost(ch *amqp.Channel, h *checker.History) {
 	}
 }
 
-// The tails that the nodes of a source kept say together exactly what is not at the promoted
-// cluster: everything that was confirmed and is lost, nothing that is there, and nothing that
-// nobody sent.
+// Together, the former primary's nodes must report exactly the messages that the promoted cluster
+// lacks: every confirmed and lost message, none that was replicated, and none that was never sent.
 func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "2"}})
 	h := checker.NewHistory()
@@ -74,7 +73,7 @@ func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T)
 		t.Fatal(err)
 	}
 	p.CutLinks()
-	awaitConfirms(t, h, 500+nodes*ahead) // the standby may have those that were under way
+	awaitConfirms(t, h, 500+nodes*ahead) // the standby may still have received the publishes in flight
 	p.Source.KillAll()
 	publishing.Wait()
 	next := p.Standby.Node(1)
@@ -117,7 +116,7 @@ func TestTheLostTailIsWhatWasConfirmedAndIsNotAtThePromotedCluster(t *testing.T)
 		t.Errorf("%d are lost: what was confirmed while the link was cut are 500 at least", lost)
 	}
 
-	for _, n := range p.Source.Members() { // each adds what those before it had not
+	for _, n := range p.Source.Members() { // each node adds the messages that the previous ones lacked
 		understudy(t, "link", "lost-tail", "--data", n.Data, "--admin-url", "http://"+next.Admin,
 			"--amqp-url", next.URL(), "--into", "lost")
 	}

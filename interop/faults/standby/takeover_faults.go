@@ -9,25 +9,25 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// step is how far a take-over is.
+// step is the progress of a switchover or failover.
 type step int
 
-// The steps; a promotion without a switchover begins with the first and goes on with promoting.
+// The steps of a switchover. A failover goes directly from begun to promoting.
 const (
 	begun     step = iota
-	draining       // the source holds its deliveries
-	fencing        // some groups of the source are fenced
-	fenced         // all of them
-	accepted       // the standby is bound to promote itself
-	promoting      // some of its groups are promoted
-	promoted       // all of them
+	draining       // the primary has stopped new deliveries
+	fencing        // some groups of the primary are fenced
+	fenced         // all groups of the primary are fenced
+	accepted       // the standby is committed to its promotion
+	promoting      // some groups of the standby are promoted
+	promoted       // all groups of the standby are promoted
 )
 
 var stepNames = [...]string{"begun", "draining", "fencing", "fenced", "accepted", "promoting", "promoted"}
 
 func (s step) String() string { return stepNames[s] }
 
-// stepOf is the step that a node of either cluster tells of.
+// stepOf returns the step that a node's replication status shows.
 func stepOf(l harness.Link) step {
 	done := 0
 	for _, g := range l.Groups {
@@ -51,7 +51,7 @@ func stepOf(l harness.Link) step {
 	return begun // cancelled
 }
 
-// now is the furthest step that one node of each cluster tells of: the first that answers.
+// now queries the first responsive node of each cluster, and returns the later of their steps.
 func (r *round) now(ctx context.Context) (at step) {
 	for _, c := range []*harness.Cluster{r.Source, r.Standby} {
 		for _, n := range c.Running() {
@@ -70,8 +70,7 @@ func (r *round) now(ctx context.Context) (at step) {
 	return at
 }
 
-// await waits until the take-over has come to a step, or has ended with ctx, and answers where it
-// is.
+// await waits until the switch reaches a step or ctx ends, and returns the current step.
 func (r *round) await(ctx context.Context, want step) step {
 	for {
 		if at := r.now(ctx); at >= want || ctx.Err() != nil {
@@ -84,16 +83,15 @@ func (r *round) await(ctx context.Context, want step) step {
 	}
 }
 
-// upset is something bad that happens in the midst of a take-over, to one node, to a cluster or to
-// the link, and is made good.
+// upset is a temporary fault during the switch. It affects one node, a cluster or replication.
 type upset struct {
 	name      string
-	power     string // its name where the power is cut instead; "" where it has none to cut
+	power     string // the name of its variant with a power cut; "" if there is none
 	of        victim
 	hit, heal func(*round, *harness.Node) error
 }
 
-// victim is whom an upset hits.
+// victim is the target of a fault during the switch.
 type victim int
 
 const (
@@ -119,7 +117,7 @@ func healLinks(r *round, _ *harness.Node) error {
 	return nil
 }
 
-// cutting is an upset of the link.
+// cutting returns a fault that cuts replication.
 func cutting(name string, of victim, cut func(*round, *harness.Node)) upset {
 	return upset{name, "", of, func(r *round, n *harness.Node) error {
 		cut(r, n)
@@ -127,10 +125,10 @@ func cutting(name string, of victim, cut func(*round, *harness.Node)) upset {
 	}, healLinks}
 }
 
-// switchUpsets are those of a switchover. Those without a deed are carried out by who asks for the
-// switch.
+// switchUpsets are the faults during a switchover. The code that requests the switch implements
+// those without functions.
 var switchUpsets = []upset{
-	{name: "twice"}, // it is asked of two nodes at once
+	{name: "twice"}, // the switchover is requested at two nodes at once
 	{"kill-standby", "power-one-standby", standbyNode, kill, rise},
 	{"pause-source", "", sourceNode, pause, resume},
 	cutting("cut-link", standbyNode, func(r *round, n *harness.Node) { r.CutLinksOf(n.ID) }),
@@ -139,7 +137,7 @@ var switchUpsets = []upset{
 	cutting("cut-links", everybody, func(r *round, _ *harness.Node) { r.CutLinks() }),
 	{"kill-source", "power-one-source", sourceNode, kill, rise},
 	cutting("cut-answers", everybody, func(r *round, _ *harness.Node) { r.CutAnswers() }),
-	{name: "force"}, // the link is cut, and the standby promoted as if the source were lost
+	{name: "force"}, // the link is cut, and the standby promoted as if the primary were lost
 	{"part-source", "", sourceNode, func(r *round, n *harness.Node) error {
 		r.Source.Isolate(n.ID)
 		return nil
@@ -152,37 +150,37 @@ var switchUpsets = []upset{
 	cutting("cut-asks", everybody, func(r *round, _ *harness.Node) { r.CutAsks() }),
 }
 
-// crashUpsets are those of a promotion whose source is out of reach; the first is none.
+// crashUpsets are the faults during a failover. The first entry means no fault.
 var crashUpsets = []upset{
 	{name: ""},
 	{"kill-standby", "power-one-standby", standbyNode, kill, rise},
 	{"pause-standby", "", standbyNode, pause, resume},
 }
 
-// ending is what becomes of a source that does not hand over.
+// ending is the way in which the primary is lost in a failover.
 type ending string
 
 const (
 	dead      ending = "dead"      // all nodes are killed, and started again when the other cluster serves
 	returning ending = "returning" // all nodes are killed, and started again just before the standby is promoted
 	alive     ending = "alive"     // the link is cut, and healed when the other cluster has served for a while
-	mute      ending = "mute"      // it hears the standby, which does not hear it; likewise
+	mute      ending = "mute"      // like alive, but only the traffic from the primary to the standby is cut
 	surfacing ending = "surfacing" // the link is cut, and healed in the midst of the promotion
 )
 
 var endings = []ending{dead, alive, returning, mute, surfacing}
 
-// plan is what a round's take-over meets with.
+// plan describes the faults of a round's switch.
 type plan struct {
-	end    ending // of the source; "" for one that hands over
+	end    ending // how the primary is lost; "" in a switchover
 	upset  upset
-	step   step // from which on
+	step   step // the step at which the fault begins
 	victim int
 	lasts  time.Duration
-	drain  time.Duration // of a switchover
+	drain  time.Duration // the switchover's drain timeout
 }
 
-// planOf chooses in turn, so that consecutive seeds meet with everything.
+// planOf cycles through the faults, so that consecutive seeds cover all of them.
 func (r *round) planOf(turn uint64) plan {
 	p := plan{
 		step: []step{draining, fencing, accepted}[r.rng.IntN(3)], victim: 1 + r.rng.IntN(nodes),
@@ -193,7 +191,7 @@ func (r *round) planOf(turn uint64) plan {
 	}
 	if r.kind.whole {
 		p.upset = switchUpsets[turn%uint64(len(switchUpsets))]
-		if p.upset.heal != nil && p.upset.of != standbyNode { // the source has no part in what comes later
+		if p.upset.heal != nil && p.upset.of != standbyNode { // the primary takes no part in the steps after fencing
 			p.step = min(p.step, fencing)
 		}
 		return p
@@ -204,15 +202,15 @@ func (r *round) planOf(turn uint64) plan {
 	return p
 }
 
-// note adds to what the round's line tells of its take-over.
+// note adds an event of the switch to the round's summary.
 func (r *round) note(format string, args ...any) {
 	r.noting.Lock()
 	defer r.noting.Unlock()
 	r.res.midst = append(r.res.midst, fmt.Sprintf(format, args...))
 }
 
-// upsets carries out the plan's upset once the take-over has come to its step. over ends with the
-// take-over.
+// upsets injects the planned fault once the switch reaches the planned step. over ends with the
+// switch.
 func (r *round) upsets(over context.Context) error {
 	u := r.plan.upset
 	if u.hit == nil {
@@ -244,7 +242,7 @@ func (r *round) upsets(over context.Context) error {
 	return err
 }
 
-// startSource starts all of the source's nodes.
+// startSource starts all of the primary's nodes.
 func (r *round) startSource(*harness.Node) error {
 	for _, n := range r.Source.Members() {
 		if err := n.Start(); err != nil {
@@ -254,9 +252,8 @@ func (r *round) startSource(*harness.Node) error {
 	return nil
 }
 
-// givesUp has somebody ask for a switchover and give up at the plan's step. Either the switch is
-// cancelled, and then the source serves again and the standby follows it, or it had come too far
-// for that.
+// givesUp requests a switchover, and abandons the request at the planned step. Either the switch is
+// cancelled, and both clusters resume their roles, or it is too late and the switch completes.
 func (r *round) givesUp(ctx context.Context) error {
 	asking, giveUp := context.WithCancel(ctx)
 	defer giveUp()
@@ -292,8 +289,8 @@ func (r *round) givesUp(ctx context.Context) error {
 	return err
 }
 
-// outcome waits until the standby has judged a switch that was given up, and answers whether it is
-// cancelled.
+// outcome waits until the standby has cancelled or completed an abandoned switch, and reports
+// whether it was cancelled.
 func (r *round) outcome() (cancelled bool, err error) {
 	err = harness.Await(harness.Patience, func(ctx context.Context) error {
 		for _, n := range r.Standby.Members() {
@@ -311,8 +308,8 @@ func (r *round) outcome() (cancelled bool, err error) {
 	return cancelled, err
 }
 
-// forces has somebody ask for a switchover, and cuts the link at the plan's step, so that the
-// standby is to be promoted without the source's word.
+// forces requests a switchover and cuts replication at the planned step, so that the standby must
+// be promoted without the primary's consent.
 func (r *round) forces(ctx context.Context) {
 	over, end := context.WithCancel(ctx)
 	defer end()
@@ -323,7 +320,7 @@ func (r *round) forces(ctx context.Context) {
 	r.note("forced at %v", at)
 }
 
-// asks asks a node for a switchover besides; r.other tells what became of that.
+// asks requests a switchover at a node in the background. r.other receives the result.
 func (r *round) asks(ctx context.Context, n *harness.Node, done func()) {
 	other := make(chan error, 1)
 	r.other = other

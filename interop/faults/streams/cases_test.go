@@ -17,13 +17,13 @@ import (
 
 var long = flag.Bool("long", false, "50 GB go through a stream of 1 GB")
 
-// files are those of a node's streams, and their size in sum.
+// files returns the names and the total size of a node's stream files.
 func files(t *testing.T, n *harness.Node) (names []string, bytes int64) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(n.Data, "streams", "*", "*", "*"))
 	must(t, err)
 	for _, name := range names {
-		if info, err := os.Stat(name); err == nil { // else it has just gone
+		if info, err := os.Stat(name); err == nil { // otherwise the file was just deleted
 			bytes += info.Size()
 		}
 	}
@@ -50,7 +50,7 @@ func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	}
 	t.Logf("%d MB through a limit of %d MB: its files took %d MB at most, all else %d MB",
 		int64(times)*limit/1e6, limit/1e6, highest/1e6, rest/1e6)
-	if highest > limit+300e6 || rest > 2e9 { // files go with the next checkpoint
+	if highest > limit+300e6 || rest > 2e9 { // old files are deleted only at the next checkpoint
 		t.Error("that is too much")
 	}
 	harness.Eventually(t, func(context.Context) error {
@@ -105,7 +105,7 @@ func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
 	names, size := files(t, n)
 	f, err := os.OpenFile(names[0], os.O_WRONLY, 0)
 	must(t, err)
-	_, err = f.WriteAt([]byte("8"), size-1) // of "999"
+	_, err = f.WriteAt([]byte("8"), size-1) // corrupt the last byte of the body "999"
 	must(t, errors.Join(err, f.Close()))
 	connect(t, n.URL(), nil).read(from("first")).want(0, 1000)
 }

@@ -53,7 +53,7 @@ func (c *client) declare(more amqp.Table) error {
 	return err
 }
 
-// filled makes the stream, with the numbers below n.
+// filled declares the stream, and publishes the numbers below n.
 func filled(t *testing.T, url string, n int) *client {
 	t.Helper()
 	c := connect(t, url, nil)
@@ -62,7 +62,7 @@ func filled(t *testing.T, url string, n int) *client {
 	return c
 }
 
-// number is a message that says its number, and has the last two digits as its filter value.
+// number returns a message whose body is i, and whose filter value is the last two digits of i.
 func number(i int) amqp.Publishing {
 	return amqp.Publishing{Body: fmt.Append(nil, i), Headers: amqp.Table{"x-stream-filter-value": fmt.Sprint(i % 100)}}
 }
@@ -89,7 +89,8 @@ func (c *client) read(arguments amqp.Table) *client {
 	return c
 }
 
-// want takes the next deliveries, which have to say these numbers, and answers the last.
+// want checks that the next deliveries have the numbers from to to-1, and returns the last
+// delivery.
 func (c *client) want(from, to int) (d amqp.Delivery) {
 	c.t.Helper()
 	for i := from; i < to; i++ {

@@ -38,7 +38,7 @@ func channel(url string) (*amqp.Connection, *amqp.Channel, error) {
 }
 
 // publish publishes numbers from first on at a node until ctx ends or the connection does, and
-// answers those that were confirmed and the next number.
+// returns those that were confirmed and the next number.
 func publish(ctx context.Context, url string, first int) (confirmed []int, next int) {
 	c, ch, err := channel(url)
 	if err != nil {
@@ -72,14 +72,14 @@ func publish(ctx context.Context, url string, first int) (confirmed []int, next 
 			return confirmed, next + 1
 		}
 		if next%20 == 0 {
-			time.Sleep(5 * time.Millisecond) // all nodes are read to the end afterwards
+			time.Sleep(5 * time.Millisecond) // limit the volume, because the stream is later read in full on every node
 		}
 	}
 	settle(0)
 	return confirmed, next
 }
 
-// read reads the stream at a node from its first message on, up to one that says so.
+// read reads the stream at a node from the start, up to the message whose body is last.
 func read(t *testing.T, url, last string) (bodies []string) {
 	t.Helper()
 	c, ch, err := channel(url)

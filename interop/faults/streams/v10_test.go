@@ -42,7 +42,7 @@ func (l link) next() (*amqp10.Message, error) {
 	return l.Receive(ctx, nil)
 }
 
-// want takes and accepts the next deliveries, which have to have these offsets and say so.
+// want accepts the next deliveries, and checks that their offsets and bodies are from to to-1.
 func (l link) want(from, to int) {
 	l.t.Helper()
 	for i := from; i < to; i++ {
@@ -55,7 +55,7 @@ func (l link) want(from, to int) {
 	}
 }
 
-// alone starts a node whose stream has so many messages.
+// alone starts a node whose stream has the given number of messages.
 func alone(t *testing.T, messages int) (*harness.Node, *client) {
 	t.Parallel()
 	n := harness.Start(t, harness.Options{}).Node(1)

@@ -20,8 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// Case 1 of the design with the libraries that applications have: their spans and ours are one
-// trace.
+// The spans of instrumented client libraries and those of the broker form one trace.
 func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T) {
 	r, args := collect(t)
 	node := harness.Start(t, harness.Options{Args: args}).Node(1)
@@ -64,8 +63,8 @@ func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T
 	}
 }
 
-// wantOneTrace wants the publisher's span, ours below it, and another one of the client's, in one
-// trace.
+// wantOneTrace checks that one trace has the publisher's span, the broker's spans below it, and a
+// further client span.
 func wantOneTrace(t *testing.T, r *spans.Receiver, queue string) {
 	t.Helper()
 	ours := func(s *spans.Span) bool { return s.Resource["service.name"] == "understudy" }
@@ -102,8 +101,8 @@ func (x table) Get(key string) string {
 func (x table) Set(key, value string) { x[key] = value }
 func (x table) Keys() []string        { return nil }
 
-// goClient does what OpenTelemetry's page on instrumentation tells for a library that has none, as
-// amqp091-go.
+// goClient instruments amqp091-go manually, as OpenTelemetry's documentation advises for libraries
+// without instrumentation.
 func goClient(t *testing.T, n *harness.Node, endpoint, queue string) {
 	ctx, headers := t.Context(), table{}
 	exporter, err := otlptracehttp.New(ctx, otlptracehttp.WithEndpointURL(endpoint+"/v1/traces"))

@@ -18,14 +18,14 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// All other tests here send theirs over HTTP.
+// This test exports spans over gRPC. The package's other tests use HTTP.
 func TestSpansArriveAtTheCollectorsReceiverOverGRPC(t *testing.T) {
 	r, grpc, _ := startCollector(t)
 	x := dial(t, harness.Start(t, harness.Options{
 		Args: []string{"--otlp-endpoint", grpc},
 		Env:  []string{"OTEL_EXPORTER_OTLP_PROTOCOL=grpc"},
 	}).Node(1), nil)
-	for _, length := range []int{1, 94, 95, 255} { // lengths within a span take one octet or two
+	for _, length := range []int{1, 94, 95, 255} { // protobuf encodes these spans' lengths in one byte or two
 		queue := strings.Repeat("q", length)
 		x.declare(queue, nil)
 		x.publish(queue, "m", "")
@@ -35,7 +35,7 @@ func TestSpansArriveAtTheCollectorsReceiverOverGRPC(t *testing.T) {
 	}
 }
 
-// startCollector starts the Collector's receiver, and answers where its spans end up and its URLs.
+// startCollector starts the Collector's receiver, and returns where its spans end up and its URLs.
 func startCollector(t *testing.T) (r *spans.Receiver, grpc, web string) {
 	t.Helper()
 	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
@@ -49,12 +49,12 @@ func startCollector(t *testing.T) (r *spans.Receiver, grpc, web string) {
 	return r, "http://" + at[0], "http://" + at[1]
 }
 
-// startModule builds a program of the module in a folder, starts it, and waits until it listens.
+// startModule builds a program of the module in a directory, starts it, and waits until it listens.
 func startModule(t *testing.T, folder, program string, listens []string, args ...string) {
 	t.Helper()
 	sum := sha256.New()
 	for _, name := range []string{"go.sum", "main.go"} {
-		b, _ := os.ReadFile(filepath.Join(folder, name)) // not each has a program of its own
+		b, _ := os.ReadFile(filepath.Join(folder, name)) // not every module has a main.go
 		sum.Write(b)
 	}
 	dir := programs.Install(t, fmt.Sprintf("%s-%x", folder, sum.Sum(nil)), func(dir string) error {

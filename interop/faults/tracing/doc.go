@@ -1,8 +1,8 @@
 // Package tracing checks that a message's trace stays complete while real nodes are killed,
 // restarted, promoted and upgraded.
 //
-// Guarantees: each numbered case is a test. Those that need only one node are in cmd/internal/node
-// and cmd/internal/monitor/tracing.
+// Guarantees: the spans come from real nodes, and pass through a real OTLP receiver. The tests that
+// need only one node are in cmd/internal/node and cmd/internal/monitor/tracing.
 //
 // Not guaranteed: other collectors. Instrumented clients in other languages run only with the tag
 // interop.

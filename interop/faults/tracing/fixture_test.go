@@ -18,8 +18,8 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 // parent is the context that the tests' publisher sends along.
 const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
-// collect receives the spans of nodes that are started with the arguments that it answers, by way
-// of the Collector's own receiver.
+// collect starts the OpenTelemetry Collector's receiver. It returns the store of received spans,
+// and the arguments that make a node export to it.
 func collect(t *testing.T) (r *spans.Receiver, args []string) {
 	t.Helper()
 	r, _, web := startCollector(t)
@@ -97,7 +97,7 @@ func next(t *testing.T, list <-chan amqp.Delivery) amqp.Delivery {
 	}
 }
 
-// find waits for the span of a name that holds of it.
+// find waits for a span with the name for which holds returns true.
 func find(t *testing.T, r *spans.Receiver, name string, holds func(*spans.Span) bool) (found spans.Span) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), harness.Patience)
@@ -115,7 +115,7 @@ func find(t *testing.T, r *spans.Receiver, name string, holds func(*spans.Span) 
 	return found
 }
 
-// attempt is for find: the n-th of a queue.
+// attempt returns a predicate for find that matches the n-th delivery attempt.
 func attempt(n string) func(*spans.Span) bool {
 	return func(s *spans.Span) bool { return s.Text("understudy.attempt") == n }
 }
@@ -130,7 +130,7 @@ func of(r *spans.Receiver, name string) (n int) {
 	return n
 }
 
-// leads answers the node that leads a queue's group, and another one.
+// leads returns the node that leads a queue's group, and another one.
 func leads(t *testing.T, c *harness.Cluster) (leader, other *harness.Node) {
 	t.Helper()
 	group, err := c.BusiestGroup(t.Context())

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// jaegerSettings have it keep traces in memory, and listen nowhere but at three addresses.
+// jaegerSettings make Jaeger keep traces in memory, and listen only on three given addresses.
 const jaegerSettings = `yaml:
 service:
   extensions: [jaeger_storage, jaeger_query]
@@ -51,8 +51,8 @@ func TestJaegerShowsTheWayOfAMessageThatComesTwice(t *testing.T) {
 	})
 }
 
-// askJaeger answers the spans of the tests' trace, each with those that it refers to, in the order
-// of the alphabet.
+// askJaeger returns a sorted line for each span of the tests' trace, with the spans that it refers
+// to.
 func askJaeger(address string) (lines []string, err error) {
 	ids := strings.Split(parent, "-")
 	answer, err := http.Get("http://" + address + "/api/traces/" + ids[1])

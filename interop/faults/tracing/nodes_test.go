@@ -13,11 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
-// Cases that three nodes share. The first that fails leaves the others nothing to go on with.
+// The subtests share three nodes, so one failure may make the later subtests fail too.
 func TestTracingOnThreeNodes(t *testing.T) {
 	r, args := collect(t)
 	c := harness.Start(t, harness.Options{Nodes: 3, Args: args})
-	dial(t, c.Node(1), nil).declare("first", nil) // so that one group has more to do than others
+	dial(t, c.Node(1), nil).declare("first", nil) // makes the vhost's group the busiest, which is how leads finds it
 
 	t.Run("case 8: a message that expires is told of once", func(t *testing.T) {
 		x := dial(t, c.Node(2), nil)
@@ -43,7 +43,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 		dial(t, leader, nil).publish("kept", "m", "")
 		d := next(t, list)
 		first := find(t, r, "deliver kept", attempt("1"))
-		x = dial(t, leader, who) // it takes the session over
+		x = dial(t, leader, who) // the new connection takes the session over
 		if again := next(t, x.consume("kept")); again.DeliveryTag != d.DeliveryTag {
 			t.Errorf("the tag was %d and is %d", d.DeliveryTag, again.DeliveryTag)
 		}
@@ -114,8 +114,8 @@ func TestTracingOnThreeNodes(t *testing.T) {
 	})
 }
 
-// Case 19 of the design. The release before knows no setting for it, and the one variable is no
-// setting of its.
+// Tracing is enabled by an environment variable, because the old release has no such flag and
+// ignores the variable.
 func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
 	r, _, web := startCollector(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", web)
@@ -136,7 +136,7 @@ func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
 	if err := c.Node(3).Replace(t.Context(), harness.Binary(t)); err != nil {
 		t.Fatal(err)
 	}
-	harness.Eventually(t, func(ctx context.Context) error { // the nodes have to hear of each other first
+	harness.Eventually(t, func(ctx context.Context) error { // the nodes must first learn each other's versions
 		_, err := c.Node(3).Do(ctx, "POST", "/api/upgrade/finish", nil)
 		return err
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Case 4 of the design at its full size; cmd/internal/monitor/tracing has the sampler alone.
+// This tests sampling in a real node. cmd/internal/monitor/tracing tests the sampler alone.
 func TestTracingCase04_AShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 	const messages, together = 100_000, 1000
 	r, args := collect(t)
@@ -32,7 +32,7 @@ func TestTracingCase04_AShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 			}
 		}
 	}
-	x.publish("many", "last", "") // its span comes behind the others'
+	x.publish("many", "last", "") // this message's span is exported after all others
 	find(t, r, "publish many", func(s *spans.Span) bool { return s.Text("messaging.message.id") == "last" })
 	traces := map[string]bool{}
 	for _, s := range r.Spans() {

@@ -13,7 +13,6 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Case 13 of the design.
 func TestTracingCase13_ATraceGoesOnBehindAPromotion(t *testing.T) {
 	r, args := collect(t)
 	p := harness.StartPair(t, harness.PairOptions{Args: args})
@@ -50,7 +49,6 @@ func TestTracingCase13_ATraceGoesOnBehindAPromotion(t *testing.T) {
 	}
 }
 
-// Case 14 of the design.
 func TestTracingCase14_APublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testing.T) {
 	r, args := collect(t)
 	p := harness.StartPair(t, harness.PairOptions{Args: args})

@@ -17,7 +17,7 @@ import (
 
 const (
 	filled    = 12 // messages of each queue that is consumed from
-	delivered = 9  // of those
+	delivered = 9  // messages delivered from each of those queues
 )
 
 // round is one transaction, and the death of a node.
@@ -26,16 +26,16 @@ type round struct {
 	seed    uint64
 	rng     *rand.Rand
 	from    []string // queues that are consumed from
-	to      []string // and sent to
+	to      []string // queues that are published to
 	leader  int
 	home    int // node that the client is connected to
 	victim  int
 	gaveUp  bool   // the client asks for a rollback
-	keeps   uint32 // seconds that its links outlive its connection by: they have sessions of their own then
+	keeps   uint32 // seconds by which the links outlive their connection, in sessions of their own
 
-	usual    time.Duration       // what a commit took
-	before   map[string][]string // what is there if the transaction comes to nothing
-	after    map[string][]string // and if all of it is done
+	usual    time.Duration       // the duration of a commit without a fault
+	before   map[string][]string // the queues' contents if the transaction has no effect
+	after    map[string][]string // the queues' contents if it takes full effect
 	heard    string              // the answer: "", "done" or "refused"
 	happened bool
 }
@@ -74,7 +74,7 @@ func (r *round) run(ctx context.Context) error {
 	}
 	_ = conn.Close()
 	victim := r.cluster.Node(r.victim)
-	victim.Kill9() // it may have outlived an error
+	victim.Kill9() // the victim may still run if the round ended with an error
 	late := r.rng.IntN(3) == 0
 	if !late {
 		if err := victim.Start(); err != nil {
@@ -88,7 +88,7 @@ func (r *round) run(ctx context.Context) error {
 	return errors.Join(err, r.cluster.WaitReady(harness.Patience), r.cluster.Fingerprints(harness.Patience))
 }
 
-// choose says who leads, where the client goes and who dies.
+// choose finds the leader, and picks the client's node and the node to kill.
 func (r *round) choose(ctx context.Context) error {
 	group, err := r.cluster.BusiestGroup(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (r *round) fill() error {
 	})
 }
 
-// transact has one transaction in peace, and one in which a node dies.
+// transact runs one transaction without a fault, and one during which a node is killed.
 func (r *round) transact(conn *rawlink.Conn) error {
 	w, err := conn.Worker()
 	if err != nil {
@@ -201,8 +201,8 @@ func clone(m map[string][]string) map[string][]string {
 	return c
 }
 
-// work fills a transaction: some of the deliveries are accepted, as many messages sent. It answers
-// the deliveries that are left.
+// work accepts some deliveries and sends as many messages, within a transaction. It returns the
+// remaining deliveries.
 func (r *round) work(w *rawlink.Worker, name string, came []rawlink.Received) (left []rawlink.Received, err error) {
 	r.after = clone(r.before)
 	if err := w.Begin(); err != nil {
@@ -225,8 +225,8 @@ func (r *round) work(w *rawlink.Worker, name string, came []rawlink.Received) (l
 	return left, nil
 }
 
-// die ends the transaction, and a node in the same moment. A client whose node lives has to be
-// answered.
+// die discharges the transaction and kills a node at about the same time. A client whose node
+// survives must get a reply.
 func (r *round) die(w *rawlink.Worker) error {
 	killed := make(chan struct{})
 	kill := func() {
@@ -234,12 +234,12 @@ func (r *round) die(w *rawlink.Worker) error {
 		r.cluster.Node(r.victim).Kill9()
 	}
 	switch moment := r.rng.IntN(6); moment {
-	case 0: // before
+	case 0: // kill before the discharge
 		go kill()
 		time.Sleep(time.Duration(r.rng.Int64N(int64(time.Millisecond))))
-	case 1: // once the answer is there
+	case 1: // kill after the reply
 		defer func() { kill() }()
-	default: // while it is under way
+	default: // kill during the discharge
 		at := time.Duration(r.rng.Int64N(int64(r.usual)))
 		time.AfterFunc(at, kill)
 		defer func() { <-killed }()
@@ -263,7 +263,7 @@ func (r *round) die(w *rawlink.Worker) error {
 	return nil
 }
 
-// evaluate empties the queues once nobody holds anything of them, and looks what there is.
+// evaluate waits until no delivery is unsettled, empties the queues and checks their contents.
 func (r *round) evaluate() error {
 	all := slices.Concat(r.from, r.to)
 	survivor := r.cluster.Node(r.victim%len(r.cluster.Members()) + 1)
@@ -329,7 +329,7 @@ func (r *round) compare(found map[string][]string) error {
 	return nil
 }
 
-// differ says what of what was found is not as it should be, "" for nothing.
+// differ describes the queues whose contents are not as expected. It returns "" if there are none.
 func differ(found, want map[string][]string) string {
 	var wrong []string
 	for _, m := range []map[string][]string{found, want} {

@@ -62,8 +62,8 @@ func TestFourLibrariesSurviveASiteLossByConfigurationAlone(t *testing.T) {
 	}
 	r.awaitProtected()
 
-	// The workers reach the second site only after a rival does, which has received the delivery
-	// that no session kept.
+	// The workers may reach the second site only after a rival consumer has connected there, and has
+	// received the one delivery that no session protects.
 	r.net.isolate(second, clients)
 	r.net.isolate(first, second, third, clients)
 	rival := r.observe(second)

@@ -53,7 +53,7 @@ func TestAFrozenPrimaryIsFencedWhenItResumes(t *testing.T) {
 		check(t, n.Pause())
 	}
 	l.awaitFailover()
-	r.net.isolate(first, second) // so that only the witness can tell it
+	r.net.isolate(first, second) // the primary can now learn of the failover only from the witness
 	for _, n := range r.sites[first].Members() {
 		check(t, n.Resume())
 	}
@@ -79,7 +79,7 @@ func TestTheCommandLinePausesFailoverAndForcesOnlyWithTheOtherSitesID(t *testing
 	r.awaitActive(second)
 }
 
-// Every rig also watches that the two sites never pass the check together.
+// The rig also checks that the two sites never pass /health/active at the same time.
 func TestHAProxyAndConsulFollowTheActiveSite(t *testing.T) {
 	r := pair(t, startConsul)
 	consul := strings.TrimSuffix(strings.TrimPrefix(r.store.url, "consul+"), "/mq?dc=third")

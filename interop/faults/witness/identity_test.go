@@ -40,7 +40,7 @@ func holdOne(n *harness.Node, token string, id int, expect string) (amqp.Deliver
 
 func TestAnUnattendedFailoverWithTheProviderDownAndDifferentKeysResumesEverySession(t *testing.T) {
 	if *long {
-		return // its provider is on loopback, which sites in network namespaces cannot reach
+		return // the OpenID provider is on loopback, which sites in network namespaces cannot reach
 	}
 	t.Parallel()
 	const sessions = 20

@@ -28,7 +28,7 @@ func (r *rig) startTraffic() traffic {
 		URLs:   slices.Concat(r.sites[first].URLs(), r.sites[second].URLs()),
 		Queues: []load.Queue{{Name: "consumed", Producers: 1, Consumers: 1}, {Name: "kept", Producers: 1}},
 		Rate:   10,
-		Dial:   (&net.Dialer{Timeout: 300 * time.Millisecond}).DialContext, // then they try the next node
+		Dial:   (&net.Dialer{Timeout: 300 * time.Millisecond}).DialContext, // clients then try the next node
 	})
 	check(r.t, err)
 	r.t.Cleanup(l.Stop)

@@ -114,7 +114,7 @@ func (n *network) forward(p party) {
 		if err != nil {
 			return
 		}
-		from, to := party(b[14]), party(b[18]) // of the IPv4 header's source and destination
+		from, to := party(b[14]), party(b[18]) // the third byte of the IPv4 source and destination addresses
 		switch {
 		case size < 20 || b[0]>>4 != 4 || to < first || to > third:
 		case b[15] != 2 && b[19] != 2 && n.isCut(from, to):

@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	if flag.Parse(); !*long || os.Getenv(insideVariable) != "" {
 		os.Exit(harness.Main(m))
 	}
-	for name := range fromConda { // while the network is still there
+	for name := range fromConda { // install before entering the namespace, which has no network
 		if _, err := program(name); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)

@@ -118,9 +118,9 @@ const (
 
 // File describes a non-empty regular file.
 type File struct {
-	Header string // determines its key; empty if the file is plain
-	Sum    string // of its size and content
-	Marked bool   // it contains the marker
+	Header string // determines the file's key; empty if the file is plain
+	Sum    string // a checksum of the file's size and content
+	Marked bool   // the file contains the marker
 }
 
 // Files reads all files below a directory, by their relative paths.
@@ -153,7 +153,7 @@ func read(path string, marker []byte) (f File, err error) {
 	}
 	defer in.Close()
 	const step = 256 << 10
-	buf := make([]byte, step+len(marker)) // the steps overlap
+	buf := make([]byte, step+len(marker)) // successive reads overlap, so that no marker is split
 	for at, sum := int64(0), uint32(0); ; at += step {
 		n, err := in.ReadAt(buf, at)
 		if at == 0 && n >= headerBytes && bytes.HasPrefix(buf, []byte(magic)) {

@@ -29,7 +29,7 @@ type Server struct {
 // Start installs Keycloak from Maven and starts it on loopback, until the test ends.
 func Start(t testing.TB) Server {
 	t.Helper()
-	const java = "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UseG1GC -Xmx768m" // it starts in half the time
+	const java = "JAVA_OPTS_APPEND=-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UseG1GC -Xmx768m" // halves the start-up time
 	home := programs.Install(t, "keycloak-"+version, func(dir string) error {
 		archive := "keycloak-quarkus-dist-" + version + ".tar.gz"
 		for _, command := range [][]string{

@@ -20,7 +20,7 @@ type Claims map[string]any
 type Key struct {
 	ID        string
 	Algorithm jose.SignatureAlgorithm
-	Private   any // or the bytes of a symmetric key
+	Private   any // a private key, or the bytes of a symmetric key
 }
 
 // NewKey returns a new key for RS256.

@@ -47,7 +47,7 @@ type Options struct {
 
 // Provider is a running OpenID provider.
 type Provider struct {
-	Issuer string // its URL
+	Issuer string // the provider's URL
 
 	t       testing.TB
 	o       Options
@@ -61,8 +61,8 @@ type Provider struct {
 // The states of a Provider.
 const (
 	Up     = iota
-	Down   // it closes each connection
-	Silent // it accepts requests, and never answers
+	Down   // the provider closes each connection
+	Silent // the provider accepts requests, and never responds
 )
 
 // Start starts a provider with one key. The first use installs it with npm.

@@ -26,9 +26,9 @@ const (
 
 // Server is Debian's OpenLDAP server with its own files and loopback ports. It ends with the test.
 type Server struct {
-	URL, LDAPS   string // the first also offers StartTLS
+	URL, LDAPS   string // URL also offers StartTLS
 	CA           string // a PEM file
-	PasswordFile string // of BindDN
+	PasswordFile string // holds the password of BindDN
 
 	t   testing.TB
 	dir string

@@ -56,7 +56,7 @@ func TestCtlActsOnTheWholeClusterAndChecksItsOwnNode(t *testing.T) {
 	must(t, err)
 	defer conn.Close()
 	two.soonPrints("list_connections pid", 0, "<understudy@3.")
-	two.prints("close_all_connections --global bye", 0, "Closed 0 connections") // only those of its node
+	two.prints("close_all_connections --global bye", 0, "Closed 0 connections") // the command closes only its own node's connections
 	two.soonPrints("close_all_connections bye", 0, "Closed 1 connections")
 
 	cluster.Node(3).Kill9()

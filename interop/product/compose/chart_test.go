@@ -24,8 +24,8 @@ const chart = "../../../deploy/chart"
 
 const oldestKubernetes = "--kube-version=1.28.0"
 
-// helm runs Helm on the chart, with values changed: the one that is installed, or one that is built
-// from its module.
+// helm runs Helm on the chart with changed values. If Helm is not installed, it is built from its
+// Go module.
 func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	t.Helper()
 	program, err := exec.LookPath("helm")
@@ -38,7 +38,7 @@ func helm(t *testing.T, change map[string]any, args ...string) (string, error) {
 	values, err := json.Marshal(change)
 	must(t, err)
 	cmd := exec.CommandContext(t.Context(), program, append(args, chart, "--values=-", "--namespace=apps")...)
-	cmd.Stdin, cmd.Env = bytes.NewReader(values), []string{"HOME=" + t.TempDir()} // it knows of no cluster
+	cmd.Stdin, cmd.Env = bytes.NewReader(values), []string{"HOME=" + t.TempDir()} // Helm must find no kubeconfig
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%w: %s", err, out)
@@ -50,7 +50,7 @@ func render(t *testing.T, change map[string]any) (string, error) {
 	return helm(t, change, "template", "mq", oldestKubernetes)
 }
 
-// everything are values that turn on all that the chart has.
+// everything holds values that enable all features of the chart.
 var everything = map[string]any{
 	"nodes":     1,
 	"moreNodes": 2,
@@ -62,7 +62,7 @@ var everything = map[string]any{
 	"proxies":   map[string]any{"count": 1},
 }
 
-// needed are the values without which there is no chart.
+// needed returns the chart's required values, merged with more.
 func needed(more map[string]any) map[string]any {
 	all := map[string]any{"image": "registry.example/understudy:0.0.0", "passwordSecret": "first"}
 	for key, value := range more {
@@ -191,7 +191,7 @@ type container struct {
 	}
 }
 
-// play is the container of a pod. Whatever it mounts is one folder.
+// play converts a pod's container to a local process. All its volumes map to one directory.
 func (c *container) play(name, index, folder string) *service {
 	fields := map[string]string{"metadata.name": name, "metadata.labels['apps.kubernetes.io/pod-index']": index}
 	fields["metadata.labels['example.org/zone']"] = "zone-" + index
@@ -212,7 +212,7 @@ func (c *container) play(name, index, folder string) *service {
 	return s
 }
 
-// pods are the containers that Kubernetes starts for the chart, with a folder for their volumes.
+// pods are the containers that Kubernetes starts for the chart, with a directory for their volumes.
 func pods(t *testing.T, values map[string]any, folder string) map[string]*service {
 	t.Helper()
 	text, err := render(t, needed(values))

@@ -20,13 +20,13 @@ const file, standbyFile = "../../../deploy/files/compose.yaml", "../../../deploy
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// settings are what the file leaves to its user.
+// settings are the variables that the user of the Compose file must set.
 var settings = map[string]string{"UNDERSTUDY_VERSION": "0.0.0", "UNDERSTUDY_PASSWORD": password}
 
 var variable = regexp.MustCompile(`\$\{(\w+)[^}]*\}`)
 
-// services are the containers of compose files, of which a later one adds to the environments of
-// those before.
+// services returns the containers of Compose files. A later file adds to the environments of
+// earlier ones.
 func services(t *testing.T, files ...string) map[string]*service {
 	all := map[string]*service{}
 	for _, name := range files {
@@ -59,7 +59,7 @@ func TestTheStandbyOfTheComposeFilesTakesOver(t *testing.T) {
 	}
 	_, err := all["node1"].ready(t).QueueDeclare("q", true, false, false, false, nil)
 	must(t, err)
-	harness.Eventually(t, func(context.Context) error { // once it follows
+	harness.Eventually(t, func(context.Context) error { // succeeds once the standby replicates
 		_, err := all["standby1"].ask(t, "link", "switchover")
 		return err
 	})

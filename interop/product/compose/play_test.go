@@ -23,7 +23,7 @@ import (
 
 const password = "a-password"
 
-// service is a container, as it is played.
+// service is a container that runs as a local process.
 type service struct {
 	Command     []string
 	Environment map[string]string
@@ -33,8 +33,8 @@ type service struct {
 	process     *exec.Cmd
 }
 
-// place gives services addresses of this machine, in the place of host's names for them and of
-// their ports.
+// place replaces the services' host names, which host returns, and their ports with local
+// addresses.
 func place(t *testing.T, all map[string]*service, host func(name string) string) {
 	t.Helper()
 	var names []string
@@ -76,8 +76,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// secrets makes a folder with a token and a certificate, by the commands at the head of the
-// standby's compose file, and with the password.
+// secrets creates a directory with the password, a token and a certificate. It uses the commands
+// documented at the top of the standby's Compose file.
 func secrets(t *testing.T) string {
 	t.Helper()
 	text, err := os.ReadFile(standbyFile)
@@ -91,7 +91,7 @@ func secrets(t *testing.T) string {
 	return filepath.Join(dir, "link")
 }
 
-// ask runs a verb against the service.
+// ask runs a subcommand against the service.
 func (s *service) ask(t *testing.T, args ...string) (string, error) {
 	cmd := exec.CommandContext(t.Context(), harness.Binary(t), args...)
 	cmd.Env = append(os.Environ(), "UNDERSTUDY_ADMIN_URL=http://"+s.admin, "UNDERSTUDY_USER=admin:"+password)
@@ -124,7 +124,7 @@ func (s *service) kill() {
 	}
 }
 
-// ready waits until it serves clients, and answers a channel that confirms.
+// ready waits until the service accepts clients, and returns a channel in confirm mode.
 func (s *service) ready(t *testing.T) *amqp.Channel {
 	t.Helper()
 	s.await(t, "/health/ready")
@@ -143,8 +143,8 @@ func (s *service) ready(t *testing.T) *amqp.Channel {
 	return ch
 }
 
-// killAll has all services killed at once and started in another order: they serve, with what they
-// had.
+// killAll kills all services at once and restarts them in another order. They must serve again,
+// with all their messages.
 func killAll(t *testing.T, all map[string]*service) {
 	t.Helper()
 	const messages = 100

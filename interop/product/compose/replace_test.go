@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// publisher publishes numbered messages, each once the one before is confirmed, and goes on at
+// publisher publishes numbered messages, each once the one before is confirmed, and continues at
 // another node when its own is gone.
 type publisher struct {
 	addresses []string
@@ -51,8 +51,7 @@ func (p *publisher) publish(ctx context.Context, ch *amqp.Channel) bool {
 	return ok && err == nil
 }
 
-// hold consumes from a queue in a named session, and answers the first delivery, which it leaves
-// open.
+// hold consumes from a queue in a named session, and returns the first delivery unacknowledged.
 func hold(t *testing.T, s *service) (*amqp.Channel, amqp.Delivery) {
 	t.Helper()
 	conn, err := amqp.DialConfig("amqp://admin:"+password+"@"+s.amqp+"/", amqp.Config{
@@ -106,7 +105,7 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 		cancel()
 		<-over
 	}()
-	for _, name := range slices.Backward(names) { // as Kubernetes does
+	for _, name := range slices.Backward(names) { // highest ordinal first, as Kubernetes does
 		s, before := all[name], p.confirmed.Load()
 		s.await(t, "/health/may-stop")
 		if err := s.process.Process.Signal(syscall.SIGTERM); err != nil {
@@ -115,7 +114,7 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 		if err := s.process.Wait(); err != nil {
 			t.Errorf("%s ends with %v", name, err)
 		}
-		harness.Eventually(t, func(context.Context) error { // without it
+		harness.Eventually(t, func(context.Context) error { // publishing must continue without the stopped pod
 			if p.confirmed.Load() <= before {
 				return fmt.Errorf("nothing is confirmed while %s is away", name)
 			}
@@ -148,7 +147,7 @@ func TestPodsThatAreReplacedOneByOneLoseNothingAndNoSessionEnds(t *testing.T) {
 	}
 }
 
-// await waits until a question about its health is answered by yes.
+// await waits until a health check of the service succeeds.
 func (s *service) await(t *testing.T, path string) {
 	t.Helper()
 	err := harness.Await(harness.Patience, func(context.Context) error {

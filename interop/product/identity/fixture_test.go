@@ -131,7 +131,7 @@ func dialAs(address, vhost, user, password string, properties amqp.Table) (*amqp
 type client struct {
 	*amqp.Channel
 	conn   *amqp.Connection
-	closed chan *amqp.Error // of the connection
+	closed chan *amqp.Error // receives the error that closes the connection
 }
 
 // connect logs in to vhost /. The user name may be "" for a token.
@@ -175,7 +175,7 @@ func (c client) consume(t *testing.T, queue string) <-chan amqp.Delivery {
 	return deliveries
 }
 
-// holds waits until a queue has so many ready and unacknowledged messages.
+// holds waits until a queue has the given number of ready and unacknowledged messages.
 func holds(t *testing.T, n *harness.Node, queue string, ready, unacked int64) {
 	t.Helper()
 	await(t, func(ctx context.Context) error {

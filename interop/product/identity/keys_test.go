@@ -35,7 +35,8 @@ func awaitKeys(t *testing.T, n *harness.Node) {
 	awaitText(t, n, "/metrics", `understudy_oauth_key_fetches_total{result="succeeded"} 1`)
 }
 
-// inParallel calls do for 0 to count-1, with so many at once, and returns the first errors.
+// inParallel calls do for 0 to count-1, with at most atOnce concurrent calls, and returns the first
+// errors.
 func inParallel(count, atOnce int, do func(i int) error) error {
 	var next, failed atomic.Int32
 	var all sync.WaitGroup
@@ -89,7 +90,7 @@ func TestIdentityCase06KeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T
 			})
 		}
 		began := time.Now()
-		if err := logins(); err != nil && !*long && time.Since(began) > 3*time.Second { // logins wait no longer for a provider
+		if err := logins(); err != nil && !*long && time.Since(began) > 3*time.Second { // a login waits only this long for the provider
 			t.Logf("the host is too busy for the first round: %v", err)
 			await(t, func(context.Context) error { return logins() })
 		} else {
@@ -112,7 +113,7 @@ func TestIdentityCase06KeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T
 	if t.Logf("two nodes fetched %d times", fetches); fetches < 1 || fetches > allowed {
 		t.Errorf("two nodes fetched %d times, want at most %d", fetches, allowed)
 	}
-	old.closes(t, amqp.ConnectionForced, "signing key was withdrawn") // its node has heard of it by replication
+	old.closes(t, amqp.ConnectionForced, "signing key was withdrawn") // this client's node learns of the withdrawal by replication
 	check(t, current.Qos(1, 0, false))
 	connect(t, nodes[0], "", token(), nil)
 }

@@ -98,7 +98,8 @@ func TestScopesWithoutAKeyDependOnTheExchangesType(t *testing.T) {
 		closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 		check(t, ch.ExchangeDelete("x", false, false))
 		if x.kind != "" {
-			check(t, ch.ExchangeDeclare("x", x.kind, false, false, false, true, nil)) // the publish does not wait for it
+			// no-wait, so the publish is pipelined after the declaration
+			check(t, ch.ExchangeDeclare("x", x.kind, false, false, false, true, nil))
 		}
 		_ = ch.Publish("x", "key", false, false, amqp.Publishing{})
 		code := 0

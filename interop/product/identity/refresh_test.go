@@ -28,7 +28,7 @@ type refresher struct {
 	rounds int
 }
 
-// refreshers are the clients of case 2.
+// refreshers are the client libraries whose token refresh is tested.
 var refreshers = map[string]func(*testing.T, refresher){
 	"amqp091-go": refreshWith091, "amqp-1.0": refreshWith10,
 	"pika": func(t *testing.T, r refresher) { r.run(t, programs.Pika(t)) },

@@ -51,7 +51,7 @@ func TestIdentityCase05BadTokensAreRefusedAndExplained(t *testing.T) {
 	n := nodeWith(t, ownRules(), "--log-level", "debug")
 	watcher := connect(t, n, "guest", "guest", nil)
 	watcher.fill(t, "events", 0, 0)
-	check(t, watcher.QueueBind("events", "#", "amq.rabbitmq.event", false, nil)) // they reach the raft log as messages
+	check(t, watcher.QueueBind("events", "#", "amq.rabbitmq.event", false, nil)) // events then reach the Raft log as messages
 	with := func(name string, value any) string {
 		return ownKey.Sign(oidc.Claims{
 			"iss":   ownIssuer,

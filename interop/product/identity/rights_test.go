@@ -245,7 +245,7 @@ func probes() (list []probe) {
 	publish := func(name, exchange, key, userID string) {
 		list = append(list, probe{name, func(ch *amqp.Channel) error {
 			_ = ch.Publish(exchange, key, false, false, amqp.Publishing{UserId: userID})
-			return ch.Qos(0, 0, false) // its answer comes after a refusal
+			return ch.Qos(0, 0, false) // this round trip returns the refusal, if there is one
 		}})
 	}
 	for _, q := range probedQueues {
@@ -343,7 +343,7 @@ func readRecorded(t *testing.T) map[string]string {
 
 // differences are the tokens to which Understudy gives other rights, with those rights.
 var differences = map[string]string{
-	// Stricter checks.
+	// Understudy validates these tokens more strictly than RabbitMQ.
 	"another issuer": "refused", "valid tomorrow": "refused", "no expiry": "refused", "no name": "refused",
 	// RabbitMQ reads a claim's value as a pattern, and replaces a missing claim with its name.
 	"scope read:shop/{star}": "shop:", "scope read:shop/{orders}": "nothing",

@@ -211,7 +211,7 @@ func TestABrowserLoginWorksOnEveryNodeAndFollowsTheGroups(t *testing.T) {
 	var b browser
 	b.await(t, one, 200, "POST", "/api/login", `{"username":"alice","password":"`+password+`"}`)
 	expect(t, b.await(t, two, 200, "GET", "/api/whoami", ""), `"name":"alice","tags":["management"]`)
-	b.await(t, two, 403, "GET", "/api/users", "") // the local alice lends no tag
+	b.await(t, two, 403, "GET", "/api/users", "") // the LDAP user does not get the tags of the local user alice
 	b.await(t, two, 201, "PUT", "/api/queues/%2F/orders", `{"durable":true}`)
 	d.Modify("dn: " + group("writers") + "\nchangetype: delete\n")
 	for _, n := range c.Members() {
@@ -226,9 +226,9 @@ func TestAnOutageKeepsConnectionsAndLocalUsersAndIsAProblem(t *testing.T) {
 	n := start(t, d.Args(d.URL, unresponsive(t)), bySearch, groups, `"refresh_seconds":1`)
 	ch := channel(t, dial(t, n, "alice"))
 	d.Stop()
-	setRules(t, n, bySearch, groups, `"refresh_seconds":1,"cache_seconds":0`) // which starts a probe
+	setRules(t, n, bySearch, groups, `"refresh_seconds":1,"cache_seconds":0`) // new rules start a probe of the directory
 	var flood sync.WaitGroup
-	for i := range 150 { // more than may fail from one address
+	for i := range 150 { // exceeds the limit on failed logins from one address
 		flood.Go(func() {
 			if _, err := try(n, fmt.Sprint("user", i), password); err == nil {
 				t.Error("a login has succeeded without the directory")

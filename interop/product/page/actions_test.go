@@ -25,7 +25,7 @@ func TestEveryActionHasItsEffect(t *testing.T) {
 type operator struct {
 	*tab
 	scene *scene
-	looks []look // in which each dialog is checked
+	looks []look // the appearances in which each dialog is checked
 }
 
 func operate(t *testing.T, in []look) *operator {
@@ -116,7 +116,7 @@ func (o *operator) topology() {
 	o.addSetting("arguments", "x-max-length", "many")
 	o.refused("x-max-length must be a number")
 	o.fill("arguments.value", "-1")
-	o.refused("invalid arg 'x-max-length'") // from the server
+	o.refused("invalid arg 'x-max-length'") // this error comes from the server
 	o.fill("arguments.value", "100")
 	o.submit()
 	o.has("/api/"+queuePath, `"type":"quorum"`, `"durable":true`, `"x-max-length":100`)
@@ -228,7 +228,7 @@ func (o *operator) policies() {
 		o.fill("name", "short", "pattern", "^tmp(", "priority", "3")
 		o.refused("at least one setting")
 		o.addSetting("definition", "max-length", "7")
-		o.refused("pattern of policy 'short'") // from the server
+		o.refused("pattern of policy 'short'") // this error comes from the server
 		o.fill("pattern", "^tmp")
 		o.submit()
 		o.has("/api/queues/%2F/tmp.1", `"effective_policy_definition":{"max-length":7}`)
@@ -261,7 +261,7 @@ func (o *operator) topicPermissions() {
 	o.has("/api/topic-permissions", "[]")
 }
 
-// shovels adds one in another vhost than /, edits it, restarts it and deletes it.
+// shovels adds a shovel in a vhost other than /, and edits, restarts and deletes it.
 func (o *operator) shovels() {
 	const path = "/api/parameters/shovel/shop/archive"
 	o.scene.put("/api/vhosts/shop", "")

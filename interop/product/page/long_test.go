@@ -28,9 +28,8 @@ func TestEveryActionIsAccessibleInEveryLook(t *testing.T) {
 	operate(t, looks).everything()
 }
 
-// TestTheLoginOutlivesItsNodeBehindOneAddress has three nodes behind a proxy, below a path of its
-// own. The node that let the reader in dies: the page goes on without a password, and says which
-// node is gone.
+// Three nodes are behind a reverse proxy with a path prefix. The node at which the user logged in
+// dies. The web UI must continue without a new login, and show which node is down.
 func TestTheLoginOutlivesItsNodeBehindOneAddress(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	b := open(t, behindOneAddress(t, cluster))
@@ -42,7 +41,8 @@ func TestTheLoginOutlivesItsNodeBehindOneAddress(t *testing.T) {
 	b.shows("There are no queues yet")
 }
 
-// behindOneAddress is where a proxy asks the first node that runs, below a path of its own.
+// behindOneAddress returns the URL of a reverse proxy with a path prefix, which forwards to the
+// first running node.
 func behindOneAddress(t *testing.T, cluster *harness.Cluster) string {
 	t.Helper()
 	proxy := httptest.NewServer(http.StripPrefix("/broker", &httputil.ReverseProxy{
@@ -55,7 +55,7 @@ func behindOneAddress(t *testing.T, cluster *harness.Cluster) string {
 	return proxy.URL + "/broker/"
 }
 
-// TestOldFiguresSayHowOldTheyAre: a node that hangs is not taken for one that is well.
+// The web UI must not show a hung node as healthy.
 func TestOldFiguresSayHowOldTheyAre(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := open(t, "http://"+node.Admin)
@@ -76,8 +76,8 @@ func TestOldFiguresSayHowOldTheyAre(t *testing.T) {
 	b.await("the end of the warning", func() bool { return !strings.Contains(b.text(), "The data on this page is from") })
 }
 
-// TestRowsHoldStillUnderThePointer: the queue that was second becomes first only when the pointer
-// has left the table. Its figures are new all the time.
+// A table's rows are reordered only after the pointer has left the table. Their figures are updated
+// all the time.
 func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	s := &scene{t, node}
@@ -106,7 +106,7 @@ func TestRowsHoldStillUnderThePointer(t *testing.T) {
 	b.await("new places", func() bool { return order() == "less 100, more 20" })
 }
 
-// TestAStandbySaysWhatATakeOverWouldLose on either side.
+// The web UI of both sites shows what a failover would lose.
 func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
@@ -123,9 +123,8 @@ func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
 	source.check("source", looks)
 }
 
-// TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled: 1,000 of three queues are sent back by
-// the page, and the node that does it dies. The page goes on at another one; at the end each
-// message is in the queue that it died in, once.
+// The web UI returns 1,000 dead letters to three queues, and the node that does the work is killed.
+// The UI continues at another node. Each message must end in its original queue, once.
 func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 	cluster := harness.Start(t, harness.Options{Nodes: 3})
 	node := cluster.Node(3)
@@ -198,7 +197,7 @@ func TestDeadLettersGoBackWhereTheyDiedThoughTheNodeIsKilled(t *testing.T) {
 	}
 }
 
-// TestAPlannedTakeOverByThePageLosesNothing: its steps show, and the report.
+// The web UI shows the steps of the switchover, and its report.
 func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{})
 	play(t, pair.Source.Node(1))
@@ -233,7 +232,7 @@ func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
 	o.policies()
 }
 
-// TestAdministratorsManageUsersAndVhostsInTheUI includes the user that a form must not overwrite.
+// The test also checks that the form for a new user does not overwrite an existing one.
 func TestAdministratorsManageUsersAndVhostsInTheUI(t *testing.T) {
 	o := operate(t, looks)
 	o.visit("vhosts")
@@ -305,8 +304,8 @@ func TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning(t *testing.T) {
 	b.check("queue-stuck", looks)
 }
 
-// TestTheFullestOfAHundredThousandQueuesShowFirst says how long that took. What it does to confirms
-// `make bench` measures (TestLooks).
+// The test logs how long the list takes to appear. interop/bench measures the effect of such
+// listings on confirms.
 func TestTheFullestOfAHundredThousandQueuesShowFirst(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	if err := node.DeclareQueues(t.Context(), 100_000); err != nil {

@@ -19,8 +19,8 @@ import (
 
 var pictures = flag.String("pictures", "", "a directory for a screenshot of each page and dialog")
 
-// npm answers the folder of the packages that the page is checked with, and of those that it is
-// made of, for their types and as they were shipped.
+// npm installs the tools that check the web UI, and the original packages of its vendored
+// libraries. It returns their directory.
 func npm(t testing.TB) string {
 	t.Helper()
 	const axe, typescript, preact, htm, uplot = "4.14.1", "7.0.2", "10.29.8", "3.1.1", "1.6.32"
@@ -29,11 +29,10 @@ func npm(t testing.TB) string {
 		"preact@"+preact, "htm@"+htm, "uplot@"+uplot), "node_modules")
 }
 
-// own is the folder of what is tested.
+// own is the directory of the web UI's source code.
 const own = "../../../cmd/internal/admin/page"
 
-// TestTheModulesFitTheirTypes has TypeScript check the modules by what their comments say, against
-// the API's types and the libraries'.
+// TypeScript checks the modules' JSDoc types against the types of the API and of the libraries.
 func TestTheModulesFitTheirTypes(t *testing.T) {
 	modules := npm(t)
 	source, err := filepath.Abs(own)
@@ -88,8 +87,8 @@ func TestLibrariesAreAsTheirPackagesShipThem(t *testing.T) {
 	}
 }
 
-// TestANewcomerFindsWhatAStuckConsumerHolds: from the first login on, by a first message, sent as
-// the page says, to the stuck consumer in three clicks.
+// A new user logs in, sends a first message with the commands that the web UI shows, and reaches a
+// stuck consumer in three clicks.
 func TestANewcomerFindsWhatAStuckConsumerHolds(t *testing.T) {
 	node := harness.Start(t, harness.Options{}).Node(1)
 	b := open(t, "http://"+node.Admin)
@@ -123,8 +122,8 @@ func run(t testing.TB, commands string) {
 	}
 }
 
-// places are all pages, each with a text that it shows of the scene. The user guest is a problem
-// there, because it is not the only user. Those below access/ are the addresses of version 0.2.0.
+// places lists all pages, each with a text that it must show. The user guest is reported as a
+// problem, because other users exist. The paths below access/ are those of version 0.2.0.
 var places = []struct{ name, place, text string }{
 	{"overview", "", "understudy users delete guest"},
 	{"queues", "queues", "no consumers"},
@@ -154,13 +153,12 @@ var places = []struct{ name, place, text string }{
 	{"nowhere", "constructor", "Page not found"},
 }
 
-// TestNamesAreTextAndNobodyIsShutOut opens every page. Each must show the names of the scene as
-// text, and axe-core find nothing that shuts somebody out: here in one look for each page, with
-// -tags interop in every look.
+// Every page must show names as text, not as markup, and pass axe-core's accessibility checks. Each
+// page is checked in one appearance here, and in all of them with -tags interop.
 func TestNamesAreTextAndNobodyIsShutOut(t *testing.T) {
 	b := visitAll(t, oneLook)
 	b.seesLittle()
-	// What would run, and what the policy says of it, is heard.
+	// Prove that the test would notice injected markup, as a violation of the content security policy.
 	b.do(chromedp.Evaluate[chromedp.Void](`document.body.insertAdjacentHTML("beforeend", "` + nasty + `")`))
 	b.await("a complaint", func() bool { return len(b.forgive()) > 0 })
 }
@@ -171,7 +169,7 @@ func (b *tab) seesLittle() {
 	b.t.Helper()
 	b.follow("Log out")
 	b.logIn("manager", "p")
-	for _, p := range [][]string{ // a place, a text that it has, and texts that it must not have
+	for _, p := range [][]string{ // a page, a text that it must show, and texts that it must not
 		{"queues/%2F/billing", "Purge", "Admin", "Cluster", "Problems", "Publish message",
 			"Delete", "Pause delivery", "Add binding", "Close connection"},
 		{"queues", "billing", "Add queue"},
@@ -196,10 +194,10 @@ func (b *tab) seesLittle() {
 	}
 }
 
-// oneLook returns the look in which the nth page is checked.
+// oneLook returns the appearance in which the nth page is checked.
 func oneLook(n int) []look { return looks[n%len(looks):][:1] }
 
-// visitAll checks every page in some looks.
+// visitAll checks every page in the appearances that in returns for it.
 func visitAll(t testing.TB, in func(page int) []look) *tab {
 	t.Helper()
 	node := harness.Start(t, harness.Options{}).Node(1)
@@ -224,7 +222,7 @@ func visitAll(t testing.TB, in func(page int) []look) *tab {
 	return b
 }
 
-// violation is a rule of axe-core's that does not hold, with where.
+// violation is a failed rule of axe-core, with the elements that fail it.
 type violation struct {
 	ID    string `json:"id"`
 	Help  string `json:"help"`
@@ -234,7 +232,8 @@ type violation struct {
 	} `json:"nodes"`
 }
 
-// check runs axe-core in each look: on the open dialog if there is one, otherwise on the page.
+// check runs axe-core in each appearance: on the open dialog if there is one, otherwise on the
+// page.
 func (b *tab) check(name string, in []look) {
 	b.t.Helper()
 	if len(in) > 0 && !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {
@@ -258,7 +257,7 @@ func (b *tab) check(name string, in []look) {
 	}
 }
 
-// picture takes one, if they are wanted.
+// picture saves a screenshot if -pictures is set.
 func (b *tab) picture(name string) {
 	if *pictures == "" {
 		return

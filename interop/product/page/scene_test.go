@@ -12,11 +12,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// nasty is a name that would run if a page took it for markup.
+// nasty is a name that runs a script if a page treats it as markup.
 const nasty = `<img src=x onerror=alert(1)>`
 
-// scene is a broker at work: queues that wait, one whose consumer is stuck, and names that want to
-// be more than text.
+// scene is a broker with test data: queues with backlogs, a stuck consumer, and names that contain
+// markup.
 type scene struct {
 	t    testing.TB
 	node *harness.Node
@@ -38,14 +38,14 @@ func play(t testing.TB, node *harness.Node) *scene {
 	if err := ch.Qos(held, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ch.Consume("billing", "stuck", false, false, false, false, nil); err != nil { // what comes is never looked at
+	if _, err := ch.Consume("billing", "stuck", false, false, false, false, nil); err != nil { // the deliveries are never acknowledged
 		t.Fatal(err)
 	}
 	s.put("/api/policies/%2F/"+escape(nasty), `{"pattern":"^events$","definition":{"max-age":"7D"}}`)
 	s.put("/api/user-limits/"+escape(nasty)+"/max-channels", `{"value":100}`)
 	s.declare(ch, "events", amqp.Table{"x-queue-type": "stream"})
 	s.publish(ch, "events", 3)
-	s.declare(ch, "..", nil) // no browser asks for that as it stands
+	s.declare(ch, "..", nil) // browsers normalise this name away in a URL path
 	other := s.connect(nasty, amqp.Table{"x-session-id": nasty})
 	s.declare(other, nasty, amqp.Table{"x-max-length": 1000, "x-dead-letter-exchange": nasty})
 	if err := errors.Join(other.ExchangeDeclare(nasty, "fanout", true, false, false, false, nil),
@@ -64,7 +64,7 @@ func play(t testing.TB, node *harness.Node) *scene {
 	return s
 }
 
-func escape(name string) string { // all of it, as a browser does
+func escape(name string) string { // escapes every special character, as a browser does
 	var b strings.Builder
 	for _, c := range []byte(name) {
 		fmt.Fprintf(&b, "%%%02X", c)

@@ -33,7 +33,7 @@ func TestABusyPrimaryShowsItsStandbyAndIsHealthy(t *testing.T) {
 		workOn(t, strings.Replace(pair.Source.Node(1+i%3).URL(), "guest:guest", "admin:p", 1), queue, float64(i))
 	}
 	if *screenshot != "" {
-		time.Sleep(4 * time.Minute) // the charts need a past
+		time.Sleep(4 * time.Minute) // the charts need some history
 	}
 	b := open(t, "http://"+node.Admin)
 	b.logIn("admin", "p")
@@ -74,7 +74,7 @@ func workOn(t *testing.T, url, queue string, phase float64) {
 		for ; t.Context().Err() == nil; time.Sleep(250 * time.Millisecond) {
 			at := time.Since(start).Seconds()
 			for range int(30 + 11*math.Sin(at/14+phase/5) + 5*math.Sin(at/5+phase)) {
-				// it fails when the test ends
+				// Publishing fails when the test ends.
 				_ = in.PublishWithContext(t.Context(), "", queue, false, false, amqp.Publishing{Body: make([]byte, 400)})
 			}
 			for range 36 {

@@ -126,7 +126,7 @@ func (b *balancer) use(p *oidc.Provider, client string) {
 		client, scopes, more))
 }
 
-// visitor is a browser without a screen. It stops at the redirect to the node.
+// visitor is an HTTP client with cookies. It does not follow the provider's redirect to the node.
 type visitor struct {
 	*balancer
 	client *http.Client
@@ -224,7 +224,7 @@ func TestSingleSignOnBehindABalancer(t *testing.T) {
 
 	alice := b.visitor()
 	callback := alice.authorize("alice")
-	// Somebody else's code, a wrong state and a missing one are refused, and spend nothing.
+	// Another user's code, a wrong state and a missing state are refused, without using up the code.
 	other := b.visitor()
 	other.finish(callback, "../?sign-in=expired")
 	otherState := regexp.MustCompile(`state=\w+`).FindString(other.authorize("mallory"))

@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// timeout bounds a wait for something to show. Nothing takes nearly as long, but a machine may be
-// busy with something else.
+// timeout limits each wait for the page. It is generous, because the host may be busy with other
+// work.
 const timeout = harness.Patience
 
 // tab is a page in a browser of its own.
@@ -36,7 +36,8 @@ type tab struct {
 	complaints []string
 }
 
-// open opens a page in a new browser. What the browser has complained of fails the test at its end.
+// open opens a page in a new browser. Any error that the browser reports fails the test when it
+// ends.
 func open(t testing.TB, address string) *tab {
 	t.Helper()
 	browser, err := exec.LookPath("chromium")
@@ -47,7 +48,7 @@ func open(t testing.TB, address string) *tab {
 		chromedp.ExecPath(browser), chromedp.WindowSize(1280, 900), chromedp.WSURLReadTimeout(timeout),
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("host-resolver-rules", "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE 127.0.0.2"))
-	if os.Geteuid() == 0 { // it does not start otherwise
+	if os.Geteuid() == 0 { // Chromium's sandbox does not start as root
 		options = append(options, chromedp.NoSandbox)
 	}
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
@@ -61,14 +62,15 @@ func open(t testing.TB, address string) *tab {
 			t.Errorf("the browser says: %s", c)
 		}
 	})
-	if _, err := chromedp.Call(b.ctx, log.Enable, cdp.Empty{}); err != nil { // it starts the browser, which lives as long as this context
+	if _, err := chromedp.Call(b.ctx, log.Enable, cdp.Empty{}); err != nil { // starts the browser, which ends with this context
 		t.Fatal(err)
 	}
 	b.do(chromedp.Navigate(address))
 	return b
 }
 
-// listen notes what the browser complains of. Answers that are no success are the page's to handle.
+// listen records the errors that the browser reports. It ignores failed HTTP requests, which the
+// page must handle.
 func (b *tab) listen(event any) {
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
@@ -95,7 +97,7 @@ func (b *tab) complain(text string) {
 	b.complaints = append(b.complaints, text)
 }
 
-// forgive takes back the complaints that were expected, and answers them.
+// forgive returns the recorded browser errors and clears them, for tests that expect some.
 func (b *tab) forgive() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -110,7 +112,7 @@ func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	ask(b, chromedp.Steps(actions...))
 }
 
-// ask is do for one action with an answer.
+// ask is like do for one action, and returns its result.
 func ask[T any](b *tab, action chromedp.Action[T]) T {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, timeout)
@@ -161,8 +163,7 @@ func (b *tab) await(what string, holds func() bool) {
 	}
 }
 
-// follow clicks the link or button that shows the text; those of questions that are not asked yet
-// do not count.
+// follow clicks the link or button with the text. It ignores those in closed dialogs.
 func (b *tab) follow(text string) {
 	b.t.Helper()
 	b.do(chromedp.Click(fmt.Sprintf(
@@ -185,7 +186,7 @@ func (b *tab) logIn(user, password string) {
 		chromedp.SendKeys(chromedp.CSS(`input[name=password]`), password+kb.Enter))
 }
 
-// look says how the page is looked at.
+// look is an appearance of the page: a colour scheme and a window size.
 type look struct {
 	name  string
 	dark  bool

@@ -21,7 +21,8 @@ const (
 	later   = "0.9.2"
 )
 
-// made are the folders of two releases and the module of the first, made once.
+// made holds the directories of two releases, and the Go module proxy of the first. They are built
+// once.
 var made struct{ first, second, proxy string }
 
 func TestMain(m *testing.M) {
@@ -103,7 +104,7 @@ func TestGoInstallsTheModuleFromARepository(t *testing.T) {
 	converse(t, install(t, "v"+later, "GOPRIVATE="+module, "GIT_CONFIG_GLOBAL="+config, "GOPROXY="+known(t)), later)
 }
 
-// known is a proxy of the modules that this machine has.
+// known returns a Go module proxy that serves this host's module cache.
 func known(t *testing.T) string {
 	t.Helper()
 	cache, err := exec.Command("go", "env", "GOMODCACHE").Output()
@@ -113,7 +114,7 @@ func known(t *testing.T) string {
 	return "file://" + filepath.Join(strings.TrimSpace(string(cache)), "cache", "download")
 }
 
-// install runs `go install` in an empty folder and answers the program.
+// install runs `go install` in an empty directory and returns the program.
 func install(t *testing.T, version string, env ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -121,14 +122,14 @@ func install(t *testing.T, version string, env ...string) string {
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(),
 		append(env, "GOSUMDB=off", "GOPATH="+filepath.Join(dir, "go"), "GOMODCACHE="+filepath.Join(dir, "modules"),
-			"GOFLAGS=-trimpath -modcacherw")...) // the build cache knows packages of any folder then
+			"GOFLAGS=-trimpath -modcacherw")...) // with -trimpath the build cache works across directories
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return filepath.Join(dir, "go", "bin", "understudy")
 }
 
-// converse has a program say its version, serve, and pass a message on.
+// converse checks that a binary prints its version, starts a node and delivers a message.
 func converse(t *testing.T, program, version string) {
 	t.Helper()
 	if out, err := exec.Command(program, "--version").Output(); err != nil || !strings.Contains(string(out), " "+version+" ") {
@@ -145,8 +146,8 @@ func converse(t *testing.T, program, version string) {
 	}
 }
 
-// inRoot runs a script in namespaces of its own, with a root that it may change: a layer over this
-// machine's.
+// inRoot runs a script in its own namespaces, on a writable overlay of this host's root file
+// system.
 func inRoot(t *testing.T, script string, args ...string) {
 	t.Helper()
 	cmd := exec.Command("unshare",
@@ -179,7 +180,7 @@ func TestTheUnitUnderSystemd(t *testing.T) {
 	}
 	cmd := exec.Command("unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--cgroup", "--uts", "--ipc",
 		"bash", "-eu", "testdata/boot.sh", "unit.sh", part(t, made.first, "*_"+runtime.GOARCH+".deb"), said)
-	out, _ := cmd.CombinedOutput() // systemd's own end says nothing
+	out, _ := cmd.CombinedOutput() // systemd's exit code does not show whether the test passed
 	text, err := os.ReadFile(said)
 	if err != nil || !bytes.HasSuffix(text, []byte("\nthe unit is well\n")) {
 		t.Errorf("%v: %s\n%s", err, text, out)

@@ -22,7 +22,7 @@ import (
 
 const (
 	base     = "DC=example,DC=test"
-	password = "Correct-horse-1" // of every account
+	password = "Correct-horse-1" // every account has this password
 	bindName = "understudy@example.test"
 )
 

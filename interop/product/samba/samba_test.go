@@ -106,7 +106,7 @@ func testGroups(t *testing.T, d *domain, n node) {
 func testPages(t *testing.T, d *domain, n node) {
 	d.addUser(t, "Busy", "busy", "busy@example.test")
 	var names []string
-	for i := range 260 { // a page has 250
+	for i := range 260 { // a page of LDAP results has 250 entries
 		names = append(names, fmt.Sprintf("g%03d", i))
 		d.addGroup(t, names[i], "Busy")
 	}

@@ -28,7 +28,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// await waits until a count has come to a number, for as long as it grows, and answers it.
+// await waits until count reaches minimum, and returns it. It times out only if the count stops
+// growing.
 func await(t *testing.T, what string, minimum int, count func() int) (n int) {
 	t.Helper()
 	for n < minimum {
@@ -43,7 +44,7 @@ func await(t *testing.T, what string, minimum int, count func() int) (n int) {
 	return n
 }
 
-// awaitReady waits until a queue has so many messages at least.
+// awaitReady waits until a queue has the given number of messages at least.
 func awaitReady(t *testing.T, b broker, queue string, minimum int) int {
 	t.Helper()
 	ch := b.channel(t)
@@ -114,7 +115,7 @@ func TestAShovelLosesNothingWhenRabbitMQOrItsOwnNodeIsKilled(t *testing.T) {
 type application struct {
 	t         *testing.T
 	queue     string
-	published int // and confirmed; the publisher's while it works
+	published int // confirmed publishes; owned by the publisher while it runs
 
 	mu     sync.Mutex
 	seen   map[string]bool
@@ -182,7 +183,7 @@ func (a *application) consumed() int {
 }
 
 func TestApplicationsAtWorkMoveInOneAtATimeThoughFollowIsKilled(t *testing.T) {
-	const waiting = 50_000 // in each queue
+	const waiting = 50_000 // messages in each queue
 	_, _, rabbit, ours := startBoth(t)
 	all := []*application{{queue: "orders"}, {queue: "bills"}}
 	var stopPublisher, stopConsumer [2]func()
@@ -245,7 +246,7 @@ func TestAnExportWithAShovelTwoUpstreamsASetAndAPolicyWorksAndComesBackOut(t *te
 	rabbit.call(t, "PUT", "/api/policies/%2F/fed",
 		`{"pattern":"^x$","apply-to":"exchanges","definition":{"federation-upstream-set":"both"}}`)
 	export := rabbit.call(t, "GET", "/api/definitions", "")
-	rabbit.call(t, "DELETE", "/api/policies/%2F/fed", "") // it has moved
+	rabbit.call(t, "DELETE", "/api/policies/%2F/fed", "") // the policy has moved to Understudy
 	ours.call(t, "POST", "/api/definitions", export)
 	await(t, "links that run", len(upstreams), func() int {
 		return strings.Count(ours.call(t, "GET", "/api/federation-links", ""), `"running"`)

@@ -59,8 +59,8 @@ func block(s *scenario, x *side) {
 	})
 }
 
-// deleteQueues deletes a side's queues, which are empty, and declares them again. Shovels from an
-// exchange keep their exchange: what is published while they are not bound is not theirs.
+// deleteQueues deletes a side's empty queues, and declares them again. Source exchanges are kept,
+// because a shovel cannot receive messages published while it is unbound.
 func deleteQueues(s *scenario, x *side) {
 	s.queues(x, func(ours bool, name, _ string) { x.call(s.t, ours, "DELETE", "/api/queues/VHOST/"+name, "") })
 	if x == s.to {
@@ -99,7 +99,7 @@ func promote(s *scenario, x *side) {
 		_, err := x.active.Promote(s.t.Context(), "promote")
 		must(s.t, err)
 		must(s.t, x.active.WaitReady(s.t.Context()))
-		x.call(s.t, true, "DELETE", "/api/policies/VHOST/sync", "") // it has no standby of its own
+		x.call(s.t, true, "DELETE", "/api/policies/VHOST/sync", "") // the promoted cluster has no standby
 	})
 }
 

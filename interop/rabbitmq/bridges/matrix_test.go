@@ -31,7 +31,7 @@ type side struct {
 	pair   *harness.Pair
 	active *harness.Node
 	rabbit *harness.RabbitMQ
-	vhost  string // at RabbitMQ, which outlives a scenario
+	vhost  string // the scenario's vhost at RabbitMQ, which is shared between scenarios
 }
 
 // end is a broker of a side, and the protocol that a shovel speaks to it.
@@ -75,7 +75,7 @@ func (s *side) uris(e end) []string {
 
 // cell is one shovel. Its source and destination queues have its name.
 type cell struct {
-	kind     string // of the source
+	kind     string // the kind of the shovel's source
 	from, to end
 	arrived  []int
 }

@@ -24,7 +24,7 @@ func TestARabbitMQWithThreeVhostsIsEmptyWhenFinishSucceeds(t *testing.T) {
 	vhosts := []string{"%2F", "billing", "shop"}
 	must(t, harness.MakeVhost(rabbit.admin, "billing"))
 	ours.call(t, "POST", "/api/definitions", rabbit.call(t, "GET", "/api/definitions", ""))
-	must(t, harness.MakeVhost(rabbit.admin, "shop")) // after the import, as all queues are
+	must(t, harness.MakeVhost(rabbit.admin, "shop")) // this vhost, like all queues, is created after the import
 
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()

@@ -20,7 +20,7 @@ import (
 
 const messages = 5000
 
-// broker is one of the two, as any client sees it.
+// broker holds the addresses of Understudy or of RabbitMQ.
 type broker struct {
 	admin, url string
 }
@@ -36,7 +36,7 @@ func (b broker) call(t *testing.T, method, path, body string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer answer.Body.Close() //nolint:errcheck // it is read
+	defer answer.Body.Close() //nolint:errcheck // the body has been read
 	text, err := io.ReadAll(answer.Body)
 	if err != nil || answer.StatusCode >= 300 {
 		t.Fatalf("%s %s: %d %s, %v", method, path, answer.StatusCode, text, err)
@@ -89,11 +89,11 @@ func (b broker) queue(t *testing.T, name string) {
 	}
 }
 
-// take consumes until each of n messages has come, and answers how many came more than once.
+// take consumes until each of n messages has come, and returns how many came more than once.
 func (b broker) take(t *testing.T, queue string, n int) (copies int) {
 	t.Helper()
 	ch := b.channel(t)
-	defer ch.Close() //nolint:errcheck // what comes later is others'
+	defer ch.Close() //nolint:errcheck // later messages go to other consumers
 	in, err := ch.Consume(queue, "", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -184,7 +184,7 @@ func federates(t *testing.T, rabbit, ours broker) {
 	if err := json.Unmarshal([]byte(rabbit.call(t, "GET", "/api/definitions", "")), &file); err != nil {
 		t.Fatal(err)
 	}
-	moved := strings.ReplaceAll(string(file["parameters"]), ours.url, rabbit.url) // the same from the other side
+	moved := strings.ReplaceAll(string(file["parameters"]), ours.url, rabbit.url) // point the upstream at the other broker
 	ours.call(t, "POST", "/api/definitions", `{"parameters":`+moved+`,"policies":`+string(file["policies"])+`}`)
 	var given []any
 	if err := json.Unmarshal(file["parameters"], &given); err != nil {
@@ -219,7 +219,7 @@ func federates(t *testing.T, rabbit, ours broker) {
 
 func follows(t *testing.T, rabbit, ours broker) {
 	ours.queue(t, "moving")
-	t.Run("filled", func(t *testing.T) { // by clients that go
+	t.Run("filled", func(t *testing.T) { // the publishers disconnect when the subtest ends
 		rabbit.queue(t, "moving")
 		rabbit.fill(t, "", "moving", messages)
 	})

@@ -19,7 +19,7 @@ import (
 // http://HOST:PORT.
 const otherAdmin = "INTEROP_ADMIN_URL"
 
-// admin asks the HTTP API of the broker under test as guest, and answers the body of a 2xx reply. A
+// admin asks the HTTP API of the broker under test as guest, and returns the body of a 2xx reply. A
 // body of "" is none.
 func admin(t *testing.T, method, path, body string) []byte {
 	t.Helper()
@@ -30,7 +30,7 @@ func admin(t *testing.T, method, path, body string) []byte {
 	return []byte(answer)
 }
 
-// ask answers any reply's status and body.
+// ask sends an HTTP request, and returns the status and body even of an error response.
 func ask(t *testing.T, method, path, body string) (status int, answer string) {
 	t.Helper()
 	base := os.Getenv(otherAdmin)
@@ -52,7 +52,7 @@ func ask(t *testing.T, method, path, body string) (status int, answer string) {
 	return resp.StatusCode, string(text)
 }
 
-// as connects as a user made for the test, who may do what the patterns say.
+// as connects as a new user with the given permission patterns.
 func as(t *testing.T, configure, write, read string) *client {
 	t.Helper()
 	user := name(t, "u")
@@ -114,8 +114,8 @@ func TestA11AndA29DefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
 	c.refused("404 NOT_FOUND - no queue", "queue.declare", gone, true)
 }
 
-// TestC16DeliveryThatFailedInItsMiddle has a client that reads nothing: its deliveries stay half
-// written while its ack of the first comes, and then its socket ends.
+// A client reads nothing, so its deliveries stay half written. It acknowledges the first one, and
+// then closes its socket.
 func TestC16DeliveryThatFailedInItsMiddle(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
@@ -189,8 +189,8 @@ type counts struct {
 	Octets  int64 `json:"message_bytes_ready"`
 }
 
-// awaitCounts waits until a queue's counts are right; none may be negative on the way. RabbitMQ's
-// are seconds old.
+// awaitCounts polls a queue's counts until right accepts them, because RabbitMQ's lag by seconds.
+// No count may be negative meanwhile.
 func (c *client) awaitCounts(q string, right func(counts) bool) {
 	c.t.Helper()
 	harness.Eventually(c.t, func(context.Context) error {

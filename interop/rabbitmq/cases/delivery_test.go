@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// filled is a queue with the bodies in it.
+// filled declares a queue and publishes the bodies to it.
 func (c *client) filled(bodies ...string) string {
 	c.t.Helper()
 	q := c.queue(nil)
@@ -199,7 +199,7 @@ func TestC9ExclusiveConsumptionEndsWithItsConnection(t *testing.T) {
 	c.call(1, "basic.consume-ok u", "basic.consume", q, "u", false, false, true)
 }
 
-// awaitConsumers waits until a queue has so many consumers.
+// awaitConsumers waits until a queue has the given number of consumers.
 func (c *client) awaitConsumers(queue string, n uint64) {
 	c.t.Helper()
 	harness.Eventually(c.t, func(context.Context) error {
@@ -240,7 +240,7 @@ func TestC10ConsumerOfHigherPriorityMakesNoSecondActiveOne(t *testing.T) {
 	c.publish("", q, "2")
 	c.delivery("1")
 	c.delivery("2")
-	other.ready(q) // nothing came to it
+	other.ready(q) // the round trip shows that this consumer received nothing
 	c.call(1, "basic.cancel-ok first", "basic.cancel", "first")
 	c.publish("", q, "3")
 	other.delivery("3")
@@ -262,7 +262,7 @@ func TestS5MessagesOfAConsumerThatRequeuesAndCancelsAtOnceAreThere(t *testing.T)
 		requeues := rawclient.AppendCall(nil, 1, "basic.nack", last, true, true)
 		c.write(rawclient.AppendCall(requeues, 1, "basic.cancel", kind)) // in one packet
 		for e := c.next(); e.Name != "basic.cancel-ok"; e = c.next() {
-			if e.Name != "basic.deliver" { // again, before the cancel is heard of
+			if e.Name != "basic.deliver" { // requeued messages may be redelivered before the cancel takes effect
 				t.Fatalf("got %s", e)
 			}
 		}
@@ -326,7 +326,7 @@ func TestC12ExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
 }
 
 func TestC12ExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testing.T) {
-	c, owner := connect(t), connectAs(t, rawclient.Handshake{Heartbeat: 1}) // its socket stays open, and it says nothing
+	c, owner := connect(t), connectAs(t, rawclient.Handshake{Heartbeat: 1}) // the owner keeps its socket open, but sends no heartbeats
 	q := name(t, "q")
 	owner.call(1, "queue.declare-ok", "queue.declare", q, false, false, true)
 	c.refused("405 RESOURCE_LOCKED", "queue.declare", q, false, false, true)
@@ -382,8 +382,8 @@ func TestC15GetRacesWithQueueDelete(t *testing.T) {
 	}
 }
 
-// C18: what counts is stated in the broker's own documentation: a reject and the end of the channel
-// or connection do, a nack does not, and only queues of type quorum or with a limit count.
+// As documented, a reject and the end of a channel or connection raise the delivery count, and a
+// nack does not. Only quorum queues and queues with a delivery limit keep the count.
 func TestC18DeliveryCountIsTold(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-queue-type": "quorum"})

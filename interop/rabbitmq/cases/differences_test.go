@@ -1,11 +1,11 @@
 package cases
 
-// difference is a place where RabbitMQ 4.2.5 and Understudy answer otherwise, and why that is
-// accepted.
+// difference is an accepted difference between the replies of RabbitMQ 4.2.5 and Understudy, with
+// its reason.
 type difference struct{ ours, rabbitmq, reason string }
 
-// differences are all that are accepted, by the key with which a test asks. The answers are
-// beginnings of frames, or what the test makes of them.
+// differences holds all accepted differences, by the key that a test passes to differs. Each reply
+// is the prefix of a formatted frame, or a value that the test computes.
 var differences = map[string]difference{
 	"stream offset of a wrong type": {
 		ours:     "channel.close 406 PRECONDITION_FAILED - invalid arg 'x-stream-offset'",

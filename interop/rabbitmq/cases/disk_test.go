@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater has a node of its own, whatever broker
-// the others are run against: RabbitMQ's disk alarm is a matter of its configuration.
+// This test always starts its own node, even if the others run against RabbitMQ, whose disk alarm
+// depends on its configuration.
 func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	n := harness.Start(t, harness.Options{}).Node(1)
 	dial := func() (*client, error) {
@@ -34,7 +34,7 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	const full = "connection.close 320 CONNECTION_FORCED - node cannot accept commands for the vhost: node is read-only: "
 	confirmed, end := publisher.publishUntilRefused("before")
 	closed := strings.HasPrefix(end.String(), full) && strings.Contains(end.String(), "disk is full")
-	if !closed && end.String() != "connection.blocked low on disk" { // where the alarm was sooner than the publish
+	if !closed && end.String() != "connection.blocked low on disk" { // the disk alarm may precede the failed publish
 		t.Errorf("publish %d: got %s", confirmed+1, end)
 	}
 	declarer.call(1, full, "queue.declare", "refused", false, true)
@@ -60,7 +60,7 @@ func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	c.call(1, "queue.declare-ok", "queue.declare", "refused", false, true)
 }
 
-// publishUntilRefused publishes a MiB at a time, and answers how many were confirmed and what came
+// publishUntilRefused publishes a MiB at a time, and returns how many were confirmed and what came
 // instead of a confirm.
 func (c *client) publishUntilRefused(queue string) (confirmed uint64, end *event) {
 	c.t.Helper()

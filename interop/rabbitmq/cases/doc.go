@@ -1,10 +1,8 @@
 // Package cases turns bug reports against RabbitMQ, LavinMQ, Artemis and their clients into tests
-// with raw frames. A test's name begins with the report's number, and its steps state the whole
-// case; interop/README.md explains the numbers.
+// with raw frames. Each test's steps state the whole case.
 //
-// Guarantees: every report has a test, here or where interop/README.md says. With INTEROP_AMQP_URL
-// the tests run against another broker. differences_test.go lists the intended differences from
-// RabbitMQ with both answers, and an obsolete entry fails.
+// Guarantees: with INTEROP_AMQP_URL the tests run against another broker. differences_test.go lists
+// the intended differences from RabbitMQ with both answers, and an obsolete entry fails.
 //
 // Not guaranteed: the parts of reports that interop/README.md lists as untested.
 //

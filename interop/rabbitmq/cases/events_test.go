@@ -38,7 +38,7 @@ func TestACrashRepeatsNoEventAndNoTrace(t *testing.T) {
 				t.Fatalf("%s the crash: a report is missing", queue)
 			}
 		}
-		must(t, errors.Join(ch.Close(), c.Close())) // the first returns once the acknowledgements are applied
+		must(t, errors.Join(ch.Close(), c.Close())) // closing the channel waits until the acks are applied
 		if queue == "before" {
 			n.Kill9()
 			must(t, n.Start())

@@ -70,7 +70,7 @@ func run(m *testing.M) int {
 	return unusedDifferences(code)
 }
 
-// unusedDifferences fails a full run that came past no use of a difference.
+// unusedDifferences fails a full run if no test used some entry of differences.
 func unusedDifferences(code int) int {
 	if code != 0 || flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.list").Value.String() != "" {
 		return code
@@ -87,7 +87,8 @@ func unusedDifferences(code int) int {
 // used are the differences that a test has asked for.
 var used = map[string]bool{}
 
-// differs answers what this broker is to say where RabbitMQ and Understudy are listed to differ.
+// differs returns the reply expected from the broker under test, for a listed difference between
+// RabbitMQ and Understudy.
 func differs(t *testing.T, key string) string {
 	t.Helper()
 	d, ok := differences[key]
@@ -122,7 +123,7 @@ func connectAs(t *testing.T, h rawclient.Handshake) *client {
 	return c
 }
 
-// bare is a connection on which nothing was said yet.
+// bare opens a TCP connection and sends nothing.
 func bare(t *testing.T) *client {
 	t.Helper()
 	f, err := rawclient.DialBare(node.url)
@@ -138,8 +139,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// names numbers what tests declare, so that a second run against another broker meets nothing of
-// the first.
+// names numbers the queues and exchanges that tests declare, so that repeated runs against one
+// broker do not collide.
 var names atomic.Int64
 
 func name(t *testing.T, what string) string {
@@ -277,7 +278,7 @@ func (c *client) publishWith(exchange, key string, p props, body string) {
 	c.write(c.message(exchange, key, false, p, body))
 }
 
-// routed is a round trip behind all publishes: they are in their queues.
+// routed makes a round trip, after which all earlier publishes are in their queues.
 func (c *client) routed() {
 	c.t.Helper()
 	c.call(1, "tx.select-ok", "tx.select")
@@ -308,7 +309,8 @@ func (c *client) confirmed(first, last uint64) {
 	}
 }
 
-// get gets a message and acknowledges nothing; body "" stands for an empty queue.
+// get sends basic.get and returns the reply, without acknowledging it. The body is empty if the
+// queue is.
 func (c *client) get(queue string, noAck bool) *event {
 	c.t.Helper()
 	c.send(1, "basic.get", queue, noAck)
@@ -372,7 +374,7 @@ func (c *client) ready(queue string) uint64 {
 	return c.call(1, "queue.declare-ok", "queue.declare", queue, true).Number(1)
 }
 
-// awaitReady waits until a queue has so many messages ready.
+// awaitReady waits until a queue has the given number of messages ready.
 func (c *client) awaitReady(queue string, n uint64) {
 	c.t.Helper()
 	harness.Eventually(c.t, func(context.Context) error {

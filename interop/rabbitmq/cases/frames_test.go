@@ -116,7 +116,7 @@ func TestB6HeartbeatOnAChannel(t *testing.T) {
 }
 
 func TestB7WhatIsNotAMQPIsToldSo(t *testing.T) {
-	must(t, bare(t).Close()) // a probe
+	must(t, bare(t).Close()) // connect and close at once, as a health check does
 	for _, hello := range []string{"GET / HTTP/1.1\r\n\r\n", "AMQP\x00\x00\x08\x00", "AMQP\x00\x02\x00\x00"} {
 		c := bare(t)
 		c.write([]byte(hello))
@@ -167,8 +167,8 @@ var fieldOfEachType = []string{
 	"\x01FF\x00\x00\x00\x13\x01eF\x00\x00\x00\x00\x01aA\x00\x00\x00\x05F\x00\x00\x00\x00",
 }
 
-// everyType is a headers table with all of them and more fields behind. RabbitMQ sorts fields by
-// name.
+// everyType returns an encoded headers table with a field of each type, followed by more. The
+// fields are sorted by name, as RabbitMQ sorts them.
 func everyType(more string) []byte {
 	table := strings.Join(slices.Sorted(slices.Values(fieldOfEachType)), "") + more
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(table))), table...)
@@ -182,7 +182,7 @@ func TestB9HeadersOfEveryTypeComeBackOctetForOctet(t *testing.T) {
 	if e := c.get(q, true); !bytes.Equal(e.Properties.Raw, raw) {
 		t.Fatalf("got %q, want %q", e.Properties.Raw, raw)
 	}
-	// Two more types are the specification's, which some clients send.
+	// The specification defines two more field types, which some clients send.
 	raw = append([]byte{0x20, 0}, everyType("\x01LL\x80\x00\x00\x00\x00\x00\x00\x01\x01UU\x80\x01")...)
 	c.publishWith("", q, props{Raw: raw}, "m")
 	c.send(1, "basic.get", q, true)
@@ -220,7 +220,7 @@ func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 		if len(message) > 0 {
 			slow.write(message[:1])
 			message = message[1:]
-		} else { // the host has delayed the cut
+		} else { // a busy host has delayed the disconnect
 			slow.write(rawclient.AppendFrame(nil, 8, 0, nil))
 		}
 		select {
@@ -229,7 +229,7 @@ func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 				t.Error("no heartbeat came")
 			}
 			waiting = false
-		case <-time.After(50 * time.Millisecond): // slow, and yet not silent
+		case <-time.After(50 * time.Millisecond): // slow, but within the heartbeat timeout
 		}
 	}
 	slow.write(message)
@@ -311,7 +311,7 @@ func TestB19RefusedChannelsLeaveNothing(t *testing.T) {
 		c.send(n, "channel.close-ok")
 	}
 	q := c.queue(nil)
-	c.open(50) // its confirms begin at one again
+	c.open(50) // the reopened channel numbers its confirms from 1
 	c.call(50, "confirm.select-ok", "confirm.select")
 	c.write(rawclient.AppendContent(rawclient.AppendCall(nil, 50, "basic.publish", "", q), 50, c.FrameMax, &props{}, nil))
 	c.want("basic.ack 1 ")

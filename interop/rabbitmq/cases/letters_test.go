@@ -39,7 +39,7 @@ func toQueue(queue string, more table) table {
 	return a
 }
 
-// pass returns when the broker has let a message die that was given so many milliseconds.
+// pass waits for the given time on the broker's clock, by letting a message with that TTL expire.
 func (c *client) pass(milliseconds int) {
 	c.t.Helper()
 	dead := c.queue(nil)
@@ -87,7 +87,7 @@ func TestE2CycleOfTwoQueuesEndsWhereItsDeathsAreOfOneKindOrTwo(t *testing.T) {
 			c.publish("", a, "m")
 			c.delivery("m")
 			c.pass(100)
-			for _, q := range []string{a, b, out} { // and there is no other copy
+			for _, q := range []string{a, b, out} { // no other copy exists
 				if n := c.ready(q); n != 0 {
 					t.Errorf("queue %s has %d", q, n)
 				}
@@ -114,14 +114,14 @@ func TestE2CycleOfThreeQueuesEnds(t *testing.T) {
 		t.Fatalf("x-death: got %s, want %s", got, want)
 	}
 	c.pass(100)
-	c.ready(a) // and no second copy is delivered
+	c.ready(a) // no second copy is delivered
 }
 
 func TestE2LongChainIsWalked(t *testing.T) {
 	c := connect(t)
 	links := 1000
 	if node.cluster == nil {
-		links = 100 // RabbitMQ's walk takes time that grows with the square
+		links = 100 // RabbitMQ's time is quadratic in the length of the chain
 	}
 	chain := name(t, "chain")
 	link := func(i int) string { return fmt.Sprintf("%s.%d", chain, i) }
@@ -131,7 +131,8 @@ func TestE2LongChainIsWalked(t *testing.T) {
 		if i == links-1 {
 			a = nil
 		}
-		b = rawclient.AppendCall(b, 1, "queue.declare", link(i), false, false, true, false, false, a) // exclusive: gone with c
+		// exclusive, so deleted with the connection
+		b = rawclient.AppendCall(b, 1, "queue.declare", link(i), false, false, true, false, false, a)
 	}
 	sent := make(chan error, 1)
 	go func() { sent <- c.Write(b) }()
@@ -141,7 +142,7 @@ func TestE2LongChainIsWalked(t *testing.T) {
 	must(t, <-sent)
 	c.publish("", link(0), "m")
 	c.consume(link(links-1), "t")
-	e := c.delivery("m") // in frames of the agreed size, for all its deaths
+	e := c.delivery("m") // the header must fit into a frame despite its many x-death entries
 	if got := len(deaths(e)); got == 0 || e.Properties.Headers["x-first-death-queue"] != link(0) {
 		t.Fatalf("%d deaths, first in %v", got, e.Properties.Headers["x-first-death-queue"])
 	}
@@ -203,14 +204,14 @@ func TestE5ExpiredMessageBehindALivingOneIsNeverDelivered(t *testing.T) {
 	c.consume(q, "t")
 	c.delivery("long")
 	c.awaitReady(dead, 1)
-	c.ready(q) // and nothing else is delivered
+	c.ready(q) // nothing else is delivered
 }
 
 func TestE6MessageThatExpiredUnackedIsNotDeliveredAgain(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
-	c.consume(q, "t") // before it comes: it does not live for long
+	c.consume(q, "t") // consume before publishing, because the message expires soon
 	c.publishWith("", q, props{Expiration: "30"}, "m")
 	e := c.delivery("m")
 	c.pass(60)
@@ -400,7 +401,7 @@ func TestE17RequeuedMessageKeepsItsPlaceInItsPriority(t *testing.T) {
 
 func TestE18UnusedQueueGoesAfterItsTime(t *testing.T) {
 	c, user := connect(t), connect(t)
-	q := c.queue(table{"x-expires": 2000}) // long enough for a slow disk between the two
+	q := c.queue(table{"x-expires": 2000}) // long enough not to expire before its first use on a slow disk
 	user.consume(q, "t")
 	c.pass(2300)
 	c.ready(q)
@@ -418,8 +419,8 @@ func TestE18GetRenewsTheLease(t *testing.T) {
 	c.awaitExpiry(q, used, 2*time.Second)
 }
 
-// awaitExpiry waits until a queue is gone, which must not be sooner than its time after its last
-// use. It looks by publishing: that is no use.
+// awaitExpiry waits until a queue has expired, which must not be sooner than lease after its last
+// use. It probes by publishing, which does not count as a use.
 func (c *client) awaitExpiry(q string, used time.Time, lease time.Duration) {
 	c.t.Helper()
 	c.confirming()

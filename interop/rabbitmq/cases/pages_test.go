@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// Sentences of RabbitMQ's documentation; the README of interop/ counts them by page.
+// This file tests statements from RabbitMQ's documentation. interop/README.md lists the pages.
 
 func TestPageConsumersSayWhichOneIsActive(t *testing.T) {
 	c := connect(t)

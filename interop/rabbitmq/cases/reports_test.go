@@ -16,12 +16,12 @@ var reports = map[string]int{"A": 30, "B": 20, "C": 22, "D": 10, "E": 19, "F": 3
 var (
 	testName   = regexp.MustCompile(`(?m)^func (Test\w+)\(t \*testing\.T\)`)
 	reportName = regexp.MustCompile(`(?:^Test|^Test\w\d+And)([A-FSU]\d+)(?:[A-Z_]|$)`)
-	// provenBy is a row of README's table: reports, part, test, folder.
+	// provenBy is a row of README's table: reports, part, test, directory.
 	provenBy = regexp.MustCompile("(?m)^\\| ([A-FSU]\\d+(?:, [A-FSU]\\d+)*) \\| [^|]+ \\| `(Test\\w+)` \\| `([\\w/]+)` \\|$")
 )
 
 func TestEveryReportHasATest(t *testing.T) {
-	tests := map[string]bool{} // folder and name
+	tests := map[string]bool{} // directory and name
 	proven := map[string]bool{}
 	root := filepath.Join("..", "..", "..")
 	must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {

@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// TestWhatMustSurviveKill9 restarts the node once between the first and the second half of each
-// row. Another broker is not restarted: there each row asks only that its halves fit together.
+// Each case prepares some state and returns a check. The node is killed and restarted once, between
+// all preparations and all checks. Another broker is not restarted.
 func TestWhatMustSurviveKill9(t *testing.T) {
 	rows := map[string]func(c *client) (after func(c *client)){
 		"A11 bindings between exchanges":             boundExchanges,
@@ -144,7 +144,7 @@ func notLeft(c *client) func(c *client) {
 	connect(c.t).consume(q, "t")
 	return func(c *client) {
 		if node.cluster == nil {
-			return // its consumer is still there
+			return // without a restart the queue still has its consumer
 		}
 		c.wantBodies(q, "1", "2")
 		c.consume(q, "t")

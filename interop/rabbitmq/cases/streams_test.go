@@ -14,8 +14,7 @@ func streamWith(more table) table {
 	return arguments
 }
 
-// stream declares one with so many messages, each of which has its offset as body and came by
-// itself.
+// stream declares a stream and publishes messages one at a time. Each body is the message's offset.
 func (c *client) stream(messages uint64, more table) string {
 	c.t.Helper()
 	s := c.queue(streamWith(more))

@@ -39,7 +39,7 @@ func TestSuiteWhatAClientSaysOfItselfIsListed(t *testing.T) {
 	who := name(t, "platform")
 	connectAs(t, rawclient.Handshake{Properties: table{"platform": who, "capabilities": table{"basic.nack": true}}})
 	c := connect(t)
-	harness.Eventually(c.t, func(context.Context) error { // RabbitMQ lists what it has heard of at an interval
+	harness.Eventually(c.t, func(context.Context) error { // RabbitMQ updates its listings only periodically
 		var rows []struct {
 			Properties struct {
 				Platform     string

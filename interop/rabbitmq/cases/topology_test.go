@@ -23,7 +23,8 @@ func TestA4TopicHashMatchesAnEmptyKey(t *testing.T) {
 	topic(t, "x.#", []string{"x", "x.", "x.y"}, []string{"", "xy"})
 }
 
-// topic publishes all keys through a pattern; those of routed must arrive.
+// topic binds a queue with a pattern and publishes with every key. Only the keys in routed may
+// arrive.
 func topic(t *testing.T, pattern string, routed, not []string) {
 	t.Helper()
 	c := connect(t)
@@ -172,7 +173,7 @@ func TestA13AutoDeleteExchangeGoesWithItsLastBindingAsASource(t *testing.T) {
 	t.Cleanup(func() { afterwards("exchange.delete-ok", "exchange.delete", x) })
 	c.bindExchange(x, other, "")
 	c.call(1, "exchange.unbind-ok", "exchange.unbind", x, other, "")
-	c.call(1, "exchange.declare-ok", "exchange.declare", x, "fanout", true) // only its own bindings count
+	c.call(1, "exchange.declare-ok", "exchange.declare", x, "fanout", true) // only bindings from the exchange affect its auto-delete
 	c.bindExchange(x, other, "")
 	c.bindExchange(other, x, "")
 	c.call(1, "exchange.unbind-ok", "exchange.unbind", other, x, "")
@@ -249,9 +250,9 @@ func TestA17NamesAndKeysOf255Octets(t *testing.T) {
 
 func TestA18TooLongRoutingKeyIsAFrameOrSyntaxError(t *testing.T) {
 	c := connect(t)
-	payload := []byte{0, 60, 0, 40, 0, 0, 0, byte(10000 & 0xff)} // its length is one octet, whatever a client meant
+	payload := []byte{0, 60, 0, 40, 0, 0, 0, byte(10000 & 0xff)} // the key's length overflows its one byte
 	payload = append(payload, strings.Repeat("k", 10000)...)
-	b := []byte{1, 0, 1, 0, 0, 0, byte(len(payload) & 0xff)} // and so the frame ends elsewhere
+	b := []byte{1, 0, 1, 0, 0, 0, byte(len(payload) & 0xff)} // the frame's size is truncated too
 	c.write(append(append(b, payload...), 0xCE))
 	c.want("connection.close " + "501 FRAME_ERROR")
 }
@@ -335,7 +336,7 @@ func TestA30DeclaringADelayQueueAgainRenewsItsLease(t *testing.T) {
 	c.consume(back, "t")
 	delay := name(t, "delay")
 	arguments := toQueue(back, table{"x-message-ttl": 450, "x-expires": 2000})
-	for _, body := range numbers(1, 5) { // longer in all than the lease
+	for _, body := range numbers(1, 5) { // together these take longer than x-expires
 		c.queueNamed(delay, arguments)
 		c.bind(delay, x, "", nil)
 		c.publish(x, "", body)

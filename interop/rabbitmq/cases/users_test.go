@@ -31,7 +31,8 @@ func TestU2PolicyWithAKeyThatTheTypeLacksIsPassedOver(t *testing.T) {
 	c.wantBodies(q, "3")
 }
 
-// U6: a handler that throws, and closes its channel or its connection in good order, or loses it.
+// A consumer's handler throws an exception. The client then closes its channel, closes its
+// connection, or loses its connection.
 func TestU6EveryWayOfFailingCountsTowardsTheDeliveryLimit(t *testing.T) {
 	for how, fail := range map[string]func(c *client, e *event){
 		"reject":           func(c *client, e *event) { c.send(1, "basic.reject", tag(e), true) },
@@ -58,7 +59,7 @@ func TestU6EveryWayOfFailingCountsTowardsTheDeliveryLimit(t *testing.T) {
 	}
 }
 
-// U5: what the broker says that it is, and how it behaves, are of one version of RabbitMQ.
+// The broker's default delivery limit must match the version of RabbitMQ that it announces.
 func TestU5VersionAndDeliveryLimitBelongTogether(t *testing.T) {
 	if node.cluster == nil {
 		return // another broker has a version of its own

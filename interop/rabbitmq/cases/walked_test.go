@@ -17,7 +17,7 @@ func (c *client) pipelined(calls ...[]byte) {
 	c.write(b)
 }
 
-// calling is a call on channel 1.
+// calling encodes a method frame for channel 1.
 func calling(method string, arguments ...any) []byte {
 	return rawclient.AppendCall(nil, 1, method, arguments...)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// reject has a client reject the message of a queue that has one.
+// reject gets a message from a queue and rejects it without requeueing.
 func (c *client) reject(queue string) {
 	c.t.Helper()
 	c.send(1, "basic.reject", tag(c.get(queue, false)), false)

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// notThere are the tests that ask for what RabbitMQ 4.2.5 has not, each with the reason.
+// notThere lists the tests that RabbitMQ 4.2.5 cannot pass, each with the reason.
 var notThere = map[string]string{
 	"TestU3":  "the plugin for delays is not a part of it",
 	"TestU4":  "likewise",
@@ -23,8 +23,8 @@ var notThere = map[string]string{
 	"TestU26": "it tries again after minutes only",
 }
 
-// TestTheCasesHoldOfRabbitMQToo runs the tests of cases/ against RabbitMQ: what they ask of the
-// broker is what RabbitMQ does, but for the differences that are listed there.
+// The tests of package cases run against RabbitMQ. This proves that they expect RabbitMQ's
+// behaviour, apart from the differences listed there.
 func TestTheCasesHoldOfRabbitMQToo(t *testing.T) {
 	admin, amqp := harness.StartRabbitMQ(t)
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v",

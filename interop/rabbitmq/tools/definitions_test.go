@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// fill makes one of everything in a RabbitMQ that its export has.
+// fill creates an object of every kind that RabbitMQ exports.
 func fill(t *testing.T, admin string) {
 	t.Helper()
 	put := func(path, body string) { mustCall(t, admin, "PUT", "/api/"+path, body) }
@@ -57,7 +57,7 @@ func fill(t *testing.T, admin string) {
 	put("topic-permissions/v1/app", `{"exchange":"amq.topic","write":"^a","read":".*"}`)
 }
 
-// lists are what two exports have to agree in. The differential test compares vhosts.
+// lists are the sections in which two exports must agree. The differential test compares vhosts.
 var lists = []string{"users", "permissions", "topic_permissions", "parameters", "policies", "queues", "exchanges", "bindings"}
 
 // comparable makes an export's list comparable: a sorted list of its rows as JSON.
@@ -72,9 +72,9 @@ func comparable(t *testing.T, export, list string) []string {
 		if arguments, _ := row.(map[string]any)["arguments"].(map[string]any); arguments["x-queue-type"] == "classic" {
 			delete(arguments, "x-queue-type") // RabbitMQ adds it
 		}
-		b, err := json.Marshal(row) // keys in order
+		b, err := json.Marshal(row) // Marshal sorts the keys
 		must(t, err)
-		if !strings.Contains(string(b), `"name":"guest"`) { // each broker has made its own hash of it
+		if !strings.Contains(string(b), `"name":"guest"`) { // each broker salts guest's password hash differently
 			texts = append(texts, string(b))
 		}
 	}
@@ -127,7 +127,7 @@ func TestDefinitionsGoFromRabbitMQToUnderstudyAndBack(t *testing.T) {
 	}
 }
 
-// withoutGuest leaves out the user with which the test asks.
+// withoutGuest removes the user guest, as whom the test logs in, from an export.
 func withoutGuest(t *testing.T, export string) string {
 	t.Helper()
 	var d map[string]any

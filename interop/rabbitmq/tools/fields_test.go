@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// reads are what tools ask for, and the fields that they read of the answer. A field of the rows of
-// a list is written behind [].
+// reads lists the paths that tools request, and the fields that they read. A field after [] belongs
+// to the elements of a list.
 var reads = []struct {
 	tool, path string
 	fields     string
@@ -90,11 +90,12 @@ var reads = []struct {
 	{"management clients", "/api/exchanges/%2F/t.x/bindings/destination", ""},
 }
 
-// missing are the fields that an answer lacks. A list with rows to look at must have one.
+// missing returns the fields that a response lacks. A list whose elements are read must not be
+// empty.
 func missing(v any, fields string) (absent []string) {
 	for field := range strings.FieldsSeq(fields) {
 		if strings.HasSuffix(field, "?") {
-			continue // read where it is there
+			continue // the field is optional
 		}
 		if !there(v, strings.Split(field, ".")) {
 			absent = append(absent, field)

@@ -13,8 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// shown are the gauges of RabbitMQ's dashboards; each has to be there, and these to be more than 0
-// while a client is busy.
+// shown are the gauges of RabbitMQ's dashboards that must be above 0 while a client is busy.
 var shown = []string{
 	"rabbitmq_identity_info", "rabbitmq_build_info", "rabbitmq_queues", "rabbitmq_queue_messages_ready", "rabbitmq_queue_messages_unacked",
 	"rabbitmq_queue_messages", "rabbitmq_connections", "rabbitmq_channels", "rabbitmq_consumers",
@@ -26,10 +25,10 @@ var shown = []string{
 	"rabbitmq_raft_commit_latency_seconds", "rabbitmq_raft_log_commit_index", "rabbitmq_raft_log_last_applied_index",
 }
 
-// there alone: 0 is well.
+// present are the gauges that must exist, but may be 0.
 var present = []string{"rabbitmq_raft_snapshot_index", "rabbitmq_raft_log_snapshot_index"}
 
-// moving are the counters, each of which has to count what move does.
+// moving are the counters that must increase when move runs.
 var moving = []string{
 	"rabbitmq_global_messages_received_total", "rabbitmq_global_messages_received_confirm_total", "rabbitmq_global_messages_routed_total",
 	"rabbitmq_global_messages_confirmed_total", "rabbitmq_global_messages_unroutable_dropped_total",
@@ -79,7 +78,7 @@ func TestEveryMetricOfRabbitMQsDashboardsIsThereAndMoves(t *testing.T) {
 	}
 }
 
-// move has one of everything happen that is counted.
+// move causes one event of every kind that a metric counts.
 func move(t *testing.T, url string) {
 	t.Helper()
 	c, err := amqp.Dial(url)
@@ -107,7 +106,7 @@ func move(t *testing.T, url string) {
 		must(t, ch.Publish("", key, mandatory, false, p))
 	}
 	publish("none", false, amqp.Publishing{})
-	_, _, err = ch.Get("m.dead", true) // nothing
+	_, _, err = ch.Get("m.dead", true) // the queue is empty now
 	must(t, err)
 	must(t, ch.Confirm(false))
 	publish("none", true, amqp.Publishing{})

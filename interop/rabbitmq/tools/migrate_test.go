@@ -38,7 +38,7 @@ func TestACheckOfARabbitMQNamesAStreamAndALookAhead(t *testing.T) {
 	_, err = ch.QueueDeclare("events", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
 	must(t, err)
 	must(t, ch.Publish("", "events", false, false, amqp.Publishing{}))
-	for path, says := range map[string]string{"queues": `"messages":1,`, "connections": `"product":`} { // it counts every few seconds
+	for path, says := range map[string]string{"queues": `"messages":1,`, "connections": `"product":`} { // RabbitMQ's statistics lag
 		harness.Eventually(t, func(context.Context) error {
 			if text := mustCall(t, admin, "GET", "/api/"+path, ""); !strings.Contains(text, says) {
 				return fmt.Errorf("/api/%s has no %s", path, says)

@@ -12,11 +12,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// plugins is where Debian has them.
+// plugins is the directory of Debian's Nagios plugins.
 const plugins = "/usr/bin"
 
-// checks are Nagios' plugins, and what each has to say. A plugin's exit code is 0 for good, 1 for a
-// warning, 2 for critical, 3 where it could not tell.
+// checks lists calls of Nagios plugins with their expected output. The exit codes are 0 for OK, 1
+// for warning, 2 for critical and 3 for unknown.
 var checks = []struct {
 	arguments, says string
 	code            int
@@ -47,7 +47,7 @@ func TestNagiosPluginsSayHowItIs(t *testing.T) {
 				"-H", "127.0.0.1", "--port", b.admin[strings.LastIndexByte(b.admin, ':')+1:], "--noproxy",
 			}, words[1:]...)
 			switch words[0] {
-			case "server", "partition", "watermark": // of the node rabbit@HOST; that one has another name
+			case "server", "partition", "watermark": // these checks assume the node name rabbit@HOST
 				if b.name == "RabbitMQ" {
 					continue
 				}

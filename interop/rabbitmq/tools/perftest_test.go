@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// What PerfTest is told to do: so many producers publish so many messages each, at a rate.
+// PerfTest's parameters: the number of producers, and each one's message count and rate.
 const (
 	perfProducers = 2
 	perfMessages  = 2000

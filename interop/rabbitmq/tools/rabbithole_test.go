@@ -13,7 +13,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// brokers are the one under test and the one to compare with.
+// brokers starts Understudy and RabbitMQ, and returns their admin URLs by name.
 func brokers(t *testing.T) map[string]string {
 	t.Helper()
 	rabbit, _ := harness.StartRabbitMQ(t)
@@ -32,7 +32,7 @@ func TestRabbitHoleFindsEverythingItAsksFor(t *testing.T) {
 			t.Errorf("%s: %v\n%s", name, err, out)
 		}
 	}
-	cluster := harness.Start(t, harness.Options{Nodes: 3}) // through a node that need not lead
+	cluster := harness.Start(t, harness.Options{Nodes: 3}) // the client's node need not be the leader
 	if out, err := exec.Command(program, "http://"+cluster.Node(3).Admin).CombinedOutput(); err != nil {
 		t.Errorf("three nodes: %v\n%s", err, out)
 	}

@@ -17,8 +17,8 @@ import (
 // rabbitmqadmin2 is the release of rabbitmqadmin v2 that is built from its crate.
 const rabbitmqadmin2 = "2.35.0"
 
-// modern are what rabbitmqadmin v2 is told, and what it has to print somewhere. Where that begins
-// with "!" the command fails, and says so.
+// modern lists commands of rabbitmqadmin v2, each with a text that its output must contain. A text
+// that starts with "!" means that the command must fail.
 var modern = []struct{ arguments, prints string }{
 	{"vhosts declare --name v/1 --description of_a_test --default-queue-type quorum", ""},
 	{"vhosts list", "v/1"},

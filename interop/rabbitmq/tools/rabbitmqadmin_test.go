@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// commands are what rabbitmqadmin is told, and what it has to print somewhere.
+// commands lists commands of rabbitmqadmin, each with a text that its output must contain.
 var commands = []struct{ arguments, prints string }{
 	{"declare vhost name=v/1", "vhost declared"},
 	{"declare user name=u password=p tags=management", "user declared"},
@@ -77,8 +77,8 @@ var commands = []struct{ arguments, prints string }{
 // reading matches the arguments of a command that changes nothing.
 var reading = regexp.MustCompile(`(^|-.* )(list|show|export) `)
 
-// untilItPrints runs a command, and one that only reads again until it prints what is wanted:
-// RabbitMQ's listings are seconds behind what was done.
+// untilItPrints runs a command. If again is set, it repeats the command until it prints want,
+// because RabbitMQ's listings lag by seconds.
 func untilItPrints(want string, again bool, run func() string) string {
 	var out string
 	_ = harness.Await(harness.Patience, func(context.Context) error { // the caller checks the output
@@ -103,7 +103,7 @@ func TestRabbitMQAdminDoesAllThatItCan(t *testing.T) {
 					strings.Split(c.arguments, " ")...)
 				cmd := exec.Command("python3", arguments...)
 				cmd.Dir, cmd.Env = dir, append(os.Environ(), "HOME="+dir)
-				out, _ := cmd.CombinedOutput() // what it prints tells more than its exit code
+				out, _ := cmd.CombinedOutput() // the output is checked instead of the exit code
 				return string(out)
 			}
 			if out := untilItPrints(c.prints, reading.MatchString(c.arguments), run); !strings.Contains(out, c.prints) {

@@ -18,20 +18,20 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// templates are those of Zabbix that ask by HTTP.
+// templates are Zabbix's RabbitMQ templates that use the HTTP API.
 var templates = []string{"RabbitMQ cluster by HTTP", "RabbitMQ node by HTTP"}
 
-// What Zabbix's database says of an item.
+// Codes that describe an item in Zabbix's database.
 const (
-	itemHTTP   = "19" // it asks a URL itself
+	itemHTTP   = "19" // the item requests a URL itself
 	stepPath   = "12" // a step that takes the value at a JSONPath
-	errorFails = "0"  // where there is none, the item has no value
+	errorFails = "0"  // a missing value is an error for the item
 )
 
-// row is one of Zabbix's database.
+// row is a row of Zabbix's database.
 type row map[string]string
 
-// rowsOf reads the rows that a dump of it has for some tables.
+// rowsOf returns the rows of the given tables in an SQL dump.
 func rowsOf(dump string, tables ...string) map[string][]row {
 	out := map[string][]row{}
 	for rest := dump; ; {
@@ -54,7 +54,8 @@ func rowsOf(dump string, tables ...string) map[string][]row {
 	}
 }
 
-// sqlValue splits a value from the others, and the comma or bracket behind it.
+// sqlValue returns the first value of an SQL tuple, and the text after its comma or closing
+// bracket.
 func sqlValue(s string) (value, rest string) {
 	if s[0] != '\'' {
 		at := strings.IndexAny(s, ",)")
@@ -72,13 +73,13 @@ func sqlValue(s string) (value, rest string) {
 	}
 }
 
-// item is what Zabbix asks for, of which URL and at which JSONPath.
+// item is a value that Zabbix reads, with its URL and JSONPath.
 type item struct {
 	name, url, path string
-	optional        bool // it takes 0 where there is nothing
+	optional        bool // Zabbix uses 0 if the value is missing
 }
 
-// itemsOf are those of the templates in Debian's package of Zabbix's server.
+// itemsOf returns the items of the templates in Debian's package of the Zabbix server.
 func itemsOf(t *testing.T) (list []item) {
 	t.Helper()
 	dir := programs.Install(t, "zabbix-templates", func(dir string) error {
@@ -127,7 +128,7 @@ var (
 	pathEqual = regexp.MustCompile(`@\.([a-z]+) ?== ?"([^"]*)"`)
 )
 
-// at answers what is at a path.
+// at returns the value at a JSONPath.
 func at(v any, path string) (any, error) {
 	for rest := strings.TrimSuffix(strings.TrimPrefix(path, "$"), ".first()"); rest != ""; {
 		m := pathStep.FindStringSubmatch(rest)

@@ -140,7 +140,7 @@ func TestAnInterruptEndsTheChildrenOfASuite(t *testing.T) {
 		pipe, err := os.Open("bin/pipe") // returns once the child runs
 		interrupt()
 		if err == nil {
-			_, err = io.ReadAll(pipe) // returns once it has ended
+			_, err = io.ReadAll(pipe) // returns once the child has exited
 			_ = pipe.Close()
 		}
 		ended <- err

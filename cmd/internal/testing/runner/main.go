@@ -55,7 +55,7 @@ func run(ctx context.Context, args []string) error {
 	} else {
 		action = newBatch(s, flags).run
 	}
-	_ = flags.Parse(args[1:]) // it exits on an error
+	_ = flags.Parse(args[1:]) // Parse exits on an error
 	if flags.NArg() > 0 {
 		return errors.New(usage)
 	}

@@ -54,7 +54,7 @@ func (p process) run(ctx context.Context, output io.Writer) (time.Duration, erro
 // killSession kills the processes that a session's leader has left. The tests give each node its
 // own process group; those are found only where /proc exists, as the tests themselves require.
 func killSession(leader int) {
-	_ = syscall.Kill(-leader, syscall.SIGKILL) // the group is usually empty
+	_ = syscall.Kill(-leader, syscall.SIGKILL) // fails if the process group is empty, as it usually is
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
 		pid, err := strconv.Atoi(entry.Name())
@@ -62,7 +62,7 @@ func killSession(leader int) {
 			continue
 		}
 		if session, err := unix.Getsid(pid); err == nil && session == leader {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // it may have ended meanwhile
+			_ = syscall.Kill(pid, syscall.SIGKILL) // the process may have exited meanwhile
 		}
 	}
 }

@@ -150,7 +150,7 @@ func (s *search) runSeed(ctx context.Context, seed uint64) error {
 	}
 	simulated := 0
 	if match := simulatedLine.FindStringSubmatch(output.String()); match != nil {
-		simulated, _ = strconv.Atoi(match[1]) // it has only digits
+		simulated, _ = strconv.Atoi(match[1]) // the pattern matches only digits
 	} else if err == nil {
 		return fmt.Errorf("seed %d has simulated nothing:\n%s", seed, &output)
 	}

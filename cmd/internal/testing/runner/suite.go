@@ -10,18 +10,18 @@ import (
 // A suite is the unit that is selected, logged and resumed.
 type suite struct {
 	name      string
-	group     string // another name that selects it
+	group     string // a second name that selects the suite
 	needs     string // the families that `make clients` installs first
-	shared    bool   // it may run while other shared suites do
-	onRequest bool   // it runs only if it is selected, because another suite includes it
+	shared    bool   // the suite may run at the same time as other shared suites
+	onRequest bool   // the suite runs only if selected by name, because another suite includes its tests
 	tests     []goTest
 }
 
 // goTest is one call of `go test`.
 type goTest struct {
 	dir     string
-	flags   string   // of go test, separated by spaces
-	args    []string // of the test binary; one that ends in "=" is left out
+	flags   string   // flags of go test, separated by spaces
+	args    []string // arguments of the test binary; one that ends in "=" is left out
 	env     []string
 	timeout string // 2h if empty, which leaves room for a large RUNS
 }

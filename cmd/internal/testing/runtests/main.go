@@ -32,7 +32,7 @@ func main() {
 type event struct {
 	Action     string
 	Package    string
-	ImportPath string // of a build event
+	ImportPath string // set in build events
 	Test       string
 	Elapsed    float64 // seconds
 	Output     string
@@ -69,7 +69,7 @@ func report(events io.Reader, out io.Writer) bool {
 		case e.Action == "skip" && e.Test != "":
 			skipped = append(skipped, key)
 		case e.Action == "fail" || e.Action == "build-fail":
-			if e.Test == "" { // with what tests said that a panic or time-out cut off
+			if e.Test == "" { // include the output of tests that a panic or timeout interrupted
 				failed++
 				key = name + " "
 			}

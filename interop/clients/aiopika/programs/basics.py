@@ -19,14 +19,14 @@ def connect():
 
 
 async def get(queue):
-    """The next message of the queue, which may be about to come."""
+    """Waits for the queue's next message."""
     while (message := await queue.get(no_ack=True, fail=False)) is None:
         await asyncio.sleep(0.02)
     return message
 
 
 async def refused(connection, step):
-    """The code with which the broker closes the channel of the step."""
+    """Runs the step, and returns the reply code with which the broker closes its channel."""
     try:
         await step(await connection.channel())
     except tuple(CODES) as error:

@@ -3,7 +3,7 @@ const { once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { connect } = require('./broker');
 
-// The next message of the queue, which may be about to come.
+// Waits for the queue's next message.
 async function get(channel, queue) {
   for (;;) {
     const message = await channel.get(queue, { noAck: true });
@@ -12,7 +12,7 @@ async function get(channel, queue) {
   }
 }
 
-// The code with which the broker closes the channel of the step.
+// Runs the step, and returns the reply code with which the broker closes its channel.
 async function refused(connection, step) {
   const channel = await connection.createChannel();
   channel.on('error', () => {});

@@ -1,4 +1,4 @@
-// Where the broker is: the one thing that a program is told from outside.
+// The broker's address, which is a program's only configuration.
 const amqp = require('amqplib');
 
 const url = process.env.AMQP_URL || 'amqp://guest:guest@localhost:5672/';

@@ -1,4 +1,4 @@
-// What amqp-connection-manager makes of amqplib, a line per step; the test says what each shows.
+// Exercises amqp-connection-manager, and prints a line per step for the test to check.
 const { once } = require('node:events');
 const { setTimeout: sleep } = require('node:timers/promises');
 const manager = require('amqp-connection-manager');
@@ -6,7 +6,7 @@ const { connect, urls } = require('./broker');
 
 const json = (message) => JSON.parse(message.content);
 
-// Resolves with what the step answers once it answers something.
+// Repeats the step until it returns a value, and resolves with that.
 async function until(step) {
   for (;;) {
     const answer = await step();
@@ -24,7 +24,7 @@ async function topology(channel) {
   setups++;
 }
 
-// Publishes before there is a connection: nothing is lost but what must not wait. The first address is nobody's.
+// Publishes before there is a connection: only publishes that may not wait fail. The first address is dead.
 async function before(connection, wrapper, open) {
   const early = [1, 2, 3].map((n) => wrapper.publish('managed.x', 'a.b', { n }, { persistent: true }));
   const late = wrapper.sendToQueue('managed.q', { n: 0 }, { timeout: 20 }).catch((error) => error.message);
@@ -67,7 +67,7 @@ async function returned(wrapper) {
   console.log(`returned: ${fields.replyCode} ${fields.replyText} ${fields.routingKey}`);
 }
 
-// Setup functions that come and go while there is a connection.
+// Adds and removes setup functions while connected.
 async function more(connection, wrapper) {
   const add = (channel) => channel.assertQueue('managed.more');
   await wrapper.addSetup(add);
@@ -93,7 +93,7 @@ async function again(connection, wrapper, received) {
   console.log(`reconnected: setups ${setups}, received ${[...received]}`);
 }
 
-// So does one whose socket goes without a word.
+// The connection also recovers if its socket is cut without a close.
 async function cut(connection, wrapper, received) {
   const lost = once(connection, 'disconnect');
   connection.connection.connection.stream.destroy(new Error('cut'));

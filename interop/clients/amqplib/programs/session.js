@@ -1,5 +1,5 @@
 // session.js: works in the session of AMQP_SESSION, through two failovers; the package programs says what each line shows.
-// Nothing but the client property knows of sessions.
+// One client property is its only code for sessions.
 const amqp = require('amqplib');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { urls } = require('./broker');

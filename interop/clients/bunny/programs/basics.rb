@@ -8,7 +8,7 @@ def connect
   Bunny.new(ENV.fetch("AMQP_URL").sub(%r{/\z}, ""), log_level: Logger::FATAL).start
 end
 
-# The next message of the queue, which may be about to come.
+# Waits for the queue's next message.
 def get(channel, queue)
   loop do
     _, properties, body = message = channel.basic_get(queue, manual_ack: false)
@@ -17,7 +17,7 @@ def get(channel, queue)
   end
 end
 
-# The code with which the broker closes the channel of the step.
+# Runs the step, and returns the reply code with which the broker closes its channel.
 def refused(connection)
   yield connection.create_channel
   "not refused"

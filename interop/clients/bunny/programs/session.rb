@@ -1,5 +1,5 @@
 # session.rb: works in the session of AMQP_SESSION, through two failovers, with bunny's automatic recovery; the package programs
-# says what each line shows. Nothing but the client property knows of sessions.
+# says what each line shows. One client property is its only code for sessions.
 require "bunny"
 require "uri"
 

@@ -177,7 +177,7 @@ final class Basics {
         System.out.println("rpc: " + answer.get());
     }
 
-    /** The next message of the queue, which may be about to come. */
+    /** Waits for the queue's next message. */
     private GetResponse get(String queue) throws Exception {
         for (;;) {
             var message = channel.basicGet(queue, true);
@@ -192,7 +192,7 @@ final class Basics {
         void run(Channel channel) throws IOException;
     }
 
-    /** The code with which the broker closes the channel of the step. */
+    /** Runs the step, and returns the reply code with which the broker closes its channel. */
     private static String refused(Connection connection, Step step) throws Exception {
         var own = connection.createChannel();
         try {

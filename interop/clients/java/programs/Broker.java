@@ -5,7 +5,7 @@ import java.net.URI;
 import java.util.Arrays;
 import java.util.List;
 
-/** Where the broker is: the one thing that a program is told from outside. */
+/** The broker's address, which is a program's only configuration. */
 final class Broker {
     private Broker() {}
 

@@ -53,7 +53,7 @@ final class Failover implements RecoveryListener {
             try {
                 channel.basicAck(delivery.getEnvelope().getDeliveryTag(), false);
             } catch (AlreadyClosedException e) {
-                // It comes again.
+                // The message will be redelivered.
             }
             if (received.add(n)) {
                 all.countDown();

@@ -14,7 +14,7 @@ import java.util.Map;
 
 /**
  * Session: works in the session of AMQP_SESSION, through two failovers, with the client's automatic recovery; the package
- * programs says what each line shows. Nothing but the client property knows of sessions. The client shows each tag raised by an
+ * programs says what each line shows. One client property is its only code for sessions. The client shows each tag raised by an
  * offset of its own after a recovery; what it got on the wire is that less.
  */
 final class Session implements RecoveryListener {

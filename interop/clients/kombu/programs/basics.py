@@ -15,14 +15,14 @@ def connect():
 
 
 def get(queue):
-    """The next message of the queue, which may be about to come."""
+    """Waits for the queue's next message."""
     while (message := queue.get(no_ack=True)) is None:
         time.sleep(0.02)
     return message
 
 
 def refused(connection, step):
-    """The code with which the broker closes the channel of the step."""
+    """Runs the step, and returns the reply code with which the broker closes its channel."""
     try:
         step(connection.channel())
     except ChannelError as error:

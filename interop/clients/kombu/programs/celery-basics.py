@@ -81,7 +81,7 @@ def everywhere():
 
 
 def get(connection, queue):
-    """The next message of the queue, which may be about to come."""
+    """Waits for the queue's next message."""
     bound = queue(connection.channel())
     while (message := bound.get(no_ack=True)) is None:
         time.sleep(0.02)

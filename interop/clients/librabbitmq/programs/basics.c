@@ -13,7 +13,7 @@ static amqp_connection_state_t c;
 
 static amqp_bytes_t text(const char *s) { return amqp_cstring_bytes(s); }
 
-// The word of a byte string, for printf: "%.*s".
+// Expands a byte string to the arguments of printf's "%.*s".
 #define WORD(b) (int)(b).len, (char *)(b).bytes
 
 static void expect_ok(const char *what) {
@@ -60,7 +60,7 @@ static void publish(int channel, const char *exchange, const char *key, bool man
   if (amqp_basic_publish(c, channel, text(exchange), text(key), mandatory, 0, properties, body)) fail("publish");
 }
 
-// The next message of the queue, which may be about to come. The caller destroys it.
+// Waits for the queue's next message. The caller destroys it.
 static amqp_message_t get(const char *queue) {
   amqp_message_t message;
   for (;;) {
@@ -80,7 +80,7 @@ static amqp_field_value_t *find(amqp_table_t *table, const char *key) {
   fail(key);
 }
 
-// The method that the broker sends next on its own account.
+// Returns the next method that the broker sends unsolicited.
 static void *await_method(amqp_method_number_t id) {
   amqp_frame_t frame;
   for (;;) {

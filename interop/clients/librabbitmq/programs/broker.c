@@ -10,7 +10,7 @@ void fail(const char *text) {
   exit(1);
 }
 
-// The library does not say by itself that its user wants to hear of cancelled consumers.
+// The library does not announce consumer_cancel_notify by itself.
 static amqp_table_t properties(void) {
   static amqp_table_entry_t capability, capabilities;
   capability.key = amqp_cstring_bytes("consumer_cancel_notify");

@@ -18,7 +18,7 @@ static void tell_when_done(void) {
   puts("done");
 }
 
-// A batch under way: the numbers that the confirms from tag base on stand for.
+// An unconfirmed batch: the message numbers of the confirm tags from base on.
 struct batch {
   uint64_t base;
   int numbers[BATCH], length, open;

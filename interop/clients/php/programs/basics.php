@@ -11,7 +11,7 @@ use PhpAmqpLib\Wire\AMQPTable;
 
 const DEAD_LETTERS = ['x-dead-letter-exchange' => '', 'x-dead-letter-routing-key' => 'basics.dead'];
 
-/** The next message of the queue, which may be about to come. */
+/** Waits for the queue's next message. */
 function get(AMQPChannel $channel, string $queue): AMQPMessage
 {
     while (($message = $channel->basic_get($queue, true)) === null) {
@@ -20,7 +20,7 @@ function get(AMQPChannel $channel, string $queue): AMQPMessage
     return $message;
 }
 
-/** The code with which the broker closes the channel of the step. */
+/** Runs the step, and returns the reply code with which the broker closes its channel. */
 function refused($connection, callable $step)
 {
     try {

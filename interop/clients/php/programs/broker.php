@@ -1,5 +1,5 @@
 <?php
-// Where the broker is: the one thing that a program is told from outside.
+// The broker's address, which is a program's only configuration.
 require 'PhpAmqpLib/autoload.php';
 
 use PhpAmqpLib\Connection\AMQPStreamConnection;

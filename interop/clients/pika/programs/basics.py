@@ -8,7 +8,7 @@ from pika.exceptions import ChannelClosedByBroker, UnroutableError
 
 
 def get(channel, queue):
-    """The next message of the queue, which may be about to come."""
+    """Waits for the queue's next message."""
     while True:
         method, properties, body = channel.basic_get(queue, auto_ack=True)
         if method:
@@ -17,7 +17,7 @@ def get(channel, queue):
 
 
 def refused(connection, step):
-    """The code with which the broker closes the channel of the step."""
+    """Runs the step, and returns the reply code with which the broker closes its channel."""
     try:
         step(connection.channel())
     except ChannelClosedByBroker as error:

@@ -26,7 +26,7 @@ ln -s pts/ptmx dev/ptmx
 ln -s /proc/self/fd dev/fd
 ip link set lo up
 
-# A file takes what the script says: systemd has no other way out of here.
+# The script writes to a file, because systemd passes no output to the caller.
 touch srv/said
 mount --bind "$3" srv/said
 rm -f etc/systemd/system/*.wants/*

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A node of the program $1 passes a message on.
+# Starts a node with the binary $1, and sends a message through it.
 "$1" serve &
 node=$!
 trap 'kill -9 $node 2>/dev/null || true' EXIT

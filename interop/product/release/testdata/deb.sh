@@ -38,7 +38,7 @@ unsaid rabbitmq /tmp/files # none can conflict with rabbitmq-server
 ln -s /usr/lib/understudy/bin/* /usr/local/bin
 PATH=/usr/local/sbin:/usr/local/bin:$PATH rabbitmqctl list_users | grep '^admin'
 
-# The admin port is this machine's, and the password's file is as the package says.
+# Checks that the admin port is local, and checks the password file.
 grep -q '^admin: 127.0.0.1:15672' /etc/understudy/understudy.yaml
 echo 'log-level: warn' >>/etc/understudy/understudy.yaml
 
@@ -70,7 +70,7 @@ grep -q "not started" /tmp/said
 unsaid "needs a password" /tmp/said
 dpkg -P understudy
 
-# A password that was given ahead is taken, and is nowhere else.
+# A preseeded password is used, and no other copy of it remains.
 rm -r /var/lib/understudy
 echo "understudy understudy/first-password password given" | debconf-set-selections
 dpkg -i "$1" 2>&1 | tee /tmp/said

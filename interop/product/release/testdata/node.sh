@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# A node as its unit runs it: that command, that user, and a socket that listens for what it says.
+# Runs a node as its systemd unit does: with the same command and user, and a notification socket.
 start() {
 	rm -f /run/notify
 	python3 "$(dirname "$0")/notify.py" /run/notify >/tmp/notified &
@@ -42,6 +42,6 @@ administer() {
 	grep -q "permission denied" /tmp/refused
 }
 
-# Of what follows "!" or stands before "&&" a shell does not take notice when it fails.
+# set -e ignores the failure of a command after "!" or before "&&".
 absent() { if [ -e "$1" ]; then echo "$1 is there"; exit 1; fi; }
 unsaid() { if grep -rq "$@"; then echo "it says $1"; exit 1; fi; }

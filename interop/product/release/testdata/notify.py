@@ -1,4 +1,4 @@
-# Prints what comes to a socket of systemd's kind.
+# Prints the messages that arrive on a systemd notification socket.
 import os
 import socket
 import sys

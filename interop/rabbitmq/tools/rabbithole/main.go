@@ -12,7 +12,7 @@ import (
 
 const vhost = "rabbit/hole"
 
-// run is one conversation.
+// run is a client of one broker, with the number of failed checks.
 type run struct {
 	*rabbithole.Client
 	faults int
@@ -42,7 +42,7 @@ func main() {
 	fmt.Println("all as it should be")
 }
 
-// want notes a fault unless a thing holds.
+// want records a failure unless holds is true.
 func (r *run) want(holds bool, what string, got ...any) {
 	if !holds {
 		r.faults++

@@ -13,7 +13,7 @@ import (
 
 const queue = "failover.q"
 
-// progress outlives the connections.
+// progress is the program's state, which survives reconnects.
 type progress struct {
 	count, published, confirmed int
 	received                    map[string]bool
@@ -35,7 +35,7 @@ func main() {
 		}
 		connected = true
 		p.work(conn)
-		_ = conn.Close() // it is usually lost already
+		_ = conn.Close() // the connection is usually lost already
 	}
 }
 

@@ -14,10 +14,10 @@ import (
 
 const held = 100
 
-// worker is what outlives the connections.
+// worker is the program's state, which survives reconnects.
 type worker struct {
 	mu        sync.Mutex
-	published int // times that all was
+	published int // how often the whole set of messages was published
 	holding   []amqp.Delivery
 }
 
@@ -62,7 +62,7 @@ func (w *worker) work(conn *amqp.Connection) error {
 	return w.publish(publisher)
 }
 
-// prepare declares what the program works with, and consumes.
+// prepare declares the program's queues and starts its consumer.
 func (w *worker) prepare(conn *amqp.Connection) (*amqp.Channel, <-chan amqp.Delivery, error) {
 	publisher, err := conn.Channel()
 	if err != nil {
@@ -88,8 +88,8 @@ func (w *worker) prepare(conn *amqp.Connection) (*amqp.Channel, <-chan amqp.Deli
 	return publisher, in, err
 }
 
-// recovery leaves everything to the library: channels, prefetch, queues and the consumer, whose Go
-// channel goes on.
+// recovery lets the library restore channels, prefetch, queues and the consumer, whose Go channel
+// stays open.
 func (w *worker) recovery() error {
 	c := config()
 	c.Recovery = &amqp.Recovery{ReconnectionConfig: &amqp.ReconnectionConfig{MaxRetryCount: 100, RetryInterval: 100 * time.Millisecond}}
@@ -123,7 +123,7 @@ func (w *worker) recovery() error {
 	return nil
 }
 
-// dialAny dials the first of the addresses that answers: the library itself knows one.
+// dialAny returns a dialer that tries the addresses in turn, because the library accepts only one.
 func dialAny(addresses []string) func(network, address string) (net.Conn, error) {
 	return func(network, _ string) (conn net.Conn, err error) {
 		for _, address := range addresses {
@@ -139,8 +139,8 @@ func dialAny(addresses []string) func(network, address string) (net.Conn, error)
 	}
 }
 
-// publish says what the exclusive queue holds, or fills it, and publishes everything, again with
-// the same ids.
+// publish prints the content of the exclusive queue, or fills it. It then publishes all messages,
+// with the same ids each time.
 func (w *worker) publish(ch *amqp.Channel) error {
 	if err := w.own(ch); err != nil {
 		return err
@@ -178,7 +178,7 @@ func (w *worker) own(ch *amqp.Channel) error {
 	return err
 }
 
-// take holds the deliveries of one consumer.
+// take receives one consumer's deliveries and leaves them unacknowledged.
 func (w *worker) take(in <-chan amqp.Delivery) {
 	for d := range in {
 		again := ""
@@ -201,7 +201,7 @@ func (w *worker) forget() {
 	w.holding = nil
 }
 
-// settle acks all once they are held for the third time and the third publishing is over.
+// settle acknowledges all messages once they have been delivered and published for the third time.
 func (w *worker) settle() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

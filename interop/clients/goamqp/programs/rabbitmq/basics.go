@@ -56,7 +56,7 @@ func basics(c *rmq.AmqpConnection) {
 	say("closed")
 }
 
-// consume settles nothing before it holds ten, then each in its way.
+// consume waits until it holds ten messages, and then settles them with various outcomes.
 func consume(consumer *rmq.Consumer) {
 	var held []*rmq.DeliveryContext
 	distinct := map[string]bool{}
@@ -121,7 +121,7 @@ func show(title string, m *amqp.Message) {
 		a["s"], a["i"], a["l"], a["b"], a["d"], a["t"].(time.Time).Unix(), a["x"], null)
 }
 
-// condition is the one with which the broker ended a link, or refused it.
+// condition returns the error condition with which the broker closed or refused a link.
 func condition(err error) string {
 	var refused *amqp.Error
 	var link *amqp.LinkError

@@ -11,9 +11,9 @@ import (
 
 func itoa(n int) string { return strconv.Itoa(n) }
 
-// failover sends and receives numbered messages while a node dies. The library knows one address, a
-// balancer's; it connects there anew and opens publisher and consumer again. What had no outcome
-// the application sends again.
+// failover sends and receives numbered messages while a node dies. The library reconnects to its
+// only address, a balancer's, and reopens the publisher and the consumer. The application resends
+// messages that got no outcome.
 func failover(count int) {
 	c := connect(os.Getenv("AMQP_BALANCED"), &rmq.AmqpConnOptions{
 		Properties: map[string]any{"x-session-id": os.Getenv("AMQP_SESSION")},
@@ -40,7 +40,7 @@ func failover(count int) {
 		m := rmq.NewMessage([]byte(itoa(n)))
 		m.Annotations = amqp.Annotations{"x-opt-dedup-id": itoa(n)}
 		if _, err := publisher.Publish(ctx, m); err != nil {
-			time.Sleep(50 * time.Millisecond) // it is recovering
+			time.Sleep(50 * time.Millisecond) // the library is reconnecting
 			say("published %d again", n)
 			continue
 		}
@@ -49,7 +49,7 @@ func failover(count int) {
 	}
 	<-all
 	say("done")
-	select {} // for what may come again
+	select {} // keep receiving redeliveries
 }
 
 func receive(consumer *rmq.Consumer, count int, all chan<- struct{}) {
@@ -65,7 +65,7 @@ func receive(consumer *rmq.Consumer, count int, all chan<- struct{}) {
 			again = " again"
 		}
 		say("received %s%s", text(d.Message()), again)
-		_ = d.Accept(ctx) // or it comes again
+		_ = d.Accept(ctx) // after an error the message is redelivered
 		if n := len(received); n < count {
 			if received[text(d.Message())] = true; len(received) == count {
 				close(all)

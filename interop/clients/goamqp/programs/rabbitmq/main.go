@@ -15,7 +15,7 @@ import (
 var ctx = context.Background()
 
 func main() {
-	rmq.SetSlogHandler(slog.DiscardHandler) // it logs what it recovers from
+	rmq.SetSlogHandler(slog.DiscardHandler) // the library logs the errors that it recovers from
 	switch os.Args[1] {
 	case "basics":
 		basics(connect(os.Getenv("AMQP_URL"), nil))
@@ -38,7 +38,7 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-// connect logs in as nobody, as the library does unless it is told otherwise.
+// connect logs in anonymously, which is the library's default.
 func connect(url string, o *rmq.AmqpConnOptions) *rmq.AmqpConnection {
 	return must(rmq.NewEnvironment(strings.TrimSuffix(url, "/"), o).NewConnection(ctx))
 }

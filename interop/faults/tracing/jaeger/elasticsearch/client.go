@@ -19,7 +19,7 @@ type Config struct {
 // Client has what Jaeger reads.
 type Client struct{ Indices *esapi.Indices }
 
-// NewClient refuses.
+// NewClient always returns an error.
 func NewClient(Config) (*Client, error) {
 	return nil, errors.New("this Jaeger was built without Elasticsearch")
 }

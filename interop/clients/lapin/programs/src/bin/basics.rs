@@ -28,7 +28,7 @@ fn body(delivery: &Delivery) -> String {
     String::from_utf8_lossy(&delivery.data).into_owned()
 }
 
-/// The next message of the queue, which may be about to come.
+/// Waits for the queue's next message.
 async fn get(channel: &Channel, queue: &str) -> Result<BasicGetMessage> {
     loop {
         if let Some(message) = channel.basic_get(queue.into(), BasicGetOptions { no_ack: true }).await? {
