@@ -59,7 +59,7 @@ func TestLinkCost(t *testing.T) {
 
 // A standby's requests add no entries to the primary's log, so sequential publishes need as many
 // syncs with a standby as without.
-func TestAStandbyCostsItsSourceNoSyncs(t *testing.T) {
+func TestAStandbyCostsItsPrimaryNoSyncs(t *testing.T) {
 	const publishes, slack = 300, 15
 	p := harness.StartPair(t, harness.PairOptions{Direct: true})
 	with := syncsOf(t, p.Source, publishes)
@@ -110,7 +110,7 @@ func syncsOf(t *testing.T, c *harness.Cluster, n int) int {
 }
 
 // CPU time that is explained by additional syncs must not count as a cost of the standby.
-func TestWhatAStandbyCostsIsToldApartFromWhatSyncsCost(t *testing.T) {
+func TestAStandbysCostIsCorrectedForSyncs(t *testing.T) {
 	side := func(extra float64, syncs ...float64) (all []figures) {
 		for _, s := range syncs {
 			all = append(all, figures{syncs: s, cpu: 20 + s/10 + extra})

@@ -16,13 +16,13 @@ var comparedLoads = []string{"64KiB", "64KiB-3", "1MiB", "1MiB-3", "half", "half
 // stopped while another broker is measured.
 const crowd = 1000
 
-// go test ./interop/bench -run Beside -count=1 -timeout 90m -v -args -measure [-rounds=5]
+// go test ./interop/bench -run OtherBrokers -count=1 -timeout 90m -v -args -measure [-rounds=5]
 // [-only=NAME,...]
 //
-// TestBesideOthers puts a load on RabbitMQ, Understudy and a null broker: first at full speed, then
+// TestComparedWithOtherBrokers puts a load on RabbitMQ, Understudy and a null broker: first at full speed, then
 // at half of RabbitMQ's rate, because latencies are comparable only at equal rates. Without
 // -measure it is a smoke test, with a null broker in place of RabbitMQ.
-func TestBesideOthers(t *testing.T) {
+func TestComparedWithOtherBrokers(t *testing.T) {
 	if !*measuring {
 		for _, fanout := range []bool{false, true} {
 			l := load{name: "few", null: true, queues: 6, share: 3, fanout: fanout, bytes: 200 << 10, window: 10, prefetch: 10, ackEvery: 1}

@@ -32,7 +32,7 @@ func pairsOfOne(t *testing.T, count int) []*Pair {
 	return pairs
 }
 
-func TestABrokerBesideItselfDiffersInNothing(t *testing.T) {
+func TestABrokerDoesNotDifferFromItself(t *testing.T) {
 	const each = 2
 	var steps, unclear atomic.Int64
 	var wg sync.WaitGroup

@@ -20,8 +20,8 @@ var adminClient = &http.Client{Transport: &http.Transport{DisableKeepAlives: tru
 // Reads have a short timeout, because callers retry them. A write may wait for a slow password hash
 // or a slow disk.
 const (
-	lookLimit   = 10 * time.Second
-	changeLimit = 30 * time.Second
+	readTimeout  = 10 * time.Second
+	writeTimeout = 30 * time.Second
 )
 
 // Group is a row of /api/groups: a raft group as one node sees it.
@@ -71,9 +71,9 @@ func (n *Node) Do(ctx context.Context, method, path string, body io.Reader) ([]b
 
 // ask sends a request as guest and returns the body of a 2xx reply.
 func ask(ctx context.Context, method, url string, body io.Reader) ([]byte, error) {
-	limit := changeLimit
+	limit := writeTimeout
 	if method == http.MethodGet {
-		limit = lookLimit
+		limit = readTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

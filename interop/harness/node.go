@@ -175,12 +175,12 @@ func (n *Node) Pause() error {
 	if err := n.signal(syscall.SIGSTOP); err != nil {
 		return err
 	}
-	return Await(Patience, func(context.Context) error { return standsStill(n.Pid()) })
+	return Await(Patience, func(context.Context) error { return allThreadsStopped(n.Pid()) })
 }
 
-// standsStill returns an error if any thread of the process is not stopped. It returns nil if the
+// allThreadsStopped returns an error if any thread of the process is not stopped. It returns nil if the
 // process has exited.
-func standsStill(pid int) error {
+func allThreadsStopped(pid int) error {
 	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil {
 		return err
@@ -237,7 +237,7 @@ func (n *Node) Replace(ctx context.Context, binary string) error {
 
 // Ready reports whether the node answers 200 on /health/ready.
 func (n *Node) Ready(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, lookLimit)
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.Admin+"/health/ready", nil)
 	if err != nil {

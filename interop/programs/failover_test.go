@@ -32,7 +32,7 @@ func told(t *testing.T, change func(line string) []string) *ledger {
 	return l
 }
 
-func TestJudgementFindsLossDoublesAndAnIdleRun(t *testing.T) {
+func TestTheLedgerFindsLossDuplicatesAndAnIdleRun(t *testing.T) {
 	for _, c := range []struct{ name, from, to, fault string }{
 		{"a good run", "", "", ""},
 		{"a lost message", "received 77", "", "77 was confirmed and is lost"},
@@ -58,7 +58,7 @@ func TestJudgementFindsLossDoublesAndAnIdleRun(t *testing.T) {
 	}
 }
 
-func TestJudgementFindsWhatWasNotRecognised(t *testing.T) {
+func TestTheLedgerFindsMissedDeduplication(t *testing.T) {
 	for _, known := range []bool{false, true} {
 		l := told(t, func(line string) []string { return []string{line} }) // 51 is published twice, and comes twice as new
 		l.known = known

@@ -48,7 +48,7 @@ func sleeping(pid string) error {
 	return err
 }
 
-func TestAProgramHearsWhatItIsTold(t *testing.T) {
+func TestAProgramReadsItsStandardInput(t *testing.T) {
 	echo := Client(func(string, ...string) *exec.Cmd { return exec.Command("sh", "-c", `read x; echo "heard $x"`) })
 	p := echo.Start(t, nil, "echo")
 	p.Tell("it is dead")

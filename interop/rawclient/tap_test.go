@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestATapSaysEachFrameOnceHoweverItsOctetsCome(t *testing.T) {
+func TestATapReportsEachFrameOnceHoweverItIsSplit(t *testing.T) {
 	octets := []byte("AMQP\x00\x00\x09\x01")
 	octets = AppendCall(octets, 3, "queue.declare", "q", false, true)
 	octets = AppendCall(octets, 0, "connection.open", "/")
@@ -30,7 +30,7 @@ func TestATapSaysEachFrameOnceHoweverItsOctetsCome(t *testing.T) {
 	}
 }
 
-func TestATapFallsSilentAtWhatIsNoFrame(t *testing.T) {
+func TestATapStopsAtAnInvalidFrame(t *testing.T) {
 	var said []string
 	tap := &Tap{Say: func(line string) { said = append(said, line) }}
 	for _, octets := range [][]byte{[]byte("GET / HTTP/1.1\r\n"), AppendFrame(nil, frameHeartbeat, 0, nil)} {

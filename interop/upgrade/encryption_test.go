@@ -17,11 +17,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/load"
 )
 
-var loadRate = flag.Int("rate", 200, "publishes per second while case 12 encrypts")
+var loadRate = flag.Int("rate", 200, "publishes per second while the data is encrypted")
 
 // A primary and its standby start on the data of 0.2.0. Both are encrypted while clients work, and
 // the primary is then decrypted again. interop/bench measures the cost.
-func TestEncryptionCase12DataOf096b463OpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
+func TestDataOfAReleaseOpensUnchangedAndIsEncryptedUnderLoad(t *testing.T) {
 	all, now := Releases(t), harness.Binary(t)
 	r := all[slices.IndexFunc(all, func(r Release) bool { return r.Version == "0.2.0" })]
 	p := r.newPair(t, versions{now, now})

@@ -98,7 +98,7 @@ func holds(t *testing.T, at *harness.Node, older []*harness.Node) {
 
 // Three nodes of each release are upgraded to a version with a higher feature level. All can be
 // downgraded until the upgrade is finalized.
-func TestAllNodesCanGoBackToEachReleaseUntilTheUpgradeIsFinished(t *testing.T) {
+func TestAllNodesCanBeDowngradedUntilTheUpgradeIsFinalized(t *testing.T) {
 	next, level := newer(t)
 	for _, r := range built(t) {
 		t.Run(r.Version, func(t *testing.T) {

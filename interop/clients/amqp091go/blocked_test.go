@@ -13,7 +13,7 @@ import (
 // The nodes start with a disk or memory alarm. Publishers are notified and blocked, while
 // operations that free space continue. Package node tests the end of an alarm, because it can
 // control the gauges.
-func TestPublishersAreToldOfAlarmsAndAllElseGoesOn(t *testing.T) {
+func TestAlarmsBlockOnlyPublishers(t *testing.T) {
 	if os.Getenv(otherBroker) != "" {
 		t.Log("the limits of another broker are not ours to set")
 		return

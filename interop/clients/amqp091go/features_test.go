@@ -12,14 +12,14 @@ import (
 // The queue and exchange features that applications declare.
 func TestFeatures(t *testing.T) {
 	run(t, []behaviour{
-		{"E3 an expired message is dead-lettered with its history", expiredDeadLetter},
-		{"A8 A9 CC and BCC of a dead letter", copiesOfDeadLetter},
-		{"E10 rejected messages are dead-lettered in order", rejectedInOrder},
-		{"E14 higher priorities come first", priorities},
-		{"D6 a full queue that refuses nacks", refusingQueue},
-		{"C10 one consumer of a queue is active", singleActive},
-		{"D5 a transaction is seen whole or not at all", transaction},
-		{"A23 direct reply-to", directReply},
+		{"an expired message is dead-lettered with its history", expiredDeadLetter},
+		{"CC and BCC of a dead letter", copiesOfDeadLetter},
+		{"rejected messages are dead-lettered in order", rejectedInOrder},
+		{"higher priorities come first", priorities},
+		{"a full queue that refuses nacks", refusingQueue},
+		{"one consumer of a queue is active", singleActive},
+		{"a transaction is seen whole or not at all", transaction},
+		{"direct reply-to", directReply},
 		{"an alternate exchange takes what leads nowhere", alternate},
 		{"arguments out of range are refused", refusedArguments},
 	})

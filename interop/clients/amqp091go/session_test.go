@@ -34,10 +34,10 @@ func TestSessionOutlivesTwoNodesUnderTheLibrarysRecovery(t *testing.T) {
 	sessionProgram(t, "recovery").Session(t)
 }
 
-func TestSessionOutlivesTheSourceUnderTheApplicationsOwnLoop(t *testing.T) {
+func TestSessionOutlivesThePrimaryUnderTheApplicationsOwnLoop(t *testing.T) {
 	sessionProgram(t, "loop").TakeOver(t)
 }
 
-func TestSessionOutlivesTheSourceUnderTheLibrarysRecovery(t *testing.T) {
+func TestSessionOutlivesThePrimaryUnderTheLibrarysRecovery(t *testing.T) {
 	sessionProgram(t, "recovery").TakeOver(t)
 }

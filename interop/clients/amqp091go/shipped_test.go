@@ -189,7 +189,7 @@ func evaluate(name, out string) verdict {
 	return verdict{"no verdict", out[max(0, len(out)-4000):]}
 }
 
-func TestJudgeTellsPassFailSkipAndNothing(t *testing.T) {
+func TestVerdictsAreParsedFromTestOutput(t *testing.T) {
 	out := "=== RUN   TestA\n--- PASS: TestA (0.1s)\n=== RUN   TestB\n    x.go:1: bad\n--- FAIL: TestB (0.1s)\n=== RUN   TestC\n--- SKIP: TestC (0.0s)\npanic: oh\n"
 	for name, want := range map[string]string{"TestA": "pass", "TestB": "fail", "TestC": "skip", "TestD": "no verdict"} {
 		if got := evaluate(name, out); got.action != want {

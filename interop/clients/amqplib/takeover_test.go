@@ -4,8 +4,8 @@ package amqplib
 
 import "testing"
 
-func TestSessionOutlivesTheSourceUnderAmqplib(t *testing.T) { client(t).TakeOver(t) }
+func TestSessionOutlivesThePrimaryUnderAmqplib(t *testing.T) { client(t).TakeOver(t) }
 
-func TestSessionOutlivesTheSourceUnderAmqplibsOwnRecovery(t *testing.T) {
+func TestSessionOutlivesThePrimaryUnderAmqplibsOwnRecovery(t *testing.T) {
 	variant(t, "recovering").TakeOver(t)
 }

@@ -60,7 +60,7 @@ func TestSessionOutlivesTwoNodesUnderTheJavaClientsAutomaticRecovery(t *testing.
 	client(t).Session(t)
 }
 
-func TestSessionOutlivesTheSourceUnderTheJavaClientsAutomaticRecovery(t *testing.T) {
+func TestSessionOutlivesThePrimaryUnderTheJavaClientsAutomaticRecovery(t *testing.T) {
 	client(t).TakeOver(t)
 }
 

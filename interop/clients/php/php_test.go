@@ -26,4 +26,4 @@ func TestNodeKilledUnderPhpAmqplib(t *testing.T) { programs.Client(client).Failo
 
 func TestSessionOutlivesTwoNodesUnderPhpAmqplib(t *testing.T) { programs.Client(client).Session(t) }
 
-func TestSessionOutlivesTheSourceUnderPhpAmqplib(t *testing.T) { programs.Client(client).TakeOver(t) }
+func TestSessionOutlivesThePrimaryUnderPhpAmqplib(t *testing.T) { programs.Client(client).TakeOver(t) }

@@ -4,4 +4,4 @@ package pika
 
 import "testing"
 
-func TestSessionOutlivesTheSourceUnderPika(t *testing.T) { client(t).TakeOver(t) }
+func TestSessionOutlivesThePrimaryUnderPika(t *testing.T) { client(t).TakeOver(t) }

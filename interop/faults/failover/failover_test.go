@@ -125,7 +125,7 @@ func TestPercentileOfFewAndMany(t *testing.T) {
 	}
 }
 
-func TestARoundWithAFaultInItsReportOrWithoutABiteFails(t *testing.T) {
+func TestARoundFailsOnAViolationOrAFaultWithoutEffect(t *testing.T) {
 	every := func() *checker.MixedReport {
 		return &checker.MixedReport{
 			Report: checker.Report{Refused: 1}, Dropped: 1, Batches: 1,

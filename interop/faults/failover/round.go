@@ -107,7 +107,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 		defer r.watch.stop()
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("doing %s: %w", r.fault.name, err), r.makeGood())
+		return errors.Join(fmt.Errorf("doing %s: %w", r.fault.name, err), r.repair())
 	}
 	if err := r.recover(); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (r *round) run(ctx context.Context, res *result) error {
 	res.after = r.load.History.Confirmed() - r.beganCount
 	res.confirm, res.delivery = r.firstAfter(victim)
 	res.pause = r.longestPause(victim)
-	res.bite = r.bites(victim)
+	res.bite = r.observedEffects(victim)
 	return errors.Join(settled, r.evaluate(res), r.evaluateSites())
 }
 
@@ -313,8 +313,8 @@ func (r *round) settle(ctx context.Context) error {
 		r.load.Anywhere(drain, r.residue.collect), r.load.Delete(drain))
 }
 
-// makeGood undoes a fault that failed half way.
-func (r *round) makeGood() error {
+// repair undoes a fault that failed half way.
+func (r *round) repair() error {
 	r.cluster.Heal()
 	var errs []error
 	for _, n := range r.cluster.Members() {
@@ -377,8 +377,8 @@ func (r *round) longestPause(victim int) time.Duration {
 	return time.Duration(longest)
 }
 
-// bites describes the observed effects of the fault. It returns "" if there were none.
-func (r *round) bites(victim int) string {
+// observedEffects describes the observed effects of the fault. It returns "" if there were none.
+func (r *round) observedEffects(victim int) string {
 	var seen []string
 	leader, behind, limit := r.watch.seen(r.leader, r.term)
 	for _, saw := range []string{leader, r.noticed} {
@@ -442,7 +442,7 @@ func startWatch(c *harness.Cluster, group uint64) *watch {
 		defer close(w.ended)
 		applied := map[int]uint64{}
 		for {
-			w.look(c, group, applied)
+			w.poll(c, group, applied)
 			select {
 			case <-w.end:
 				return
@@ -453,8 +453,8 @@ func startWatch(c *harness.Cluster, group uint64) *watch {
 	return w
 }
 
-// look polls every node once. An unreachable node keeps its last known applied index.
-func (w *watch) look(c *harness.Cluster, group uint64, applied map[int]uint64) {
+// poll polls every node once. An unreachable node keeps its last known applied index.
+func (w *watch) poll(c *harness.Cluster, group uint64, applied map[int]uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	var highest uint64

@@ -135,7 +135,7 @@ func report(t *testing.T, cluster *harness.Cluster, when string) {
 
 // A vhost of a million dead letters is cleared, in each of the ways there are, while another vhost
 // of the same group is used.
-func TestAMillionMessagesGoWithoutStallingTheirNeighbours(t *testing.T) {
+func TestDeletingAMillionMessagesStallsNoOtherVhost(t *testing.T) {
 	node := harness.Start(t, harness.Options{Args: []string{"--groups", "1"}}).Node(1)
 	tr := traffic{queue: "full", messages: scaled(1_000_000), bytes: 512}
 	neighbour := startSteady(t, node.URL())

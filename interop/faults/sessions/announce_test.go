@@ -29,7 +29,7 @@ func (c *client) told(q string) (e *event) {
 	return e
 }
 
-func TestAQueueThatIsBoundToTheBrokersExchangesIsToldHowThingsStand(t *testing.T) {
+func TestBindingToTheBrokersExchangesDeliversTheCurrentState(t *testing.T) {
 	c := shared()
 	a := connect(t, c.Node(1).URL(), session(unique("s")))
 	for _, k := range []struct{ exchange, key, header string }{

@@ -72,7 +72,7 @@ var binary string
 
 // A fault is injected before one step of the conversation. The trace must equal that of a run
 // without the fault.
-func TestAConversationSurvivesWhatBecomesOfItsNode(t *testing.T) {
+func TestAConversationSurvivesNodeFaults(t *testing.T) {
 	binary = harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	uncut := newTalk(c, 0, nil)
@@ -122,7 +122,7 @@ func nodeOf(c *harness.Cluster, url string) *harness.Node {
 
 // The node is down while the others truncate the log entries that it needs. In the short run they
 // truncate nothing, and it catches up from the log.
-func TestASessionGoesOnAtANodeThatCameBackBySnapshot(t *testing.T) {
+func TestASessionResumesAtANodeThatCaughtUpBySnapshot(t *testing.T) {
 	megabytes := 8
 	if *long {
 		megabytes = 500

@@ -153,7 +153,7 @@ func (c *link10) receive(n int) (tags, got []string) {
 
 // A client resumes its links after its node dies and after the standby is promoted. Unsettled
 // deliveries come again with their old tags, and resent messages are enqueued once.
-func TestLinksGoOnBehindADeadNodeAndAPromotion(t *testing.T) {
+func TestLinksResumeAfterANodeFailureAndAPromotion(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	pair := pairOf(t, harness.PairOptions{})

@@ -136,7 +136,7 @@ func (r *promotedRun) disturbBoth(messages int, random *rand.Rand) {
 // Replication is cut briefly while the primary confirms and delivers, and then the primary dies.
 // session/resume must republish the messages confirmed in that time. Those already processed must
 // not reach the application twice, and the others must not be lost.
-func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheLastMoment(t *testing.T) {
+func TestHelperLosesAndDuplicatesNothingWhenALaggingStandbyIsPromoted(t *testing.T) {
 	nodes := 1
 	lost := 200
 	length := 2 * time.Minute
@@ -177,9 +177,9 @@ func TestHelperLosesAndDoublesNothingWhenAStandbyIsPromotedThatHadNotHeardOfTheL
 	}
 }
 
-// TestHelperLosesNothingOfASessionThatBeganInTheLastMoment: the promoted cluster knows neither the
+// TestHelperLosesNothingOfAnUnreplicatedSession: the promoted cluster knows neither the
 // sessions nor their queues.
-func TestHelperLosesNothingOfASessionThatBeganInTheLastMoment(t *testing.T) {
+func TestHelperLosesNothingOfAnUnreplicatedSession(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	pair := pairOf(t, harness.PairOptions{})

@@ -90,7 +90,7 @@ func evaluate(t trial) verdict {
 	}
 	t.next = t.h.firstPromoted()
 	for i := range t.h.seen {
-		t.look(&t.h.seen[i])
+		t.checkDelivery(&t.h.seen[i])
 	}
 	oldest := map[uint64]*message{} // the lost message that was confirmed first, by group
 	for _, m := range t.h.messages {
@@ -118,8 +118,8 @@ func evaluate(t trial) verdict {
 	return t.verdict
 }
 
-// look checks a single delivery.
-func (t *trial) look(s *seen) {
+// checkDelivery checks a single delivery.
+func (t *trial) checkDelivery(s *seen) {
 	m := t.h.messages[s.id]
 	t.served(s.id, "delivered", s.by, s.at)
 	if m == nil || m.undone {

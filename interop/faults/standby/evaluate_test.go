@@ -80,7 +80,7 @@ func (s *scene) both() {
 	s.came("b", "work", fromNext, 5)
 }
 
-func TestTheJudgeFindsEachFault(t *testing.T) {
+func TestTheEvaluationFindsEachViolation(t *testing.T) {
 	crash := kind{name: "crash"}
 	planned := kind{name: "planned", lossless: true, whole: true}
 	sync := kind{name: "sync", lossless: true}
@@ -276,7 +276,7 @@ func TestTheJudgeFindsEachFault(t *testing.T) {
 	}
 }
 
-func TestARoundOverWhichNothingCameIsThin(t *testing.T) {
+func TestARoundIsVacuousIfNoMessageCrossedTheSwitch(t *testing.T) {
 	for name, c := range map[string]struct {
 		over tally
 		full bool
@@ -293,7 +293,7 @@ func TestARoundOverWhichNothingCameIsThin(t *testing.T) {
 	}
 }
 
-func TestAReportThatCallsATakeOverByAnotherNameIsFound(t *testing.T) {
+func TestAReportWithTheWrongKindOfPromotionIsFound(t *testing.T) {
 	crash, planned := kind{name: "crash"}, kind{name: "planned", whole: true}
 	if err := errors.Join(named(planned, "planned"), named(crash, "forced")); err != nil {
 		t.Error(err)
@@ -303,7 +303,7 @@ func TestAReportThatCallsATakeOverByAnotherNameIsFound(t *testing.T) {
 	}
 }
 
-func TestAFenceLastsFromWhenANodeSaysSoUntilItSaysSoNoLonger(t *testing.T) {
+func TestFencedPeriodsFollowANodesStatus(t *testing.T) {
 	f := fences{spans: map[int][]span{}}
 	for i, says := range []bool{false, true, true, false, false, true} {
 		f.saw(1, says, at(float64(i)))

@@ -29,7 +29,7 @@ func TestMain(m *testing.M) {
 	os.Exit(harness.Main(m))
 }
 
-func TestAStandbyTakesOverFromItsSourceAndSessionsGoOn(t *testing.T) {
+func TestAStandbyTakesOverFromItsPrimaryAndSessionsResume(t *testing.T) {
 	first := uint64(shortSeed)
 	n := 1
 	much := extent{load: time.Second, rate: 250}

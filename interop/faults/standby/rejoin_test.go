@@ -53,7 +53,7 @@ func put(t *testing.T, n *harness.Node, ids ...string) {
 	}
 }
 
-func TestAFormerSourceComesBackAsAStandbyAndASecondSwitchReturns(t *testing.T) {
+func TestAFormerPrimaryRejoinsAsAStandbyAndSwitchesBack(t *testing.T) {
 	t.Run("wound back", func(t *testing.T) { comesBack(t, "rewind") })
 	t.Run("with a seed", func(t *testing.T) { comesBack(t, "seed", "--seed") })
 }

@@ -115,7 +115,7 @@ func read(t *testing.T, url, last string) (bodies []string) {
 	}
 }
 
-func TestStreamCase3NothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t *testing.T) {
+func TestNothingConfirmedIsMissingAfterKillsAndAllNodesHaveTheSame(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	ctx, stop := context.WithTimeout(t.Context(), 5*timeout)

@@ -21,7 +21,7 @@ import (
 )
 
 // The spans of instrumented client libraries and those of the broker form one trace.
-func TestTracingCase01_SpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T) {
+func TestSpansOfInstrumentedClientsAndOursAreOneTrace(t *testing.T) {
 	r, args := collect(t)
 	node := harness.Start(t, harness.Options{Args: args}).Node(1)
 	env := []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + r.URL(), "OTEL_EXPORTER_OTLP_PROTOCOL=http/protobuf", "OTEL_TRACES_EXPORTER=otlp",

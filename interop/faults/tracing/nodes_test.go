@@ -19,7 +19,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 	c := harness.Start(t, harness.Options{Nodes: 3, Args: args})
 	dial(t, c.Node(1), nil).declare("first", nil) // makes the vhost's group the busiest, which is how leads finds it
 
-	t.Run("case 8: a message that expires is told of once", func(t *testing.T) {
+	t.Run("a message that expires is told of once", func(t *testing.T) {
 		x := dial(t, c.Node(2), nil)
 		x.declare("mortal", nil)
 		x.publish("mortal", "m", "50")
@@ -34,7 +34,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 		}
 	})
 
-	t.Run("case 12: a named session goes on with the next attempt", func(t *testing.T) {
+	t.Run("a named session goes on with the next attempt", func(t *testing.T) {
 		leader, other := leads(t, c)
 		who := amqp.Table{"x-session-id": "case-12-of-tracing", "x-session-expiry": "60"}
 		x := dial(t, other, who)
@@ -60,7 +60,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 		}
 	})
 
-	t.Run("case 11: the node of a consumer dies", func(t *testing.T) {
+	t.Run("the node of a consumer dies", func(t *testing.T) {
 		leader, other := leads(t, c)
 		x := dial(t, leader, nil)
 		x.declare("lost", nil)
@@ -88,7 +88,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 		}
 	})
 
-	t.Run("case 15: nodes that replay their log tell nothing twice", func(t *testing.T) {
+	t.Run("nodes that replay their log tell nothing twice", func(t *testing.T) {
 		for _, n := range c.Members() {
 			n.Kill9()
 		}
@@ -116,7 +116,7 @@ func TestTracingOnThreeNodes(t *testing.T) {
 
 // Tracing is enabled by an environment variable, because the old release has no such flag and
 // ignores the variable.
-func TestTracingCase19_NothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
+func TestNothingIsTracedUntilEveryNodeIsUpgraded(t *testing.T) {
 	r, _, web := startCollector(t)
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", web)
 	old := upgrade.Releases(t)[0].Binary(t)

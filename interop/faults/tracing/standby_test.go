@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-func TestTracingCase13_ATraceGoesOnBehindAPromotion(t *testing.T) {
+func TestATraceContinuesAfterAPromotion(t *testing.T) {
 	r, args := collect(t)
 	p := harness.StartPair(t, harness.PairOptions{Args: args})
 	source, standby := p.Source.Node(1), p.Standby.Node(1)
@@ -49,7 +49,7 @@ func TestTracingCase13_ATraceGoesOnBehindAPromotion(t *testing.T) {
 	}
 }
 
-func TestTracingCase14_APublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testing.T) {
+func TestAPublishLastsAsLongAsItsConfirmWaitsForAStandby(t *testing.T) {
 	r, args := collect(t)
 	p := harness.StartPair(t, harness.PairOptions{Args: args})
 	source, standby := p.Source.Node(1), p.Standby.Node(1)

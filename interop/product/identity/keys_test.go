@@ -56,7 +56,7 @@ func inParallel(count, atOnce int, do func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-func TestIdentityCase06KeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T) {
+func TestKeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T) {
 	t.Parallel()
 	app := oidc.Client{ID: "app", Secret: "secret", Scope: everything, Seconds: 3600}
 	provider := oidc.Start(t, oidc.Options{Clients: []oidc.Client{app}})
@@ -118,7 +118,7 @@ func TestIdentityCase06KeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T
 	connect(t, nodes[0], "", token(), nil)
 }
 
-func TestIdentityCase07SessionsResumeOnAPromotedStandbyWithTheProviderDown(t *testing.T) {
+func TestSessionsResumeOnAPromotedStandbyWithTheProviderDown(t *testing.T) {
 	t.Parallel()
 	const sessions = 1000
 	provider := oidc.Start(t, oidc.Options{})

@@ -95,7 +95,7 @@ func refreshWith10(t *testing.T, r refresher) {
 	})
 }
 
-func TestIdentityCase02ClientsRefreshShortTokensWithoutAReconnect(t *testing.T) {
+func TestClientsRefreshShortTokensWithoutAReconnect(t *testing.T) {
 	t.Parallel()
 	rounds := tokenSeconds + 1
 	if *long {
@@ -134,7 +134,7 @@ func closedAt(t *testing.T, expiry time.Time) {
 	}
 }
 
-func TestIdentityCase03AnExpiredTokenClosesAndANewOneResumesTheSession(t *testing.T) {
+func TestAnExpiredTokenClosesAndANewOneResumesTheSession(t *testing.T) {
 	t.Parallel()
 	n := nodeWith(t, ownRules())
 	session := amqp.Table{"x-session-id": "s", "x-session-dedup": "message-id"}
@@ -180,7 +180,7 @@ func TestIdentityCase03AnExpiredTokenClosesAndANewOneResumesTheSession(t *testin
 	}
 }
 
-func TestIdentityCase04FewerScopesStopDeliveriesAndAnotherOwnerIsRefused(t *testing.T) {
+func TestFewerScopesStopDeliveriesAndAnotherOwnerIsRefused(t *testing.T) {
 	t.Parallel()
 	n := nodeWith(t, ownRules())
 	admin := connect(t, n, "guest", "guest", nil)

@@ -46,7 +46,7 @@ func leaks(t *testing.T, n *harness.Node, texts ...string) (files []string) {
 	return files
 }
 
-func TestIdentityCase05BadTokensAreRefusedAndExplained(t *testing.T) {
+func TestBadTokensAreRefusedAndExplained(t *testing.T) {
 	t.Parallel()
 	n := nodeWith(t, ownRules(), "--log-level", "debug")
 	watcher := connect(t, n, "guest", "guest", nil)

@@ -48,7 +48,7 @@ func settingsOf(t *testing.T, dir, key string, value any) (lines []string) {
 	return lines
 }
 
-func TestIdentityCase01RabbitMQGivesTheRecordedRights(t *testing.T) {
+func TestRabbitMQGivesTheRecordedRights(t *testing.T) {
 	c, dir := newComparison(t), t.TempDir()
 	lines := append(settingsOf(t, dir, "auth_oauth2", c.rules()), "auth_backends.1 = internal",
 		"auth_backends.2 = rabbit_auth_backend_oauth2")

@@ -359,7 +359,7 @@ var differences = map[string]string{
 	"scope read:shop/*s": "shop: get(orders) get(shop-status)",
 }
 
-func TestIdentityCase01TokensGiveTheRightsThatRabbitMQRecorded(t *testing.T) {
+func TestTokensGiveTheRightsThatRabbitMQRecorded(t *testing.T) {
 	t.Parallel()
 	c := newComparison(t)
 	rules := c.rules()

@@ -27,7 +27,7 @@ var long = flag.Bool("long", false, "wait for the default refresh_seconds, and m
 // aboutUsers matches the server's log of requests, except those of a node's probes.
 var aboutUsers = regexp.MustCompile(`(?m)^.* (BIND dn="uid=|SRCH base="uid=|SRCH .* scope=2).*$`)
 
-func TestCase9NestedGroupsCostNoQueriesARemovedMemberLosesAccessAndADeadServerIsSkipped(t *testing.T) {
+func TestNestedGroupsCostNoQueriesARemovedMemberLosesAccessAndADeadServerIsSkipped(t *testing.T) {
 	t.Parallel()
 	d := slapd.Start(t, shop)
 	n := start(t, d.Args(unresponsive(t), d.URL), bySearch, groups)

@@ -14,7 +14,7 @@ import (
 )
 
 // TestEveryActionHasItsEffect uses the forms, and verifies each result through the API or a client.
-// With -tags interop, TestEveryActionIsAccessibleInEveryLook repeats it with axe-core on each
+// With -tags interop, TestEveryActionIsAccessibleInEveryAppearance repeats it with axe-core on each
 // dialog.
 func TestEveryActionHasItsEffect(t *testing.T) {
 	t.Parallel()
@@ -24,11 +24,11 @@ func TestEveryActionHasItsEffect(t *testing.T) {
 // operator is an administrator at the web UI of one node.
 type operator struct {
 	*tab
-	scene *scene
-	looks []look // the appearances in which each dialog is checked
+	scene       *scene
+	appearances []appearance // the appearances in which each dialog is checked
 }
 
-func operate(t *testing.T, in []look) *operator {
+func operate(t *testing.T, in []appearance) *operator {
 	t.Helper()
 	s := &scene{t, harness.Start(t, harness.Options{}).Node(1)}
 	s.put("/api/users/"+escape(nasty), `{"password":"p","tags":""}`)
@@ -36,7 +36,7 @@ func operate(t *testing.T, in []look) *operator {
 	b := open(t, "http://"+s.node.Admin+"/#/queues")
 	b.logIn("guest", "guest")
 	b.shows("Log out")
-	return &operator{tab: b, scene: s, looks: in}
+	return &operator{tab: b, scene: s, appearances: in}
 }
 
 func (o *operator) everything() {
@@ -54,7 +54,7 @@ func (o *operator) everything() {
 func (o *operator) submit() {
 	o.t.Helper()
 	title := ask(o.tab, chromedp.Text(chromedp.CSS(`dialog[open] h2`)))
-	o.check("dialog-"+strings.ReplaceAll(strings.ToLower(title), " ", "-"), o.looks)
+	o.check("dialog-"+strings.ReplaceAll(strings.ToLower(title), " ", "-"), o.appearances)
 	o.confirm()
 	o.await(title+" is done", func() bool { return ask(o.tab, chromedp.Evaluate[bool](`!document.querySelector("dialog[open]")`)) })
 }
@@ -310,7 +310,7 @@ func (o *operator) federation() {
 	o.has("/api/federation-links", `"status":"running"`)
 	o.visit("federation")
 	o.shows("exchange amq.fanout", "running")
-	o.check("federation-link", o.looks)
+	o.check("federation-link", o.appearances)
 	o.press("max-hops", "Delete")
 	o.submit()
 	o.has("/api/federation-links", "[]")

@@ -20,7 +20,7 @@ const realm = `{"realm": "shop", "enabled": true, "accessTokenLifespan": 10, "re
 	"users": [{"username": "alice", "enabled": true, "firstName": "A", "lastName": "B", "email": "alice@example.org",
 		"credentials": [{"value": "secret"}], "clientRoles": {"mq": ["tag:monitoring", "read:*/*"]}}]}`
 
-func TestCase8ChromiumSignsInAtKeycloakBehindABalancerAndHasNoToken(t *testing.T) {
+func TestChromiumSignsInAtKeycloakBehindABalancerAndHasNoToken(t *testing.T) {
 	k := keycloak.Start(t)
 	b := balance(t, 3)
 	create := exec.Command(k.Kcadm, "create", "realms", "-f", "-", "--no-config", "--server", k.URL,
@@ -34,11 +34,11 @@ func TestCase8ChromiumSignsInAtKeycloakBehindABalancerAndHasNoToken(t *testing.T
 
 	tab := open(t, b.url+"?sign-in=denied#/exchanges")
 	tab.shows("Log in with Keycloak", "refused the sign-in")
-	for _, l := range looks {
+	for _, l := range appearances {
 		tab.as(l)
 		tab.picture("sign-in-" + l.name)
 	}
-	tab.as(looks[0])
+	tab.as(appearances[0])
 	tab.follow("Log in with Keycloak")
 	tab.do(chromedp.WaitVisible(chromedp.CSS(`#kc-login`)), chromedp.SetValue(chromedp.CSS(`#username`), "alice"),
 		chromedp.SendKeys(chromedp.CSS(`#password`), "secret"+kb.Enter))

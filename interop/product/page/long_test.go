@@ -20,12 +20,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-func TestNobodyIsShutOutInAnyLook(t *testing.T) {
-	visitAll(t, func(int) []look { return looks })
+func TestEveryPageIsAccessibleInEveryAppearance(t *testing.T) {
+	visitAll(t, func(int) []appearance { return appearances })
 }
 
-func TestEveryActionIsAccessibleInEveryLook(t *testing.T) {
-	operate(t, looks).everything()
+func TestEveryActionIsAccessibleInEveryAppearance(t *testing.T) {
+	operate(t, appearances).everything()
 }
 
 // Three nodes are behind a reverse proxy with a path prefix. The node at which the user logged in
@@ -116,11 +116,11 @@ func TestAStandbySaysWhatATakeOverWouldLose(t *testing.T) {
 	b := open(t, "http://"+pair.Standby.Node(1).Admin+"/#/cluster")
 	b.logIn("guest", "guest")
 	b.shows("Messages that the primary confirmed in the last", "Recovery point", "Possible now")
-	b.check("standby", looks)
+	b.check("standby", appearances)
 	source := open(t, "http://"+pair.Source.Node(1).Admin+"/#/cluster")
 	source.logIn("guest", "guest")
 	source.shows("replicating", "Log retention on this node")
-	source.check("source", looks)
+	source.check("source", appearances)
 }
 
 // The web UI returns 1,000 dead letters to three queues, and the node that does the work is killed.
@@ -211,16 +211,16 @@ func TestAPlannedTakeOverByThePageLosesNothing(t *testing.T) {
 	name := ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] label").innerText.split(": ").pop().trim()`))
 	b.fill("confirm", "another")
 	b.refused("Type " + name)
-	b.check("takeover", looks)
+	b.check("takeover", appearances)
 	b.fill("confirm", name)
 	b.confirm()
 	b.shows("Last switchover", "No message was lost")
 	b.await("the new role", func() bool { return b.role() == "Primary" })
-	b.check("taken", looks)
+	b.check("taken", appearances)
 }
 
 func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
-	o := operate(t, looks)
+	o := operate(t, appearances)
 	o.visit("limits")
 	o.press("", "Set vhost limit")
 	o.fill("name", "max-queues", "value", "4321")
@@ -234,7 +234,7 @@ func TestPoliciesAndLimitsAreSetByThePage(t *testing.T) {
 
 // The test also checks that the form for a new user does not overwrite an existing one.
 func TestAdministratorsManageUsersAndVhostsInTheUI(t *testing.T) {
-	o := operate(t, looks)
+	o := operate(t, appearances)
 	o.visit("vhosts")
 	o.press("", "Add vhost")
 	o.fill("name", "shop", "type", "quorum")
@@ -298,10 +298,10 @@ func TestAStuckQueueIsMarkedAndADeadLetterQueueIsNoWarning(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.shows("billing stuck")
-	b.check("queues-stuck", looks)
+	b.check("queues-stuck", appearances)
 	b.follow("billing")
 	b.shows("Its consumer may be stuck", "Close connection")
-	b.check("queue-stuck", looks)
+	b.check("queue-stuck", appearances)
 }
 
 // The test logs how long the list takes to appear. interop/bench measures the effect of such

@@ -155,8 +155,8 @@ var places = []struct{ name, place, text string }{
 
 // Every page must show names as text, not as markup, and pass axe-core's accessibility checks. Each
 // page is checked in one appearance here, and in all of them with -tags interop.
-func TestNamesAreTextAndNobodyIsShutOut(t *testing.T) {
-	b := visitAll(t, oneLook)
+func TestPagesEscapeNamesAndAreAccessible(t *testing.T) {
+	b := visitAll(t, oneAppearance)
 	b.seesLittle()
 	// Prove that the test would notice injected markup, as a violation of the content security policy.
 	b.do(chromedp.Evaluate[chromedp.Void](`document.body.insertAdjacentHTML("beforeend", "` + nasty + `")`))
@@ -194,11 +194,11 @@ func (b *tab) seesLittle() {
 	}
 }
 
-// oneLook returns the appearance in which the nth page is checked.
-func oneLook(n int) []look { return looks[n%len(looks):][:1] }
+// oneAppearance returns the appearance in which the nth page is checked.
+func oneAppearance(n int) []appearance { return appearances[n%len(appearances):][:1] }
 
 // visitAll checks every page in the appearances that in returns for it.
-func visitAll(t testing.TB, in func(page int) []look) *tab {
+func visitAll(t testing.TB, in func(page int) []appearance) *tab {
 	t.Helper()
 	node := harness.Start(t, harness.Options{}).Node(1)
 	play(t, node)
@@ -234,7 +234,7 @@ type violation struct {
 
 // check runs axe-core in each appearance: on the open dialog if there is one, otherwise on the
 // page.
-func (b *tab) check(name string, in []look) {
+func (b *tab) check(name string, in []appearance) {
 	b.t.Helper()
 	if len(in) > 0 && !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {
 		axe, err := os.ReadFile(filepath.Join(npm(b.t), "axe-core", "axe.min.js"))

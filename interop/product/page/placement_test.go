@@ -64,5 +64,5 @@ func TestTheUIShowsZonesReplicasMovesAndClasses(t *testing.T) {
 	c.Node(3).Kill9()
 	b.shows("No quorum in Raft group 2", "No quorum in group 2")
 	b.notGreen("without a group", ".top, .banner, .status")
-	b.check("placement", oneLook(2))
+	b.check("placement", oneAppearance(2))
 }

@@ -75,7 +75,7 @@ func TestTheUIIsNotGreenWithoutQuorumOrWithoutItsNode(t *testing.T) {
 
 	undecided.Store(true)
 	b.shows("Status unknown", "Not decided yet", "Not protected", "Witness", "This site", "Other site")
-	b.check("sites", oneLook(0))
+	b.check("sites", oneAppearance(0))
 	b.notGreen("an unknown verdict", "body")
 	undecided.Store(false)
 	b.awaitGreen()
@@ -83,7 +83,7 @@ func TestTheUIIsNotGreenWithoutQuorumOrWithoutItsNode(t *testing.T) {
 	unreachable.Store(true)
 	b.shows("Status unknown", "The node is unreachable")
 	b.notGreen("without the node", "body")
-	b.check("unreachable", oneLook(0))
+	b.check("unreachable", oneAppearance(0))
 	unreachable.Store(false)
 
 	cluster.Node(2).Kill9()
@@ -93,7 +93,7 @@ func TestTheUIIsNotGreenWithoutQuorumOrWithoutItsNode(t *testing.T) {
 		b.shows("No quorum", "What to do")
 		b.await("a red banner", func() bool { return ask(b, chromedp.Evaluate[bool](`!!document.querySelector(".banner.bad")`)) })
 		b.notGreen("without quorum", "body")
-		b.check("no-quorum-"+place, oneLook(i))
+		b.check("no-quorum-"+place, oneAppearance(i))
 	}
 }
 
@@ -121,14 +121,14 @@ func TestAStandbyIsNotGreenWhenItsPrimaryIsDead(t *testing.T) {
 		b.shows("disconnected", "What to do")
 		// The standby's own node is still running, and may say so.
 		b.notGreen("without the primary", ".top, .banner, .status, [aria-labelledby=replication]")
-		b.check("no-primary-"+place, oneLook(i))
+		b.check("no-primary-"+place, oneAppearance(i))
 	}
 	b.shows("Not possible")
 	b.await("the primary counts as lost", func() bool { return !strings.Contains(b.text(), "The primary is still running") })
 	b.press("", "Fail over")
 	b.shows("Type the primary's name to confirm")
 	b.fill("confirm", ask(b, chromedp.Evaluate[string](`document.querySelector("dialog[open] label").innerText.split(": ").pop()`)))
-	b.check("dialog-fail-over", oneLook(0))
+	b.check("dialog-fail-over", oneAppearance(0))
 	b.confirm()
 	b.shows("Last failover", "Messages may be missing")
 	b.await("the new role", func() bool { return b.role() == "Primary" })

@@ -186,16 +186,16 @@ func (b *tab) logIn(user, password string) {
 		chromedp.SendKeys(chromedp.CSS(`input[name=password]`), password+kb.Enter))
 }
 
-// look is an appearance of the page: a colour scheme and a window size.
-type look struct {
+// appearance is a way to display the page: a colour scheme and a window size.
+type appearance struct {
 	name  string
 	dark  bool
 	width int64
 }
 
-var looks = []look{{"light", false, 1280}, {"dark", true, 1280}, {"narrow", false, 360}}
+var appearances = []appearance{{"light", false, 1280}, {"dark", true, 1280}, {"narrow", false, 360}}
 
-func (b *tab) as(l look) {
+func (b *tab) as(l appearance) {
 	b.t.Helper()
 	scheme := "light"
 	if l.dark {

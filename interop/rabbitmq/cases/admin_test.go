@@ -72,7 +72,7 @@ func as(t *testing.T, configure, write, read string) *client {
 	return c
 }
 
-func TestA25PassiveDeclareNeedsSomePermission(t *testing.T) {
+func TestPassiveDeclareNeedsSomePermission(t *testing.T) {
 	c := connect(t)
 	q, x := c.queue(nil), c.exchange("direct", nil)
 	for what, reader := range map[string]*client{
@@ -88,10 +88,10 @@ func TestA25PassiveDeclareNeedsSomePermission(t *testing.T) {
 	reader.refused("403 ACCESS_REFUSED - configure access to queue '"+q+"' in vhost '/' refused for user", "queue.declare", q, false, true)
 	reader.refused("404 NOT_FOUND - no queue", "queue.declare", name(t, "none"), true)
 	nobody := as(t, "^$", "^$", "^$")
-	nobody.call(1, differs(t, "A25 passive declare without any permission"), "queue.declare", q, true)
+	nobody.call(1, differs(t, "passive declare without any permission"), "queue.declare", q, true)
 }
 
-func TestA11AndA29DefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
+func TestDefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
 	c := connect(t)
 	q, gone := c.queue(nil), c.queue(nil)
 	source := c.exchange("direct", nil)
@@ -116,7 +116,7 @@ func TestA11AndA29DefinitionsBringBackBindingsAndNoDeletedQueue(t *testing.T) {
 
 // A client reads nothing, so its deliveries stay half written. It acknowledges the first one, and
 // then closes its socket.
-func TestC16DeliveryThatFailedInItsMiddle(t *testing.T) {
+func TestDeliveryThatFailedInItsMiddle(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	const messages, size = 24, 1 << 20
@@ -166,7 +166,7 @@ func connectTo(t *testing.T, vhost string) *client {
 	return c
 }
 
-func TestA19LongNamesOfVhostAndQueueTogether(t *testing.T) {
+func TestLongNamesOfVhostAndQueueTogether(t *testing.T) {
 	vhost := strings.Repeat("v", 160) + fmt.Sprint(".", os.Getpid(), ".", names.Add(1))
 	makeVhost(t, vhost)
 	c := connectTo(t, vhost)

@@ -29,7 +29,7 @@ func numbers(from, to int) (bodies []string) {
 	return bodies
 }
 
-func TestC1AckOfTagZero(t *testing.T) {
+func TestAckOfTagZero(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.send(1, "basic.ack", 0, true)
@@ -40,7 +40,7 @@ func TestC1AckOfTagZero(t *testing.T) {
 	c.refused("406 PRECONDITION_FAILED - unknown delivery tag 0", "basic.ack", 0, false)
 }
 
-func TestC2NackTellsMultipleFromRequeue(t *testing.T) {
+func TestNackTellsMultipleFromRequeue(t *testing.T) {
 	c := connect(t)
 	q := c.filled("1", "2", "3", "4")
 	for range 3 {
@@ -55,7 +55,7 @@ func TestC2NackTellsMultipleFromRequeue(t *testing.T) {
 	c.wantBodies(q, "2", "4")
 }
 
-func TestC3RequeuedMessagesReturnToTheirPlaces(t *testing.T) {
+func TestRequeuedMessagesReturnToTheirPlaces(t *testing.T) {
 	c := connect(t)
 	q := c.filled("a", "b", "c")
 	c.send(1, "basic.nack", tag(c.get(q, false)), false, true)
@@ -66,7 +66,7 @@ func TestC3RequeuedMessagesReturnToTheirPlaces(t *testing.T) {
 	c.wantBodies(q, "b", "c")
 }
 
-func TestC3MessagesThatComeBackOneByOneInAnyOrderAreInOrderAgain(t *testing.T) {
+func TestMessagesThatComeBackOneByOneInAnyOrderAreInOrderAgain(t *testing.T) {
 	c := connect(t)
 	q := c.filled(numbers(1, 6)...)
 	for range 5 {
@@ -79,7 +79,7 @@ func TestC3MessagesThatComeBackOneByOneInAnyOrderAreInOrderAgain(t *testing.T) {
 	c.wantBodies(q, numbers(1, 6)...)
 }
 
-func TestC3UnackedMessagesOfALostConnectionReturnInOrder(t *testing.T) {
+func TestUnackedMessagesOfALostConnectionReturnInOrder(t *testing.T) {
 	c, lost := connect(t), connect(t)
 	q := c.filled(numbers(1, 8)...)
 	lost.call(1, "basic.qos-ok", "basic.qos", 0, 5)
@@ -96,7 +96,7 @@ func TestC3UnackedMessagesOfALostConnectionReturnInOrder(t *testing.T) {
 	}
 }
 
-func TestC4RecoverTakesBackWhateverIsUnacked(t *testing.T) {
+func TestRecoverTakesBackWhateverIsUnacked(t *testing.T) {
 	c := connect(t)
 	q := c.filled("1", "2", "3", "4")
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 1)
@@ -118,7 +118,7 @@ func TestC4RecoverTakesBackWhateverIsUnacked(t *testing.T) {
 	}
 }
 
-func TestC5UnackedMessagesOutliveTheirConsumer(t *testing.T) {
+func TestUnackedMessagesOutliveTheirConsumer(t *testing.T) {
 	c := connect(t)
 	q := c.filled("1", "2", "3")
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 2)
@@ -133,7 +133,7 @@ func TestC5UnackedMessagesOutliveTheirConsumer(t *testing.T) {
 	c.wantBodies(q, "2", "3")
 }
 
-func TestC6PrefetchHoldsForConsumersToCome(t *testing.T) {
+func TestPrefetchHoldsForConsumersToCome(t *testing.T) {
 	c := connect(t)
 	a, b := c.filled(numbers(1, 9)...), c.filled(numbers(1, 9)...)
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 2)
@@ -155,7 +155,7 @@ func TestC6PrefetchHoldsForConsumersToCome(t *testing.T) {
 	c.awaitReady(a, 2)
 }
 
-func TestC7WindowOfAChannelIsSharedAndMayShrink(t *testing.T) {
+func TestWindowOfAChannelIsSharedAndMayShrink(t *testing.T) {
 	c := connect(t)
 	q := c.filled(numbers(1, 9)...)
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 3, true)
@@ -176,7 +176,7 @@ func TestC7WindowOfAChannelIsSharedAndMayShrink(t *testing.T) {
 	c.awaitReady(q, 4)
 }
 
-func TestC8DeletedQueueCancelsItsConsumers(t *testing.T) {
+func TestDeletedQueueCancelsItsConsumers(t *testing.T) {
 	asks := connectAs(t, rawclient.Handshake{Properties: table{"capabilities": table{"consumer_cancel_notify": true}}})
 	silent := connect(t)
 	q := asks.queue(nil)
@@ -189,7 +189,7 @@ func TestC8DeletedQueueCancelsItsConsumers(t *testing.T) {
 	asks.call(1, "basic.cancel-ok told", "basic.cancel", "told")
 }
 
-func TestC9ExclusiveConsumptionEndsWithItsConnection(t *testing.T) {
+func TestExclusiveConsumptionEndsWithItsConnection(t *testing.T) {
 	c, first := connect(t), connect(t)
 	q := c.queue(nil)
 	first.call(1, "basic.consume-ok t", "basic.consume", q, "t", false, false, true)
@@ -210,7 +210,7 @@ func (c *client) awaitConsumers(queue string, n uint64) {
 	})
 }
 
-func TestC10SingleActiveConsumerIsReplacedWhenItGoes(t *testing.T) {
+func TestSingleActiveConsumerIsReplacedWhenItGoes(t *testing.T) {
 	c, other := connect(t), connect(t)
 	q := c.queue(table{"x-single-active-consumer": true})
 	c.consume(q, "a")
@@ -231,7 +231,7 @@ func TestC10SingleActiveConsumerIsReplacedWhenItGoes(t *testing.T) {
 	c.delivery("2")
 }
 
-func TestC10ConsumerOfHigherPriorityMakesNoSecondActiveOne(t *testing.T) {
+func TestConsumerOfHigherPriorityMakesNoSecondActiveOne(t *testing.T) {
 	c, other := connect(t), connect(t)
 	q := c.queue(table{"x-single-active-consumer": true})
 	c.consume(q, "first")
@@ -246,7 +246,7 @@ func TestC10ConsumerOfHigherPriorityMakesNoSecondActiveOne(t *testing.T) {
 	other.delivery("3")
 }
 
-func TestS5MessagesOfAConsumerThatRequeuesAndCancelsAtOnceAreThere(t *testing.T) {
+func TestMessagesOfAConsumerThatRequeuesAndCancelsAtOnceAreThere(t *testing.T) {
 	c := connect(t)
 	for _, kind := range []string{"classic", "quorum"} {
 		q := c.queue(table{"x-queue-type": kind})
@@ -276,7 +276,7 @@ func TestS5MessagesOfAConsumerThatRequeuesAndCancelsAtOnceAreThere(t *testing.T)
 	}
 }
 
-func TestC11AutoDeleteQueueGoesWithItsLastConsumerOnly(t *testing.T) {
+func TestAutoDeleteQueueGoesWithItsLastConsumerOnly(t *testing.T) {
 	c := connect(t)
 	q := name(t, "q")
 	c.call(1, "queue.declare-ok", "queue.declare", q, false, false, false, true)
@@ -305,7 +305,7 @@ func (c *client) awaitGone(queue string) {
 	})
 }
 
-func TestC12ExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
+func TestExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
 	c, owner := connect(t), connect(t)
 	q := name(t, "q")
 	owner.call(1, "queue.declare-ok", "queue.declare", q, false, false, true)
@@ -325,7 +325,7 @@ func TestC12ExclusiveQueueIsLockedUntilItsConnectionIsGone(t *testing.T) {
 	})
 }
 
-func TestC12ExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testing.T) {
+func TestExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testing.T) {
 	c, owner := connect(t), connectAs(t, rawclient.Handshake{Heartbeat: 1}) // the owner keeps its socket open, but sends no heartbeats
 	q := name(t, "q")
 	owner.call(1, "queue.declare-ok", "queue.declare", q, false, false, true)
@@ -341,7 +341,7 @@ func TestC12ExclusiveQueueOfAClientThatFellSilentIsFreedByItsHeartbeats(t *testi
 	})
 }
 
-func TestC13TagsOfAnotherChannelAreUnknown(t *testing.T) {
+func TestTagsOfAnotherChannelAreUnknown(t *testing.T) {
 	c := connect(t)
 	q := c.filled("m")
 	c.get(q, false)
@@ -350,7 +350,7 @@ func TestC13TagsOfAnotherChannelAreUnknown(t *testing.T) {
 	again.refused("406 PRECONDITION_FAILED - unknown delivery tag 1", "basic.ack", 1)
 }
 
-func TestC14ConsumerTags(t *testing.T) {
+func TestConsumerTags(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.open(2)
@@ -363,7 +363,7 @@ func TestC14ConsumerTags(t *testing.T) {
 	c.call(1, "connection.close 530 NOT_ALLOWED - attempt to reuse consumer tag 't'", "basic.consume", q, "t")
 }
 
-func TestC15GetRacesWithQueueDelete(t *testing.T) {
+func TestGetRacesWithQueueDelete(t *testing.T) {
 	c, deletes := connect(t), connect(t)
 	q := c.queue(nil)
 	const gets = 50
@@ -384,7 +384,7 @@ func TestC15GetRacesWithQueueDelete(t *testing.T) {
 
 // As documented, a reject and the end of a channel or connection raise the delivery count, and a
 // nack does not. Only quorum queues and queues with a delivery limit keep the count.
-func TestC18DeliveryCountIsTold(t *testing.T) {
+func TestDeliveryCountIsReported(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-queue-type": "quorum"})
 	c.publish("", q, "m")
@@ -404,12 +404,12 @@ func TestC18DeliveryCountIsTold(t *testing.T) {
 	must(t, lost.Close())
 	c.awaitReady(q, 1)
 	see(c)
-	if got, want := strings.Join(counts, " "), differs(t, "C18 what counts as a failed delivery"); got != want {
+	if got, want := strings.Join(counts, " "), differs(t, "what counts as a failed delivery"); got != want {
 		t.Fatalf("x-delivery-count: got %s, want %s", got, want)
 	}
 }
 
-func TestC18ClosedChannelGivesBackAndCounts(t *testing.T) {
+func TestClosedChannelGivesBackAndCounts(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-queue-type": "quorum"})
 	c.publishWith("", q, props{DeliveryMode: 2}, "m")
@@ -430,7 +430,7 @@ func TestC18ClosedChannelGivesBackAndCounts(t *testing.T) {
 	}
 }
 
-func TestC18QueueWithoutALimitDoesNotCount(t *testing.T) {
+func TestQueueWithoutALimitDoesNotCount(t *testing.T) {
 	c := connect(t)
 	q := c.filled("m")
 	c.send(1, "basic.reject", tag(c.get(q, false)), true)
@@ -440,7 +440,7 @@ func TestC18QueueWithoutALimitDoesNotCount(t *testing.T) {
 	}
 }
 
-func TestC19GetTellsHowManyAreLeft(t *testing.T) {
+func TestGetTellsHowManyAreLeft(t *testing.T) {
 	c := connect(t)
 	q := c.filled("1", "2", "3")
 	for left := 2; left >= 0; left-- {
@@ -451,7 +451,7 @@ func TestC19GetTellsHowManyAreLeft(t *testing.T) {
 	c.call(1, "basic.get-empty", "basic.get", q)
 }
 
-func TestC20NothingIsDeliveredBehindCancelOk(t *testing.T) {
+func TestNothingIsDeliveredAfterCancelOk(t *testing.T) {
 	c, fills := connect(t), connect(t)
 	q := c.queue(nil)
 	c.consume(q, "t")
@@ -469,7 +469,7 @@ func TestC20NothingIsDeliveredBehindCancelOk(t *testing.T) {
 	c.ready(q)
 }
 
-func TestC21ConsumerOfAClientThatWentAtOnceIsGone(t *testing.T) {
+func TestConsumerOfAClientThatWentAtOnceIsGone(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	for range 5 {
@@ -487,7 +487,7 @@ func TestC21ConsumerOfAClientThatWentAtOnceIsGone(t *testing.T) {
 	}
 }
 
-func TestC22ReadyConsumersTakeTurns(t *testing.T) {
+func TestReadyConsumersTakeTurns(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 1)

@@ -11,7 +11,7 @@ import (
 
 // This test always starts its own node, even if the others run against RabbitMQ, whose disk alarm
 // depends on its configuration.
-func TestA26DeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
+func TestDeclareOnAFullDiskIsRefusedAndDoesNotHappenLater(t *testing.T) {
 	n := harness.Start(t, harness.Options{}).Node(1)
 	dial := func() (*client, error) {
 		f, err := rawclient.DialFrames(n.URL(), rawclient.Handshake{Properties: table{"capabilities": table{"connection.blocked": true}}})

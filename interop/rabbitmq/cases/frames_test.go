@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-func TestB1EmptyBodyHasNoBodyFrame(t *testing.T) {
+func TestEmptyBodyHasNoBodyFrame(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -32,7 +32,7 @@ func TestB1EmptyBodyHasNoBodyFrame(t *testing.T) {
 	other.delivery("next")
 }
 
-func TestB2EmptyBodyKeepsItsProperties(t *testing.T) {
+func TestEmptyBodyKeepsItsProperties(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.publishWith("", q, props{Headers: table{"k": "v"}, MessageID: "id"}, "")
@@ -42,7 +42,7 @@ func TestB2EmptyBodyKeepsItsProperties(t *testing.T) {
 	}
 }
 
-func TestB3BodyOfManyFramesReachesAllQueuesWhole(t *testing.T) {
+func TestBodyOfManyFramesReachesAllQueuesWhole(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("fanout", nil)
 	queues := []string{c.queue(nil), c.queue(nil), c.queue(nil)}
@@ -70,12 +70,12 @@ func pattern(octets int) string {
 
 func smallestFrame(t *testing.T) int {
 	t.Helper()
-	n, err := strconv.Atoi(differs(t, "B4 B5 smallest frame_max"))
+	n, err := strconv.Atoi(differs(t, "smallest frame_max"))
 	must(t, err)
 	return n
 }
 
-func TestB4BodiesAboutTheFrameSize(t *testing.T) {
+func TestBodiesAboutTheFrameSize(t *testing.T) {
 	c := connectAs(t, rawclient.Handshake{FrameMax: smallestFrame(t)})
 	full := c.FrameMax - 8
 	q := c.queue(nil)
@@ -91,7 +91,7 @@ func TestB4BodiesAboutTheFrameSize(t *testing.T) {
 	c.want("connection.close 501 FRAME_ERROR")
 }
 
-func TestB5SmallFramesAndALongIntroduction(t *testing.T) {
+func TestSmallFramesAndLongClientProperties(t *testing.T) {
 	c := connectAs(t, rawclient.Handshake{FrameMax: smallestFrame(t), Properties: table{"long": strings.Repeat("p", 3500)}})
 	c.ready(c.queue(nil))
 	c = bare(t)
@@ -99,30 +99,30 @@ func TestB5SmallFramesAndALongIntroduction(t *testing.T) {
 	must(t, err)
 	c.send(0, "connection.tune-ok", 10, 100, 0)
 	c.send(0, "connection.open", "/")
-	c.want(differs(t, "B5 frame_max of 100"))
+	c.want(differs(t, "frame_max of 100"))
 }
 
-func TestB5IntroductionOfSevenKilobytes(t *testing.T) {
+func TestClientPropertiesOfSevenKilobytes(t *testing.T) {
 	e, _ := bare(t).Login(node.url, table{"long": strings.Repeat("p", 7000)})
 	if want := "connection.tune"; e.Name != want {
 		t.Fatalf("got %s, want %s", e, want)
 	}
 }
 
-func TestB6HeartbeatOnAChannel(t *testing.T) {
+func TestHeartbeatOnAChannel(t *testing.T) {
 	c := connect(t)
 	c.write(rawclient.AppendFrame(nil, 8, 1, nil))
 	c.want("connection.close 505 UNEXPECTED_FRAME")
 }
 
-func TestB7WhatIsNotAMQPIsToldSo(t *testing.T) {
+func TestAnUnknownProtocolHeaderGetsTheBrokersOwn(t *testing.T) {
 	must(t, bare(t).Close()) // connect and close at once, as a health check does
 	for _, hello := range []string{"GET / HTTP/1.1\r\n\r\n", "AMQP\x00\x00\x08\x00", "AMQP\x00\x02\x00\x00"} {
 		c := bare(t)
 		c.write([]byte(hello))
 		got, err := c.ReadRaw(16)
 		must(t, err)
-		if string(got) != differs(t, "B7 reply to an unknown header") {
+		if string(got) != differs(t, "reply to an unknown header") {
 			t.Errorf("%q is answered with %q", hello, got)
 		}
 	}
@@ -131,7 +131,7 @@ func TestB7WhatIsNotAMQPIsToldSo(t *testing.T) {
 	c.want("connection.close 501 FRAME_ERROR")
 }
 
-func TestB8ContentOutOfTurn(t *testing.T) {
+func TestContentOutOfTurn(t *testing.T) {
 	publish := slices.Clip(rawclient.AppendCall(nil, 1, "basic.publish", "", "k"))
 	for what, r := range map[string]struct {
 		frames []byte
@@ -145,9 +145,9 @@ func TestB8ContentOutOfTurn(t *testing.T) {
 			"505 UNEXPECTED_FRAME"},
 		"header without a publish": {rawclient.AppendFrame(nil, 2, 1, []byte{0, 60, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}),
 			"505 UNEXPECTED_FRAME"},
-		"unknown type of frame":    {rawclient.AppendFrame(nil, 0, 1, []byte{1, 2, 3, 4}), "501 FRAME_ERROR"},
-		"B17 publish in a publish": {append(publish, publish...), "505 UNEXPECTED_FRAME"},
-		"channel never opened":     {rawclient.AppendCall(nil, 7, "basic.qos", 0, 1), "504 CHANNEL_ERROR"},
+		"unknown type of frame": {rawclient.AppendFrame(nil, 0, 1, []byte{1, 2, 3, 4}), "501 FRAME_ERROR"},
+		"publish in a publish":  {append(publish, publish...), "505 UNEXPECTED_FRAME"},
+		"channel never opened":  {rawclient.AppendCall(nil, 7, "basic.qos", 0, 1), "504 CHANNEL_ERROR"},
 	} {
 		t.Run(what, func(t *testing.T) {
 			c := connect(t)
@@ -174,7 +174,7 @@ func everyType(more string) []byte {
 	return append(binary.BigEndian.AppendUint32(nil, uint32(len(table))), table...)
 }
 
-func TestB9HeadersOfEveryTypeComeBackOctetForOctet(t *testing.T) {
+func TestHeadersOfEveryTypeComeBackOctetForOctet(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	raw := append([]byte{0x20, 0}, everyType("")...)
@@ -186,12 +186,12 @@ func TestB9HeadersOfEveryTypeComeBackOctetForOctet(t *testing.T) {
 	raw = append([]byte{0x20, 0}, everyType("\x01LL\x80\x00\x00\x00\x00\x00\x00\x01\x01UU\x80\x01")...)
 	c.publishWith("", q, props{Raw: raw}, "m")
 	c.send(1, "basic.get", q, true)
-	if e := c.want(differs(t, "B9 types L and U")); e.Name == "basic.get-ok" && !bytes.Equal(e.Properties.Raw, raw) {
+	if e := c.want(differs(t, "types L and U")); e.Name == "basic.get-ok" && !bytes.Equal(e.Properties.Raw, raw) {
 		t.Fatalf("got %q, want %q", e.Properties.Raw, raw)
 	}
 }
 
-func TestB10TimestampsOfAnySize(t *testing.T) {
+func TestTimestampsOfAnySize(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	for _, at := range []uint64{0, 1, math.MaxInt64, math.MaxUint64} {
@@ -202,7 +202,7 @@ func TestB10TimestampsOfAnySize(t *testing.T) {
 	}
 }
 
-func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
+func TestSilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	silent := connectAs(t, rawclient.Handshake{Heartbeat: 2})
@@ -239,7 +239,7 @@ func TestB11SilentClientIsCutAndASlowOneIsNot(t *testing.T) {
 	}
 }
 
-func TestB12WhatIsInFlightToARefusedChannelIsDiscarded(t *testing.T) {
+func TestWhatIsInFlightToARefusedChannelIsDiscarded(t *testing.T) {
 	c := connect(t)
 	q := c.filled("m")
 	c.get(q, false)
@@ -257,18 +257,18 @@ func TestB12WhatIsInFlightToARefusedChannelIsDiscarded(t *testing.T) {
 	c.wantBodies(q)
 }
 
-func TestB13ChannelIsNotOpenedAgainBeforeItsCloseIsAnswered(t *testing.T) {
+func TestChannelIsNotOpenedAgainBeforeItsCloseIsAnswered(t *testing.T) {
 	c := connect(t)
 	c.call(1, "channel.close 404", "queue.declare", "none.such", true)
 	c.call(1, "connection.close 504 CHANNEL_ERROR - second 'channel.open' seen 20 10", "channel.open")
 }
 
-func TestB14ChannelOpenedTwice(t *testing.T) {
+func TestChannelOpenedTwice(t *testing.T) {
 	c := connect(t)
 	c.call(1, "connection.close 504 CHANNEL_ERROR - second 'channel.open' seen 20 10", "channel.open")
 }
 
-func TestB15ChannelsUpToTheAgreedNumber(t *testing.T) {
+func TestChannelsUpToTheAgreedNumber(t *testing.T) {
 	c := connectAs(t, rawclient.Handshake{ChannelMax: 3})
 	c.open(2)
 	c.open(3)
@@ -279,16 +279,16 @@ func TestB15ChannelsUpToTheAgreedNumber(t *testing.T) {
 	must(t, err)
 	c.send(0, "connection.tune-ok", int(tune.Number(0))+1, int(tune.Number(1)), 0)
 	c.send(0, "connection.open", "/")
-	c.want(differs(t, "B15 more channels than proposed"))
+	c.want(differs(t, "more channels than proposed"))
 }
 
-func TestB15AndB16NoLimitOfTheClientIsTheServers(t *testing.T) {
+func TestNoLimitOfTheClientIsTheServers(t *testing.T) {
 	c := bare(t)
 	_, err := c.Login(node.url, nil)
 	must(t, err)
 	c.send(0, "connection.tune-ok", 0, 0, 0)
 	c.send(0, "connection.open", "/")
-	if e := c.want(differs(t, "B15 B16 no limits")); e.Name != "connection.open-ok" {
+	if e := c.want(differs(t, "no limits")); e.Name != "connection.open-ok" {
 		return
 	}
 	c.open(1)
@@ -300,7 +300,7 @@ func TestB15AndB16NoLimitOfTheClientIsTheServers(t *testing.T) {
 	}
 }
 
-func TestB19RefusedChannelsLeaveNothing(t *testing.T) {
+func TestRefusedChannelsLeaveNothing(t *testing.T) {
 	c := connect(t)
 	for n := uint16(2); n < 100; n++ {
 		c.open(n)
@@ -317,7 +317,7 @@ func TestB19RefusedChannelsLeaveNothing(t *testing.T) {
 	c.want("basic.ack 1 ")
 }
 
-func TestB20SecretIsUpdated(t *testing.T) {
+func TestSecretIsUpdated(t *testing.T) {
 	c := connect(t)
 	c.call(0, "connection.update-secret-ok", "connection.update-secret", "secret", "because")
 }

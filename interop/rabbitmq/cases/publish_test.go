@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-func TestD1ReturnComesBeforeItsConfirm(t *testing.T) {
+func TestReturnComesBeforeItsConfirm(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -61,7 +61,7 @@ func TestD1ReturnComesBeforeItsConfirm(t *testing.T) {
 	}
 }
 
-func TestD2PublishesBehindARefusedOneDoNotCount(t *testing.T) {
+func TestPublishesBehindARefusedOneDoNotCount(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -74,7 +74,7 @@ func TestD2PublishesBehindARefusedOneDoNotCount(t *testing.T) {
 	c.wantBodies(q, "good")
 }
 
-func TestD3ConfirmsAndTransactionsExcludeEachOther(t *testing.T) {
+func TestConfirmsAndTransactionsExcludeEachOther(t *testing.T) {
 	c := connect(t)
 	c.confirming()
 	c.refused("406 PRECONDITION_FAILED - cannot switch from confirm to tx mode", "tx.select")
@@ -84,7 +84,7 @@ func TestD3ConfirmsAndTransactionsExcludeEachOther(t *testing.T) {
 	c.refused("406 PRECONDITION_FAILED - channel is not transactional", "tx.rollback")
 }
 
-func TestD4AcksInATransaction(t *testing.T) {
+func TestAcksInATransaction(t *testing.T) {
 	c := connect(t)
 	q := c.filled("m")
 	c.call(1, "tx.select-ok", "tx.select")
@@ -104,7 +104,7 @@ func TestD4AcksInATransaction(t *testing.T) {
 	c.wantBodies(q)
 }
 
-func TestD5ReturnComesWithTheCommit(t *testing.T) {
+func TestReturnComesWithTheCommit(t *testing.T) {
 	c := connect(t)
 	c.call(1, "tx.select-ok", "tx.select")
 	c.write(c.message("", "none.such", true, props{}, "dropped"))
@@ -115,7 +115,7 @@ func TestD5ReturnComesWithTheCommit(t *testing.T) {
 	c.want(`basic.return 312 NO_ROUTE  none.such "m"`, "tx.commit-ok")
 }
 
-func TestD6FullQueueRefusesAndUnackedMessagesDoNotCount(t *testing.T) {
+func TestFullQueueRefusesAndUnackedMessagesDoNotCount(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("fanout", nil)
 	full := c.queue(table{"x-max-length": 1, "x-overflow": "reject-publish"})
@@ -132,14 +132,14 @@ func TestD6FullQueueRefusesAndUnackedMessagesDoNotCount(t *testing.T) {
 	}
 	c.publish(x, "", "3")
 	c.want("basic.ack 3 ")
-	c.wantBodies(other, strings.Fields(differs(t, "D6 other queues of a refused message"))...)
+	c.wantBodies(other, strings.Fields(differs(t, "other queues of a refused message"))...)
 	plain := connect(t)
 	plain.publish("", full, "dropped")
 	plain.routed()
 	plain.wantBodies(full, "3")
 }
 
-func TestD7ConfirmedMessageIsThere(t *testing.T) {
+func TestConfirmedMessageIsThere(t *testing.T) {
 	c, reader := connect(t), connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -152,7 +152,7 @@ func TestD7ConfirmedMessageIsThere(t *testing.T) {
 	}
 }
 
-func TestD8MessagesForADeletedQueueAreConfirmed(t *testing.T) {
+func TestMessagesForADeletedQueueAreConfirmed(t *testing.T) {
 	c, deletes := connect(t), connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -166,7 +166,7 @@ func TestD8MessagesForADeletedQueueAreConfirmed(t *testing.T) {
 	c.confirmed(1, n)
 }
 
-func TestD9WhatIsNotImplementedIsRefused(t *testing.T) {
+func TestWhatIsNotImplementedIsRefused(t *testing.T) {
 	c := connect(t)
 	b := rawclient.AppendCall(nil, 1, "basic.publish", "", "k", false, true)
 	c.write(rawclient.AppendContent(b, 1, c.FrameMax, &props{}, []byte("m")))

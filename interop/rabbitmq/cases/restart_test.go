@@ -14,17 +14,17 @@ import (
 // all preparations and all checks. Another broker is not restarted.
 func TestWhatMustSurviveKill9(t *testing.T) {
 	rows := map[string]func(c *client) (after func(c *client)){
-		"A11 bindings between exchanges":             boundExchanges,
-		"A28 an exchange":                            declaredExchange,
-		"A29 a queue stays deleted":                  deletedQueue,
-		"A17 names of 255 octets":                    longNames,
-		"C17 redelivery and its count":               redeliveryCount,
-		"D4 what a transaction did and what not":     transaction,
-		"E7 a message dies while the node is down":   expiresWhileDown,
-		"E14 priorities":                             priorities,
-		"E19 the deaths of a message":                rememberedDeath,
-		"C3 unacknowledged messages and their order": unackedInOrder,
-		"U25 a queue that its consumer has not left": notLeft,
+		"bindings between exchanges":              boundExchanges,
+		"an exchange":                             declaredExchange,
+		"a queue stays deleted":                   deletedQueue,
+		"names of 255 octets":                     longNames,
+		"redelivery and its count":                redeliveryCount,
+		"what a transaction did and what not":     transaction,
+		"a message dies while the node is down":   expiresWhileDown,
+		"priorities":                              priorities,
+		"the deaths of a message":                 rememberedDeath,
+		"unacknowledged messages and their order": unackedInOrder,
+		"a queue that its consumer has not left":  notLeft,
 	}
 	after := map[string]func(c *client){}
 	c := connect(t)

@@ -45,7 +45,7 @@ func (c *client) wantOffsets(first, last int) (e *event) {
 	return e
 }
 
-func TestU9NServiceBusFindsStreams(t *testing.T) {
+func TestNServiceBusFindsStreams(t *testing.T) {
 	type flag struct{ Name, State string }
 	var flags []flag
 	must(t, json.Unmarshal(admin(t, "GET", "/api/feature-flags", ""), &flags))
@@ -55,7 +55,7 @@ func TestU9NServiceBusFindsStreams(t *testing.T) {
 	connect(t).stream(0, nil)
 }
 
-func TestU10AndStreamCase1AStreamIsReadTwice(t *testing.T) {
+func TestAStreamIsReadTwice(t *testing.T) {
 	s := connect(t).stream(5, table{"x-max-age": "7D"})
 	for range 2 {
 		c := connect(t).read(s, 10, "first")
@@ -64,7 +64,7 @@ func TestU10AndStreamCase1AStreamIsReadTwice(t *testing.T) {
 	}
 }
 
-func TestStreamCase2ReadingBeginsAtEachKindOfOffset(t *testing.T) {
+func TestStreamReadingBeginsAtEachKindOfOffset(t *testing.T) {
 	c := connect(t)
 	s := c.stream(20, nil)
 	readers := map[*client]int{}
@@ -77,7 +77,7 @@ func TestStreamCase2ReadingBeginsAtEachKindOfOffset(t *testing.T) {
 	}
 }
 
-func TestStreamCase6DeclarationsAreRefusedInRabbitMQsWords(t *testing.T) {
+func TestStreamDeclarationsAreRefusedInRabbitMQsWords(t *testing.T) {
 	c, s := connect(t), name(t, "s")
 	x := "queue '" + s + "' in vhost '/'"
 	const failed = "406 PRECONDITION_FAILED - "
@@ -95,7 +95,7 @@ func TestStreamCase6DeclarationsAreRefusedInRabbitMQsWords(t *testing.T) {
 	}
 }
 
-func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
+func TestStreamUsesAreRefusedInRabbitMQsWords(t *testing.T) {
 	c := connect(t)
 	s := c.stream(1, nil)
 	x := "queue '" + s + "' in vhost '/'"
@@ -118,7 +118,7 @@ func TestStreamCase6UsesAreRefusedInRabbitMQsWords(t *testing.T) {
 	c.call(1, missing+x+" does not support global qos", "basic.consume", s, "r")
 }
 
-func TestStreamCase7AnAckOfManySettlesAStreamAndAQueue(t *testing.T) {
+func TestAnAckOfManySettlesAStreamAndAQueue(t *testing.T) {
 	other := connect(t)
 	q, s := other.queue(nil), other.stream(2, nil)
 	c := connect(t)
@@ -131,7 +131,7 @@ func TestStreamCase7AnAckOfManySettlesAStreamAndAQueue(t *testing.T) {
 	other.wantBodies(q)
 }
 
-func TestStreamCase14DefinitionsHaveTheStreamAndNoMessages(t *testing.T) {
+func TestDefinitionsHaveTheStreamAndNoMessages(t *testing.T) {
 	from, to := name(t, "from"), name(t, "to")
 	makeVhost(t, from)
 	makeVhost(t, to)

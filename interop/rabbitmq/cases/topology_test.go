@@ -6,19 +6,19 @@ import (
 	"testing"
 )
 
-func TestA1TopicHashMatchesNoWords(t *testing.T) {
+func TestTopicHashMatchesNoWords(t *testing.T) {
 	topic(t, "a.*.c.#", []string{"a.b.c", "a.b.c.d"}, []string{"a.c", "a.b.d"})
 }
 
-func TestA2TopicHashInTheMiddleIsGreedyAndAnEmptyWordIsAWord(t *testing.T) {
+func TestTopicHashInTheMiddleIsGreedyAndAnEmptyWordIsAWord(t *testing.T) {
 	topic(t, "a.#.b", []string{"a.b", "a.x.b", "a..b", "a.b.b"}, []string{"ab", "a.b.c"})
 }
 
-func TestA3TopicStarDoesNotCrossDots(t *testing.T) {
+func TestTopicStarDoesNotCrossDots(t *testing.T) {
 	topic(t, "a.*.c", []string{"a.b.c", "a..c"}, []string{"a.b.x.c", "a.c"})
 }
 
-func TestA4TopicHashMatchesAnEmptyKey(t *testing.T) {
+func TestTopicHashMatchesAnEmptyKey(t *testing.T) {
 	topic(t, "#", []string{"", ".", "a.b"}, nil)
 	topic(t, "x.#", []string{"x", "x.", "x.y"}, []string{"", "xy"})
 }
@@ -41,7 +41,7 @@ func topic(t *testing.T, pattern string, routed, not []string) {
 	c.wantBodies(q, want...)
 }
 
-func TestA5HeadersMatchRules(t *testing.T) {
+func TestHeadersMatchRules(t *testing.T) {
 	for what, r := range map[string]struct {
 		binding, headers table
 		matches          bool
@@ -74,20 +74,20 @@ func headersMatch(t *testing.T, binding, headers table, matches bool) {
 	}
 }
 
-func TestA6HeadersWithTablesAndArraysMatch(t *testing.T) {
+func TestHeadersWithTablesAndArraysMatch(t *testing.T) {
 	nested := table{"t": table{"k": "v", "n": int64(7)}, "a": list{"x", int32(1)}}
 	headersMatch(t, table{"x-match": "all", "v": nested, "l": list{nested}}, table{"v": nested, "l": list{nested}}, true)
 	headersMatch(t, table{"x-match": "all", "v": nested}, table{"v": table{"t": table{"k": "w"}}}, false)
 }
 
-func TestA7BadXMatchIsRefusedWhenBound(t *testing.T) {
+func TestBadXMatchIsRefusedWhenBound(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
-	c.refused(differs(t, "A7 bad x-match value"), "queue.bind", q, "amq.headers", "", false, table{"x-match": "foo"})
-	c.refused(differs(t, "A7 bad x-match type"), "queue.bind", q, "amq.headers", "", false, table{"x-match": 1})
+	c.refused(differs(t, "bad x-match value"), "queue.bind", q, "amq.headers", "", false, table{"x-match": "foo"})
+	c.refused(differs(t, "bad x-match type"), "queue.bind", q, "amq.headers", "", false, table{"x-match": 1})
 }
 
-func TestA8DeadLetterWithAKeyOfItsOwnHasNoCC(t *testing.T) {
+func TestDeadLetterWithAKeyOfItsOwnHasNoCC(t *testing.T) {
 	c := connect(t)
 	foo, own := c.queue(nil), c.queue(nil)
 	x := c.exchange("direct", nil)
@@ -97,13 +97,13 @@ func TestA8DeadLetterWithAKeyOfItsOwnHasNoCC(t *testing.T) {
 	c.publishWith("", q, props{Headers: table{"CC": list{"foo"}, "BCC": list{"foo"}, "k": "v"}}, "m")
 	c.awaitReady(own, 1)
 	e := c.get(own, true)
-	if h := e.Properties.Headers; fmt.Sprint(h["CC"]) != differs(t, "A8 CC of a dead letter") || h["BCC"] != nil || h["k"] != "v" {
+	if h := e.Properties.Headers; fmt.Sprint(h["CC"]) != differs(t, "CC of a dead letter") || h["BCC"] != nil || h["k"] != "v" {
 		t.Fatalf("headers %v", h)
 	}
 	c.wantBodies(foo)
 }
 
-func TestA9BCCCountsForDeadLettersAndIsNeverSeen(t *testing.T) {
+func TestBCCCountsForDeadLettersAndIsNeverSeen(t *testing.T) {
 	c := connect(t)
 	k2 := c.queue(nil)
 	x := c.exchange("direct", nil)
@@ -123,7 +123,7 @@ func TestA9BCCCountsForDeadLettersAndIsNeverSeen(t *testing.T) {
 	}
 }
 
-func TestA10QueueGetsOneCopyHoweverManyWaysLeadToIt(t *testing.T) {
+func TestQueueGetsOneCopyHoweverManyWaysLeadToIt(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	direct, fanout := c.exchange("direct", nil), c.exchange("fanout", nil)
@@ -137,7 +137,7 @@ func TestA10QueueGetsOneCopyHoweverManyWaysLeadToIt(t *testing.T) {
 	c.wantBodies(q, "once")
 }
 
-func TestA11AllBindingsBetweenExchangesAreFollowed(t *testing.T) {
+func TestAllBindingsBetweenExchangesAreFollowed(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	source := c.exchange("direct", nil)
@@ -151,7 +151,7 @@ func TestA11AllBindingsBetweenExchangesAreFollowed(t *testing.T) {
 	c.wantBodies(q, "m")
 }
 
-func TestA12ArgumentsTellBindingsApart(t *testing.T) {
+func TestArgumentsTellBindingsApart(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	x := c.exchange("headers", nil)
@@ -165,7 +165,7 @@ func TestA12ArgumentsTellBindingsApart(t *testing.T) {
 	c.wantBodies(q, "b")
 }
 
-func TestA13AutoDeleteExchangeGoesWithItsLastBindingAsASource(t *testing.T) {
+func TestAutoDeleteExchangeGoesWithItsLastBindingAsASource(t *testing.T) {
 	c := connect(t)
 	other := c.exchange("fanout", nil)
 	x := name(t, "auto")
@@ -181,7 +181,7 @@ func TestA13AutoDeleteExchangeGoesWithItsLastBindingAsASource(t *testing.T) {
 	c.call(1, "exchange.unbind-ok", "exchange.unbind", x, other, "")
 }
 
-func TestA14DeletedDestinationLeavesNoBinding(t *testing.T) {
+func TestDeletedDestinationLeavesNoBinding(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	source, x := c.exchange("fanout", nil), name(t, "destination")
@@ -200,7 +200,7 @@ func TestA14DeletedDestinationLeavesNoBinding(t *testing.T) {
 	c.wantBodies(q, "direct")
 }
 
-func TestA15DefaultExchangeIsNotToBeTouched(t *testing.T) {
+func TestDefaultExchangeIsNotToBeTouched(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	const text = "403 ACCESS_REFUSED - operation not permitted on the default exchange"
@@ -217,7 +217,7 @@ func TestA15DefaultExchangeIsNotToBeTouched(t *testing.T) {
 	c.wantBodies(q, "m")
 }
 
-func TestA16DeletedQueueIsNotRoutedTo(t *testing.T) {
+func TestDeletedQueueIsNotRoutedTo(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.call(1, "queue.delete-ok 0", "queue.delete", q)
@@ -225,7 +225,7 @@ func TestA16DeletedQueueIsNotRoutedTo(t *testing.T) {
 	c.want("basic.return 312 NO_ROUTE  " + q + ` "m"`)
 }
 
-func TestA17NamesAndKeysOf255Octets(t *testing.T) {
+func TestNamesAndKeysOf255Octets(t *testing.T) {
 	c := connect(t)
 	long := func(s string) string { return s + strings.Repeat("n", 255-len(s)) }
 	x, key := long(name(t, "x")), long("key")
@@ -248,7 +248,7 @@ func TestA17NamesAndKeysOf255Octets(t *testing.T) {
 	}
 }
 
-func TestA18TooLongRoutingKeyIsAFrameOrSyntaxError(t *testing.T) {
+func TestTooLongRoutingKeyIsAFrameOrSyntaxError(t *testing.T) {
 	c := connect(t)
 	payload := []byte{0, 60, 0, 40, 0, 0, 0, byte(10000 & 0xff)} // the key's length overflows its one byte
 	payload = append(payload, strings.Repeat("k", 10000)...)
@@ -257,7 +257,7 @@ func TestA18TooLongRoutingKeyIsAFrameOrSyntaxError(t *testing.T) {
 	c.want("connection.close " + "501 FRAME_ERROR")
 }
 
-func TestA19VhostAndQueueNameTogetherExceed255Octets(t *testing.T) {
+func TestVhostAndQueueNameTogetherExceed255Octets(t *testing.T) {
 	c := connect(t)
 	q := c.queueNamed(strings.Repeat("v", 250)+fmt.Sprintf("%05d", names.Add(1)), nil)
 	c.publish("", q, "m")
@@ -266,16 +266,16 @@ func TestA19VhostAndQueueNameTogetherExceed255Octets(t *testing.T) {
 	c.call(1, "queue.delete-ok 0", "queue.delete", q)
 }
 
-func TestA20NamesCountInOctets(t *testing.T) {
+func TestNamesCountInOctets(t *testing.T) {
 	c := connect(t)
 	q := c.queueNamed(strings.Repeat("\U0001F40D", 63)+"abc", nil)
 	c.publish("", q, "m")
 	c.routed()
 	c.wantBodies(q, "m")
-	c.call(1, differs(t, "A20 name that is not UTF-8"), "queue.declare", "\xff\xfe", false, false, true)
+	c.call(1, differs(t, "name that is not UTF-8"), "queue.declare", "\xff\xfe", false, false, true)
 }
 
-func TestA21RedeclaredArgumentsAreComparedByValue(t *testing.T) {
+func TestRedeclaredArgumentsAreComparedByValue(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-expires": int64(60000)})
 	c.call(1, "queue.declare-ok", "queue.declare", q, false, true, false, false, false, table{"x-expires": int32(60000)})
@@ -286,7 +286,7 @@ func TestA21RedeclaredArgumentsAreComparedByValue(t *testing.T) {
 	c.refused("406 PRECONDITION_FAILED - ", "queue.declare", q, false, true, false, false, false, table{"x-expires": "60000"})
 }
 
-func TestA22ChannelOfAFailedPassiveDeclareOpensAgain(t *testing.T) {
+func TestChannelOfAFailedPassiveDeclareOpensAgain(t *testing.T) {
 	c := connect(t)
 	for range 3 {
 		c.refused("404 NOT_FOUND - no queue 'none.such' in vhost '/'", "queue.declare", "none.such", true)
@@ -294,7 +294,7 @@ func TestA22ChannelOfAFailedPassiveDeclareOpensAgain(t *testing.T) {
 	c.open(2)
 }
 
-func TestA23DirectReplyToIsNoQueue(t *testing.T) {
+func TestDirectReplyToIsNoQueue(t *testing.T) {
 	const replies = "amq.rabbitmq.reply-to"
 	c := connect(t)
 	c.call(1, "channel.close 4", "queue.bind", replies, "amq.direct", "k")
@@ -307,14 +307,14 @@ func TestA23DirectReplyToIsNoQueue(t *testing.T) {
 	c.refused("406 PRECONDITION_FAILED - reply consumer already set", "basic.consume", replies, "u", false, true)
 }
 
-func TestA24DeletingWhatIsMissingIsFine(t *testing.T) {
+func TestDeletingWhatIsMissingIsFine(t *testing.T) {
 	c := connect(t)
 	c.call(1, "queue.delete-ok 0", "queue.delete", "none.such")
 	c.call(1, "exchange.delete-ok", "exchange.delete", "none.such")
 	c.call(1, "queue.delete-ok 0", "queue.delete", "none.such")
 }
 
-func TestA27PassiveDeclareCountsReadyMessagesAndConsumers(t *testing.T) {
+func TestPassiveDeclareCountsReadyMessagesAndConsumers(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	for i := range 100 {
@@ -329,7 +329,7 @@ func TestA27PassiveDeclareCountsReadyMessagesAndConsumers(t *testing.T) {
 	c.call(1, "queue.declare-ok "+q+" 50 1", "queue.declare", q, true)
 }
 
-func TestA30DeclaringADelayQueueAgainRenewsItsLease(t *testing.T) {
+func TestDeclaringADelayQueueAgainRenewsItsLease(t *testing.T) {
 	c := connect(t)
 	back := c.queue(nil)
 	x := c.exchange("fanout", nil)

@@ -15,12 +15,12 @@ import (
 
 // notThere lists the tests that RabbitMQ 4.2.5 cannot pass, each with the reason.
 var notThere = map[string]string{
-	"TestU3":  "the plugin for delays is not a part of it",
-	"TestU4":  "likewise",
-	"TestU8":  "the policies' keys of plugins that it runs without",
-	"TestU12": "its channel crashes on the passive declare",
-	"TestU14": "it sends frames that are too long, too",
-	"TestU26": "it tries again after minutes only",
+	"TestDelayedExchangeDelaysOnEveryRoute":               "the plugin for delays is not a part of it",
+	"TestDelayMayBeTextAndAppliesOnlyOnce":                "likewise",
+	"TestMistypedKeysAreRefused":                          "the policies' keys of plugins that it runs without",
+	"TestADirectReplyAddressIsNoQueue":                    "its channel crashes on the passive declare",
+	"TestDeathsAreShortenedToWhatFitsIntoTheClientsFrame": "it sends frames that are too long, too",
+	"TestAtLeastOnceDeadLetterWaitsForARoute":             "it tries again after minutes only",
 }
 
 // The tests of package cases run against RabbitMQ. This proves that they expect RabbitMQ's
@@ -28,7 +28,7 @@ var notThere = map[string]string{
 func TestTheCasesHoldOfRabbitMQToo(t *testing.T) {
 	admin, amqp := harness.StartRabbitMQ(t)
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-count=1", "-timeout=10m", "-v",
-		"-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")[A-Z]", "./interop/rabbitmq/cases")
+		"-skip", "^("+strings.Join(slices.Collect(maps.Keys(notThere)), "|")+")$", "./interop/rabbitmq/cases")
 	cmd.Dir = "../../.."
 	cmd.Env = append(os.Environ(), "INTEROP_AMQP_URL="+amqp, "INTEROP_ADMIN_URL="+admin)
 	out, err := cmd.CombinedOutput()

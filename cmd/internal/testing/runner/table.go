@@ -30,6 +30,9 @@ func suitesOf(target string, o options) ([]suite, error) {
 	return nil, errors.New(usage)
 }
 
+// timedIdentityTests selects the tests of OAuth 2 that `make failover` runs with -long.
+const timedIdentityTests = "RefreshShortTokens|AnExpiredToken|FewerScopes|BadTokens|KeysRotate|WithTheProviderDown"
+
 // failoverSuites begins with the longest suites, so that the short ones fill the gaps at the end.
 func failoverSuites(o options) []suite {
 	long := []string{"-long"}
@@ -52,7 +55,7 @@ func failoverSuites(o options) []suite {
 			{dir: "interop/faults/standby", args: o.rounds("1")},
 		}},
 		{name: "identity", needs: "identity", shared: true, tests: []goTest{
-			{dir: "interop/product/identity", flags: "-tags=interop -parallel=1 -run=Case0[2-7]", args: long},
+			{dir: "interop/product/identity", flags: "-tags=interop -parallel=1 -run=" + timedIdentityTests, args: long},
 		}},
 		{name: "health", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/health", args: []string{"-long", "-state=" + o.state}},
@@ -71,7 +74,7 @@ func failoverSuites(o options) []suite {
 		}},
 		{name: "encryption", needs: "all", shared: true, tests: []goTest{
 			{dir: "interop/faults/encryption", flags: "-parallel=1", args: o.rounds("6")},
-			{dir: "interop/upgrade", flags: "-run=EncryptionCase12", args: []string{"-long", "-rate=10000"}},
+			{dir: "interop/upgrade", flags: "-run=IsEncryptedUnderLoad", args: []string{"-long", "-rate=10000"}},
 		}},
 		{name: "transactions", shared: true, tests: []goTest{
 			{dir: "interop/faults/transactions", args: o.rounds("")},
@@ -81,8 +84,8 @@ func failoverSuites(o options) []suite {
 		}},
 		sessions("helper", "TestHelperPublishes"),
 		sessions("helper-standby", "TestHelperLoses"),
-		sessions("return", "TestHelperGoes"),
-		sessions("nodes", "WhatBecomesOfItsNode"),
+		sessions("return", "TestHelperFollows"),
+		sessions("nodes", "SurvivesNodeFaults"),
 		{name: "witness-model", group: "witness", shared: true, tests: []goTest{
 			{dir: "cmd/internal/site/failover", args: long},
 		}},
@@ -157,8 +160,8 @@ func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
 		{name: "sizes", tests: []goTest{{dir: "interop/faults/long", args: long}}},
-		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=Case9", args: long}}},
-		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=Case5", args: long}}},
+		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
+		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},
 	}
 }
 

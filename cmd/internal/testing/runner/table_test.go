@@ -39,9 +39,11 @@ func checkAgainstSource(t *testing.T, test goTest) {
 		must(t, err)
 		source += string(text)
 	}
-	_, pattern, _ := strings.Cut(test.flags, "-run=")
-	if !slices.ContainsFunc(testName.FindAllString(source, -1), regexp.MustCompile(pattern).MatchString) {
-		t.Errorf("%s has no test that matches %q", test.dir, pattern)
+	_, patterns, _ := strings.Cut(test.flags, "-run=")
+	for pattern := range strings.SplitSeq(patterns, "|") {
+		if !slices.ContainsFunc(testName.FindAllString(source, -1), regexp.MustCompile(pattern).MatchString) {
+			t.Errorf("%s has no test that matches %q", test.dir, pattern)
+		}
 	}
 	for _, arg := range test.args {
 		name, value, _ := strings.Cut(arg[1:], "=")

@@ -11,7 +11,7 @@ import (
 
 // This file tests statements from RabbitMQ's documentation. interop/README.md lists the pages.
 
-func TestPageConsumersSayWhichOneIsActive(t *testing.T) {
+func TestConsumersSayWhichOneIsActive(t *testing.T) {
 	c := connect(t)
 	q, single := c.queue(nil), c.queue(table{"x-single-active-consumer": true})
 	c.consume(q, "free")

@@ -13,7 +13,7 @@ import (
 )
 
 // This tests sampling in a real node. cmd/internal/monitor/tracing tests the sampler alone.
-func TestTracingCase04_AShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
+func TestAShareOfAHundredThousandMessagesIsTraced(t *testing.T) {
 	const messages, together = 100_000, 1000
 	r, args := collect(t)
 	x := dial(t, harness.Start(t, harness.Options{Args: append(args, "--trace", "0.01")}).Node(1), nil)

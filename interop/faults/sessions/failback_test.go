@@ -141,7 +141,7 @@ func wantSent(t *testing.T, from *harness.Node, to *harness.Cluster) {
 
 // Under load, the primary switches over, rejoins as a standby and becomes the primary again. The
 // sessions follow both switches with their unsettled deliveries.
-func TestHelperGoesToTheStandbyAndBackWhenTheClustersChangePlacesTwice(t *testing.T) {
+func TestHelperFollowsASwitchoverAndAFailback(t *testing.T) {
 	nodes, each := 1, 300
 	if *long {
 		nodes, each = 3, 5000

@@ -22,13 +22,13 @@ func calling(method string, arguments ...any) []byte {
 	return rawclient.AppendCall(nil, 1, method, arguments...)
 }
 
-func TestWalkRefusalComesBehindTheAnswersToWhatWasSentBefore(t *testing.T) {
+func TestRefusalComesBehindTheAnswersToWhatWasSentBefore(t *testing.T) {
 	c := connect(t)
 	c.pipelined(calling("basic.qos", 0, 1), calling("exchange.declare", "amq.direct", "", true), calling("basic.get", ""))
 	c.want("basic.qos-ok", "exchange.declare-ok", "channel.close 404 NOT_FOUND - no previously declared queue")
 }
 
-func TestWalkRefusalBehindAChannelThatIsOpenedAgainIsTold(t *testing.T) {
+func TestRefusalBehindAChannelThatIsOpenedAgainIsTold(t *testing.T) {
 	c := connect(t)
 	c.publish(name(t, "none"), "k", "refused")
 	c.want("channel.close 404")
@@ -36,21 +36,21 @@ func TestWalkRefusalBehindAChannelThatIsOpenedAgainIsTold(t *testing.T) {
 	c.want("channel.open-ok", "channel.close 404 NOT_FOUND - no previously declared queue")
 }
 
-func TestWalkFlowOkKeepsItsPlace(t *testing.T) {
+func TestFlowOkKeepsItsPlace(t *testing.T) {
 	c := connect(t)
 	c.call(1, "channel.close-ok", "channel.close", 200)
 	c.pipelined(calling("channel.open"), calling("channel.flow", true), calling("basic.qos", 0, 1), calling("channel.flow", true))
 	c.want("channel.open-ok", "channel.flow-ok", "basic.qos-ok", "channel.flow-ok")
 }
 
-func TestWalkMissingSourceOfABindingIsNamedFirst(t *testing.T) {
+func TestMissingSourceOfABindingIsNamedFirst(t *testing.T) {
 	c := connect(t)
 	from, to := name(t, "from"), name(t, "to")
 	c.refused("404 NOT_FOUND - no exchange '"+from, "queue.bind", to, from, "k")
 	c.refused("404 NOT_FOUND - no exchange '"+from, "exchange.bind", to, from, "k")
 }
 
-func TestWalkLineEndsAreTakenOutOfAllNames(t *testing.T) {
+func TestLineEndsAreTakenOutOfAllNames(t *testing.T) {
 	c := connect(t)
 	q, x := c.queue(nil), c.exchange("fanout", nil)
 	broken := func(name string) string { return name[:3] + "\r\n" + name[3:] + "\n" }
@@ -68,7 +68,7 @@ func TestWalkLineEndsAreTakenOutOfAllNames(t *testing.T) {
 	c.refused("404", "queue.declare", q, true)
 }
 
-func TestWalkModeAndVersionOfAQueueAreCompared(t *testing.T) {
+func TestModeAndVersionOfAQueueAreCompared(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-queue-mode": "default"})
 	others := table{"x-queue-mode": "lazy", "x-queue-version": 1}
@@ -78,7 +78,7 @@ func TestWalkModeAndVersionOfAQueueAreCompared(t *testing.T) {
 	}
 }
 
-func TestWalkConsumersTagIsJudgedBeforeItsQueueAndItsArgumentsBeforeItsRights(t *testing.T) {
+func TestConsumersTagIsCheckedBeforeItsQueueAndItsArgumentsBeforeItsRights(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.consume(q, "t")
@@ -88,7 +88,7 @@ func TestWalkConsumersTagIsJudgedBeforeItsQueueAndItsArgumentsBeforeItsRights(t 
 	c.call(1, "connection.close 530 NOT_ALLOWED - attempt to reuse consumer tag 't'", "basic.consume", name(t, "none"), "t")
 }
 
-func TestWalkExpirationMayBeTenYears(t *testing.T) {
+func TestExpirationMayBeTenYears(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.confirming()
@@ -101,7 +101,7 @@ func TestWalkExpirationMayBeTenYears(t *testing.T) {
 	c.want("channel.close 406 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}")
 }
 
-func TestWalkTextThatIsTooLongSaysThatItIsCut(t *testing.T) {
+func TestTextThatIsTooLongSaysThatItIsCut(t *testing.T) {
 	c := connect(t)
 	c.send(1, "basic.get", strings.Repeat("q", 255))
 	if text := c.want("channel.close 404 NOT_FOUND - no queue 'qqq").Text(1); len(text) != 255 || !strings.HasSuffix(text, "qqq...") {
@@ -109,7 +109,7 @@ func TestWalkTextThatIsTooLongSaysThatItIsCut(t *testing.T) {
 	}
 }
 
-func TestWalkFullQueueThatRefusesTakesNoDeadLetters(t *testing.T) {
+func TestFullQueueThatRefusesTakesNoDeadLetters(t *testing.T) {
 	c := connect(t)
 	letters := c.queue(table{"x-max-length": 1, "x-overflow": "reject-publish"})
 	q := c.queue(table{"x-max-length": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": letters})
@@ -125,7 +125,7 @@ func TestWalkFullQueueThatRefusesTakesNoDeadLetters(t *testing.T) {
 	c.wantBodies(q, "fourth")
 }
 
-func TestWalkPrefetchOfConsumersEndsTheCommonOneOfTheChannel(t *testing.T) {
+func TestPrefetchOfConsumersEndsTheCommonOneOfTheChannel(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	for _, body := range []string{"1", "2", "3", "4"} {
@@ -140,7 +140,7 @@ func TestWalkPrefetchOfConsumersEndsTheCommonOneOfTheChannel(t *testing.T) {
 	}
 }
 
-func TestWalkQueueThatIsNeitherEmptyNorUnusedIsSaidNotToBeEmpty(t *testing.T) {
+func TestQueueThatIsNeitherEmptyNorUnusedIsSaidNotToBeEmpty(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	c.call(1, "basic.qos-ok", "basic.qos", 0, 1)
@@ -151,7 +151,7 @@ func TestWalkQueueThatIsNeitherEmptyNorUnusedIsSaidNotToBeEmpty(t *testing.T) {
 	c.call(1, "channel.close 406 PRECONDITION_FAILED - queue '"+q+"' in vhost '/' not empty", "queue.delete", q, true, true)
 }
 
-func TestWalkDeadLetterExchangeIsJudgedBeforeTheTypeOfTheQueue(t *testing.T) {
+func TestDeadLetterExchangeIsCheckedBeforeTheTypeOfTheQueue(t *testing.T) {
 	c := connect(t)
 	q := name(t, "q")
 	c.refused("406 PRECONDITION_FAILED - invalid type 'bool' for arg 'x-dead-letter-exchange' in queue '"+q,

@@ -15,7 +15,7 @@ import (
 // The primary's leader is paused, and the others elect a new one and confirm a message. The old
 // leader resumes, reaching only the standby, and responds as if it still led. The promotion's
 // report must not use those responses to claim that nothing is missing.
-func TestALeaderThatWasStoppedAndIsAllThatAStandbyReachesMovesNoBound(t *testing.T) {
+func TestAStaleLeaderDoesNotAdvanceTheRecoveryPoint(t *testing.T) {
 	p := harness.StartPair(t, harness.PairOptions{Nodes: 3, Args: []string{"--groups", "1"}})
 	standby := p.Standby.Node(1)
 	old, _, err := p.Source.WaitLeader(1, harness.Patience)

@@ -52,7 +52,7 @@ func wantKinds(t *testing.T, files map[string]encrypted.File, passes func(encryp
 
 func isEncrypted(f encrypted.File) bool { return f.Header != "" }
 
-func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
+func TestNoPlaintextIsInDataFilesSnapshotsOrBackups(t *testing.T) {
 	t.Parallel()
 	kinds := []string{"log/*.seg", "store/*.sst", "streams/*/*/*", "link-seeds/*/1", "audit.jsonl"}
 	tokens := file(t, token)
@@ -103,7 +103,7 @@ func TestEncryptionCase10AMarkerIsInNoDataFileSeedOrBackup(t *testing.T) {
 
 // Each round cuts the power at another point of a rotation. A file that a dead process has written
 // must stay exactly as the cut left it, or get a new key.
-func TestEncryptionCase11PowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
+func TestPowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, harness.Options{Cuttable: true}).startEncrypted()
 	rng := rand.New(rand.NewPCG(*seed, 11))
@@ -173,7 +173,7 @@ func until(done bool, otherwise string) error {
 	return errors.New(otherwise)
 }
 
-func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
+func TestSitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	t.Parallel()
 	east := newSite(t, harness.Options{}).startEncrypted()
 	east.publish(0, 10)
@@ -222,7 +222,7 @@ func TestEncryptionCase13SitesWithDifferentKeysFailOverAndRejoin(t *testing.T) {
 	west.start("--link-seed", "1", "--link-source", source).follows(east)
 }
 
-func TestEncryptionCase13ABackupRestoresWithItsAgeKeyAlone(t *testing.T) {
+func TestABackupRestoresWithItsAgeKeyAlone(t *testing.T) {
 	t.Parallel()
 	tokens := file(t, token)
 	s := newSite(t, harness.Options{LinkTokens: tokens}).startEncrypted()

@@ -30,7 +30,7 @@ func files(t *testing.T, n *harness.Node) (names []string, bytes int64) {
 	return names, bytes
 }
 
-func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
+func TestFilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	t.Parallel()
 	limit, times := int64(10e6), 3
 	if *long {
@@ -61,7 +61,7 @@ func TestStreamCase5FilesStayNearTheLimitAndTheLogKeepsNothing(t *testing.T) {
 	})
 }
 
-func TestStreamCase8ANamedSessionGoesOnWhereItWasWhenItsNodeDies(t *testing.T) {
+func TestANamedSessionResumesAtItsOffsetWhenItsNodeDies(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	filled(t, c.Node(2).URL(), 5)
@@ -73,7 +73,7 @@ func TestStreamCase8ANamedSessionGoesOnWhereItWasWhenItsNodeDies(t *testing.T) {
 	connect(t, c.Node(3).URL(), named()).read(from("first")).want(3, 5)
 }
 
-func TestStreamCase9AReaderAheadOfAPromotedStandbyMissesNothingNew(t *testing.T) {
+func TestAReaderAheadOfAPromotedStandbyMissesNothingNew(t *testing.T) {
 	t.Parallel()
 	p := harness.StartPair(t, harness.PairOptions{})
 	source, standby := p.Source.Node(1), p.Standby.Node(1)
@@ -96,7 +96,7 @@ func TestStreamCase9AReaderAheadOfAPromotedStandbyMissesNothingNew(t *testing.T)
 	r.want(1000, 1100)
 }
 
-func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
+func TestReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, harness.Options{Nodes: 3})
 	n := c.Node(2)
@@ -110,7 +110,7 @@ func TestStreamCase11ReadersGetTheRightByteWhereOneIsFlipped(t *testing.T) {
 	connect(t, n.URL(), nil).read(from("first")).want(0, 1000)
 }
 
-func TestStreamCase12AFilterLetsOnlyItsOwnThrough(t *testing.T) {
+func TestAFilterPassesOnlyMatchingMessages(t *testing.T) {
 	t.Parallel()
 	r := filled(t, harness.Start(t, harness.Options{}).Node(1).URL(), 2000).read(amqp.Table{
 		"x-stream-offset": "first",
@@ -121,7 +121,7 @@ func TestStreamCase12AFilterLetsOnlyItsOwnThrough(t *testing.T) {
 	}
 }
 
-func TestStreamCase13StreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
+func TestStreamsWaitForTheLastNodeOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, harness.Options{Nodes: 3})
 	old := c.Node(3)

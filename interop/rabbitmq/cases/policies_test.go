@@ -14,7 +14,7 @@ func policy(t *testing.T, pattern, applyTo string, priority int, definition stri
 	t.Cleanup(func() { admin(t, "DELETE", path, "") })
 }
 
-func TestU2PolicyWithAKeyThatTheTypeLacksIsPassedOver(t *testing.T) {
+func TestPolicyWithAKeyThatTheTypeLacksIsPassedOver(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	policy(t, "^"+q+"$", "queues", 5, `{"delivery-limit":2}`)
@@ -33,7 +33,7 @@ func TestU2PolicyWithAKeyThatTheTypeLacksIsPassedOver(t *testing.T) {
 
 // A consumer's handler throws an exception. The client then closes its channel, closes its
 // connection, or loses its connection.
-func TestU6EveryWayOfFailingCountsTowardsTheDeliveryLimit(t *testing.T) {
+func TestEveryWayOfFailingCountsTowardsTheDeliveryLimit(t *testing.T) {
 	for how, fail := range map[string]func(c *client, e *event){
 		"reject":           func(c *client, e *event) { c.send(1, "basic.reject", tag(e), true) },
 		"channel.close":    func(c *client, _ *event) { c.call(1, "channel.close-ok", "channel.close", 200) },
@@ -60,7 +60,7 @@ func TestU6EveryWayOfFailingCountsTowardsTheDeliveryLimit(t *testing.T) {
 }
 
 // The broker's default delivery limit must match the version of RabbitMQ that it announces.
-func TestU5VersionAndDeliveryLimitBelongTogether(t *testing.T) {
+func TestVersionAndDeliveryLimitBelongTogether(t *testing.T) {
 	if node.cluster == nil {
 		return // another broker has a version of its own
 	}
@@ -94,7 +94,7 @@ func TestU5VersionAndDeliveryLimitBelongTogether(t *testing.T) {
 	}
 }
 
-func TestU8MistypedKeysAreRefused(t *testing.T) {
+func TestMistypedKeysAreRefused(t *testing.T) {
 	status, text := ask(t, "PUT", "/api/policies/%2F/"+name(t, "p"),
 		`{"pattern":"^none$","definition":{"max-length":1,"dead-leter-exchange":"x"}}`)
 	if status != 400 || !strings.Contains(text, "not recognised policy settings") || !strings.Contains(text, "dead-leter-exchange") {

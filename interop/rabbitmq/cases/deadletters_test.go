@@ -47,7 +47,7 @@ func (c *client) pass(milliseconds int) {
 	c.awaitReady(dead, 1)
 }
 
-func TestE1DeathsAreCountedOnWhenAClientPublishesThemAgain(t *testing.T) {
+func TestDeathsAreCountedOnWhenAClientPublishesThemAgain(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, table{"x-message-ttl": 20}))
@@ -57,10 +57,10 @@ func TestE1DeathsAreCountedOnWhenAClientPublishesThemAgain(t *testing.T) {
 	c.wantDeaths(first, q+" expired 1")
 	c.publishWith("", q, props{Headers: first.Properties.Headers}, "again")
 	second := c.delivery("again")
-	c.wantDeaths(second, q+" expired "+differs(t, "E1 count of a republished dead letter"))
+	c.wantDeaths(second, q+" expired "+differs(t, "count of a republished dead letter"))
 }
 
-func TestE2CycleEndsForItsQueueAndTheOtherStillReceives(t *testing.T) {
+func TestCycleEndsForItsQueueAndTheOtherStillReceives(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("fanout", nil)
 	q := c.queue(table{"x-dead-letter-exchange": x, "x-message-ttl": 20})
@@ -73,7 +73,7 @@ func TestE2CycleEndsForItsQueueAndTheOtherStillReceives(t *testing.T) {
 	c.wantBodies(q)
 }
 
-func TestE2CycleOfTwoQueuesEndsWhereItsDeathsAreOfOneKindOrTwo(t *testing.T) {
+func TestCycleOfTwoQueuesEndsWhereItsDeathsAreOfOneKindOrTwo(t *testing.T) {
 	for what, full := range map[string]table{"expiry": {"x-message-ttl": 20}, "expiry and length": {"x-max-length": 0}} {
 		t.Run(what, func(t *testing.T) {
 			c := connect(t)
@@ -96,7 +96,7 @@ func TestE2CycleOfTwoQueuesEndsWhereItsDeathsAreOfOneKindOrTwo(t *testing.T) {
 	}
 }
 
-func TestE2CycleOfThreeQueuesEnds(t *testing.T) {
+func TestCycleOfThreeQueuesEnds(t *testing.T) {
 	c := connect(t)
 	a := name(t, "a")
 	b := name(t, "b")
@@ -117,7 +117,7 @@ func TestE2CycleOfThreeQueuesEnds(t *testing.T) {
 	c.ready(a) // no second copy is delivered
 }
 
-func TestE2LongChainIsWalked(t *testing.T) {
+func TestADeadLetterPassesALongChainOfQueues(t *testing.T) {
 	c := connect(t)
 	links := 1000
 	if node.cluster == nil {
@@ -148,7 +148,7 @@ func TestE2LongChainIsWalked(t *testing.T) {
 	}
 }
 
-func TestE2RejectAllowsTheCycle(t *testing.T) {
+func TestRejectAllowsTheCycle(t *testing.T) {
 	c := connect(t)
 	q, wait := name(t, "q"), name(t, "wait")
 	c.queueNamed(q, toQueue(wait, nil))
@@ -164,7 +164,7 @@ func TestE2RejectAllowsTheCycle(t *testing.T) {
 	}
 }
 
-func TestE3DeadLetterHasNoExpirationOfItsOwn(t *testing.T) {
+func TestDeadLetterHasNoExpirationOfItsOwn(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -181,7 +181,7 @@ func TestE3DeadLetterHasNoExpirationOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestE4TimeBeginsAnewInEachQueue(t *testing.T) {
+func TestTTLRestartsInEachQueue(t *testing.T) {
 	c := connect(t)
 	last := c.queue(nil)
 	second := c.queue(toQueue(last, table{"x-message-ttl": 1000}))
@@ -194,7 +194,7 @@ func TestE4TimeBeginsAnewInEachQueue(t *testing.T) {
 	c.wantDeaths(c.delivery("m"), second+" expired 1", first+" expired 1")
 }
 
-func TestE5ExpiredMessageBehindALivingOneIsNeverDelivered(t *testing.T) {
+func TestExpiredMessageBehindALivingOneIsNeverDelivered(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -207,7 +207,7 @@ func TestE5ExpiredMessageBehindALivingOneIsNeverDelivered(t *testing.T) {
 	c.ready(q) // nothing else is delivered
 }
 
-func TestE6MessageThatExpiredUnackedIsNotDeliveredAgain(t *testing.T) {
+func TestMessageThatExpiredUnackedIsNotDeliveredAgain(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -220,7 +220,7 @@ func TestE6MessageThatExpiredUnackedIsNotDeliveredAgain(t *testing.T) {
 	c.wantDeaths(c.get(dead, true), q+" expired 1")
 }
 
-func TestE8TimeOfZeroIsForThoseWhoWait(t *testing.T) {
+func TestTTLOfZeroDeliversOnlyToWaitingConsumers(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	for what, r := range map[string]struct {
@@ -240,7 +240,7 @@ func TestE8TimeOfZeroIsForThoseWhoWait(t *testing.T) {
 	}
 }
 
-func TestE9BadExpirationIsRefused(t *testing.T) {
+func TestBadExpirationIsRefused(t *testing.T) {
 	c := connect(t)
 	q := c.queue(nil)
 	for _, bad := range []string{"later", "12.5", "-1", "", " 1", "1s"} {
@@ -251,7 +251,7 @@ func TestE9BadExpirationIsRefused(t *testing.T) {
 	c.wantBodies(q)
 }
 
-func TestE10DeadLettersKeepTheirOrder(t *testing.T) {
+func TestDeadLettersKeepTheirOrder(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -276,7 +276,7 @@ func TestE10DeadLettersKeepTheirOrder(t *testing.T) {
 	c.wantBodies(full, numbers(11, 15)...)
 }
 
-func TestE11RejectedMessageMayReturnToItsQueueAmongOthers(t *testing.T) {
+func TestRejectedMessageMayReturnToItsQueueAmongOthers(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("fanout", nil)
 	q, other := c.queue(table{"x-dead-letter-exchange": x}), c.queue(nil)
@@ -291,7 +291,7 @@ func TestE11RejectedMessageMayReturnToItsQueueAmongOthers(t *testing.T) {
 	c.awaitReady(other, 1)
 }
 
-func TestE12ManyDeathsStayTwoEntries(t *testing.T) {
+func TestManyDeathsStayTwoEntries(t *testing.T) {
 	c := connect(t)
 	a, b := name(t, "a"), name(t, "b")
 	c.queueNamed(a, toQueue(b, nil))
@@ -307,7 +307,7 @@ func TestE12ManyDeathsStayTwoEntries(t *testing.T) {
 	c.wantDeaths(c.delivery("m"), fmt.Sprintf("%s rejected %d", b, half), fmt.Sprintf("%s rejected %d", a, half))
 }
 
-func TestE13DeadLetterKeepsItsOtherHeaders(t *testing.T) {
+func TestDeadLetterKeepsItsOtherHeaders(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, table{"x-max-length": 0}))
@@ -325,7 +325,7 @@ func TestE13DeadLetterKeepsItsOtherHeaders(t *testing.T) {
 	}
 }
 
-func TestE13FieldsOfEveryTypeOutliveWhatTheBrokerWritesBesideThem(t *testing.T) {
+func TestFieldsOfEveryTypeOutliveWhatTheBrokerWritesBesideThem(t *testing.T) {
 	c := connect(t)
 	dead := c.queue(nil)
 	q := c.queue(toQueue(dead, nil))
@@ -355,7 +355,7 @@ func wantFields(t *testing.T, e *event) {
 
 func priority(p byte) props { return props{Priority: &p} }
 
-func TestE15PrioritiesAreClampedAndLimitsChecked(t *testing.T) {
+func TestPrioritiesAreClampedAndLimitsChecked(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-max-priority": 10})
 	c.publish("", q, "none")
@@ -371,7 +371,7 @@ func TestE15PrioritiesAreClampedAndLimitsChecked(t *testing.T) {
 	}
 }
 
-func TestE16LimitCountsAllPrioritiesTogether(t *testing.T) {
+func TestLimitCountsAllPrioritiesTogether(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-max-priority": 5, "x-max-length": 10})
 	for i := range 15 {
@@ -380,12 +380,12 @@ func TestE16LimitCountsAllPrioritiesTogether(t *testing.T) {
 	c.routed()
 	c.awaitReady(q, 10)
 	got := strings.Join(c.bodies(q), " ")
-	if want := differs(t, "E16 what a full priority queue drops"); got != want {
+	if want := differs(t, "what a full priority queue drops"); got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
 }
 
-func TestE17RequeuedMessageKeepsItsPlaceInItsPriority(t *testing.T) {
+func TestRequeuedMessageKeepsItsPlaceInItsPriority(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-max-priority": 10})
 	c.publishWith("", q, priority(5), "first 5")
@@ -399,7 +399,7 @@ func TestE17RequeuedMessageKeepsItsPlaceInItsPriority(t *testing.T) {
 	c.wantBodies(q, "9", "first 5", "second 5")
 }
 
-func TestE18UnusedQueueGoesAfterItsTime(t *testing.T) {
+func TestUnusedQueueGoesAfterItsTime(t *testing.T) {
 	c, user := connect(t), connect(t)
 	q := c.queue(table{"x-expires": 2000}) // long enough not to expire before its first use on a slow disk
 	user.consume(q, "t")
@@ -410,7 +410,7 @@ func TestE18UnusedQueueGoesAfterItsTime(t *testing.T) {
 	c.awaitExpiry(q, left, 2*time.Second)
 }
 
-func TestE18GetRenewsTheLease(t *testing.T) {
+func TestGetRenewsTheLease(t *testing.T) {
 	c := connect(t)
 	q := c.queue(table{"x-expires": 2000})
 	c.pass(250)
@@ -438,7 +438,7 @@ func (c *client) awaitExpiry(q string, used time.Time, lease time.Duration) {
 	}
 }
 
-func TestE19FirstDeathIsRemembered(t *testing.T) {
+func TestFirstDeathIsRemembered(t *testing.T) {
 	c := connect(t)
 	last := c.queue(nil)
 	second := c.queue(toQueue(last, table{"x-max-length": 0}))
@@ -455,7 +455,7 @@ func TestE19FirstDeathIsRemembered(t *testing.T) {
 	c.wantDeaths(e, second+" maxlen 1", first+" expired 1")
 }
 
-func TestB18BadXDeathOfAClientHarmsNothing(t *testing.T) {
+func TestBadXDeathOfAClientHarmsNothing(t *testing.T) {
 	for what, death := range map[string]any{
 		"text instead of an array":   "text",
 		"an array of no tables":      list{"a", int64(1)},

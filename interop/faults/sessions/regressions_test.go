@@ -73,7 +73,7 @@ func (c *client) sendMessage(queue, body string, mandatory bool, p props) {
 
 func numbered(i int) props { return dedup(table{"x-dedup-id": fmt.Sprint("number ", i)}) }
 
-func TestS1PublishCutBetweenStoredAndConfirmedIsKnownAfterFailoverAndRestart(t *testing.T) {
+func TestPublishCutBetweenStoredAndConfirmedIsKnownAfterFailoverAndRestart(t *testing.T) {
 	c := harmed()
 	id, q := unique("s"), unique("q")
 	leader, others := leaderAndOthers(t, c)
@@ -102,7 +102,7 @@ func TestS1PublishCutBetweenStoredAndConfirmedIsKnownAfterFailoverAndRestart(t *
 	want(t, "messages after the restart", d.count(q), 2)
 }
 
-func TestS2CloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *testing.T) {
+func TestCloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *testing.T) {
 	c := shared()
 	for how, ends := range map[string]func(old *client){
 		"in good order": func(old *client) {
@@ -145,7 +145,7 @@ func TestS2CloseOfTheOldConnectionDoesNotTouchTheSessionThatWasTakenOver(t *test
 // A client sends connection.close, which would end its session, to a paused node. Another
 // connection takes the session over. The node then resumes, and replicates the close before it
 // learns of the takeover.
-func TestS2CloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession(t *testing.T) {
+func TestCloseThatANodeReadsAfterTheTakeoverDoesNotEndTheSession(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	_, others := leaderAndOthers(t, c)
@@ -188,7 +188,7 @@ func (c *client) readToTheEnd() {
 	}
 }
 
-func TestS3AckOfSeveralAfterTheLeaderDiedSettlesThoseAlone(t *testing.T) {
+func TestAckOfSeveralAfterTheLeaderDiedSettlesThoseAlone(t *testing.T) {
 	for name, properties := range map[string]table{"plain client": nil, "session": session(unique("s"))} {
 		t.Run(name, func(t *testing.T) {
 			c := harmed()
@@ -222,7 +222,7 @@ func TestS3AckOfSeveralAfterTheLeaderDiedSettlesThoseAlone(t *testing.T) {
 	}
 }
 
-func TestS4DuplicateThatMustBeRoutedIsConfirmedAndNotReturned(t *testing.T) {
+func TestDuplicateThatMustBeRoutedIsConfirmedAndNotReturned(t *testing.T) {
 	c := shared()
 	q := unique("q")
 	a := confirming(t, c, 1, q, session(unique("s")))
@@ -239,7 +239,7 @@ func TestS4DuplicateThatMustBeRoutedIsConfirmedAndNotReturned(t *testing.T) {
 	a.next("basic.ack")
 }
 
-func TestS6WhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.T) {
+func TestWhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	q, x := unique("q"), unique("x")
@@ -277,7 +277,7 @@ func TestS6WhatWasConfirmedSurvivesItsLeaderWhenAFollowerWasJustLost(t *testing.
 	again(t, c)
 }
 
-func TestC9ExclusiveConsumptionEndsWithTheNodeOfItsConnection(t *testing.T) {
+func TestExclusiveConsumptionEndsWithTheNodeOfItsConnection(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	q := unique("q")
@@ -306,7 +306,7 @@ func TestC9ExclusiveConsumptionEndsWithTheNodeOfItsConnection(t *testing.T) {
 	again(t, c)
 }
 
-func TestC17RequeuedMessageIsRedeliveredWithItsCountByTheNextLeader(t *testing.T) {
+func TestRequeuedMessageIsRedeliveredWithItsCountByTheNextLeader(t *testing.T) {
 	c := harmed()
 	again(t, c)
 	q := unique("q")
@@ -325,7 +325,7 @@ func TestC17RequeuedMessageIsRedeliveredWithItsCountByTheNextLeader(t *testing.T
 	again(t, c)
 }
 
-func TestD10HundredPublishesSentAgainAfterACutAreThereOnceAndAllConfirmed(t *testing.T) {
+func TestHundredPublishesSentAgainAfterACutAreThereOnceAndAllConfirmed(t *testing.T) {
 	c := shared()
 	id, q := unique("s"), unique("q")
 	a := confirming(t, c, 1, q, session(id))

@@ -16,7 +16,7 @@ import (
 )
 
 // monitoringRequests are the HTTP requests that operators and monitoring systems send to a node.
-var looks = []struct{ name, path string }{
+var monitoringRequests = []struct{ name, path string }{
 	{"nobody looks", "/health/live"},
 	{"the fullest queues", "/api/queues?page=1&sort=messages&sort_reverse=true"},
 	{"the busiest queues", "/api/queues?page=1&sort=message_stats.publish_details.rate&sort_reverse=true"},
@@ -29,11 +29,11 @@ var looks = []struct{ name, path string }{
 	{"metrics of each queue", "/metrics/per-object"},
 }
 
-// go test ./interop/bench -run Looks -count=1 -v -args -measure [-duration=20s]
+// go test ./interop/bench -run UnderMonitoring -count=1 -v -args -measure [-duration=20s]
 //
-// TestLooksAreAnsweredWhileOneSteadilyPublishes measures the latencies of HTTP requests and of
+// TestConfirmLatencyUnderMonitoring measures the latencies of HTTP requests and of
 // confirms with 100,000 queues. Without -measure it is a smoke test.
-func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
+func TestConfirmLatencyUnderMonitoring(t *testing.T) {
 	queues := 300
 	lasts := 100 * time.Millisecond
 	pause := 10 * time.Millisecond
@@ -51,7 +51,7 @@ func TestLooksAreAnsweredWhileOneSteadilyPublishes(t *testing.T) {
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	for _, look := range looks {
+	for _, look := range monitoringRequests {
 		if !wanted(look.name) {
 			continue
 		}

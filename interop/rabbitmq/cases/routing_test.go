@@ -16,7 +16,7 @@ func (c *client) reject(queue string) {
 	c.send(1, "basic.reject", tag(c.get(queue, false)), false)
 }
 
-func TestU1DeadLetterGoesByTheHeadersAndKeysOfItsMessageWhateverWasThereWhenItCame(t *testing.T) {
+func TestDeadLetterGoesByTheHeadersAndKeysOfItsMessageWhateverWasThereWhenItCame(t *testing.T) {
 	c := connect(t)
 	h, err := c.exchange("headers", nil), c.queue(nil)
 	q := c.queue(table{"x-dead-letter-exchange": h})
@@ -31,7 +31,7 @@ func TestU1DeadLetterGoesByTheHeadersAndKeysOfItsMessageWhateverWasThereWhenItCa
 	c.wantBodies(err, "with much more", "before the binding")
 }
 
-func TestU3MessageWaitsWhateverLeadsItToAnExchangeThatDelays(t *testing.T) {
+func TestDelayedExchangeDelaysOnEveryRoute(t *testing.T) {
 	c := connect(t)
 	late := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"})
 	q := c.queue(nil)
@@ -56,7 +56,7 @@ func TestU3MessageWaitsWhateverLeadsItToAnExchangeThatDelays(t *testing.T) {
 	}
 }
 
-func TestU4DelayMayBeTextAndACopyOfWhatHasWaitedDoesNotWaitAgain(t *testing.T) {
+func TestDelayMayBeTextAndAppliesOnlyOnce(t *testing.T) {
 	c := connect(t)
 	late := c.exchange("x-delayed-message", table{"x-delayed-type": "fanout"})
 	q := c.queue(nil)
@@ -76,7 +76,7 @@ func TestU4DelayMayBeTextAndACopyOfWhatHasWaitedDoesNotWaitAgain(t *testing.T) {
 	c.delivery("later")
 }
 
-func TestU26LetterOfAQueueThatLosesNoneStaysUntilThereIsAWay(t *testing.T) {
+func TestAtLeastOnceDeadLetterWaitsForARoute(t *testing.T) {
 	c := connect(t)
 	x, dead := name(t, "x"), c.queue(nil)
 	q := c.queue(table{
@@ -96,7 +96,7 @@ func TestU26LetterOfAQueueThatLosesNoneStaysUntilThereIsAWay(t *testing.T) {
 	c.wantDeaths(c.get(dead, true), q+" rejected 1")
 }
 
-func TestU11LocalRandomExchangeChoosesOneOfItsQueues(t *testing.T) {
+func TestLocalRandomExchangeChoosesOneOfItsQueues(t *testing.T) {
 	c := connect(t)
 	x := c.exchange("x-local-random", nil)
 	a := c.queue(nil)
@@ -113,7 +113,7 @@ func TestU11LocalRandomExchangeChoosesOneOfItsQueues(t *testing.T) {
 	}
 }
 
-func TestU12DirectReplyToIsNoQueue(t *testing.T) {
+func TestADirectReplyAddressIsNoQueue(t *testing.T) {
 	vhost := name(t, "v")
 	makeVhost(t, vhost)
 	admin(t, "PUT", "/api/vhost-limits/"+vhost+"/max-queues", `{"value":1}`)
@@ -142,7 +142,7 @@ func TestU12DirectReplyToIsNoQueue(t *testing.T) {
 	server.ready("q")
 }
 
-func TestU14DeathsAreShortenedToWhatFitsIntoTheClientsFrame(t *testing.T) {
+func TestDeathsAreShortenedToWhatFitsIntoTheClientsFrame(t *testing.T) {
 	c, small := connect(t), connectAs(t, rawclient.Handshake{FrameMax: 4096})
 	last := c.queue(nil)
 	q := last

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-func TestSuiteEveryExchangeOnTheWayLooksAtAllKeys(t *testing.T) {
+func TestEveryExchangeOnTheWayLooksAtAllKeys(t *testing.T) {
 	c := connect(t)
 	lost := c.queue(nil)
 	alternate := c.exchange("fanout", nil)
@@ -27,7 +27,7 @@ func TestSuiteEveryExchangeOnTheWayLooksAtAllKeys(t *testing.T) {
 	c.wantBodies(lost, "nowhere")
 }
 
-func TestSuiteWhoDeletesItsConsumersQueueIsAnsweredFirst(t *testing.T) {
+func TestDeleteOkPrecedesTheCancelOfTheSameClientsConsumer(t *testing.T) {
 	c := connectAs(t, rawclient.Handshake{Properties: table{"capabilities": table{"consumer_cancel_notify": true}}})
 	q := c.queue(nil)
 	c.consume(q, "mine")
@@ -35,7 +35,7 @@ func TestSuiteWhoDeletesItsConsumersQueueIsAnsweredFirst(t *testing.T) {
 	c.want("queue.delete-ok", "basic.cancel")
 }
 
-func TestSuiteWhatAClientSaysOfItselfIsListed(t *testing.T) {
+func TestClientPropertiesAreListed(t *testing.T) {
 	who := name(t, "platform")
 	connectAs(t, rawclient.Handshake{Properties: table{"platform": who, "capabilities": table{"basic.nack": true}}})
 	c := connect(t)
