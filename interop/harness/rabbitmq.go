@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/interop/internal/conda"
 )
 
 // rabbitMQBoot is how long RabbitMQ may take to start on a busy machine.
@@ -60,19 +61,13 @@ func StartRabbitMQ3(t testing.TB) *RabbitMQ {
 // micromamba.
 func StartRabbitMQs(t testing.TB, nodes int, plugins ...string) []*RabbitMQ {
 	t.Helper()
-	cache, err := os.UserCacheDir()
+	server, err := conda.Install("rabbitmq-4.2.5", "lib/rabbitmq/sbin/rabbitmq-server", "rabbitmq-server=4.2.5")
 	if err != nil {
 		t.Fatal(err)
 	}
-	home := filepath.Join(cache, "rabbitmq-4.2.5")
-	sbin := filepath.Join(home, "lib", "rabbitmq", "sbin")
-	if _, err := os.Stat(filepath.Join(sbin, "rabbitmq-server")); err != nil {
-		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", home, "-c",
-			"conda-forge", "rabbitmq-server=4.2.5").CombinedOutput(); err != nil {
-			t.Fatalf("installing RabbitMQ 4.2.5 with micromamba: %v\n%s", err, out)
-		}
-	}
-	return startRabbitMQs(t, sbin, filepath.Join(home, "bin")+":"+os.Getenv("PATH"), nodes, plugins)
+	sbin := filepath.Dir(server)
+	erlang := filepath.Join(sbin, "../../../bin")
+	return startRabbitMQs(t, sbin, erlang+":"+os.Getenv("PATH"), nodes, plugins)
 }
 
 func startRabbitMQs(t testing.TB, sbin, path string, nodes int, plugins []string) (all []*RabbitMQ) {

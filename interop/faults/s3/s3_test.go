@@ -26,6 +26,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/conda"
 )
 
 const (
@@ -49,16 +50,8 @@ func minioBinary(t *testing.T) string {
 	if path := os.Getenv("UNDERSTUDY_MINIO"); path != "" {
 		return path
 	}
-	cache, err := os.UserCacheDir()
+	path, err := conda.Install("understudy/minio", "bin/minio", "minio-server")
 	check(t, err)
-	prefix := filepath.Join(cache, "understudy", "minio")
-	path := filepath.Join(prefix, "bin", "minio")
-	if _, err := os.Stat(path); err != nil {
-		install := exec.CommandContext(t.Context(), "micromamba", "create", "-y", "-q", "-p", prefix, "-c", "conda-forge", "minio-server")
-		if out, err := install.CombinedOutput(); err != nil {
-			t.Fatalf("installing MinIO: %v\n%s\ninstall micromamba, or set UNDERSTUDY_MINIO", err, out)
-		}
-	}
 	return path
 }
 

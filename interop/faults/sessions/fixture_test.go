@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -14,6 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/suite"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -35,24 +35,7 @@ func firstSeed(t *testing.T) uint64 {
 	return first
 }
 
-// suite stands for the whole package where the harness asks for a test: the shared cluster outlives
-// each of them.
-type suite struct {
-	testing.TB
-	failed  bool
-	cleanup []func()
-}
-
-func (s *suite) Helper()          {}
-func (s *suite) Failed() bool     { return s.failed }
-func (s *suite) Cleanup(f func()) { s.cleanup = append(s.cleanup, f) }
-func (s *suite) Logf(format string, args ...any) {
-	fmt.Fprintf(os.Stderr, format+"\n", args...)
-}
-func (s *suite) Fatal(args ...any)                 { panic(fmt.Sprint(args...)) }
-func (s *suite) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
-
-var everyone = &suite{}
+var everyone = &suite.TB{}
 
 // shared is a cluster of three nodes that no test harms, started on first use.
 var shared = sync.OnceValue(func() *harness.Cluster {
@@ -62,10 +45,7 @@ var shared = sync.OnceValue(func() *harness.Cluster {
 func TestMain(m *testing.M) {
 	flag.Parse()
 	code := m.Run()
-	everyone.failed = code != 0
-	for _, f := range slices.Backward(everyone.cleanup) {
-		f()
-	}
+	everyone.End(code)
 	harness.Clean()
 	os.Exit(code)
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/conda"
 )
 
 // store is a running witness. Each requires credentials.
@@ -40,16 +41,7 @@ func program(name string) (string, error) {
 	if fromConda[name] == "" {
 		return exec.LookPath(name)
 	}
-	cache, err := os.UserCacheDir()
-	prefix := filepath.Join(cache, "understudy", name)
-	path := filepath.Join(prefix, "bin", name)
-	if _, missing := os.Stat(path); missing != nil && err == nil {
-		if out, err := exec.Command("micromamba", "create", "-y", "-q", "-p", prefix, "-c",
-			"conda-forge", fromConda[name]).CombinedOutput(); err != nil {
-			return "", fmt.Errorf("installing %s: %w\n%s\ninstall micromamba, or set UNDERSTUDY_%s", name, err, out, strings.ToUpper(name))
-		}
-	}
-	return path, err
+	return conda.Install("understudy/"+name, "bin/"+name, fromConda[name])
 }
 
 // start runs a process until the test ends.

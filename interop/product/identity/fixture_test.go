@@ -65,11 +65,6 @@ func receive[T any](t *testing.T, what string, from <-chan T) (value T) {
 	return value
 }
 
-func await(t *testing.T, condition func(ctx context.Context) error) {
-	t.Helper()
-	check(t, harness.Await(harness.Patience, condition))
-}
-
 const (
 	everything = "rabbitmq.configure:*/* rabbitmq.write:*/*/* rabbitmq.read:*/*/*"
 	ownIssuer  = "own"
@@ -178,7 +173,7 @@ func (c client) consume(t *testing.T, queue string) <-chan amqp.Delivery {
 // holds waits until a queue has the given number of ready and unacknowledged messages.
 func holds(t *testing.T, n *harness.Node, queue string, ready, unacked int64) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		q, err := n.Queue(ctx, queue)
 		if err == nil && (q.Ready != ready || q.Unacked != unacked) {
 			err = fmt.Errorf("%+v, want %d ready and %d unacknowledged", q, ready, unacked)

@@ -20,7 +20,7 @@ import (
 
 func awaitText(t *testing.T, n *harness.Node, path, text string) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		answer, err := n.Do(ctx, "GET", path, nil)
 		if err == nil && !strings.Contains(string(answer), text) {
 			err = fmt.Errorf("%s lacks %s: %.2000s", path, text, answer)
@@ -65,7 +65,7 @@ func TestKeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T) {
 	token := func() string { return must(provider.Token(t.Context(), app)) }
 	first := token()
 	for _, n := range nodes {
-		await(t, func(context.Context) error {
+		harness.Eventually(t, func(context.Context) error {
 			if out, err := understudy(t, n, first, "auth", "explain"); err != nil {
 				return errors.New(out)
 			}
@@ -92,7 +92,7 @@ func TestKeysRotateAndUnknownKeyIDsCauseOneFetchANode(t *testing.T) {
 		began := time.Now()
 		if err := logins(); err != nil && !*long && time.Since(began) > 3*time.Second { // a login waits only this long for the provider
 			t.Logf("the host is too busy for the first round: %v", err)
-			await(t, func(context.Context) error { return logins() })
+			harness.Eventually(t, func(context.Context) error { return logins() })
 		} else {
 			check(t, err)
 		}
@@ -169,7 +169,7 @@ func TestSessionsResumeOnAPromotedStandbyWithTheProviderDown(t *testing.T) {
 	standby.Kill9()
 	provider.Set(oidc.Silent)
 	check(t, standby.Start())
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		_, err := standby.Promote(ctx, "promote")
 		return err
 	})
@@ -198,7 +198,7 @@ func TestTheLostTailRecognisesThePublishesOfATokenUser(t *testing.T) {
 	c := connect(t, old, "", token, session)
 	c.fill(t, "q", 0, 0)
 	check(t, pair.WaitCaughtUp(harness.Patience))
-	await(t, func(context.Context) error {
+	harness.Eventually(t, func(context.Context) error {
 		if images, _ := filepath.Glob(filepath.Join(old.Data, "images", "*", "MANIFEST*")); images == nil {
 			return errors.New("the primary has no image of its store")
 		}

@@ -366,7 +366,7 @@ func TestTokensGiveTheRightsThatRabbitMQRecorded(t *testing.T) {
 	maps.Copy(rules["signing_keys"].(object), c.jsonKeys())
 	n := nodeWith(t, toJSON(rules))
 	furnish(t, "http://"+n.Admin, n.AMQP)
-	await(t, func(context.Context) error { // a login waits only briefly for the first fetch
+	harness.Eventually(t, func(context.Context) error { // a login waits only briefly for the first fetch
 		if fetched := metric(t, n, `understudy_oauth_key_fetches_total{result="succeeded"}`); fetched < 3 {
 			return fmt.Errorf("the keys of %d providers are fetched", fetched)
 		}

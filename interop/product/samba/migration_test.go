@@ -98,7 +98,7 @@ func admitAfterMigration(t *testing.T, d *domain, report, logins, user string) {
 	n := startNode(t, args...)
 	definitions, err := os.ReadFile(logins)
 	must(t, err)
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		_, err := n.Do(ctx, "POST", "/api/definitions", bytes.NewReader(definitions))
 		return err
 	})

@@ -28,12 +28,6 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// await repeats a check until it succeeds: on a busy host the directory may miss its 2 seconds.
-func await(t *testing.T, check func(context.Context) error) {
-	t.Helper()
-	must(t, harness.Await(harness.Patience, check))
-}
-
 type node struct{ *harness.Node }
 
 func startNode(t *testing.T, args ...string) node {
@@ -42,7 +36,7 @@ func startNode(t *testing.T, args ...string) node {
 
 func (n node) setRules(t *testing.T, rules ...string) {
 	t.Helper()
-	await(t, func(ctx context.Context) error {
+	harness.Eventually(t, func(ctx context.Context) error {
 		return n.Put(ctx, "/api/global-parameters/ldap", `{"value":{`+strings.Join(rules, ",")+`}}`)
 	})
 }
@@ -53,7 +47,7 @@ func (n node) expect(t *testing.T, user, secret string, texts ...string) {
 	question, err := json.Marshal(map[string]string{"username": user, "password": secret})
 	must(t, err)
 	var answer []byte
-	await(t, func(ctx context.Context) (err error) {
+	harness.Eventually(t, func(ctx context.Context) (err error) {
 		answer, err = n.Do(ctx, "POST", "/api/auth/explain", bytes.NewReader(question))
 		if bytes.Contains(answer, []byte("no answer within")) {
 			return errors.New(string(answer))
@@ -71,7 +65,7 @@ func (n node) expect(t *testing.T, user, secret string, texts ...string) {
 func (n node) dial(t *testing.T, user string, properties amqp.Table) (c *amqp.Connection) {
 	t.Helper()
 	config := amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: user, Password: password}}, Properties: properties}
-	await(t, func(context.Context) (err error) {
+	harness.Eventually(t, func(context.Context) (err error) {
 		c, err = amqp.DialConfig("amqp://"+n.AMQP, config)
 		return err
 	})
@@ -86,7 +80,7 @@ func (n node) browse(t *testing.T, user string) (awaitStatus func(int)) {
 	must(t, err)
 	call := func(method, path, body string, want int) {
 		t.Helper()
-		await(t, func(ctx context.Context) error {
+		harness.Eventually(t, func(ctx context.Context) error {
 			r, err := http.NewRequestWithContext(ctx, method, "http://"+n.Admin+path, strings.NewReader(body))
 			must(t, err)
 			r.Header.Set("Understudy-Page", "1")

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/understudy-mq/understudy/interop/harness"
+	"github.com/understudy-mq/understudy/interop/internal/suite"
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
@@ -31,43 +32,20 @@ var node struct {
 	cluster *harness.Cluster // nil for another broker
 }
 
-// suite stands for the whole package where the harness asks for a test: its node outlives each of
-// them.
-type suite struct {
-	testing.TB
-	failed  bool
-	cleanup []func()
-}
-
-func (s *suite) Helper()          {}
-func (s *suite) Failed() bool     { return s.failed }
-func (s *suite) Cleanup(f func()) { s.cleanup = append(s.cleanup, f) }
-func (s *suite) Logf(format string, args ...any) {
-	fmt.Fprintf(os.Stderr, format+"\n", args...)
-}
-func (s *suite) Fatal(args ...any)                 { panic(fmt.Sprint(args...)) }
-func (s *suite) Fatalf(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }
-
 func TestMain(m *testing.M) {
 	flag.Parse()
 	os.Exit(run(m))
 }
 
-func run(m *testing.M) int {
+func run(m *testing.M) (code int) {
 	if node.url = os.Getenv(otherBroker); node.url != "" {
 		return unusedDifferences(m.Run())
 	}
-	s := &suite{}
-	defer func() {
-		for _, f := range slices.Backward(s.cleanup) {
-			f()
-		}
-	}()
+	s := &suite.TB{}
+	defer func() { s.End(code) }()
 	node.cluster = harness.Start(s, harness.Options{})
 	node.url = node.cluster.Node(1).URL()
-	code := harness.Main(m)
-	s.failed = code != 0
-	return unusedDifferences(code)
+	return unusedDifferences(harness.Main(m))
 }
 
 // unusedDifferences fails a full run if no test used some entry of differences.
