@@ -159,7 +159,7 @@ func interopSuites(o options) []suite {
 func longSuites() []suite {
 	long := []string{"-long"}
 	return []suite{
-		{name: "sizes", tests: []goTest{{dir: "interop/faults/long", args: long}}},
+		{name: "full-size", tests: []goTest{{dir: "interop/faults/long", args: long}}},
 		{name: "ldap", needs: "ldap", tests: []goTest{{dir: "interop/product/ldap", flags: "-run=NestedGroupsCostNoQueries", args: long}}},
 		{name: "streams", tests: []goTest{{dir: "interop/faults/streams", flags: "-run=FilesStayNearTheLimit", args: long}}},
 	}
