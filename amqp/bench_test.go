@@ -8,8 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// BenchmarkRoundTrip is what the endpoint and the machine cost a message without a log: published
-// with confirms on one connection, delivered and acknowledged (each 100th, multiple) on another.
+// BenchmarkRoundTrip measures the cost per message of the endpoint and the state machine, without a
+// log. One connection publishes with confirms. Another consumes, and acknowledges 100 messages at a
+// time.
 func BenchmarkRoundTrip(b *testing.B) {
 	_, _, address := serve(b, nil)
 	p, c := dialRaw(b, address), dialRaw(b, address)

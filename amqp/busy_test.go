@@ -7,8 +7,8 @@ import (
 	client "github.com/rabbitmq/amqp091-go"
 )
 
-// A busy client's socket does not wake its reader for every write (lowWater): what comes last is to
-// be read all the same.
+// A busy client's socket has a low-water mark. Its last bytes must be read even though they stay
+// below the mark.
 func TestWhatABusyClientSendsLastIsServedToo(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c, err := client.Dial("amqp://guest:guest@" + address + "/")
@@ -34,7 +34,7 @@ func TestWhatABusyClientSendsLastIsServedToo(t *testing.T) {
 		if ok, err := last.WaitContext(ctx); !ok || err != nil {
 			t.Fatalf("round %d: the last publish: confirmed %v, %v", round, ok, err)
 		}
-		for i := range 3 { // nor is anything lost of what comes alone behind it
+		for i := range 3 { // single messages after the burst must arrive too
 			if d, ok, err := ch.Get(q, true); err != nil || !ok || len(d.Body) != 1000 {
 				t.Fatalf("round %d, get %d: %v %v", round, i, ok, err)
 			}

@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// step is what a client sends and the frames that must come of it, in order. A line of want is a
-// prefix of the frame's.
+// step is the bytes that a client sends and the expected reply frames, in order. Each line of want
+// is a prefix of a rendered frame.
 type step struct {
 	send []byte
 	want []string
@@ -181,12 +181,12 @@ func TestCasesOverTheWire(t *testing.T) {
 func TestClientThatIsStillWritingCanReadWhyItIsClosed(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := dialRaw(t, address)
-	c.write([]byte{3, 0, 1, 0, 0x40, 0, 0}) // a body frame of 4 MiB, and its payload comes behind it
+	c.write([]byte{3, 0, 1, 0, 0x40, 0, 0}) // the header of a 4 MiB body frame, whose payload follows
 	c.write(make([]byte, 4<<20))
 	c.run(do(`0 ConnectionClose ReplyCode=501 ReplyText="FRAME_ERROR - type 3, all octets = <<>>: {frame_too_large,4194304,131072}"`))
 }
 
-func Test26_ChannelsOpenedAndClosedForEverAreAnsweredInOrder(t *testing.T) {
+func TestChannelsOpenedAndClosedForEverAreAnsweredInOrder(t *testing.T) {
 	_, m, address := serve(t, nil)
 	c := dialRaw(t, address)
 	const rounds = 5000
@@ -218,8 +218,7 @@ func threeFrames() []byte {
 	return b
 }
 
-// everyType is a property list with a headers table that has each type of the wire, extreme values
-// among them.
+// everyType returns a property list whose headers have every field type, including extreme values.
 func everyType() []byte {
 	nested := message.AppendTable(nil, message.Table{
 		{Key: "empty", Value: message.Table{}},
@@ -238,7 +237,7 @@ func everyType() []byte {
 	return message.AppendProperties(nil, &p)
 }
 
-// refusedBy is the channel.close for an unknown tag 7 in a method of class basic.
+// refusedBy returns the channel.close for an unknown tag 7 in a method of class basic.
 func refusedBy(method int) string {
 	return fmt.Sprintf("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 7\" ClassID=60 MethodID=%d", method)
 }

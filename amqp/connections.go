@@ -71,7 +71,7 @@ func (s *Server) remove(c *endpoint.Conn) {
 	delete(s.conns, c)
 }
 
-// Sockets is how many connections clients have open, logged in or not.
+// Sockets returns how many connections clients have open, logged in or not.
 func (s *Server) Sockets() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -94,14 +94,14 @@ func (s *Server) Connections() []ConnectionInfo {
 	return infos
 }
 
-// Open is how many connections speak AMQP.
+// Open returns the number of connections that have sent a valid protocol header.
 func (s *Server) Open() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.conns)
 }
 
-// Channels is how many those have open.
+// Channels returns the number of open channels on all connections.
 func (s *Server) Channels() (n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -111,7 +111,7 @@ func (s *Server) Channels() (n int) {
 	return n
 }
 
-// Users counts the connections by user; those not opened yet are nobody's ("").
+// Users counts the connections by user. Those still in their handshake count under "".
 func (s *Server) Users() map[string]int {
 	users := map[string]int{}
 	for _, c := range s.endpoints() {
@@ -150,7 +150,8 @@ func (s *Server) CloseConnection(name, reason string) bool {
 	return false
 }
 
-// CloseAll closes the connections that are there now with 320 and reason, and goes on listening.
+// CloseAll closes the current connections with reply code 320 and reason. The server keeps
+// listening.
 func (s *Server) CloseAll(reason string) {
 	for _, c := range s.endpoints() {
 		c.Close(reason)
@@ -165,12 +166,13 @@ func (s *Server) CloseSome(n int, reason string) {
 	}
 }
 
-// cutTimeout is how long clients may take to go after their sockets were closed.
+// cutTimeout is how long Close waits for the connections' goroutines after it has closed their
+// sockets.
 const cutTimeout = time.Second
 
-// Close stops listening, closes every client with 320 and says why, and waits until they are gone.
-// When ctx is done first, the sockets are closed under those that are left; the error says how
-// many. Connections that have not come as far as an endpoint are closed at once.
+// Close stops listening, closes every connection with reply code 320 and reason, and waits until
+// all have ended. If ctx ends first, it closes the remaining sockets and returns an error with
+// their number. Sockets that have no endpoint yet are closed at once.
 func (s *Server) Close(ctx context.Context, reason string) error {
 	s.shut(fmt.Sprintf("broker forced connection closure with reason '%s'", reason))
 	gone := make(chan struct{})
@@ -214,7 +216,7 @@ func (s *Server) shut(text string) {
 	}
 }
 
-// cut closes all sockets and answers how many there were.
+// cut closes all sockets and returns how many there were.
 func (s *Server) cut() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

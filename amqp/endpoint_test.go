@@ -176,7 +176,7 @@ func TestBodiesOfAllSizesComeBack(t *testing.T) {
 	}
 }
 
-func TestD1_ReturnsComeBeforeTheirConfirms(t *testing.T) {
+func TestReturnsComeBeforeTheirConfirms(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ch := channel(t, dial(t, address))
 	q := declare(t, ch, "q")

@@ -18,8 +18,8 @@ import (
 type fieldCase struct {
 	value   any
 	with    map[string]any // other fields of the same struct
-	refused amqp10.Symbol  // the condition, "" if the link is attached
-	answer  any            // that field of our answer, where it differs from value
+	refused amqp10.Symbol  // the expected error condition; "" if the attach succeeds
+	answer  any            // the field's value in the broker's attach, if it differs from value
 }
 
 // fieldRule says how a field is treated. effect is the test that shows it being honoured; it is nil

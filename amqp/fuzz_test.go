@@ -73,7 +73,7 @@ func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (ans
 		}
 		_ = client.Close()
 		answers = <-read
-		time.Sleep(time.Minute) // of the bubble's clock: every timer runs out
+		time.Sleep(time.Minute) // simulated time, in which every timer expires
 		synctest.Wait()
 		attached := slices.ContainsFunc(m.machine.Sessions("/", &core.Place{}, 10_000),
 			func(x core.SessionInfo) bool { return x.Node != 0 })
@@ -92,7 +92,7 @@ var awkwardValues = []any{
 	amqp10.Array{amqp10.Array{}},
 }
 
-// FuzzConnection10 sends any bytes to an open session of AMQP 1.0, with a real machine behind it.
+// FuzzConnection10 sends any bytes to an open session of AMQP 1.0, backed by a real state machine.
 func FuzzConnection10(f *testing.F) {
 	for _, value := range awkwardValues {
 		links, messages := conversation10(value)

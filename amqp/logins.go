@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// NameOf is what the endpoints want to know of a login (endpoint.Options.Authenticate and
-// Certified): the user's name. An *auth.Refusal's reason becomes the error, which is for the log
+// NameOf converts the result of a login for endpoint.Options.Authenticate and Certified, which
+// return only the user's name. An *auth.Refusal's reason becomes the error, which is for the log
 // and not for the client.
 func NameOf(identity *auth.Identity, err error) (string, error) {
 	var r *auth.Refusal

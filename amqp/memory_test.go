@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// memory is a group without a log: what is submitted is applied at once.
+// memory is a fake Raft group without a log, which applies commands as they are submitted.
 type memory struct {
 	mu      sync.Mutex
 	machine *core.Machine
@@ -25,7 +25,7 @@ type memory struct {
 	index   uint64
 	seq     uint64
 	entries map[uint64][]byte
-	clock   int64 // Unix ms, 0 for the machine's that the test runs on
+	clock   int64 // Unix milliseconds; 0 uses the real clock
 }
 
 const node, group = 1, 1
@@ -40,7 +40,7 @@ func newMemory(t testing.TB) *memory {
 			return session.Home{Group: group}, v == "/"
 		},
 	})
-	m.control(t, &entry.LevelRaise{Level: entry.Level}) // as a new cluster has it
+	m.control(t, &entry.LevelRaise{Level: entry.Level}) // the feature level of a new cluster
 	m.control(t, &entry.NodeUp{Node: node, Nonce: 1})
 	m.control(t, &entry.LeaderUp{Node: node, Term: 1})
 	m.control(t, &entry.VhostCreate{ID: "v", Name: "/"})
@@ -139,7 +139,8 @@ func (m *memory) look() endpoint.Look {
 	}
 }
 
-// serve starts a server over a machine in memory and answers its address; it ends with the test.
+// serve starts a server with an in-memory state machine, and returns its address. It stops when the
+// test ends.
 func serve(t testing.TB, change func(*amqp.Options)) (*amqp.Server, *memory, string) {
 	t.Helper()
 	m := newMemory(t)

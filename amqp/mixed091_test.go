@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// mixed091 is a client of AMQP 0-9-1. Channel 1 publishes and gets, each other has a consumer.
+// mixed091 is an AMQP 0-9-1 client. Channel 1 publishes and gets, and every other channel has a
+// consumer.
 type mixed091 struct {
 	*rawClient
 	name     string
@@ -56,7 +57,7 @@ func (c *mixed091) barrier() {
 	c.until(wire091.IDExchangeDeclareOk)
 }
 
-// frame reads the next one of a type.
+// frame reads the next frame of the given type.
 func (c *mixed091) frame(kind uint8) (f wire091.Frame) {
 	c.t.Helper()
 	for f.Type != kind {
@@ -67,7 +68,8 @@ func (c *mixed091) frame(kind uint8) (f wire091.Frame) {
 	return f
 }
 
-// until reads up to a method, and answers its arguments and what it brings.
+// until reads frames up to one of the wanted methods, and returns its arguments and its message, if
+// any.
 func (c *mixed091) until(want ...wire091.ID) (id wire091.ID, args []byte, l look) {
 	c.t.Helper()
 	for {
@@ -223,7 +225,7 @@ func (c *mixed091) consume(x *mixed, channel uint16) {
 	c.until(wire091.IDBasicConsumeOk)
 }
 
-// settle acknowledges or gives back one delivery, or all up to it.
+// settle acknowledges or requeues a random delivery, sometimes with multiple.
 func (c *mixed091) settle(x *mixed, channel uint16, y *taker) {
 	tag := y.held[x.rng.IntN(len(y.held))].id
 	multiple := chance(x.rng, 3)

@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// mixed10 is a client of AMQP 1.0. Link 0 has its idle queue, link 1 no target, and each from 2 on
-// a consumer.
+// mixed10 is an AMQP 1.0 client. Link 0 consumes its idle queue, link 1 is a sender without a
+// target, and the further links are consumers.
 type mixed10 struct {
 	*raw10
 	name      string
@@ -79,7 +79,7 @@ func (c *mixed10) barrier() {
 	c.until(&f, func() bool { return f.Handle == wire.Some(0) })
 }
 
-// until reads frames into x up to one that is meant.
+// until decodes frames into x until meant returns true.
 func (c *mixed10) until(x wire.Composite, meant func() bool) {
 	c.t.Helper()
 	for {
@@ -169,7 +169,8 @@ func (c *mixed10) act(x *mixed) {
 	}
 }
 
-// drain has what there is come at once, and the rest of the credit given up.
+// drain grants credit with the drain flag, so that the broker sends the available messages and
+// discards the remaining credit.
 func (c *mixed10) drain(x *mixed, handle uint32, y *taker) {
 	y.credit = 1 + x.rng.IntN(4)
 	x.did("%s drains %d", y.name, y.credit)
@@ -241,7 +242,7 @@ func (c *mixed10) publish(x *mixed) {
 	}
 }
 
-// settle gives a range of deliveries an outcome, whatever link of the session they came by.
+// settle gives a range of deliveries an outcome. The range may span several links.
 func (c *mixed10) settle(x *mixed, y *taker) {
 	first := y.held[x.rng.IntN(len(y.held))].id
 	last := first + uint64(x.rng.IntN(3))
@@ -269,7 +270,7 @@ func (c *mixed10) settle(x *mixed, y *taker) {
 		state = &modified
 	}
 	if how != "accepted" && x.awaited(c, first, last) {
-		last = first // each comes again as soon as it is back
+		last = first // only one delivery, because a requeued message is redelivered immediately
 	}
 	x.did("%s says %s %+v of %d to %d", y.name, how, modified, first, last)
 	c.send(0, &wire.Disposition{Receiver: true, First: uint32(first), Last: wire.Some(uint32(last)), Settled: true, State: terminus(state)})
@@ -292,7 +293,7 @@ func (c *mixed10) settle(x *mixed, y *taker) {
 	}
 }
 
-// awaited says whether somebody has credit for a queue that one of these deliveries is from.
+// awaited reports whether a consumer has credit for the queue of any delivery from first to last.
 func (x *mixed) awaited(c *mixed10, first, last uint64) bool {
 	for _, y := range c.its() {
 		for _, h := range y.held {

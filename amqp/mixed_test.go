@@ -21,8 +21,8 @@ var (
 
 const mixedSteps = 150
 
-// Clients of both protocols do anything to the same queues, one step at a time. Behind each, all
-// that each has got is compared with what the model says, and so is what the queues have.
+// Clients of both protocols perform random operations on the same queues. After each step, their
+// deliveries and the queues' contents are compared with a model.
 func TestMixedProtocolsAgreeWithTheModel(t *testing.T) {
 	first := *mixedSeed
 	if first == 0 {
@@ -44,7 +44,7 @@ func TestMixedProtocolsAgreeWithTheModel(t *testing.T) {
 	}
 }
 
-// mixed is a walk: a broker, its model, and clients of either protocol.
+// mixed is one random walk: a broker, its model, and clients of both protocols.
 type mixed struct {
 	*mixedModel
 	t       *testing.T
@@ -55,8 +55,8 @@ type mixed struct {
 	steps   []string
 }
 
-// mixedClient is a connection. Its idle queue has it as a consumer for as long as its session
-// lives.
+// mixedClient is a connection of either protocol. It consumes from an idle queue, whose consumer
+// count shows whether its session still exists.
 type mixedClient interface {
 	act(x *mixed)
 	barrier()
@@ -114,7 +114,7 @@ func (x *mixed) connect(number int, v10 bool) mixedClient {
 	return newMixed091(x, idle)
 }
 
-// did notes a step, for whom it fails.
+// did records a step for the failure report.
 func (x *mixed) did(format string, args ...any) {
 	x.steps = append(x.steps, fmt.Sprintf("%d: ", x.step)+fmt.Sprintf(format, args...))
 }
@@ -136,13 +136,14 @@ func (x *mixed) next() {
 	x.compare()
 }
 
-// hear has the broker do all that is due, and compares what came of it.
+// hear waits until the broker has finished all pending work, and compares the results with the
+// model.
 func (x *mixed) hear() {
-	for _, c := range x.clients { // all that they have sent is done
+	for _, c := range x.clients { // waits until all commands are applied
 		c.barrier()
 	}
 	x.memory.control(x.t, &entry.Tick{})
-	for _, c := range x.clients { // and all that comes of it is there
+	for _, c := range x.clients { // waits until all resulting deliveries have arrived
 		c.barrier()
 	}
 	x.arrive()
@@ -167,7 +168,7 @@ func (x *mixed) reconnect() {
 	x.clients[at] = x.connect(at, chance(x.rng, 2))
 }
 
-// compare looks at what the queues have.
+// compare checks the broker's queues against the model.
 func (x *mixed) compare() {
 	for _, q := range x.queues {
 		held, consumers := 0, 0
@@ -191,7 +192,8 @@ func (x *mixed) compare() {
 
 func (x *mixed) anyQueue() *mixedQueue { return x.queues[x.rng.IntN(len(x.queues))] }
 
-// destination is an exchange and a key; of the default exchange most keys are queues.
+// destination returns a random exchange and routing key. For the default exchange, most keys name a
+// queue.
 func (x *mixed) destination() (exchange, key string) {
 	if chance(x.rng, 2) {
 		if chance(x.rng, 8) {
@@ -203,7 +205,7 @@ func (x *mixed) destination() (exchange, key string) {
 		"later", "hashed", "spread", "any"), pick(x.rng, keys...)
 }
 
-// settles takes some of what a taker holds.
+// settles removes the unsettled deliveries that which selects, and passes each to do.
 func (x *taker) settles(which func(holding) bool, do func(holding)) {
 	held := x.held
 	x.held = nil

@@ -13,10 +13,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// look is what a client is to see of a message, field by field.
+// look is a message as a client sees it, as rendered values by field name.
 type look map[string]string
 
-// differs says what of a look is not as it should be, "" for nothing.
+// differs describes the differences between l and want, or returns "" if there are none.
 func (l look) differs(want look) string {
 	var wrong []string
 	for _, m := range []look{l, want} {
@@ -30,7 +30,7 @@ func (l look) differs(want look) string {
 	return strings.Join(slices.Compact(wrong), "\n  ")
 }
 
-// shown writes a value with its type: of tables and maps the order does not count.
+// shown renders a value with its type, independently of the order in tables and maps.
 func shown(value any) string {
 	items := func(list []any) string {
 		var out []string
@@ -68,19 +68,19 @@ func shown(value any) string {
 	return fmt.Sprintf("%T %v", value, value)
 }
 
-// content is what was published, over either protocol.
+// content is a message as it was published, over either protocol.
 type content interface {
 	over091() look
 	over10() look
 	route() routed
 }
 
-// routed is what of a message decides where it goes, and how long it stays.
+// routed has the fields of a message that decide its routing and lifetime.
 type routed struct {
 	copies, blind []string
-	headers       map[string]any // simple ones
+	headers       map[string]any // only headers of simple types
 	priority, ttl int            // -1: no priority
-	delay         int32          // at an exchange that delays
+	delay         int32          // the delay at a delayed-message exchange
 }
 
 // content091 is a message of AMQP 0-9-1.
@@ -101,7 +101,7 @@ const (
 
 var uuidValue = amqp10.UUID{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15}
 
-// value091 is any value that a table can have.
+// value091 returns a random field value of any AMQP 0-9-1 type.
 func value091(rng *rand.Rand, depth int) any {
 	switch n := rng.IntN(19); {
 	case n == 17 && depth < 2:
@@ -157,7 +157,7 @@ func make091(rng *rand.Rand, number int) *content091 {
 			}
 		}
 	})
-	if chance(rng, 8) { // a body that AMQP 1.0 has encoded
+	if chance(rng, 8) { // a body of encoded AMQP 1.0 sections
 		x.p.Set |= message.PropType
 		x.p.Type, x.body = "amqp-1.0", string(sections10(amqp10.SectionValue, x.body))
 	}
@@ -176,7 +176,7 @@ func (x *content091) over091() look {
 	return l
 }
 
-// addProperties adds all but the headers.
+// addProperties adds all properties except the headers to l.
 func addProperties(l look, p *message.Properties) {
 	for which, value := range map[message.Property]any{
 		message.PropContentType:     p.ContentType,
@@ -213,7 +213,7 @@ var names091 = map[message.Property]string{
 	message.PropAppID:           "app-id",
 }
 
-// names10 are the fields of the section properties.
+// names10 are the field names of the properties section.
 var names10 = []string{
 	"message-id", "user-id", "to", "subject", "reply-to", "correlation-id", "content-type",
 	"content-encoding", "absolute-expiry-time", "creation-time",
@@ -326,13 +326,13 @@ type content10 struct {
 	header                   amqp10.List // durable, priority, ttl; nil for none
 	annotations, application amqp10.Map
 	properties               amqp10.List
-	bare                     []byte // from the properties on
-	body                     []byte // from the body on
-	data                     string // of a body of data alone
+	bare                     []byte // the encoded message from the properties section on
+	body                     []byte // the encoded message from the body on
+	data                     string // the body's content, if it has only data sections
 	isData                   bool
 }
 
-// value10 is any value; simple has no others in it.
+// value10 returns a random AMQP 1.0 value. If simple is set, it is not a compound value.
 func value10(rng *rand.Rand, simple bool) any {
 	if !simple && chance(rng, 3) {
 		return pick[any](rng, amqp10.List{value10(rng, true), value10(rng, true)}, amqp10.Array{int32(1), int32(2)},
@@ -443,7 +443,7 @@ func (x *content10) encoded(rng *rand.Rand) (b []byte) {
 	return append(b, x.bare...)
 }
 
-// head is what the header says, or means by saying nothing.
+// head returns the header's fields, with defaults for absent ones.
 func (x *content10) head() (durable bool, priority uint8, ttl any) {
 	priority = 4
 	if x.header != nil {
@@ -582,7 +582,7 @@ func (x *content10) route() routed {
 	return r
 }
 
-// seen091 is what came over AMQP 0-9-1.
+// seen091 decodes a message that was received over AMQP 0-9-1.
 func seen091(properties, body []byte) (look, error) {
 	p, err := message.ParseProperties(properties)
 	if err != nil {
@@ -597,7 +597,8 @@ func seen091(properties, body []byte) (look, error) {
 	return l, err
 }
 
-// seen10 is what came over AMQP 1.0, and its bare message as it is where that is to be compared.
+// seen10 decodes a message that was received over AMQP 1.0, and includes the raw bytes of its bare
+// message.
 func seen10(h *amqp10.Head, whole []byte) (l look, err error) {
 	l = look{"bare": string(whole[h.Bare:]), "body": string(whole[h.Body:])}
 	parsed := func(b []byte) any {
@@ -640,8 +641,8 @@ func seen10(h *amqp10.Head, whole []byte) (l look, err error) {
 	return l, err
 }
 
-// unlike says what of a look is not as it should be, "" for nothing. Where the octets are to be
-// compared, what they say is not.
+// unlike is like differs, but compares either the bare message's raw bytes, if want has them, or
+// its decoded fields.
 func (l look) unlike(want look) string {
 	l = maps.Clone(l)
 	if _, octets := want["bare"]; !octets {

@@ -9,9 +9,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// mixedModel is the slow and obvious broker: lists of messages, sorted and counted anew each time.
-// Who of several consumers gets a message it does not know, only who may, and that nobody waits
-// while there is something.
+// mixedModel is a slow and simple reference broker, made of lists of messages. It does not predict
+// which of several consumers gets a message. It checks that the consumer was eligible, and that
+// none waits while a message is ready.
 type mixedModel struct {
 	now    int64 // Unix ms
 	step   int
@@ -20,7 +20,7 @@ type mixedModel struct {
 	waits  []*waiting
 }
 
-// waiting is a message that an exchange holds back.
+// waiting is a message that a delayed-message exchange still holds.
 type waiting struct {
 	content
 	until         int64
@@ -32,12 +32,12 @@ type mixedQueue struct {
 	name        string
 	arguments   message.Table
 	priorities  int
-	limit       int // messages, 0 for any
+	limit       int // maximum length in messages; 0 is unlimited
 	refuses     bool
 	ttl         int
-	failures    int // that a message may have; 0 for any
+	failures    int // failed deliveries allowed per message; 0 is unlimited
 	quorum      bool
-	dead        string // exchange of its dead letters; they go to the queue "dead"
+	dead        string // dead-letter exchange, which routes to the queue "dead"
 	deadKey     string
 	deadLetters bool
 	ready       []*stored
@@ -47,16 +47,16 @@ type mixedQueue struct {
 type stored struct {
 	content
 	exchange, key string
-	rank          int // place among those of its priority; letters of one step are equal
+	rank          int // order within its priority; messages dead-lettered in one step have equal ranks
 	priority      int
 	expires       int64
 	redelivered   bool
 	failed        int
 	acquired      int  // requeues, failed or not
-	failedEarlier int  // in the queue that it died in
-	remarks       look // over 0-9-1 and over 1.0 alike
+	failedEarlier int  // failed deliveries in the queue that dead-lettered the message
+	remarks       look // annotations from modified outcomes, visible over both protocols
 	death         *death
-	waited        bool // an exchange has held it back
+	waited        bool // an exchange has delayed the message
 }
 
 // death is how a message became a dead letter.
@@ -67,25 +67,25 @@ type death struct {
 	keys          []any
 	expiration    int
 	keyed         bool
-	either        bool // it may have expired, or been too much
+	either        bool // the cause may be either expiry or overflow
 }
 
-// taker is who may get messages: a consumer of AMQP 0-9-1, a link of AMQP 1.0, or a channel's gets,
-// which have no queue.
+// taker is a recipient of messages: an AMQP 0-9-1 consumer, an AMQP 1.0 link, or a channel's
+// basic.get calls, which have no fixed queue.
 type taker struct {
 	name   string
 	v10    bool
 	queue  *mixedQueue
-	credit int // how many more it may get; below 0 for any
+	credit int // remaining credit; negative means unlimited
 	noAck  bool
 	held   []holding
-	came   []arrival // in this step, and not yet told from what was due
+	came   []arrival // this step's deliveries that are not yet matched with the model
 }
 
 type holding struct {
 	*stored
 	from *mixedQueue
-	id   uint64 // tag, or number in its session
+	id   uint64 // delivery tag, or AMQP 1.0 delivery id
 }
 
 type arrival struct {
@@ -112,7 +112,7 @@ func (q *mixedQueue) put(x *stored) {
 	})
 }
 
-// publish has a message come to an exchange.
+// publish publishes a message to an exchange of the model.
 func (m *mixedModel) publish(x content, exchange, key string) (routed, taken bool) {
 	if wait := x.route().delay; exchange == "later" && wait > 0 {
 		m.waits = append(m.waits, &waiting{x, m.now + int64(wait), exchange, key})
@@ -121,20 +121,20 @@ func (m *mixedModel) publish(x content, exchange, key string) (routed, taken boo
 	return m.enter(x, exchange, key, false)
 }
 
-// arrive enters those whose wait is over.
+// arrive enqueues the delayed messages that are due.
 func (m *mixedModel) arrive() {
 	m.waits = slices.DeleteFunc(m.waits, func(x *waiting) bool {
 		over := x.until <= m.now
 		if over {
 			m.enter(x.content, x.exchange, x.key, true)
-			for m.matchOne() { // who waits for it has it before the next one comes, whatever their priorities
+			for m.matchOne() { // a waiting consumer gets each message before the next arrives, regardless of priority
 			}
 		}
 		return over
 	})
 }
 
-// enter enters a message into all of its queues, or into none where one refuses it.
+// enter adds a message to all of its queues, or to none if one of them refuses it.
 func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed, taken bool) {
 	r := x.route()
 	var to []*mixedQueue
@@ -170,7 +170,8 @@ func (m *mixedModel) enter(x content, exchange, key string, waited bool) (routed
 	return len(to) > 0, true
 }
 
-// rank is where a priority stands in a queue, -1 being none.
+// rank returns a message's effective priority in this queue. Pass -1 for a message without a
+// priority.
 func (q *mixedQueue) rank(priority int) int {
 	if priority < 0 && q.quorum {
 		return 4
@@ -178,7 +179,7 @@ func (q *mixedQueue) rank(priority int) int {
 	return min(max(priority, 0), q.priorities)
 }
 
-// deadLetter ends a message that nobody accepted.
+// deadLetter dead-letters a message, or drops it if the queue has no dead-letter exchange.
 func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 	if !q.deadLetters {
 		return
@@ -207,7 +208,7 @@ func (m *mixedModel) deadLetter(q *mixedQueue, x *stored, reason string) {
 	m.queue("dead").put(letter)
 }
 
-// giveBack returns a delivery to its place.
+// giveBack requeues a delivery at its original position.
 func (m *mixedModel) giveBack(h holding, failed bool) {
 	h.redelivered = true
 	h.acquired++
@@ -221,7 +222,7 @@ func (m *mixedModel) giveBack(h holding, failed bool) {
 	h.from.put(h.stored)
 }
 
-// release gives back all that a taker holds.
+// release requeues all unsettled deliveries of a consumer.
 func (m *mixedModel) release(x *taker, failed bool) {
 	for _, h := range x.held {
 		m.giveBack(h, failed)
@@ -233,7 +234,7 @@ func (m *mixedModel) drop(x *taker) {
 	m.takers = slices.DeleteFunc(m.takers, func(y *taker) bool { return x == y })
 }
 
-// expire drops what is too old at the head of each priority.
+// expire drops the expired messages at the head of each priority.
 func (m *mixedModel) expire(q *mixedQueue) (dropped bool) {
 	for p := range q.priorities + 1 {
 		for {
@@ -250,7 +251,8 @@ func (m *mixedModel) expire(q *mixedQueue) (dropped bool) {
 	return dropped
 }
 
-// shorten drops what a queue has no room for: the oldest of the lowest priority.
+// shorten drops messages above the queue's length limit, starting with the oldest of the lowest
+// priority.
 func (m *mixedModel) shorten(q *mixedQueue) (dropped bool) {
 	for q.limit > 0 && !q.refuses && len(q.ready) > q.limit {
 		lowest := q.ready[len(q.ready)-1].priority
@@ -263,7 +265,7 @@ func (m *mixedModel) shorten(q *mixedQueue) (dropped bool) {
 	return dropped
 }
 
-// match finds for all that came what was due, or says what is wrong.
+// match pairs each received delivery with an expected one, or returns the mismatch.
 func (m *mixedModel) match() error {
 	for moved := true; moved; {
 		moved = false
@@ -286,7 +288,8 @@ func (m *mixedModel) match() error {
 	return nil
 }
 
-// heads are the messages that may be next: letters of one step have no order.
+// heads returns the messages that may be delivered next. Messages dead-lettered in one step have no
+// defined order.
 func (q *mixedQueue) heads() (list []*stored) {
 	for _, x := range q.ready {
 		if x.priority == q.ready[0].priority && x.rank == q.ready[0].rank {
@@ -312,8 +315,8 @@ func (m *mixedModel) matchOne() bool {
 	return false
 }
 
-// diedOtherwise turns around why a message has died that was both too old and too much: which of
-// both comes first is no promise.
+// diedOtherwise switches the dead-letter reason of a message that both expired and overflowed,
+// because the broker may report either.
 func (x *stored) diedOtherwise() bool {
 	if x.death == nil || !x.death.either {
 		return false
@@ -322,7 +325,7 @@ func (x *stored) diedOtherwise() bool {
 	return true
 }
 
-// take gives a message to who has it already.
+// take records in the model a delivery that the consumer has already received.
 func (m *mixedModel) take(x *taker, q *mixedQueue, s *stored) {
 	q.ready = slices.DeleteFunc(q.ready, func(y *stored) bool { return s == y })
 	if !x.noAck {
@@ -334,7 +337,7 @@ func (m *mixedModel) take(x *taker, q *mixedQueue, s *stored) {
 	}
 }
 
-// nearest says how an arrival differs from what was due.
+// nearest describes how a received message differs from the expected one.
 func (m *mixedModel) nearest(x *taker, a arrival) string {
 	if x.queue == nil || len(x.queue.ready) == 0 {
 		return fmt.Sprintf("there is nothing, and %.300v came", a.look)
@@ -348,7 +351,7 @@ func (m *mixedModel) nearest(x *taker, a arrival) string {
 	return best
 }
 
-// seen is what a client is to see of a message in a queue.
+// seen returns the fields that a client should see when it receives this message.
 func (x *stored) seen(v10 bool, q *mixedQueue) look {
 	l, said := x.over091(), "headers."
 	if v10 {
@@ -364,7 +367,7 @@ func (x *stored) seen(v10 bool, q *mixedQueue) look {
 	if q.quorum && x.acquired > 0 {
 		l[said+"x-acquired-count"] = shown(int64(x.acquired))
 	}
-	if x.waited { // it does not wait again for who publishes what came
+	if x.waited { // the message must not be delayed again if a consumer republishes it
 		l[said+"x-delay"] = shown(-x.route().delay)
 	}
 	for key, value := range x.remarks {
@@ -427,7 +430,7 @@ func (d *death) show(l look, v10 bool) {
 	delete(l, "ttl")
 }
 
-// keys are what messages and bindings say; some are names of queues.
+// keys are the routing keys of messages and bindings. Some are also queue names.
 var keys = []string{"plain", "quorum", "a.b", "a.c", "b"}
 
 // bindings lead from exchanges to queues, by a key or a pattern.
@@ -462,7 +465,8 @@ var bindings = []struct {
 	{exchange: "any", queue: "quorum"},
 }
 
-// exchanges that are made, with their types. Those that choose among queues have one.
+// exchanges are the exchanges to declare, with their types. A type that chooses among queues gets
+// only one queue.
 var exchanges = []struct{ name, kind string }{
 	{"letters", "fanout"},
 	{"later", "x-delayed-message"},
@@ -471,7 +475,7 @@ var exchanges = []struct{ name, kind string }{
 	{"any", "x-random"},
 }
 
-// leads says whether a key takes a message from an exchange to a queue.
+// leads reports whether an exchange routes a message with this key and these headers to a queue.
 func leads(exchange, key, queue string, headers map[string]any) bool {
 	if exchange == "" {
 		return key == queue
@@ -502,7 +506,7 @@ func leads(exchange, key, queue string, headers map[string]any) bool {
 	return false
 }
 
-// mixedQueues are made for each walk.
+// mixedQueues returns the queues that each random walk declares.
 func mixedQueues() []*mixedQueue {
 	letters := func(q *mixedQueue, exchange, key string) *mixedQueue {
 		q.deadLetters = true

@@ -42,7 +42,7 @@ func (c panickyConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// The bubble of converse fails the test if a goroutine is left behind.
+// converse runs in a synctest bubble, which fails the test if a goroutine leaks.
 func TestAPanicAtAnyPointEndsTheConnectionAndReleasesIt(t *testing.T) {
 	links, messages := conversation10(amqp10.Timestamp(time.Second))
 	for call := int32(1); ; call++ {

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// rawClient speaks frames.
+// rawClient is a test client that reads and writes raw AMQP 0-9-1 frames.
 type rawClient struct {
 	t  testing.TB
 	nc net.Conn
@@ -65,7 +65,8 @@ func (c *rawClient) next(f *wire.Frame) bool {
 	return true
 }
 
-// await reads up to a method of the id, heartbeats and content aside, and answers its arguments.
+// await reads up to the method with the given id, skipping heartbeats and content, and returns its
+// arguments.
 func (c *rawClient) await(id wire.ID) []byte {
 	c.t.Helper()
 	var f wire.Frame

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Options configure a Server. Zero values stand for the defaults named.
+// Options configure a Server. Zero values select the defaults.
 type Options struct {
 	// V091, if it is not zero, takes the place of Endpoint; the server then speaks AMQP 0-9-1 only.
 	//
@@ -26,10 +26,10 @@ type Options struct {
 	V091 v091.Options
 
 	Endpoint            endpoint.Options
-	ConnectionsMax      func() int    // that the limit of open files has room for, logged in or not; nil: no limit
-	HandshakesMax       int           // connections that have not been opened yet; 1024
-	TLSHandshakeTimeout time.Duration // 5 s
-	Logger              *slog.Logger  // discards
+	ConnectionsMax      func() int    // connections that the open-file limit allows, logged in or not; nil means unlimited
+	HandshakesMax       int           // maximum connections in their handshake; default 1024
+	TLSHandshakeTimeout time.Duration // default 5 s
+	Logger              *slog.Logger  // nil discards the log
 }
 
 // ConnectionInfo is what listings show of a connection.
@@ -46,7 +46,7 @@ type Server struct {
 	closed    bool
 	done      chan struct{}
 	listeners map[net.Listener]struct{}
-	sockets   map[net.Conn]bool // true: it has an endpoint, which closes it
+	sockets   map[net.Conn]bool // true once the socket has an endpoint, which then closes it
 	conns     map[*endpoint.Conn]struct{}
 	serving   sync.WaitGroup
 }
@@ -74,8 +74,8 @@ func New(o Options) *Server {
 	}
 }
 
-// Serve accepts clients at a port until ctx is done or the server closes; then it answers nil. With
-// a TLS configuration clients speak TLS. The port is closed.
+// Serve accepts clients on port until ctx ends or the server is closed, and then closes port and
+// returns nil. If t is not nil, clients must use TLS.
 func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) error {
 	l := listener.New(port, listener.Options{Open: s.Sockets, Max: s.opts.ConnectionsMax, Logger: s.opts.Logger})
 	if !s.listen(l) {
@@ -112,7 +112,7 @@ func (s *Server) Serve(ctx context.Context, port net.Listener, t *tls.Config) er
 	}
 }
 
-// Take serves a connection that has come by no port: within the process.
+// Take serves an in-process connection, which did not come from a listener.
 func (s *Server) Take(nc net.Conn) {
 	if !s.enter(nc) {
 		_ = nc.Close()
@@ -124,7 +124,7 @@ func (s *Server) Take(nc net.Conn) {
 	}()
 }
 
-// serve is one connection from its first octet to its last.
+// serve handles one connection until it ends.
 func (s *Server) serve(nc net.Conn, t *tls.Config) {
 	release := sync.OnceFunc(func() { <-s.handshakes })
 	defer s.leave(nc)
@@ -136,8 +136,8 @@ func (s *Server) serve(nc net.Conn, t *tls.Config) {
 	}
 }
 
-// greet finds out what a client speaks, and makes its endpoint; nil if it is none. (A function of
-// its own, so that its frame is not on the stack of an idle connection: that fits into 4 KiB.)
+// greet detects a client's protocol and returns its endpoint, or nil on failure. It is a separate
+// function so that its stack frame is freed, which lets an idle connection's stack fit into 4 KiB.
 func (s *Server) greet(nc net.Conn, t *tls.Config) *endpoint.Conn {
 	log := s.opts.Logger.With("peer", nc.RemoteAddr().String())
 	secured, err := s.secure(nc, t)

@@ -25,7 +25,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// memoryListener accepts connections in memory, so that time is the test's own.
+// memoryListener accepts in-memory connections, so that tests can use simulated time.
 type memoryListener struct {
 	conns chan net.Conn
 	done  chan struct{}
@@ -157,7 +157,7 @@ func TestOldHeaderIsServed(t *testing.T) {
 	})
 }
 
-func TestB7_ProbeThatClosesAtOnceLeavesNothing(t *testing.T) {
+func TestProbeThatClosesAtOnceLeavesNothing(t *testing.T) {
 	serveInMemory(t, nil, nil, func(s *amqp.Server, l *memoryListener) {
 		_ = l.dial().Close()
 		synctest.Wait()
@@ -167,7 +167,7 @@ func TestB7_ProbeThatClosesAtOnceLeavesNothing(t *testing.T) {
 	})
 }
 
-func Test03_HeaderByOctetsIsClosedAfterTheHandshakeTimeout(t *testing.T) {
+func TestHeaderByOctetsIsClosedAfterTheHandshakeTimeout(t *testing.T) {
 	serveInMemory(t, nil, nil, func(_ *amqp.Server, l *memoryListener) {
 		c, start := l.dial(), time.Now()
 		for _, b := range []byte(v091.Header) {
@@ -182,7 +182,7 @@ func Test03_HeaderByOctetsIsClosedAfterTheHandshakeTimeout(t *testing.T) {
 	})
 }
 
-func Test03_HeaderAndHandshakeHaveOneTimeout(t *testing.T) {
+func TestHeaderAndHandshakeHaveOneTimeout(t *testing.T) {
 	serveInMemory(t, nil, nil, func(_ *amqp.Server, l *memoryListener) {
 		c, start := l.dial(), time.Now()
 		time.Sleep(9 * time.Second)
@@ -196,7 +196,7 @@ func Test03_HeaderAndHandshakeHaveOneTimeout(t *testing.T) {
 	})
 }
 
-func Test04_SilentTLSHandshakeIsClosedAfterFiveSeconds(t *testing.T) {
+func TestSilentTLSHandshakeIsClosedAfterFiveSeconds(t *testing.T) {
 	serveInMemory(t, nil, &tls.Config{MinVersion: tls.VersionTLS12}, func(_ *amqp.Server, l *memoryListener) {
 		c, start := l.dial(), time.Now()
 		if _, err := c.Write([]byte{0x16, 0x03, 0x01, 0x02, 0x00, 0x01}); err != nil {
@@ -209,7 +209,7 @@ func Test04_SilentTLSHandshakeIsClosedAfterFiveSeconds(t *testing.T) {
 	})
 }
 
-func Test04b_HandshakesAreCapped(t *testing.T) {
+func TestHandshakesAreCapped(t *testing.T) {
 	serveInMemory(t, func(o *amqp.Options) { o.HandshakesMax = 2 }, nil, func(s *amqp.Server, l *memoryListener) {
 		a, b := l.dial(), l.dial()
 		third := make(chan net.Conn)
@@ -247,7 +247,7 @@ func TestConnectionsWithoutAHeaderDoNotHoldUpClose(t *testing.T) {
 	})
 }
 
-// silentSession is a session that nothing comes from.
+// silentSession is a fake session that produces no events.
 type silentSession struct{ endpoint.Session }
 
 func (silentSession) Flush() error      { return nil }
@@ -309,7 +309,7 @@ func TestServeOfAClosedServerTakesNobody(t *testing.T) {
 	}
 }
 
-// selfSigned is a certificate for 127.0.0.1.
+// selfSigned returns a certificate for 127.0.0.1.
 func selfSigned(t *testing.T) tls.Certificate {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -16,11 +16,11 @@ import (
 // lingerTimeout is how long a refused peer has to read the answer.
 const lingerTimeout = time.Second
 
-// speaker makes what a connection speaks.
+// speaker creates the protocol handlers of a connection.
 type speaker func(*endpoint.Conn, *endpoint.Options) endpoint.Protocol
 
-// protocol is one that is spoken here, by the header that its clients begin with. All headers are
-// equally long.
+// protocol is a supported protocol, identified by its protocol header. All headers have the same
+// length.
 type protocol struct {
 	header string
 	speak  speaker
@@ -30,9 +30,9 @@ var protocols = []protocol{
 	{v091.Header, v091.New}, {v091.HeaderOld, v091.New}, {v10.HeaderSASL, v10.NewSASL}, {v10.Header, v10.New},
 }
 
-// sniff reads a connection's protocol header, and answers what it is for. Anything that no header
-// begins with is answered, as soon as that is clear, with the one of AMQP 0-9-1; the error says
-// what came.
+// sniff reads a connection's protocol header and returns the matching protocol. As soon as the
+// input cannot be a supported header, it replies with the header of AMQP 0-9-1 and returns an error
+// that quotes the input.
 func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 	_ = c.SetDeadline(until)
 	var b [len(v091.Header)]byte
@@ -53,8 +53,8 @@ func sniff(c net.Conn, protocols []protocol, until time.Time) (speaker, error) {
 	}
 }
 
-// refuse answers with our header and lets the peer read it: to close with its octets unread would
-// reset the connection.
+// refuse sends the AMQP 0-9-1 header and drains the peer's input. Closing with unread input would
+// reset the connection before the peer could read the reply.
 func refuse(c net.Conn) {
 	_ = c.SetDeadline(time.Now().Add(lingerTimeout))
 	if _, err := io.WriteString(c, v091.Header); err != nil {

@@ -115,7 +115,7 @@ func TestMessagesGoFromOneVersionToTheOther(t *testing.T) {
 	}
 }
 
-// A client leaves out the priority that messages have by default, and means it.
+// An AMQP 1.0 client omits the priority field when it means the default, 4.
 func TestPrioritiesOrderMessagesOfBothVersions(t *testing.T) {
 	_, _, address := serve(t, nil)
 	over091 := channel(t, dial(t, address))

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// As RabbitMQ 4.3 has it, by the property rabbitmq:active of a flow.
+// As in RabbitMQ 4.3, the flow property rabbitmq:active tells a receiver whether it is the active
+// consumer.
 func TestReceiversHearWhetherTheirQueueServesThem(t *testing.T) {
 	_, _, address := serve(t, nil)
 	if _, err := channel(t, dial(t, address)).QueueDeclare("single", true, false, false, false, amqp091.Table{

@@ -8,8 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// What was made of one message is taken for the next one that begins alike: each has to come as it
-// was sent all the same.
+// Messages with a common prefix share the section cache, but each must be delivered as it was sent.
 func TestMessagesThatBeginAlikeComeAsTheyWereSent(t *testing.T) {
 	head := func(durable bool, id any) []byte {
 		b := amqp10.AppendSection(nil, amqp10.SectionHeader, amqp10.List{durable})

@@ -48,7 +48,7 @@ func TestABrowserLeavesTheQueueAsItIs(t *testing.T) {
 		if d := expect[wire.Disposition](c); !d.Settled || d.First != 100 {
 			t.Errorf("an unsettled outcome is answered by %+v", d)
 		}
-		c.detaches(0, true) // the others get the default outcome
+		c.detaches(0, true) // the remaining deliveries get the default outcome
 		m.wantReady(t, "q", len(bodies))
 	}
 	ctx, s := dial10(t, address)

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Cases that other brokers and clients have failed, over frames. Their reports are named where they
-// are public.
+// These frame-level tests cover bugs that other brokers and clients have had. Public bug reports
+// are cited.
 
 // pipeRaw10 connects over a pipe without a buffer: while the client does not read, the broker
 // cannot write.
@@ -73,7 +73,7 @@ func fill(t *testing.T, address, queue string, n int) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#6292, #15020
+// Covers a problem reported in rabbitmq/rabbitmq-server#6292, #15020
 func TestOutcomesSayWhatBecomesOfADelivery(t *testing.T) {
 	modified := func(failed, here bool) []byte {
 		return terminus(&wire.Modified{DeliveryFailed: failed, UndeliverableHere: here})
@@ -85,7 +85,7 @@ func TestOutcomesSayWhatBecomesOfADelivery(t *testing.T) {
 	for name, x := range map[string]struct {
 		otherwise []byte // the source's default outcome
 		do        func(*raw10)
-		queue     string // that has it then
+		queue     string // the queue that should have the message afterwards
 		failed    uint32
 	}{
 		"accepted":                                     {nil, settle(terminus(&wire.Accepted{})), "", 0},
@@ -165,11 +165,12 @@ func waitFor(t *testing.T, done func() bool) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#7823, #12391; apache/activemq-artemis ART-3065
+// Covers a problem reported in rabbitmq/rabbitmq-server#7823, #12391; apache/activemq-artemis
+// ART-3065
 func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 	for name, x := range map[string]struct {
 		to        any
-		condition amqp10.Symbol // "" where it is released
+		condition amqp10.Symbol // "" if the message is released
 	}{
 		"no address":              {nil, "amqp:precondition-failed"},
 		"an address that is none": {"/other/x", "amqp:precondition-failed"},
@@ -200,7 +201,7 @@ func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 					Settled:     settled,
 				}, append(p, data10("x")...))
 			}
-			for id := uint32(0); id < 2200; id += 2 { // they take no credit for ever
+			for id := uint32(0); id < 2200; id += 2 { // refused messages must not use up credit permanently
 				send(id, x.to, false)
 				d := await[wire.Disposition](c)
 				if x.condition == "" {
@@ -234,7 +235,7 @@ func TestALinkWithoutATargetRefusesMessagesOneByOne(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server commit 9d7ebf32a9
+// Covers a problem reported in rabbitmq/rabbitmq-server commit 9d7ebf32a9
 func TestAPublisherSettlesAsItsLinkSays(t *testing.T) {
 	for _, x := range []struct {
 		mode    uint8
@@ -266,7 +267,7 @@ func TestAPublisherSettlesAsItsLinkSays(t *testing.T) {
 	}
 }
 
-// Azure/amqpnetlite#159
+// Covers a problem reported in Azure/amqpnetlite#159
 func TestNoDetachFollowsAnEnd(t *testing.T) {
 	c := dialRaw10(t, opened())
 	var burst []byte
@@ -290,7 +291,7 @@ func TestNoDetachFollowsAnEnd(t *testing.T) {
 	}
 }
 
-// Azure/amqpnetlite#645
+// Covers a problem reported in Azure/amqpnetlite#645
 func TestFieldsAreWrittenToTheLast(t *testing.T) {
 	c := connectRaw10(t, mustServe(t), opened())
 	count := func(want wire.Code, fields int) {
@@ -327,7 +328,7 @@ func mustServe(t *testing.T) string {
 	return address
 }
 
-// rabbitmq/rabbitmq-amqp1.0#31; rabbitmq/rabbitmq-server#2585
+// Covers a problem reported in rabbitmq/rabbitmq-amqp1.0#31; rabbitmq/rabbitmq-server#2585
 func TestTerminiAreTakenAsClientsWriteThem(t *testing.T) {
 	list := func(code wire.Code, fields ...any) []byte {
 		return amqp10.Append(nil, amqp10.Described{Descriptor: uint64(code), Value: amqp10.List(fields)})
@@ -354,7 +355,7 @@ func TestTerminiAreTakenAsClientsWriteThem(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#14389
+// Covers a problem reported in rabbitmq/rabbitmq-server#14389
 func TestOneLinkTooManyIsRefusedAlone(t *testing.T) {
 	c := dialRaw10(t, opened())
 	attach := func(session uint16, handle uint32) []byte {

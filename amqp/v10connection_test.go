@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Azure/amqpnetlite#238, rabbitmq/rabbitmq-amqp1.0#6
+// Covers a problem reported in Azure/amqpnetlite#238, rabbitmq/rabbitmq-amqp1.0#6
 func TestEmptyFramesKeepAConnection(t *testing.T) {
 	attaches := func(o *amqp.Options) {
 		o.Endpoint.Attach = func(context.Context, session.Attach, session.Endpoint) (endpoint.Session, error) {
@@ -44,7 +44,7 @@ func TestEmptyFramesKeepAConnection(t *testing.T) {
 	})
 }
 
-// rabbitmq/rabbitmq-server#14389, apache/activemq-artemis ART-5687
+// Covers a problem reported in rabbitmq/rabbitmq-server#14389, apache/activemq-artemis ART-5687
 func TestAClientHearsWhoClosesItsConnection(t *testing.T) {
 	s, _, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
@@ -60,8 +60,8 @@ func TestAClientHearsWhoClosesItsConnection(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#17092
-func TestFramesThatAreNoneCloseTheConnection(t *testing.T) {
+// Covers a problem reported in rabbitmq/rabbitmq-server#17092
+func TestMalformedFramesCloseTheConnection(t *testing.T) {
 	for name, b := range map[string][]byte{
 		"of 7 octets":                     {0, 0, 0, 7, 2, 0, 0, 0},
 		"of 4 GiB":                        {255, 255, 255, 255, 2, 0, 0, 0},
@@ -91,7 +91,8 @@ func TestFramesThatAreNoneCloseTheConnection(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-amqp1.0#47, rabbitmq/rabbitmq-server#2590, vcabbage/amqp#104
+// Covers a problem reported in rabbitmq/rabbitmq-amqp1.0#47, rabbitmq/rabbitmq-server#2590,
+// vcabbage/amqp#104
 func TestLoginsAreAnsweredByAnOutcome(t *testing.T) {
 	for name, x := range map[string]struct {
 		init   *wire.Init

@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 )
 
-// Azure/go-amqp loops from the first id to the last.
+// A disposition's range must not wrap around, because Azure/go-amqp loops from the first id to the
+// last.
 func TestIdsOfAPublisherWrap(t *testing.T) {
 	_, _, address := serve(t, nil)
 	const first = math.MaxUint32 - 3
@@ -37,7 +38,7 @@ func TestIdsOfAPublisherWrap(t *testing.T) {
 	}
 }
 
-// taken reads up to the outcome of a transfer.
+// taken reads the next disposition, and checks that it accepts transfer id.
 func (c *raw10) taken(id uint32) {
 	c.t.Helper()
 	if d := await[wire.Disposition](c); d.First != id || !wire.Is(d.State, wire.CodeAccepted) {
@@ -45,7 +46,7 @@ func (c *raw10) taken(id uint32) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#12816, #13574
+// Covers a problem reported in rabbitmq/rabbitmq-server#12816, #13574
 func TestTheWindowOfAPublisherOpensAgainForEver(t *testing.T) {
 	c := dialRaw10(t, opened())
 	f := c.publishes(0, "q", 0)
@@ -74,7 +75,7 @@ func TestTheWindowOfAPublisherOpensAgainForEver(t *testing.T) {
 	c.taken(n)
 }
 
-// rabbitmq/rabbitmq-server#12816, apache/qpid-broker-j#83
+// Covers a problem reported in rabbitmq/rabbitmq-server#12816, apache/qpid-broker-j#83
 func TestAConsumersWindowIsNeverExceeded(t *testing.T) {
 	_, _, address := serve(t, nil)
 	const n, window = 70000, 400
@@ -103,7 +104,8 @@ func TestAConsumersWindowIsNeverExceeded(t *testing.T) {
 	}
 }
 
-// apache/activemq-artemis ART-2642; node-amqp10#337: a window counts frames.
+// Covers a problem reported in apache/activemq-artemis ART-2642; node-amqp10#337: a window counts
+// frames.
 func TestADrainIsAnsweredBehindABigMessage(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectRaw10(t, address, &wire.Open{ContainerID: "raw", MaxFrameSize: 512}).begin()
@@ -123,7 +125,7 @@ func TestADrainIsAnsweredBehindABigMessage(t *testing.T) {
 		}
 	}
 	c.message(0, 1, "next")
-	c.accepted(1, 1) // and no more frames of the message
+	c.accepted(1, 1) // no further frame of the message may come first
 	c.send(0, &wire.Flow{NextIncomingID: wire.Some(3), IncomingWindow: 100})
 	for more := true; more; {
 		_, code, list, _ := c.next()
@@ -171,7 +173,7 @@ func TestAbortedMessagesTakeNoCreditAndLeaveNothing(t *testing.T) {
 		x.DeliveryID, x.DeliveryTag = wire.Some(id), []byte{1}
 		c.transfer(&x, payload)
 	}
-	big := data10(strings.Repeat("x", 700<<10)) // more than is kept at the endpoint
+	big := data10(strings.Repeat("x", 700<<10)) // more than the endpoint buffers, so fragments are submitted
 	send := func() {
 		for b := big; len(b) > 0; b = b[min(len(b), 60000):] {
 			part(wire.Transfer{More: len(b) > 60000}, b[:min(len(b), 60000)])
@@ -197,7 +199,7 @@ func TestAbortedMessagesTakeNoCreditAndLeaveNothing(t *testing.T) {
 	}
 }
 
-// Azure/go-amqp#367 and what else may come late
+// Late frames of a detached link must not affect its successor. See Azure/go-amqp#367.
 func TestALinkThatIsAttachedAgainGetsNothingOfTheOneBefore(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 5)
@@ -209,9 +211,9 @@ func TestALinkThatIsAttachedAgainGetsNothingOfTheOneBefore(t *testing.T) {
 	}
 	for range 3 {
 		c.consumes(0, "q")
-		c.credit(0, 0, 5, closed) // five wait for the window
+		c.credit(0, 0, 5, closed) // five deliveries wait for the session's window
 		c.send(0, &wire.Detach{Handle: 0, Closed: true})
-		c.credit(0, 0, 5, closed) // late
+		c.credit(0, 0, 5, closed) // a flow that arrives after the detach
 		expect[wire.Detach](c)
 	}
 	c.consumes(0, "q")
@@ -248,7 +250,7 @@ func TestQuestionsBehindAClosedWindowAreBounded(t *testing.T) {
 	}
 }
 
-// Azure/amqpnetlite#390, rabbitmq/rabbitmq-amqp1.0#67
+// Covers a problem reported in Azure/amqpnetlite#390, rabbitmq/rabbitmq-amqp1.0#67
 func TestCreditThatIsTakenBackCountsNoMore(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()

@@ -60,7 +60,7 @@ func TestNoLocalSkipsTheSubscribersOwnMessages(t *testing.T) {
 		t.Errorf("with no-local come %q and durably %q, without it %q", plain, kept, all)
 	}
 	c.detaches(1, false)
-	c.receivesFrom(1, "durable", durableTopic("news")) // begins anew, without no-local
+	c.receivesFrom(1, "durable", durableTopic("news")) // replaces the subscription with one without no-local
 	c.message(3, 2, "own again")
 	c.accepted(2, 2)
 	if got := c.drains(1); got != "own again" {
@@ -68,7 +68,7 @@ func TestNoLocalSkipsTheSubscribersOwnMessages(t *testing.T) {
 	}
 }
 
-// jmsTo is a message of an anonymous JMS producer.
+// jmsTo returns a message of an anonymous JMS producer.
 func jmsTo(to string, kind int8, body string) []byte {
 	b := amqp10.AppendSection(nil, amqp10.SectionMessageAnnotations, pairs10(amqp10.Symbol("x-opt-jms-dest"), kind))
 	return append(amqp10.AppendSection(b, amqp10.SectionProperties, amqp10.List{nil, nil, to}), data10(body)...)
@@ -195,7 +195,7 @@ func TestBrowsingAndNoLocalAreRefusedBelowFeatureLevel3(t *testing.T) {
 	_, _, address := serve(t, func(o *amqp.Options) {
 		attach := o.Endpoint.Attach
 		o.Endpoint.Attach = func(ctx context.Context, a session.Attach, e session.Endpoint) (endpoint.Session, error) {
-			a.Client = nil // as the session treats it at that level
+			a.Client = nil // below feature level 3, the session ignores Client
 			return attach(ctx, a, e)
 		}
 	})

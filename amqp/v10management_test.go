@@ -38,7 +38,7 @@ func manage(t *testing.T, ctx context.Context, s *amqp10.Session) *manager {
 	return &manager{t: t, ctx: ctx, sender: sender, receiver: receiver}
 }
 
-// ask sends a request, and answers the status and the body of its response.
+// ask sends a request, and returns the status and the body of its response.
 func (m *manager) ask(method, path string, body any) (status string, answer any) {
 	m.t.Helper()
 	m.asked++

@@ -30,7 +30,7 @@ func pairs10(pairs ...any) (m amqp10.Map) {
 	return m
 }
 
-// rabbitmq/rabbitmq-server#9277, #12571; rabbitmq/rabbitmq-amqp1.0#21;
+// Covers a problem reported in rabbitmq/rabbitmq-server#9277, #12571; rabbitmq/rabbitmq-amqp1.0#21;
 // smallrye/smallrye-reactive-messaging#806; minghuaw/fe2o3-amqp#382
 func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
 	sizes := pairs10()
@@ -46,7 +46,7 @@ func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
 	value := amqp10.SectionValue
 	for name, x := range map[string]struct {
 		message []byte
-		over091 string // its body, "" for an encoded one
+		over091 string // the body that an AMQP 0-9-1 client sees; "" if it stays encoded
 	}{
 		"data":          {sections10(data, amqp10.Binary("abc")), "abc"},
 		"three of data": {sections10(data, amqp10.Binary("a"), data, amqp10.Binary(""), data, amqp10.Binary("bc")), "abc"},
@@ -112,8 +112,8 @@ func TestMessagesComeBackWithTheOctetsOfTheirSender(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#14389: what is wrong with a message ends its link and no other.
-func TestMessagesThatAreNoneEndTheirLink(t *testing.T) {
+// A malformed message ends only its own link. See rabbitmq/rabbitmq-server#14389.
+func TestMalformedMessagesEndTheirLink(t *testing.T) {
 	properties := sections10(amqp10.SectionProperties, amqp10.List{"id"})
 	body := data10("x")
 	for name, x := range map[string]struct {
@@ -159,7 +159,7 @@ func TestALinkSaysTheLargestMessageThatItTakes(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#13798, #10623, #8680
+// Covers a problem reported in rabbitmq/rabbitmq-server#13798, #10623, #8680
 func TestMessagesOf091ComeToClientsOf10(t *testing.T) {
 	_, _, address := serve(t, nil)
 	ch := channel(t, dial(t, address))
@@ -230,7 +230,7 @@ func equalPairs(got, want amqp10.Map) bool {
 	return true
 }
 
-// rabbitmq/rabbitmq-server#10568
+// Covers a problem reported in rabbitmq/rabbitmq-server#10568
 func TestDurableMessagesAreSoOver091(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()
@@ -268,7 +268,7 @@ func TestCopiesGoWhereTheirAnnotationSays(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-amqp-java-client#398
+// Covers a problem reported in rabbitmq/rabbitmq-amqp-java-client#398
 func TestAnExclusiveQueueIsFreeAfterItsConnection(t *testing.T) {
 	_, _, address := serve(t, nil)
 	first := dialRaw(t, address)
@@ -276,7 +276,7 @@ func TestAnExclusiveQueueIsFreeAfterItsConnection(t *testing.T) {
 	first.await(wire091.IDQueueDeclareOk)
 	ctx, session := dial10(t, address)
 	m := manage(t, ctx, session)
-	// which its client looks for
+	// RabbitMQ's client matches this error text.
 	if status, answer := m.ask("PUT", "/queues/mine", map[string]any{"exclusive": true}); status != "400" ||
 		!strings.Contains(fmt.Sprint(answer), "cannot obtain exclusive access") {
 		t.Errorf("another connection's queue is declared with %s %v", status, answer)

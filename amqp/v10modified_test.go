@@ -17,7 +17,7 @@ func (c *raw10) modifies(id uint32, x wire.Modified, annotations amqp10.Map) {
 	c.send(0, &wire.Disposition{Receiver: true, First: id, Settled: true, State: terminus(&x)})
 }
 
-// annotated reads a delivery, and answers its message-annotations.
+// annotated reads a delivery, and returns its message-annotations.
 func (c *raw10) annotated() (*wire.Transfer, amqp10.Map) {
 	c.t.Helper()
 	x, h, _ := c.received()
@@ -85,7 +85,7 @@ func TestWhatAConsumerSaysOfAMessageStaysWithIt(t *testing.T) {
 	}
 }
 
-// As RabbitMQ 4.3 has it.
+// A modified outcome can set the time of redelivery, as in RabbitMQ 4.3.
 func TestAModifiedMessageComesAgainWhenItsConsumerSays(t *testing.T) {
 	_, m, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()

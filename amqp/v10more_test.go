@@ -19,10 +19,10 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// More cases that other brokers and clients have failed.
+// These tests cover further bugs that other brokers and clients have had.
 
-// repeating is a session that asks for credit twice, as a node does that has lost the leader before
-// the answer.
+// repeating is a session that submits each credit command twice, as a node does if it loses the
+// leader before the reply.
 type repeating struct{ endpoint.Session }
 
 func (s repeating) Do(cmd entry.Addressed) {
@@ -33,7 +33,7 @@ func (s repeating) Do(cmd entry.Addressed) {
 	s.Session.Do(cmd)
 }
 
-// losing is an endpoint that does not hear of one delivery.
+// losing is an endpoint that drops the event of one delivery.
 type losing struct {
 	session.Endpoint
 	tag uint64
@@ -43,7 +43,7 @@ func (e losing) Events(events []session.Event) {
 	e.Endpoint.Events(slices.DeleteFunc(events, func(x session.Event) bool { return x.Kind == core.EffectDelivered && x.Tag == e.tag }))
 }
 
-// rabbitmq/rabbitmq-server#11841, #15883
+// Covers a problem reported in rabbitmq/rabbitmq-server#11841, #15883
 func TestCountsOfALinkAgreeWhateverWasLost(t *testing.T) {
 	for _, lost := range []uint64{0, 2} {
 		_, _, address := serve(t, func(o *amqp.Options) {
@@ -79,14 +79,14 @@ func TestCountsOfALinkAgreeWhateverWasLost(t *testing.T) {
 	}
 }
 
-// apache/activemq-artemis ART-1934, Azure/amqpnetlite#218
+// Covers a problem reported in apache/activemq-artemis ART-1934, Azure/amqpnetlite#218
 func TestFramesAreAsLongAsTheirReceiverTakes(t *testing.T) {
 	_, _, address := serve(t, nil)
 	big := strings.Repeat("x", 300_000)
 	for _, limit := range []uint32{512, 1 << 18} {
 		c := connectRaw10(t, address, &wire.Open{ContainerID: "raw", MaxFrameSize: limit}).begin()
 		c.publishes(0, "q", 0)
-		for b := data10(big); len(b) > 0; b = b[min(len(b), 130_000):] { // as long as the broker takes, whatever the client does
+		for b := data10(big); len(b) > 0; b = b[min(len(b), 130_000):] { // frames up to the broker's limit, regardless of the client's
 			c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}, More: len(b) > 130_000}, b[:min(len(b), 130_000)])
 		}
 		c.accepted(0, 0)
@@ -98,7 +98,7 @@ func TestFramesAreAsLongAsTheirReceiverTakes(t *testing.T) {
 			if code != wire.CodeTransfer || wire.DecodeList(list, &x) != nil || size > int(min(limit, 131_072)) {
 				t.Fatalf("a frame of %d octets with %v to a client that takes %d", size, code, limit)
 			}
-			if more = x.More; limit == 512 && x.DeliveryID.Set { // it takes a thousand at a time
+			if more = x.More; limit == 512 && x.DeliveryID.Set { // the client's window is 1000 frames
 				c.send(0, &wire.Flow{NextIncomingID: wire.Some(0), IncomingWindow: 1 << 20})
 			}
 		}
@@ -108,7 +108,7 @@ func TestFramesAreAsLongAsTheirReceiverTakes(t *testing.T) {
 	}
 }
 
-// vcabbage/amqp#161
+// Covers a problem reported in vcabbage/amqp#161
 func TestBigMessagesOfALinkDoNotInterleave(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := connectRaw10(t, address, &wire.Open{ContainerID: "raw", MaxFrameSize: 512}).begin()
@@ -144,13 +144,13 @@ func TestBigMessagesOfALinkDoNotInterleave(t *testing.T) {
 	}
 }
 
-// apache/activemq-nms-amqp#20
+// Covers a problem reported in apache/activemq-nms-amqp#20
 func TestASenderThatWaitsForOneOutcomeGetsIt(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.publishes(0, "q", 0)
 	for id := range uint32(20) {
 		c.transfer(&wire.Transfer{DeliveryID: wire.Some(id), DeliveryTag: []byte{1}, Batchable: true, Settled: id%3 == 1}, data10("x"))
-		if id%3 != 1 { // what is settled is in no range
+		if id%3 != 1 { // no disposition's range may include a pre-settled transfer
 			if d := expect[wire.Disposition](c); d.First != id || d.Last.Or(id) != id || !wire.Is(d.State, wire.CodeAccepted) {
 				t.Fatalf("transfer %d is answered by %+v", id, d)
 			}
@@ -158,8 +158,8 @@ func TestASenderThatWaitsForOneOutcomeGetsIt(t *testing.T) {
 	}
 }
 
-// apache/activemq-artemis ART-795, rabbitmq/rabbitmq-server#13231
-func TestADynamicQueueIsOthersToSendTo(t *testing.T) {
+// Covers a problem reported in apache/activemq-artemis ART-795, rabbitmq/rabbitmq-server#13231
+func TestOtherConnectionsCanSendToADynamicQueue(t *testing.T) {
 	for name, end := range map[string]func(*raw10){
 		"link closed":     func(c *raw10) { c.send(0, &wire.Detach{Handle: 0, Closed: true}) },
 		"session ended":   func(c *raw10) { c.send(0, &wire.End{}) },
@@ -208,13 +208,13 @@ func TestADynamicQueueIsOthersToSendTo(t *testing.T) {
 	}
 }
 
-// rabbitmq/rabbitmq-server#10623
+// Covers a problem reported in rabbitmq/rabbitmq-server#10623
 func TestAnEmptyTableOfHeadersStays(t *testing.T) {
 	_, _, address := serve(t, nil)
 	c := dialRaw(t, address)
 	c.send(1, &wire091.QueueDeclare{Queue: "q"})
 	c.await(wire091.IDQueueDeclareOk)
-	properties := []byte{0x20, 0, 0, 0, 0, 0} // headers alone, and none of them
+	properties := []byte{0x20, 0, 0, 0, 0, 0} // only the headers property, with an empty table
 	c.write(wire091.AppendHeader(wire091.AppendMethod(nil, 1, &wire091.BasicPublish{RoutingKey: []byte("q")}), 1, 60, 0, properties))
 	c.send(1, &wire091.BasicGet{Queue: "q", NoAck: true})
 	c.await(wire091.IDBasicGetOk)
@@ -224,12 +224,12 @@ func TestAnEmptyTableOfHeadersStays(t *testing.T) {
 	}
 }
 
-// amqp/rhea#354
+// Covers a problem reported in amqp/rhea#354
 func TestAClientThatIsRefusedForEverCostsNothing(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.publishes(1, "q", 0)
-	for i := range 10_000 { // more than a connection has links
-		if i%50 == 49 { // else it would be answered late
+	for i := range 10_000 { // more attaches than a connection's link limit
+		if i%50 == 49 { // avoids the delay after many consecutive refusals
 			c.publishes(2, "r", 0)
 			c.send(0, &wire.Detach{Handle: 2, Closed: true})
 			expect[wire.Detach](c)
@@ -252,7 +252,7 @@ func TestAClientThatIsRefusedForEverCostsNothing(t *testing.T) {
 	c.accepted(0, 0)
 }
 
-func TestWhoIsRefusedOverAndOverHearsItLate(t *testing.T) {
+func TestRepeatedRefusalsAreDelayed(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.publishes(1, "q", 0)
 	refuse := func(n int) time.Duration {
@@ -280,7 +280,7 @@ func TestWhoIsRefusedOverAndOverHearsItLate(t *testing.T) {
 		Source:   terminus(&wire.Source{Address: address10("/queues/none")}),
 		Target:   terminus(&wire.Target{}),
 	})
-	c.message(1, 0, "x") // others need not wait
+	c.message(1, 0, "x") // other links are not delayed
 	c.accepted(0, 0)
 	expect[wire.Attach](c)
 	expect[wire.Detach](c)

@@ -15,12 +15,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// raw10 speaks frames of AMQP 1.0: what client libraries do not let a test say.
+// raw10 is a test client that reads and writes raw AMQP 1.0 frames, including those that client
+// libraries cannot send.
 type raw10 struct {
 	t    *testing.T
 	nc   net.Conn
 	r    *bufio.Reader
-	beat int // signs of life that came
+	beat int // number of heartbeats received
 }
 
 // dialRaw10 opens a connection without a login, and a session on channel 0.
@@ -57,7 +58,7 @@ func (c *raw10) begin() *raw10 {
 	return c.beginAt(0)
 }
 
-// beginAt begins a session whose first transfer has an id.
+// beginAt begins a session whose first transfer has the given id.
 func (c *raw10) beginAt(id uint32) *raw10 {
 	c.t.Helper()
 	expect[wire.Open](c)
@@ -89,7 +90,7 @@ func (c *raw10) octets(n int) []byte {
 	return b
 }
 
-// next reads the next frame that says something.
+// next reads the next frame that is not a heartbeat.
 func (c *raw10) next() (size int, code wire.Code, list, payload []byte) {
 	c.t.Helper()
 	for {
@@ -111,7 +112,7 @@ func (c *raw10) next() (size int, code wire.Code, list, payload []byte) {
 	}
 }
 
-// expect reads the next frame, which has to be of a type.
+// expect reads the next frame, which must be of type T.
 func expect[T any, P interface {
 	*T
 	wire.Composite
@@ -141,7 +142,8 @@ func terminus(x wire.Composite) []byte { return wire.Append(nil, x) }
 
 func address10(a string) []byte { return amqp10.Append(nil, a) }
 
-// publishes attaches a link that sends to a queue, which is made, and answers the credit that came.
+// publishes attaches a sender to a queue, which is created if necessary, and returns the broker's
+// flow frame.
 func (c *raw10) publishes(handle uint32, queue string, initial uint32) *wire.Flow {
 	c.t.Helper()
 	c.send(0, &wire.Attach{
@@ -208,7 +210,7 @@ func (c *raw10) accepted(first, last uint32) {
 	}
 }
 
-// delivery reads one, and the data of its body.
+// delivery reads a delivery, and returns its transfer and its body's data.
 func (c *raw10) delivery() (*wire.Transfer, string) {
 	c.t.Helper()
 	x, h, whole := c.received()
@@ -216,7 +218,7 @@ func (c *raw10) delivery() (*wire.Transfer, string) {
 	return x, string(body)
 }
 
-// received reads a delivery, and answers its first transfer and the message.
+// received reads a delivery, and returns its first transfer and the message.
 func (c *raw10) received() (first *wire.Transfer, h amqp10.Head, whole []byte) {
 	c.t.Helper()
 	for more := true; more; {
@@ -241,9 +243,9 @@ func TestAMessageOfManyFramesIsOne(t *testing.T) {
 	c.publishes(0, "q", 0)
 	whole := data10("one two three")
 	c.transfer(&wire.Transfer{DeliveryID: wire.Some(0), DeliveryTag: []byte{1}, More: true}, whole[:2])
-	c.transfer(&wire.Transfer{More: true}, whole[2:9]) // later frames need not say which delivery they are of
+	c.transfer(&wire.Transfer{More: true}, whole[2:9]) // continuation frames may omit the delivery id
 	c.transfer(&wire.Transfer{More: true}, whole[9:])
-	c.transfer(&wire.Transfer{}, nil) // the last may be empty
+	c.transfer(&wire.Transfer{}, nil) // the last frame may be empty
 	c.accepted(0, 0)
 	c.transfer(&wire.Transfer{DeliveryID: wire.Some(1), DeliveryTag: []byte{2}, More: true}, whole[:5])
 	c.transfer(&wire.Transfer{Aborted: true}, nil)
@@ -268,7 +270,7 @@ func TestCreditOfAPublisherCountsFromItsInitialCount(t *testing.T) {
 
 func TestATransferWithoutCreditEndsItsLinkAlone(t *testing.T) {
 	c := pipeRaw10(t)
-	credit := 2 * c.publishes(0, "q", 0).LinkCredit.Value // it is given more once, which it does not hear
+	credit := 2 * c.publishes(0, "q", 0).LinkCredit.Value // the broker renews the credit once, in a flow that the client does not read
 	c.publishes(1, "other", 0)
 	for id := range credit + 1 {
 		c.transfer(&wire.Transfer{DeliveryID: wire.Some(id), DeliveryTag: []byte{1}, Settled: true}, data10("x"))
@@ -277,7 +279,7 @@ func TestATransferWithoutCreditEndsItsLinkAlone(t *testing.T) {
 	if e := errorIn(t, d.Error); d.Handle != 0 || !d.Closed || e.Condition != "amqp:link:transfer-limit-exceeded" {
 		t.Errorf("detach %+v with %+v", d, e)
 	}
-	c.credit(0, 0, 1, nil) // what a client says of a link before it has heard of its end
+	c.credit(0, 0, 1, nil) // a flow sent before the client has seen the link's detach
 	c.message(1, credit+1, "x")
 	c.accepted(credit+1, credit+1)
 	c.send(0, &wire.Detach{Handle: 0, Closed: true})
@@ -303,7 +305,7 @@ func TestAReceiverGetsWhatItHasGranted(t *testing.T) {
 			t.Errorf("%q came, want %q", body, want)
 		}
 	}
-	c.credit(1, 2, 3, nil) // nothing is settled: three more all the same
+	c.credit(1, 2, 3, nil) // new credit allows three more deliveries, although none is settled
 	for _, want := range []string{"c", "d", "e"} {
 		if _, body := c.delivery(); body != want {
 			t.Errorf("%q came, want %q", body, want)
@@ -320,7 +322,7 @@ func TestAReceiverGetsWhatItHasGranted(t *testing.T) {
 	}
 	c.message(0, 8, "i")
 	c.accepted(8, 8)
-	c.credit(1, 15, 1, nil) // deliveries begin again behind a drain
+	c.credit(1, 15, 1, nil) // deliveries resume after a drain
 	if _, body := c.delivery(); body != "i" {
 		t.Errorf("%q came behind a drain", body)
 	}
@@ -351,7 +353,7 @@ func TestDeliveryIdsOfASessionHaveNoGap(t *testing.T) {
 	}
 }
 
-func TestALinkAttachedTwiceIsTheLatters(t *testing.T) {
+func TestASecondAttachStealsTheLink(t *testing.T) {
 	c := dialRaw10(t, opened())
 	c.consumes(0, "q")
 	c.send(0, &wire.Attach{
@@ -397,7 +399,7 @@ func TestAClientThatSettlesSecondHearsOfIt(t *testing.T) {
 	}
 }
 
-// As JMS has it: a durable subscriber detaches for a while, and unsubscribes by a link without a
+// As in JMS, a durable subscriber may detach for a while, and unsubscribes with a link that has no
 // source.
 func TestADurableSubscriptionOutlivesItsLink(t *testing.T) {
 	_, _, address := serve(t, nil)
@@ -511,7 +513,7 @@ func TestAClientsWindowHoldsItsSession(t *testing.T) {
 			t.Errorf("%q came, want %q", body, want)
 		}
 	}
-	c.message(0, 4, "e") // what comes now is no delivery: the window is closed
+	c.message(0, 4, "e") // no delivery may follow, because the window is closed
 	c.accepted(4, 4)
 	c.send(0, &wire.Flow{NextIncomingID: wire.Some(2), IncomingWindow: 100})
 	for _, want := range []string{"c", "d", "e"} {
@@ -521,7 +523,7 @@ func TestAClientsWindowHoldsItsSession(t *testing.T) {
 	}
 }
 
-func TestWhatIsWrongEndsTheSmallestThing(t *testing.T) {
+func TestAnErrorEndsTheSmallestScope(t *testing.T) {
 	nulls := amqp10.Append(nil, amqp10.Described{Descriptor: uint64(amqp10.SectionMessageAnnotations), Value: amqp10.Map{}})
 	nulls = append(nulls[:3], 0xc1, 0x0e, 2, 0xa3, 1, 'a', 0xf0, 0, 0, 0, 5, 0x7f, 0xff, 0xff, 0xff, 0x40) // an array of 2^31 nulls
 	for name, x := range map[string]struct {
@@ -608,7 +610,7 @@ func TestAConnectionIsRefusedInWords(t *testing.T) {
 	}
 }
 
-func TestAnIdleClientIsSentSignsOfLife(t *testing.T) {
+func TestAnIdleClientIsSentHeartbeats(t *testing.T) {
 	c := dialRaw10(t, &wire.Open{ContainerID: "raw", MaxFrameSize: 512, IdleTimeOut: wire.Some(1000)})
 	for range 3 {
 		if head := c.octets(8); !bytes.Equal(head, []byte{0, 0, 0, 8, 2, 0, 0, 0}) {
@@ -617,8 +619,7 @@ func TestAnIdleClientIsSentSignsOfLife(t *testing.T) {
 	}
 }
 
-// TestARequestMayBeginWithItsEmptyBody: RabbitMQ's client for Python writes requests without a body
-// so.
+// RabbitMQ's Python client puts a request's empty body before the other sections.
 func TestARequestMayBeginWithItsEmptyBody(t *testing.T) {
 	c := dialRaw10(t, opened())
 	management := terminus(&wire.Source{Address: address10("/management")})

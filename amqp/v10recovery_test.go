@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// unsettled10 is a map of delivery-tags to states; nil says that there is none.
+// unsettled10 encodes an unsettled map from pairs of delivery tag and state. A state may be nil.
 func unsettled10(pairs ...any) []byte {
 	m := amqp10.Map{}
 	for i := 0; i < len(pairs); i += 2 {
@@ -28,7 +28,7 @@ func unsettled10(pairs ...any) []byte {
 	return amqp10.Append(nil, m)
 }
 
-// tagsIn are those of an unsettled map.
+// tagsIn returns the delivery tags in an unsettled map.
 func tagsIn(t *testing.T, b []byte) (tags []string) {
 	t.Helper()
 	value, err := amqp10.Parse(b)
@@ -50,7 +50,7 @@ func (c *raw10) receives(handle uint32, queue string, unsettled []byte) *wire.At
 	return expect[wire.Attach](c)
 }
 
-// sends attaches a sender of that kind.
+// sends attaches a sender whose terminus outlives its connection.
 func (c *raw10) sends(handle uint32, queue string, unsettled []byte) *wire.Attach {
 	c.t.Helper()
 	c.send(0, &wire.Attach{Name: "out", Handle: handle, Unsettled: unsettled, SenderSettleMode: 2,
@@ -60,7 +60,8 @@ func (c *raw10) sends(handle uint32, queue string, unsettled []byte) *wire.Attac
 	return a
 }
 
-// minghuaw/fe2o3-amqp#396, apache/qpid-jms, skupperproject/skupper-router#1681
+// Covers a problem reported in minghuaw/fe2o3-amqp#396, apache/qpid-jms,
+// skupperproject/skupper-router#1681
 func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 	for name, lose := range map[string]func(t *testing.T, c *raw10, address string) *raw10{
 		"connection lost": func(t *testing.T, c *raw10, address string) *raw10 {
@@ -108,8 +109,8 @@ func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 			if _, body := other.delivery(); body != "5" {
 				t.Errorf("another consumer gets %q meanwhile", body)
 			}
-			// the first was settled, the answer lost; two are with the client; of the others nothing has
-			// come
+			// The client accepted the first delivery, but the disposition was lost. It has two more, and
+			// never received the rest.
 			a := c.receives(0, "q",
 				unsettled10(tags[0], &wire.Accepted{}, tags[1], nil, tags[3], &wire.Received{}, []byte("no tag of ours"), nil))
 			if got, want := tagsIn(t, a.Unsettled),
@@ -140,7 +141,7 @@ func TestAReceiverThatIsBackGoesOnWithItsUnsettledDeliveries(t *testing.T) {
 			})
 			waitFor(t, func() bool {
 				q, _ := m.look().Queue("/", "q")
-				return q.Ready+q.Unacknowledged == 1 // the other consumer's
+				return q.Ready+q.Unacknowledged == 1 // the remaining message belongs to the other consumer
 			})
 		})
 	}
@@ -167,7 +168,7 @@ func TestAClosedLinkKeepsNothing(t *testing.T) {
 	}
 }
 
-func TestASenderThatIsBackDoublesNothing(t *testing.T) {
+func TestAReattachedSenderDuplicatesNothing(t *testing.T) {
 	_, m, address := serve(t, nil)
 	left := func(want int) {
 		t.Helper()
@@ -183,7 +184,7 @@ func TestASenderThatIsBackDoublesNothing(t *testing.T) {
 		c.taken(id)
 	}
 	send(0, "a", "tick", false)
-	send(1, "a", "tick", false) // tags are used again, and messages may be alike
+	send(1, "a", "tick", false) // clients may reuse a tag, even for an identical message
 	send(2, "b", "two", false)
 	left(3)
 	for round := range 2 {
@@ -195,11 +196,11 @@ func TestASenderThatIsBackDoublesNothing(t *testing.T) {
 		}
 		send(0, "a", "tick", true)
 		send(1, "b", "two", true)
-		send(2, "c", "three", true) // which had never come
+		send(2, "c", "three", true) // resumes a message that never reached the broker
 		c.transfer(&wire.Transfer{DeliveryID: wire.Some(3), DeliveryTag: []byte("d"), Resume: true, Settled: true}, nil)
 		left(4)
 		if round == 1 {
-			send(4, "c", "another", true) // a tag that was used again just before the loss
+			send(4, "c", "another", true) // a tag that was reused just before the connection was lost
 			left(5)
 		}
 	}
@@ -217,7 +218,7 @@ func TestALinkIsStolenByAnotherConnection(t *testing.T) {
 	if d := expect[wire.Detach](first); errorIn(t, d.Error).Condition != "amqp:link:stolen" {
 		t.Errorf("the first ends by %+v", d)
 	}
-	first.publishes(1, "other", 0) // the rest of the connection lives
+	first.publishes(1, "other", 0) // the connection stays usable
 	first.message(1, 0, "x")
 	first.accepted(0, 0)
 	second.credit(0, 0, 2, nil)
@@ -227,7 +228,7 @@ func TestALinkIsStolenByAnotherConnection(t *testing.T) {
 		}
 	}
 	stranger := connectRaw10(t, address, &wire.Open{ContainerID: "another", MaxFrameSize: 65536}).begin()
-	stranger.receives(0, "q", nil) // has a link of its own
+	stranger.receives(0, "q", nil) // another client gets a separate terminus
 	second.credit(0, 2, 2, func(f *wire.Flow) { f.Echo = true })
 	expect[wire.Flow](second)
 }
@@ -266,7 +267,8 @@ func TestDeliveriesOfAKeptLinkTakePartInTransactions(t *testing.T) {
 	}
 }
 
-// A map of ours goes into a frame that the client takes: no more is in flight.
+// Unsettled deliveries are limited so that the broker's unsettled map fits into one of the client's
+// frames.
 func TestNoMoreIsInFlightThanAMapHasRoomFor(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 200)
@@ -290,7 +292,8 @@ func TestNoMoreIsInFlightThanAMapHasRoomFor(t *testing.T) {
 	}
 }
 
-// What one disposition settles on several links is told as settled behind each of them.
+// If one unsettled disposition spans several links, the broker confirms the settlement on each of
+// them.
 func TestAClientThatSettlesSeveralLinksSecondHearsOfEach(t *testing.T) {
 	_, m, address := serve(t, nil)
 	for _, queue := range []string{"p", "q"} {
@@ -340,7 +343,8 @@ func TestATransactionOfTooManySettlementsSaysSo(t *testing.T) {
 	c.coordinates(0)
 	c.consumes(1, "q")
 	id := c.declare(0, 0)
-	how := [][]byte{terminus(&wire.Accepted{}), terminus(&wire.Released{})} // those in a row that are settled alike are one
+	// alternating outcomes, because equal consecutive ones count as one settlement
+	how := [][]byte{terminus(&wire.Accepted{}), terminus(&wire.Released{})}
 	for got := uint32(0); got < n; {
 		c.credit(1, got, 1000, func(f *wire.Flow) { f.NextIncomingID = wire.Some(got) })
 		var burst []byte

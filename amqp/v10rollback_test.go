@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// apache/artemis#5306
+// Covers a problem reported in apache/artemis#5306
 func TestARefusedMessageUndoesItsTransaction(t *testing.T) {
 	properties := amqp10.Append(nil, amqp10.Described{
 		Descriptor: uint64(amqp10.SectionProperties),
@@ -56,7 +56,7 @@ func TestARefusedMessageUndoesItsTransaction(t *testing.T) {
 	}
 }
 
-// apache/artemis#2803; ART-2458
+// Covers a problem reported in apache/artemis#2803; ART-2458
 func TestARollbackReturnsDeliveriesInTheirOrder(t *testing.T) {
 	_, _, address := serve(t, nil)
 	fill(t, address, "q", 5)

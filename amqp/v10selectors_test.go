@@ -8,12 +8,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// selects10 is the filter that JMS clients send for a selector.
+// selects10 returns the filter that JMS clients send for a selector.
 func selects10(selector any) amqp10.Map {
 	return pairs10(amqp10.Symbol("jms-selector"), amqp10.Described{Descriptor: uint64(0x468C00000004), Value: selector})
 }
 
-// subscribes attaches a receiver to a topic, and says what of its selector is in effect.
+// subscribes attaches a receiver to a topic, and returns the filter that the broker put into
+// effect.
 func (c *raw10) subscribes(handle uint32, selector any, durable uint32) amqp10.Map {
 	c.t.Helper()
 	c.send(0, &wire.Attach{Name: "subscription", Handle: handle, Receiver: true, Target: terminus(&wire.Target{}),
@@ -59,8 +60,8 @@ func TestASubscriptionGetsWhatItsSelectorAsksFor(t *testing.T) {
 	}
 }
 
-// As JMS has it: a subscription under the same name with another selector is another one, and the
-// same one goes on.
+// As in JMS, subscribing under the same name replaces the subscription if the selector differs, and
+// resumes it otherwise.
 func TestAnotherSelectorBeginsASubscriptionAnew(t *testing.T) {
 	_, m, address := serve(t, nil)
 	c := connectRaw10(t, address, opened()).begin()

@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 )
 
-// resume10 connects go-amqp to the session of a name, and answers what loses the connection.
+// resume10 connects go-amqp to a named session. It also returns the socket, which a test closes to
+// lose the connection.
 func resume10(t *testing.T, address, name string) (context.Context, *amqp10.Conn, *amqp10.Session, net.Conn) {
 	t.Helper()
 	return connect10(t, address, map[string]any{"x-session-id": name})
@@ -63,7 +64,7 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 		return got
 	}
 	options := &amqp10.ReceiverOptions{Name: "in", Credit: 3}
-	receiver10(t, ctx, session, "other", nil) // not there the next time: links need not come in the same order
+	receiver10(t, ctx, session, "other", nil) // not reattached later: links may return in a different order
 	receiver := receiver10(t, ctx, session, "q", options)
 	var before []*amqp10.Message
 	for range 3 {
@@ -84,7 +85,7 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 			t.Errorf("delivery %d is %q under tag %x, was %q under %x",
 				i, got.GetData(), got.DeliveryTag, before[i].GetData(), before[i].DeliveryTag)
 		}
-		if lost := i < 3; lost != (got.Header.DeliveryCount == 1) { // JMS calls a message redelivered by this
+		if lost := i < 3; lost != (got.Header.DeliveryCount == 1) { // JMS derives its redelivered flag from delivery-count
 			t.Errorf("delivery %d says that %d failed before it", i, got.Header.DeliveryCount)
 		}
 		if i == 3 && (string(got.GetData()) != "d" || !got.Header.FirstAcquirer || got.Annotations["x-opt-dedup-id"] != nil) {
@@ -99,8 +100,8 @@ func TestDeliveriesOutliveTheirConnection(t *testing.T) {
 	}
 }
 
-// TestAClientKeepsTheAddressesThatItWasGiven: Qpid JMS forgets them for those that a broker names,
-// and goes over to no standby then.
+// The broker must not announce its hosts. Qpid JMS would replace its configured addresses with
+// them, and could not fail over to a standby.
 func TestAClientKeepsTheAddressesThatItWasGiven(t *testing.T) {
 	_, _, address := serve(t, func(o *amqp.Options) { o.Endpoint.Hosts = func() []string { return []string{"a:1", "b:2"} } })
 	_, conn, _, _ := resume10(t, address, "mine")

@@ -20,7 +20,7 @@ func connectAs(t *testing.T, address, container string) *raw10 {
 	return connectRaw10(t, address, open).begin()
 }
 
-// durableTopic is the source of a durable subscriber of Qpid JMS.
+// durableTopic returns the source of a durable subscriber of Qpid JMS.
 func durableTopic(topic string) *wire.Source {
 	return &wire.Source{
 		Address:          address10(topic),
@@ -136,7 +136,7 @@ func TestASubscriptionOfAnEarlierReleaseKeepsItsLongQueue(t *testing.T) {
 	queue := "subscription.raw." + name
 	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	connectAs(t, address, "owner of session 1")
-	for _, cmd := range []entry.Command{ // as that release wrote them
+	for _, cmd := range []entry.Command{ // the commands as the earlier release wrote them
 		&entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: queue, Durable: true},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Destination: queue, Source: "amq.topic", Key: "news"}},
 	} {

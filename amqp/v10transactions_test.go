@@ -17,7 +17,7 @@ func (c *raw10) coordinates(handle uint32) {
 	expect[wire.Flow](c)
 }
 
-// control sends a request to the coordinator, and answers its outcome.
+// control sends a request to the coordinator, and returns its outcome.
 func (c *raw10) control(handle, id uint32, request wire.Composite) *wire.Disposition {
 	c.t.Helper()
 	value, err := amqp10.Parse(wire.Append(nil, request))
@@ -65,8 +65,7 @@ func TestATransactionIsSeenWholeOrNotAtAll(t *testing.T) {
 		c.message(1, n, "x")
 		c.accepted(n, n)
 	}
-	// each does the same in a transaction: it takes what is there from one queue, and sends as much to
-	// the other
+	// Each transaction consumes the available messages from one queue, and sends as many to the other.
 	had := uint32(0)
 	work := func(transaction []byte, deliveries int) {
 		t.Helper()
@@ -107,7 +106,7 @@ func TestATransactionIsSeenWholeOrNotAtAll(t *testing.T) {
 	left("in", 0)
 }
 
-func TestWhatWasSettledInVainComesAgainInOrder(t *testing.T) {
+func TestRolledBackSettlementsAreRedeliveredInOrder(t *testing.T) {
 	for name, credit := range map[string]uint32{"with credit": 8, "without": 4} {
 		t.Run(name, func(t *testing.T) {
 			c := dialRaw10(t, opened())

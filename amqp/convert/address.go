@@ -7,10 +7,10 @@ import (
 
 const queuesPrefix = "/queues/"
 
-// Queue is the address of a queue.
+// Queue returns the AMQP 1.0 address of a queue.
 func Queue(name string) string { return queuesPrefix + url.PathEscape(name) }
 
-// queueOf is the queue that an address names; what names none stays as it is.
+// queueOf returns the queue name in a /queues/ address. It returns any other address unchanged.
 func queueOf(address string) string {
 	if name, ok := strings.CutPrefix(address, queuesPrefix); ok {
 		if name, err := url.PathUnescape(name); err == nil {

@@ -7,13 +7,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Body makes of a record in FormSections what a client of AMQP 0-9-1 is to see: sections of data
-// are joined, and lose their type; others stay encoded, as the message's type says. parts are the
-// pieces of the body ahead of r.Body.
+// Body converts the body of a FormSections record for an AMQP 0-9-1 client. Data sections are
+// concatenated, and the type TypeSections is removed. Other sections stay encoded and keep that
+// type. parts are the pieces of the body that precede r.Body.
 func Body(r *message.Record, parts [][]byte) {
 	var h amqp10.Head
 	if amqp10.ParseSections(r.Sections, &h) != nil {
-		return // the endpoint that took it in has checked it
+		return // cannot happen: the sections were validated at publish
 	}
 	whole := bytes.Join(append(append([][]byte{r.Sections[h.Body:]}, parts...), r.Body), nil)
 	r.Body = whole
@@ -27,7 +27,7 @@ func Body(r *message.Record, parts [][]byte) {
 	if p, err := message.ParseProperties(r.Properties); err == nil && p.Type == TypeSections {
 		p.Set &^= message.PropType
 		annotations, _ := parseMap("", h.MessageAnnotations)
-		kind, _ := annotations.Get(keyType) // the message's own, instead of which it said that its body is encoded
+		kind, _ := annotations.Get(keyType) // the publisher's own type, which TypeSections had replaced
 		putType(&p, kind)
 		r.Properties = message.AppendProperties(nil, &p)
 	}

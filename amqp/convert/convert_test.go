@@ -33,7 +33,7 @@ func sections(parts ...any) (b []byte) {
 	return b
 }
 
-// over091 is what a 0-9-1 client sees of a message of AMQP 1.0.
+// over091 returns what a 0-9-1 client sees of a message of AMQP 1.0.
 func over091(t *testing.T, b []byte, form message.Form) (message.Properties, message.Table) {
 	t.Helper()
 	var h amqp10.Head
@@ -252,7 +252,7 @@ func TestPropertiesBecomeSections(t *testing.T) {
 	}
 }
 
-func TestB10TimesOfAnyClientAreTimes(t *testing.T) {
+func TestAnyTimestampConvertsToAValidTime(t *testing.T) {
 	for seconds, want := range map[message.Timestamp]amqp10.Timestamp{
 		0:          0,
 		1735689600: 1735689600000,

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// FuzzProperties makes properties of any sections: a client of AMQP 0-9-1 can read them, and one of
-// 1.0 gets the bare message as it was.
+// Any sections must convert to valid AMQP 0-9-1 properties, and an AMQP 1.0 client must get the
+// bare message unchanged.
 func FuzzProperties(f *testing.F) {
 	f.Add(sections(amqp10.SectionHeader, amqp10.List{true, uint8(7), uint32(60000)}, amqp10.SectionMessageAnnotations,
 		symbols("x-mine", amqp10.Array{int32(1)}, "x-cc", amqp10.List{"a"}),
@@ -47,7 +47,7 @@ func FuzzProperties(f *testing.F) {
 	})
 }
 
-// FuzzSections makes sections of any properties: a client of AMQP 1.0 can read them.
+// Any AMQP 0-9-1 properties must convert to valid AMQP 1.0 sections.
 func FuzzSections(f *testing.F) {
 	p := message.Properties{
 		Set:       message.PropHeaders | message.PropMessageID | message.PropType | message.PropTimestamp | message.PropExpiration,
@@ -113,8 +113,8 @@ func checkConversion(t *testing.T, b []byte) {
 	}
 }
 
-// readable is what stands ahead of a record's body for a client of AMQP 1.0, and looks whether it
-// can read that.
+// readable returns the AMQP 1.0 sections before a record's body, and checks that they can be
+// parsed.
 func readable(t *testing.T, r *message.Record) []byte {
 	t.Helper()
 	b := Sections(nil, r, nil, Delivery{})
@@ -124,7 +124,7 @@ func readable(t *testing.T, r *message.Record) []byte {
 		t.Fatalf("%x is no message: %v", b, err)
 	}
 	written := [][]byte{h.Header, h.MessageAnnotations}
-	if r.Form == message.FormAMQP091 { // else they are as the publisher wrote them
+	if r.Form == message.FormAMQP091 { // other forms keep the publisher's own sections
 		written = append(written, h.Properties, h.ApplicationProperties)
 	}
 	for _, s := range written {

@@ -17,7 +17,7 @@ const (
 	keyRoutingKey  = "x-routing-key"
 	keyCopies      = "x-cc"
 	keyDeaths      = "x-opt-deaths"
-	keyDedup       = "x-opt-dedup-id" // for the broker: whoever publishes what it received must not repeat it
+	keyDedup       = "x-opt-dedup-id" // removed at delivery, so that a republished message is not taken for a duplicate
 	headerDeaths   = "x-death"
 	headerCount    = "x-delivery-count"
 	headerAcquired = "x-acquired-count"
@@ -29,8 +29,8 @@ const (
 	TypeSections = "amqp-1.0"
 )
 
-// Properties appends the property list of AMQP 0-9-1 for a message of AMQP 1.0. An error names the
-// field that is wrong; it is amqp10.ErrMalformed unless the field is well-formed.
+// Properties appends the AMQP 0-9-1 property list for an AMQP 1.0 message. An error names the
+// invalid field, and wraps amqp10.ErrMalformed if the field cannot be decoded.
 func Properties(dst []byte, h *amqp10.Head, form message.Form) ([]byte, error) {
 	if h.Properties == nil && h.ApplicationProperties == nil && h.MessageAnnotations == nil && form == message.FormData {
 		if list, ok := plain(dst, h.Header); ok {
@@ -62,8 +62,8 @@ func Properties(dst []byte, h *amqp10.Head, form message.Form) ([]byte, error) {
 	return message.AppendProperties(dst, &p), nil
 }
 
-// plain is the list of a message with nothing but a header, which most have that a program sends to
-// another of its own.
+// plain is the fast path of Properties for the common message whose only metadata is a header
+// section. ok is false if the header has a ttl.
 func plain(dst, header []byte) (_ []byte, ok bool) {
 	f := amqp10.FieldsOf(header)
 	mode := byte(1)
@@ -71,14 +71,14 @@ func plain(dst, header []byte) (_ []byte, ok bool) {
 		mode = 2
 	}
 	priority := priorityOf(f.Next())
-	if f.Next() != nil { // a ttl
+	if f.Next() != nil { // the header has a ttl
 		return nil, false
 	}
 	return append(binary.BigEndian.AppendUint16(dst, uint16(message.PropDeliveryMode|message.PropPriority)), mode, priority), true
 }
 
-// priorityOf reads the priority of a header. Clients leave out the one that the specification has
-// for those that say none, and mean it: of messages from 0 to 9 it has its place in the middle.
+// priorityOf reads a header's priority field. An absent field means 4, the specification's default,
+// because clients omit the field when they mean that value.
 func priorityOf(field []byte) uint8 {
 	if priority, ok := amqp10.Unsigned(field); ok {
 		return uint8(priority)
@@ -100,7 +100,7 @@ func readHeader(header []byte, p *message.Properties) {
 	}
 }
 
-// put sets a text property, unless it is too long for one.
+// put sets a string property, or returns false if text does not fit into a short string.
 func put(p *message.Properties, which message.Property, text string) bool {
 	to := map[message.Property]*string{
 		message.PropContentType:     &p.ContentType,
@@ -121,14 +121,15 @@ func put(p *message.Properties, which message.Property, text string) bool {
 	return true
 }
 
-// putType sets the type that an annotation says.
+// putType sets the type property from the value of an annotation.
 func putType(p *message.Properties, value any) {
 	if text, ok := amqp10.Text(value); ok {
 		put(p, message.PropType, text)
 	}
 }
 
-// readProperties reads the properties section. Ids that are no short text become headers.
+// readProperties reads the properties section. Ids that do not fit into a short string become
+// headers.
 func readProperties(section []byte, p *message.Properties) (headers message.Table, err error) {
 	f := amqp10.FieldsOf(section)
 	for _, name := range []string{
@@ -168,7 +169,7 @@ func readProperties(section []byte, p *message.Properties) (headers message.Tabl
 	return headers, nil
 }
 
-// textOf is what a text, a symbol or octets say.
+// textOf returns the content of a string, a symbol or a binary.
 func textOf(value any) (string, bool) {
 	if b, ok := value.(amqp10.Binary); ok {
 		return string(b), true
@@ -176,8 +177,8 @@ func textOf(value any) (string, bool) {
 	return amqp10.Text(value)
 }
 
-// identify sets an id: a number as digits, a UUID as its URN. Octets and long texts become a
-// header.
+// identify sets a message id or correlation id: a number as digits, a UUID as its URN. A binary or
+// a long string becomes a header instead.
 func identify(headers message.Table, p *message.Properties, which message.Property, header string, id any) message.Table {
 	text := ""
 	switch x := id.(type) {
@@ -199,7 +200,7 @@ func identify(headers message.Table, p *message.Properties, which message.Proper
 	return headers
 }
 
-// readMaps makes headers of application-properties and annotations.
+// readMaps converts application-properties and message annotations to headers.
 func readMaps(headers message.Table, h *amqp10.Head, p *message.Properties) (message.Table, error) {
 	properties, err := parseMap("application-properties", h.ApplicationProperties)
 	if err != nil {
@@ -243,7 +244,7 @@ func parseMap(name string, section []byte) (amqp10.Map, error) {
 	return m, nil
 }
 
-// texts is a list of texts, as a 0-9-1 table has one.
+// texts converts an AMQP 1.0 list or array of strings to an AMQP 0-9-1 field array.
 func texts(value any) ([]any, bool) {
 	var list []any
 	switch x := value.(type) {

@@ -12,19 +12,20 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Delivery is what a header says of this delivery.
+// Delivery has the values of a message's header and annotations that differ between deliveries.
 type Delivery struct {
-	First  bool   // it was never delivered before
-	Failed uint32 // deliveries that have failed
-	Read   bool   // from a stream: a header has its offset
-	// Remarks is what consumers have said of the message, a table.
+	First  bool   // the message was never delivered before
+	Failed uint32 // number of earlier failed deliveries
+	Read   bool   // the message is from a stream, and has its offset in a header
+	// Remarks is an encoded field table of the annotations that consumers added with a modified
+	// outcome.
 	Remarks []byte
 }
 
-// Sections appends all that stands ahead of a record's body for a client of AMQP 1.0. core.Render
-// has been called for r; parts are the pieces of the body ahead of r.Body.
+// Sections appends the AMQP 1.0 encoding of everything that precedes a record's body. core.Render
+// must have been called for r. parts are the pieces of the body that precede r.Body.
 func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte {
-	x, _ := message.ParseHandling(r.Properties) // the endpoint that took it in has checked it
+	x, _ := message.ParseHandling(r.Properties) // the properties were validated at publish
 	dst = header(dst, &x, d)
 	if r.Form == message.FormAMQP091 {
 		if x.Set&^(message.PropDeliveryMode|message.PropPriority|message.PropExpiration) == 0 {
@@ -48,7 +49,7 @@ func Sections(dst []byte, r *message.Record, parts [][]byte, d Delivery) []byte 
 	return append(dst, r.Sections[h.Bare:]...)
 }
 
-// route appends the annotations that every message has: the exchange and the key that it came by.
+// route appends the annotations that every message has: its exchange and routing key.
 func route(dst []byte, r *message.Record) []byte {
 	dst, at := amqp10.BeginSection(dst, amqp10.SectionMessageAnnotations)
 	dst = amqp10.AppendString(amqp10.AppendSymbol(dst, keyExchange), text(r.Exchange))
@@ -87,8 +88,8 @@ func mayHaveHistory(headers []byte) bool {
 		bytes.Contains(headers, []byte(headerAcquired))
 }
 
-// ofBroker are the headers by which the broker tells of a message's past, but for its deaths. A
-// delay below 0 is over.
+// ofBroker returns the headers in which the broker records a message's history, except x-death. A
+// negative x-delay is one of them: it marks a delay that has elapsed.
 func ofBroker(headers message.Table) (told message.Table) {
 	for _, f := range headers {
 		delay, _ := message.Integer(f.Value)
@@ -100,12 +101,13 @@ func ofBroker(headers message.Table) (told message.Table) {
 	return told
 }
 
-// remarked is the publisher's own with what others have said, which counts more.
+// remarked merges the fields of said into the publisher's annotations, replacing those with the
+// same key.
 func remarked(own amqp10.Map, said message.Table) amqp10.Map {
 	if len(said) == 0 {
 		return own
 	}
-	last := make(map[string]int, len(said)) // of a repeated key the last field counts
+	last := make(map[string]int, len(said)) // the last field with a key wins
 	for i, f := range said {
 		last[string(symbol(f.Key))] = i
 	}
@@ -123,7 +125,7 @@ func remarked(own amqp10.Map, said message.Table) amqp10.Map {
 	return own
 }
 
-// annotations are the publisher's own and the broker's.
+// annotations returns the publisher's message annotations together with the broker's.
 func annotations(own amqp10.Map, r *message.Record, headers message.Table) amqp10.Map {
 	own = slices.DeleteFunc(withArrays(own), func(p amqp10.Pair) bool {
 		key, _ := amqp10.Text(p.Key)
@@ -139,7 +141,7 @@ func annotations(own amqp10.Map, r *message.Record, headers message.Table) amqp1
 	return own
 }
 
-// deathsOf is x-death as AMQP 1.0 has it.
+// deathsOf converts the x-death header to its AMQP 1.0 form.
 func deathsOf(list any) amqp10.Array {
 	items, _ := list.([]any)
 	var out amqp10.Array
@@ -170,7 +172,8 @@ func deathsOf(list any) amqp10.Array {
 	return out
 }
 
-// areSections says whether a body is what its type says: anybody may call theirs so.
+// areSections reports whether a body consists of valid AMQP 1.0 sections. The type TypeSections is
+// no proof, because any publisher can set it.
 func areSections(parts [][]byte, last []byte) bool {
 	var b amqp10.Body
 	for _, piece := range parts {
@@ -224,7 +227,7 @@ func isSimple(value any) bool {
 	return true
 }
 
-// properties10 is the properties section, nil for an empty one.
+// properties10 returns the properties section, nil for an empty one.
 func properties10(p *message.Properties) amqp10.List {
 	list := make(amqp10.List, 11)
 	set := func(at int, which message.Property, value any) {
@@ -248,7 +251,8 @@ func properties10(p *message.Properties) amqp10.List {
 	return nil
 }
 
-// idOf is the UUID that a URN names, or the text; octets where it is none.
+// idOf converts an AMQP 0-9-1 id: a urn:uuid becomes a UUID, invalid UTF-8 a binary, and anything
+// else a string.
 func idOf(text string) any {
 	digits, isURN := strings.CutPrefix(text, uuidPrefix)
 	if b, err := hex.DecodeString(strings.ReplaceAll(digits, "-", "")); isURN && err == nil && len(b) == 16 {

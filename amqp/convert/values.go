@@ -10,14 +10,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// textMax is the longest text of a 0-9-1 table that is a string to clients of 1.0; longer ones are
-// octets.
+// textMax is the longest string in an AMQP 0-9-1 table that is converted to an AMQP 1.0 string.
+// Longer ones become binaries.
 const textMax = 4096
 
-// shortMax is the longest short string of 0-9-1, keys of a table among them.
+// shortMax is the maximum length of an AMQP 0-9-1 short string, such as a table's key.
 const shortMax = 255
 
-// text is a short string of 0-9-1, which may be any octets, as a string of 1.0, which is UTF-8.
+// text replaces invalid UTF-8, which AMQP 0-9-1 strings may contain and AMQP 1.0 strings may not.
 func text[T ~string | ~[]byte](s T) T {
 	if utf8.ValidString(string(s)) {
 		return s
@@ -25,7 +25,7 @@ func text[T ~string | ~[]byte](s T) T {
 	return T(strings.ToValidUTF8(string(s), "\uFFFD"))
 }
 
-// symbol is one as a symbol, which is ASCII.
+// symbol converts s to a symbol, replacing non-ASCII characters with '?'.
 func symbol(s string) amqp10.Symbol {
 	return amqp10.Symbol(strings.Map(func(r rune) rune {
 		if r > unicode.MaxASCII {
@@ -35,7 +35,7 @@ func symbol(s string) amqp10.Symbol {
 	}, s))
 }
 
-// to10 is a value of a 0-9-1 table in AMQP 1.0; false where there is no twin.
+// to10 converts an AMQP 0-9-1 field value to AMQP 1.0, or returns false if it has no equivalent.
 func to10(value any) (any, bool) {
 	switch x := value.(type) {
 	case string:
@@ -63,7 +63,7 @@ func to10(value any) (any, bool) {
 	return value, true
 }
 
-// Map is a table of AMQP 0-9-1 as a map.
+// Map converts an AMQP 0-9-1 table to an AMQP 1.0 map.
 func Map(t message.Table) amqp10.Map {
 	m := make(amqp10.Map, 0, len(t))
 	for _, f := range t {
@@ -74,7 +74,8 @@ func Map(t message.Table) amqp10.Map {
 	return m
 }
 
-// to091 is a value of AMQP 1.0 in a 0-9-1 table; false where there is no twin.
+// to091 converts an AMQP 1.0 value to an AMQP 0-9-1 field value, or returns false if it has no
+// equivalent.
 func to091(value any) (any, bool) {
 	switch x := value.(type) {
 	case uint64:
@@ -107,7 +108,7 @@ func list091(list []any) []any {
 	return out
 }
 
-// Table is a map as a table of AMQP 0-9-1.
+// Table converts an AMQP 1.0 map to an AMQP 0-9-1 table.
 func Table(m amqp10.Map) message.Table {
 	t := make(message.Table, 0, len(m))
 	for _, p := range m {
@@ -116,7 +117,7 @@ func Table(m amqp10.Map) message.Table {
 	return t
 }
 
-// addTo091 adds a pair to a table, if it has a twin.
+// addTo091 appends a map entry to a table, unless AMQP 0-9-1 cannot represent its key or value.
 func addTo091(t message.Table, p amqp10.Pair) message.Table {
 	key, isText := amqp10.Text(p.Key)
 	value, ok := to091(p.Value)
@@ -126,8 +127,8 @@ func addTo091(t message.Table, p amqp10.Pair) message.Table {
 	return append(t, message.Field{Key: key, Value: value})
 }
 
-// milliTime is a time of AMQP 0-9-1, which has seconds, in milliseconds; the last one there is for
-// what clients put there that is none.
+// milliTime converts an AMQP 0-9-1 timestamp from seconds to milliseconds. A value that would
+// overflow is clamped.
 func milliTime(x message.Timestamp) amqp10.Timestamp {
 	return amqp10.Timestamp(min(x, math.MaxInt64/1000) * 1000)
 }

@@ -13,7 +13,7 @@ type APIRequest struct {
 	Method, Path string // the path is percent-encoded, and may have a query
 	Body         []byte
 
-	// Conn.CallAPI fills in the caller.
+	// Conn.CallAPI sets the following fields, which identify the client.
 	User  string
 	Lease *auth.Lease // nil for a local user
 	Peer  net.Addr
@@ -28,8 +28,8 @@ type APIResponse struct {
 // apiTimeout is above the admin API's own timeouts.
 const apiTimeout = 10 * time.Minute
 
-// CallAPI runs a request beside the reading goroutine, which then calls done. stop cancels the
-// request. Only the reading goroutine may call it.
+// CallAPI runs a request in a new goroutine, and then calls done on the reading goroutine. stop
+// cancels the request. Only the reading goroutine may call CallAPI.
 func (c *Conn) CallAPI(x APIRequest, done func(APIResponse)) (stop func()) {
 	x.User, x.Lease, x.Peer = c.User(), c.lease, c.nc.RemoteAddr()
 	response := APIResponse{Status: 404, Body: []byte("this server has no admin API")}

@@ -106,7 +106,7 @@ func (c *Conn) Attach(a session.Attach, about Info) (Session, error) {
 	c.info.User = a.User
 	c.info.Vhost = a.Vhost
 	c.info.Mechanism = c.mechanism
-	if placed, ok := s.(interface{ Group() uint64 }); ok { // the released interface cannot grow
+	if placed, ok := s.(interface{ Group() uint64 }); ok { // optional, because the released Session interface cannot gain methods
 		c.info.Group = placed.Group()
 	}
 	if c.lease != nil {

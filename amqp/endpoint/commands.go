@@ -116,7 +116,7 @@ func (c *Commands) End() {
 	c.Session.End()
 }
 
-// Close is End, and waits until the commands are durable if the session can tell.
+// Close is like End, but waits until the commands are durable if the session implements io.Closer.
 func (c *Commands) Close() *session.Error {
 	s, waits := c.Session.(io.Closer)
 	if !waits {

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// noting is a session that notes what it is asked.
+// noting is a fake session that records its calls.
 type noting struct {
 	Session
 	log []string

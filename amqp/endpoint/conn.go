@@ -16,76 +16,78 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Protocol is what a Conn speaks with its client: two machines without a socket, a clock or
-// goroutines.
+// Protocol is the part of a connection that depends on the AMQP version. Its Receiver and Sender
+// have no socket, clock or goroutine.
 type Protocol struct {
-	Name     string // for listings
+	Name     string // shown in connection listings
 	Receiver Receiver
 	Sender   Sender
-	// Close makes the notice that tells the client that its connection is closed, and why. Safe from
-	// any goroutine.
+	// Close returns the notice that sends the client a close frame with the given error. It is safe
+	// from any goroutine.
 	Close func(*session.Error) any
 }
 
-// Receiver is the machine that takes what the client sends. It belongs to the reading goroutine.
+// Receiver turns the client's frames into commands. It belongs to the reading goroutine.
 type Receiver interface {
-	// Start opens the handshake, behind the client's protocol header.
+	// Start begins the handshake, after the client's protocol header has been read.
 	Start()
-	// FrameSize answers how many octets the frame at the start of b takes, 0 while that is not known,
-	// and how many one may take at most.
+	// FrameSize returns the size of the frame at the start of b, or 0 if that is not known yet, and
+	// the maximum frame size.
 	FrameSize(b []byte) (octets, limit int)
-	// Input takes the frames at the start of b, and answers how many octets they were. The rest is an
-	// incomplete frame.
+	// Input processes the complete frames at the start of b, and returns the number of bytes consumed.
 	Input(b []byte) (taken int)
-	// Flush hands on the commands of what was taken. It may block where the broker has too much under
-	// way; an error means that the session is gone.
+	// Flush submits the commands of the frames processed so far. It may block while the broker has too
+	// many commands in flight. An error means that the session has ended.
 	Flush() error
-	// FlowChanged is called when publishers have to wait, or need not any more (Options.Flow).
+	// FlowChanged is called when publishers may have been blocked or unblocked (Options.Flow).
 	FlowChanged()
-	// Full says that nothing more is to be read until FlowChanged, or what Conn.Call was given, has
-	// made room.
+	// Full reports whether reading must pause until FlowChanged, or a function passed to Conn.Call,
+	// has freed buffer space.
 	Full() bool
-	// Finished says that nothing more is to be read at all: the closes are exchanged.
+	// Finished reports whether the connection needs no more input, normally because the close
+	// handshake is complete.
 	Finished() bool
-	// Leave is the last call: the client is not read any more.
+	// Leave is called once, after the last read, to release the receiver's resources.
 	Leave()
 }
 
-// Sender is the machine that writes what the client is sent, to Conn.Write. It belongs to the
+// Sender encodes events and notices as frames, and passes them to Conn.Write. It belongs to the
 // writing goroutine.
 type Sender interface {
-	// Send writes what an Outbox held, in order.
+	// Send writes a batch of events and notices from the Outbox, in order.
 	Send(events []session.Event, notices []Notice) error
-	// Heartbeat writes a sign of life.
+	// Heartbeat writes a heartbeat frame.
 	Heartbeat() error
-	// Report tells the machine of deliveries that were written: where they are many, or of all. It
-	// answers whether some are left.
+	// Report tells the state machine which deliveries have been written. Unless all is set, it skips
+	// channels with only a few. It returns whether unreported deliveries remain.
 	Report(all bool) (left bool)
-	// Rest lets go of buffers: there was nothing to send for a while.
+	// Rest releases the sender's buffers after the connection has been idle for a while.
 	Rest()
-	// Closed says that a close was written. Nothing is to follow it.
+	// Closed reports whether a close frame has been written. No frame may follow it.
 	Closed() bool
 }
 
-// Status is what a connection's goroutines tell each other, and listings. Safe from any goroutine.
+// Status is the state that a connection's goroutines share with each other and with listings. It is
+// safe from any goroutine.
 type Status struct {
 	Closing  atomic.Bool   // this side has sent a close, or is about to
-	Blocked  atomic.Bool   // publishes are kept back
-	Channels atomic.Int32  // that are open
-	FrameMax atomic.Uint32 // as agreed
+	Blocked  atomic.Bool   // the connection's publishes are blocked
+	Channels atomic.Int32  // number of open channels
+	FrameMax atomic.Uint32 // negotiated maximum frame size
 
 	// ClosedByClient is set when the client has begun an orderly close.
 	ClosedByClient atomic.Bool
 
 	pacer pacing.Pacer
-	owed  uint64 // the reader's
+	owed  uint64 // set by Owes; belongs to the reading goroutine
 }
 
-// Owes says how many octets of a body the client has announced and the receiver has not seen. It is
-// for the reading goroutine, and counts until the next read.
+// Owes records how many bytes of an announced body the receiver has not seen yet. The value is
+// valid until the next read. Only the reading goroutine may call it.
 func (c *Status) Owes(octets uint64) { c.owed = octets }
 
-// Conn drives one connection: the only part with a socket, a clock or goroutines.
+// Conn runs one connection. It owns the socket, the timers and the goroutines that drive a
+// Protocol.
 type Conn struct {
 	opts      *Options
 	protocol  Protocol
@@ -93,45 +95,45 @@ type Conn struct {
 	name      string
 	log       *slog.Logger
 	since     time.Time
-	due       time.Time     // until then the client must be attached; the reader's
-	attached  bool          // the reader's
-	mechanism string        // of the login; the reader's
-	lease     *auth.Lease   // of an external user; the reader's
-	in        socket        // the reader's
-	clock     pace          // the writer's
-	written   chan struct{} // closed when nothing is written any more
+	due       time.Time     // deadline of the handshake; belongs to the reading goroutine
+	attached  bool          // belongs to the reading goroutine
+	mechanism string        // SASL mechanism of the login; belongs to the reading goroutine
+	lease     *auth.Lease   // nil for a local user; belongs to the reading goroutine
+	in        socket        // belongs to the reading goroutine
+	clock     pace          // belongs to the writing goroutine
+	written   chan struct{} // closed when the writer has stopped permanently
 	out       *Outbox
 	readers   *Readers
 	status    Status
 
-	releaseSecret func() // set while a large token is read; the reader's
+	releaseSecret func() // set while a large token is read; belongs to the reading goroutine
 
 	opened   func()
 	expiring sync.Once
-	over     chan struct{} // closed when the connection is to end without more ado
+	over     chan struct{} // closed to end the connection immediately
 	ending   sync.Once
 
-	silence  atomic.Int64 // time.Duration for which the client may say nothing, 0 for ever
-	beat     atomic.Int64 // time.Duration at which it wants a sign of life, 0 for never
+	silence  atomic.Int64 // time.Duration between the client's heartbeats; 0 disables the timeout
+	beat     atomic.Int64 // time.Duration within which the client expects a heartbeat; 0 for none
 	received atomic.Uint64
 	sent     atomic.Uint64
 
-	unwatch func()         // ends the watch over who has to wait
-	waits   sync.WaitGroup // beside the reader
-	called  chan struct{}  // one slot: the reader is called
+	unwatch func()         // stops watching Options.Flow
+	waits   sync.WaitGroup // goroutines started by Await
+	called  chan struct{}  // wakes the reader while it is not reading; capacity 1
 
 	mu      sync.Mutex
-	calls   bool     // the read was interrupted: the reader has something to do
-	toCall  []func() // by the reader
+	calls   bool     // the read was interrupted because the reader has work
+	toCall  []func() // functions for the reading goroutine to run
 	session Session
-	broken  error // why the writer could not go on
+	broken  error // the error that stopped the writer
 	info    Info
 }
 
 var _ session.Endpoint = (*Conn)(nil)
 
-// NewConn makes the endpoint of a connection that was accepted at since and whose protocol header
-// has been read. speak makes what it speaks; opts must have their defaults.
+// NewConn returns the endpoint of a connection that was accepted at since and whose protocol header
+// has been read. speak creates its Protocol. opts must have its defaults.
 func NewConn(nc net.Conn, since time.Time, opts *Options, speak func(*Conn, *Options) Protocol) *Conn {
 	c := &Conn{
 		opts: opts, nc: nc, name: addressOf(nc.RemoteAddr()) + " -> " + addressOf(nc.LocalAddr()),
@@ -146,7 +148,7 @@ func NewConn(nc net.Conn, since time.Time, opts *Options, speak func(*Conn, *Opt
 	return c
 }
 
-// addressOf lets an in-memory connection have no address.
+// addressOf formats a, which may be nil for an in-memory connection.
 func addressOf(a net.Addr) string {
 	if a == nil {
 		return "unknown"
@@ -154,8 +156,8 @@ func addressOf(a net.Addr) string {
 	return a.String()
 }
 
-// Serve carries the connection out; it returns when the socket is closed and the session is left.
-// It calls opened once the client is attached.
+// Serve runs the connection, and returns when the socket is closed and the session is detached. It
+// calls opened once the client is attached.
 func (c *Conn) Serve(opened func()) {
 	c.opened = opened
 	defer c.nc.Close() //nolint:errcheck // nothing is left to lose
@@ -195,8 +197,8 @@ func (c *Conn) end() {
 	})
 }
 
-// expire ends the connection soon: a close is under way, and the client may be too slow for it or
-// gone.
+// expire ends the connection after Options.CloseTimeout, in case the client never completes the
+// close handshake.
 func (c *Conn) expire() {
 	c.expiring.Do(func() { time.AfterFunc(c.opts.CloseTimeout, func() { c.contained(c.end) }) })
 }
@@ -223,14 +225,14 @@ func (c *Conn) part() {
 	}
 }
 
-// Events takes what the machine told. It never blocks.
+// Events queues the state machine's events for the writer. It never blocks.
 func (c *Conn) Events(events []session.Event) {
 	defer c.contain() // the caller is the group's apply goroutine
 	c.status.pacer.Observe(events)
 	c.out.Push(events)
 }
 
-// Closed closes the connection for a reason of the broker's. It never blocks.
+// Closed sends the client a close frame with the broker's error. It never blocks.
 func (c *Conn) Closed(e *session.Error) {
 	defer c.contain()
 	c.status.Closing.Store(true)
@@ -238,12 +240,12 @@ func (c *Conn) Closed(e *session.Error) {
 	c.expire()
 }
 
-// Ending says that the connection is closed, or about to be.
+// Ending reports whether the connection is closing or closed.
 func (c *Conn) Ending() bool { return c.status.Closing.Load() }
 
-// Close closes the connection by force and says why. A client that is not attached yet sees its
-// socket closed: some take a close at that point for a refusal of their password and never come
-// back (bunny 2).
+// Close closes the connection with CONNECTION_FORCED and text. Before the client is attached it
+// only closes the socket, because some clients (bunny 2) take a close frame at that point for a
+// wrong password and never reconnect.
 func (c *Conn) Close(text string) {
 	if c.Session() == nil {
 		c.end()

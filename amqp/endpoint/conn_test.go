@@ -17,9 +17,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// A protocol in which each octet is a frame. The client sends 'a' to log in and attach, 'q' to
-// close, and anything else as a sign of life; it is sent 'S' at the start, 'H' as a heartbeat, 'e'
-// for an event, and other notices as they are, of which "Q" closes.
+// toyReceiver implements a test protocol in which each byte is a frame. The client sends 'a' to log
+// in and attach, 'q' to close, and anything else as a heartbeat. It receives 'S' at the start, 'H'
+// as a heartbeat, 'e' for an event, and other notices verbatim; "Q" is the close.
 type toyReceiver struct {
 	c       *Conn
 	flows   int
@@ -114,7 +114,7 @@ func TestARoundOfTheWriterAllocatesNothing(t *testing.T) {
 	}
 }
 
-// toySession notes how it is left, and what was written.
+// toySession records how it was ended, and which deliveries were reported as written.
 type toySession struct {
 	Session
 	mu      sync.Mutex
@@ -139,7 +139,7 @@ func (s *toySession) reported() int {
 	return len(s.written)
 }
 
-// toy is a client of the protocol, over a connection in memory.
+// toy is a client of the test protocol, on an in-memory connection.
 type toy struct {
 	t       *testing.T
 	nc      net.Conn
@@ -201,7 +201,7 @@ func (x *toy) send(octets string) {
 	synctest.Wait()
 }
 
-// taken answers what came since the last time.
+// taken returns the bytes received since the last call.
 func (x *toy) taken() string {
 	synctest.Wait()
 	x.mu.Lock()
@@ -230,8 +230,9 @@ func TestAClientThatDoesNotAttachInTimeIsCut(t *testing.T) {
 	})
 }
 
-// Behind a fail-over thousands wait for their passwords to be checked.
-func TestTimeThatItsLoginTakesIsNotTheClients(t *testing.T) {
+// Authentication must not count towards the handshake timeout: after a failover, thousands of
+// clients queue for it.
+func TestLoginTimeDoesNotCountTowardsTheHandshakeTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) {
 			x.opts.Authenticate = func(user, _ string, _ net.Addr) (string, error) {
@@ -249,7 +250,7 @@ func TestTimeThatItsLoginTakesIsNotTheClients(t *testing.T) {
 	})
 }
 
-func TestSignsOfLifeAreSentAndExpectedAtPacesOfTheirOwn(t *testing.T) {
+func TestHeartbeatsAreSentAndExpectedAtSeparateIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = 30*time.Second, 8*time.Second })
 		x.send("a")
@@ -357,8 +358,8 @@ func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
 	})
 }
 
-// A writer that has something due all the while would spin until then: time stands still for it
-// here, and the test does not end.
+// A writer with a deadline that stays due would spin. Simulated time would then stop, and this test
+// would hang.
 func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Minute, time.Second })
@@ -374,12 +375,12 @@ func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 	})
 }
 
-func TestAClientThatGoesWithoutAWordIsLoggedAndNoOther(t *testing.T) {
+func TestOnlyAnUncleanDisconnectIsLogged(t *testing.T) {
 	const gone = `client disconnected without closing its connection" connection="pipe -> pipe" user=guest error=EOF`
 	const cut = `the client missed two heartbeats" connection="pipe -> pipe" user=guest heartbeat=5s`
 	for name, c := range map[string]struct {
 		goes func(x *toy)
-		want string // in the one line; "" for none
+		want string // text expected in the only log line; "" for no line
 	}{
 		"silent": {func(x *toy) { x.send("a") }, cut},
 		"broken": {func(x *toy) {
@@ -419,7 +420,7 @@ func TestAClientThatGoesWithoutAWordIsLoggedAndNoOther(t *testing.T) {
 	}
 }
 
-func TestARefusedAttachIsTheClientsToHear(t *testing.T) {
+func TestARefusedAttachIsReportedToTheClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) {
 			x.opts.Attach = func(ctx context.Context, _ session.Attach, _ session.Endpoint) (Session, error) {
@@ -443,7 +444,7 @@ func TestARefusedAttachIsTheClientsToHear(t *testing.T) {
 	})
 }
 
-// Most connections are idle: they have a reader that waits, and nothing else.
+// An idle connection has only its reading goroutine, but must still get events and heartbeats.
 func TestAnIdleConnectionHasNoWriterAndIsServedAllTheSame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Hour, time.Minute })

@@ -5,20 +5,19 @@ import (
 	"sync"
 )
 
-// Sizes of the buffer that a socket is read into. It grows with what comes.
+// Sizes of a socket's read buffer, which grows with the traffic.
 const (
 	readBytesMin = 8<<10 + 256
 	readBytesMax = 128<<10 + 256
-	// readBytesBulk is for the frames of a big body.
+	// readBytesBulk is the size of the read buffer while a large body arrives.
 	readBytesBulk = 4 * readBytesMax
 	// smallReadsMax is how many small reads in a row make a big buffer small again.
 	smallReadsMax = 16
 )
 
-// buffers are those that no connection needs for now, by size. One that waits for its client and
-// has nothing in hand gives its own back, so that an idle connection has none, and busy ones share
-// few.
-var buffers [4]sync.Pool // of *[]byte
+// buffers pools unused read buffers by size. A connection returns its buffer while it waits with no
+// unprocessed bytes, so idle connections have none and busy ones share a few.
+var buffers [4]sync.Pool // the elements are *[]byte
 
 var bufferSizes = [len(buffers)]int{readBytesMin, 4 * readBytesMin, readBytesMax, readBytesBulk}
 
@@ -38,18 +37,18 @@ func giveBack(b *[]byte) {
 	}
 }
 
-// inbuf is what was read from a socket and not taken yet.
+// inbuf holds the bytes that were read from a socket and not yet processed.
 type inbuf struct {
 	buf        []byte
-	from       *[]byte // the same, as it was borrowed; nil while there is none
-	size       int     // of that one, or of the next; 0 for the smallest
+	from       *[]byte // the pool's pointer to buf; nil if there is no buffer
+	size       int     // size of the current or next buffer; 0 for the smallest
 	start, end int
-	small      int  // reads in a row that a small buffer would have held
-	brimful    bool // the last read filled most of the buffer, to its end: more may wait
+	small      int  // consecutive reads that would have fitted into the smallest buffer
+	brimful    bool // the last read was large and filled the buffer, so more data may be waiting
 	bulk       bool // much of a big body is still to come
 }
 
-// room is where the next read goes. It is never empty behind arrange.
+// room returns the free space for the next read. It is never empty after arrange.
 func (b *inbuf) room() []byte {
 	if b.from == nil {
 		b.change(borrow(max(b.size, readBytesMin)))
@@ -57,7 +56,7 @@ func (b *inbuf) room() []byte {
 	return b.buf[b.end:]
 }
 
-// change puts another buffer in place, nil for none.
+// change returns the current buffer to the pool and installs next, which may be nil.
 func (b *inbuf) change(next *[]byte) {
 	if b.from != nil {
 		giveBack(b.from)
@@ -67,7 +66,7 @@ func (b *inbuf) change(next *[]byte) {
 	}
 }
 
-// idle is called while nothing comes: without octets in hand there is no need for a buffer.
+// idle releases the buffer if it is empty. It is called when the socket has no data.
 func (b *inbuf) idle() {
 	if b.from != nil && b.start == b.end {
 		b.start = 0
@@ -77,10 +76,10 @@ func (b *inbuf) idle() {
 	}
 }
 
-// octets is what was read and not taken.
+// octets returns the unprocessed bytes.
 func (b *inbuf) octets() []byte { return b.buf[b.start:b.end] }
 
-// filled says that a read has put n octets into the room.
+// filled records that a read has added n bytes.
 func (b *inbuf) filled(n int) {
 	b.end += n
 	b.brimful = b.end == len(b.buf) && n > len(b.buf)/2
@@ -91,9 +90,9 @@ func (b *inbuf) filled(n int) {
 
 func (b *inbuf) taken(n int) { b.start += n }
 
-// arrange makes room: by moving what is left to the front, and by a bigger buffer when the frame at
-// hand, or what comes at once, does not fit. frame is how many octets the frame at hand takes, 0
-// while that is not known, and frameMax the most that one does.
+// arrange makes room for the next read. It moves the unprocessed bytes to the front, or grows the
+// buffer if the current frame or the incoming traffic does not fit. frame is the size of the
+// current frame, or 0 if that is unknown, and frameMax is the maximum frame size.
 func (b *inbuf) arrange(frame, frameMax int) {
 	left := b.octets()
 	if len(left) == 0 && !b.brimful {

@@ -53,7 +53,7 @@ func TestReadBufferShrinksWhenLittleComes(t *testing.T) {
 	}
 }
 
-func TestWhoWaitsHasABufferOnlyForWhatIsInHand(t *testing.T) {
+func TestAnIdleReaderKeepsABufferOnlyForUnprocessedBytes(t *testing.T) {
 	var in inbuf
 	copy(in.room(), "half a frame")
 	in.filled(12)

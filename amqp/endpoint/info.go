@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// Info is what is known of a connection, for listings.
+// Info describes a connection, for listings.
 type Info struct {
 	Name           string // "peer -> local"
 	Title          string // the client's connection_name
-	Container      string // its container-id, over AMQP 1.0
+	Container      string // the client's AMQP 1.0 container-id
 	User, Vhost    string // "" until the client is attached
 	Peer, Local    string
-	Properties     []byte // a field table: 4 KiB of what the client says of itself, and nothing that names its session
+	Properties     []byte // encoded table of up to 4 KiB of client properties, without those of the session
 	Protocol       string
-	State          string // "starting", "running", "blocking" (publishes would be kept back), "blocked" (they are) or "closing"
+	State          string // "starting", "running", "blocking" (a publish would block), "blocked" or "closing"
 	Channels       int
 	ChannelMax     uint16
 	FrameMax       uint32
@@ -24,26 +24,26 @@ type Info struct {
 	Since          time.Time
 	Received, Sent uint64 // octets
 
-	Owner     string               // of an external user: auth.Identity.Owner
-	Mechanism string               // of SASL
+	Owner     string               // auth.Identity.Owner of an external user
+	Mechanism string               // SASL mechanism
 	TLS       *tls.ConnectionState // only for a Watcher; nil without TLS
 	Group     uint64               // the Raft group of its session; 0 until the client is attached
 }
 
-// Name is the connection's display name.
+// Name returns the connection's display name.
 func (c *Conn) Name() string { return c.name }
 
-// User is who has opened the connection, "" until then.
+// User returns the connection's user, or "" until the client is attached.
 func (c *Conn) User() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.info.User
 }
 
-// Channels is how many are open.
+// Channels returns the number of open channels.
 func (c *Conn) Channels() int { return int(c.status.Channels.Load()) }
 
-// Info is a snapshot.
+// Info returns a snapshot of the connection's state.
 func (c *Conn) Info() Info {
 	c.mu.Lock()
 	x := c.info
@@ -69,8 +69,7 @@ func (c *Conn) Info() Info {
 	return x
 }
 
-// noteBroken notes why the writer cannot go on: the client is gone, unless the connection is being
-// closed anyway.
+// noteBroken records a write error for the log, unless the connection is already closing.
 func (c *Conn) noteBroken(err error) {
 	if c.Ending() {
 		return
@@ -80,8 +79,8 @@ func (c *Conn) noteBroken(err error) {
 	c.broken = err
 }
 
-// noteLoss logs that a client went without closing its connection; err is the reader's, whose it is
-// to call.
+// noteLoss logs a client that disconnected without closing its connection. err is the error that
+// ended the reading. Only the reading goroutine may call it.
 func (c *Conn) noteLoss(err error) {
 	c.mu.Lock()
 	broken, log := c.broken, c.log.With("user", c.info.User)

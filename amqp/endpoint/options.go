@@ -16,30 +16,29 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Session is what an endpoint needs of an attached session; *session.Session is one.
+// Session is the part of *session.Session that an endpoint uses.
 type Session interface {
 	Do(entry.Addressed)
 	Publish(channel uint16, mandatory, fragmented bool, rec *message.Record)
 	Fragment(channel uint16, piece []byte)
-	// FragmentOf is Fragment for a piece that lies in several places.
+	// FragmentOf is Fragment for a piece that consists of several slices.
 	FragmentOf(channel uint16, pieces [][]byte)
 	Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64)
 	Flush() error
 	FlushLater() error
 	Written(channel uint16, tag uint64) error
-	// Progress says how far a reader of a stream has come.
+	// Progress reports that a stream's consumer has settled all messages before offset.
 	Progress(channel uint16, consumer string, offset uint64)
 	Content(*session.Event) (record []byte, parts [][]byte, err error)
-	// Read begins to read a stream, as a core.EffectReading says.
+	// Read returns a reader of the stream that a core.EffectReading names.
 	Read(*session.Event) session.Reader
-	// Impersonates says whether the user may publish in another's name.
+	// Impersonates reports whether the user may publish with another user's user-id.
 	Impersonates() bool
-	// Forbids says why the user may not publish a message, "" where that is allowed.
+	// Forbids returns why the user may not publish a message, or "" if the user may.
 	Forbids(rec *message.Record) string
-	// PublishKnown is Publish for a message by whose id it is known if it is sent again; first says
-	// that it is not.
+	// PublishKnown is Publish with a deduplication id. first marks a message that is not a resend.
 	PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool)
-	// Attachment names it in the machine.
+	// Attachment returns the reference that identifies this attachment in the state machine.
 	Attachment() entry.Ref
 	Grant() session.Grant
 	Answered()
@@ -49,24 +48,25 @@ type Session interface {
 
 var _ Session = (*session.Session)(nil)
 
-// Sessions has connections attach to the sessions of a broker; it is Options.Attach.
+// Sessions returns an Options.Attach that attaches connections to the sessions of a broker.
 func Sessions(b *session.Broker) func(context.Context, session.Attach, session.Endpoint) (Session, error) {
 	return func(ctx context.Context, a session.Attach, e session.Endpoint) (Session, error) {
 		s, err := b.Connect(ctx, a, e)
 		if err != nil {
-			return nil, err // and no *session.Session that is nil
+			return nil, err // a nil *session.Session would be a non-nil interface
 		}
 		return s, nil
 	}
 }
 
-// Look answers what there is in a vhost, as far as this node knows.
+// Look has functions that look up a vhost's queues, exchanges and bindings, as this node knows
+// them.
 type Look struct {
 	Queue    func(vhost, name string) (Queue, bool)
 	Exchange func(vhost, name string) bool
-	// Bindings are those from an exchange to a queue or another exchange.
+	// Bindings returns the bindings from an exchange to a queue or another exchange.
 	Bindings func(vhost, source, destination string, toQueue bool) []core.BindingInfo
-	// BindingsTo are those to a queue, a hundred at most.
+	// BindingsTo returns up to 100 of the bindings to a queue.
 	BindingsTo func(vhost, queue string) []core.BindingInfo
 	// Lineage is core.Machine.Lineage; may be nil.
 	Lineage func(vhost string, stream uint64) (core.Lineage, bool)
@@ -74,21 +74,21 @@ type Look struct {
 	FragmentLineage func(vhost string, group uint64) core.Lineage
 }
 
-// Queue is what clients are told of one.
+// Queue describes a queue to clients.
 type Queue struct {
 	core.QueueInfo
 	Type     string
-	Leader   string   // a node's name
-	Replicas []string // at least one
+	Leader   string   // name of the leader's node
+	Replicas []string // names of the replicas' nodes; never empty
 }
 
-// Options configure the endpoints of all protocols. Zero values stand for the defaults named.
+// Options configure the endpoints of all protocols. Zero values select the defaults.
 type Options struct {
 	// Attach attaches a connection to a session. Refusals are *session.Error.
 	Attach func(context.Context, session.Attach, session.Endpoint) (Session, error)
-	// Authenticate checks a login from peer and answers the user's name. An error that is a
-	// *session.Error says that nobody can be judged now; the client is told that when it opens a
-	// vhost, since a close before would look like a wrong password.
+	// Authenticate checks a login from peer and returns the user's name. A *session.Error means that
+	// authentication is unavailable at present. The client gets that error when it opens a vhost,
+	// because an earlier close would look like a wrong password.
 	Authenticate func(user, password string, peer net.Addr) (name string, err error)
 	// Identify replaces Authenticate if it is set. It also admits external users, and an empty user
 	// name. Errors are as Authenticate's.
@@ -96,55 +96,56 @@ type Options struct {
 	// Refresh checks the new secret of a connected user, and renews the lease, which is nil for a
 	// local user. Its error is for the client. A nil Refresh accepts every secret.
 	Refresh func(user string, lease *auth.Lease, secret string, peer net.Addr) error
-	// Certified logs a client in by its certificate, which was found good; errors are as
-	// Authenticate's. Without it EXTERNAL is not offered.
+	// Certified logs a client in by its verified certificate. Errors are as for Authenticate. If it is
+	// nil, the mechanism EXTERNAL is not offered.
 	Certified func(cert *x509.Certificate, peer net.Addr) (name string, err error)
 
-	// Occupied answers nil where a queue may be declared at once. Else the queue is another
-	// connection's, and it answers what comes back once the queue is free, or that connection known to
-	// be there, or ctx has ended. May be nil.
+	// Occupied returns nil if a queue may be declared at once. If the queue is exclusive to another
+	// connection, it returns a function that blocks until the queue is free, that connection is known
+	// to be alive, or ctx ends. May be nil.
 	Occupied func(vhost, queue string) (wait func(ctx context.Context))
 
-	// Look tells clients of queues, exchanges and bindings.
+	// Look looks up queues, exchanges and bindings.
 	Look Look
 	// LookFor replaces Look if it is set. Its lookups call failed if a vhost cannot be read.
 	LookFor func(failed func(error)) Look
 	// API answers the requests to /api/ of AMQP 1.0's /management; may be nil. It may block.
 	API func(context.Context, APIRequest) APIResponse
 
-	// Flow says when publishers have to wait; nil is never.
+	// Flow says when publishers are blocked; nil means never.
 	Flow *session.Flow
 
-	MaxMessageBytes  uint64        // 16 MiB
-	HandshakeTimeout time.Duration // from the protocol header to the attached session, without judging the login; 10 s
-	CloseTimeout     time.Duration // for the client's answer to a close, and for a last write; 3 s
-	LoginDelay       time.Duration // before a refused login is answered; 500 ms
-	OccupiedWait     time.Duration // that a declaration waits for an occupied queue at most; 10 s
+	MaxMessageBytes  uint64        // default 16 MiB
+	HandshakeTimeout time.Duration // from the protocol header to the attached session, excluding authentication; default 10 s
+	CloseTimeout     time.Duration // for the client's reply to a close, and for the last write; default 3 s
+	LoginDelay       time.Duration // delay before the reply to a failed login; default 500 ms
+	OccupiedWait     time.Duration // longest wait of a declare for another connection's exclusive queue; default 10 s
 
-	Product     string // "RabbitMQ"; see Identity
-	Version     string // of this program
+	Product     string // default "RabbitMQ"; see Identity
+	Version     string // this program's version
 	Platform    string
 	ClusterName func() string
-	// Announce sends a message of the broker's own to a queue, soon; may be nil. It must not block.
+	// Announce asynchronously publishes a message from the broker to a queue. It must not block, and
+	// may be nil.
 	Announce func(vhost, queue string, properties, body []byte)
 	// Watcher may be nil.
 	Watcher Watcher
-	// Delivered hears of traced messages once they are written; nil where nothing is traced. It must
-	// not block.
+	// Delivered is called for each traced message after it is written, and must not block. It is nil
+	// if tracing is off.
 	Delivered func(Delivery)
-	// Context answers the traceparent of a delivery, for messages that have none of their publisher's;
-	// nil where they get none.
+	// Context returns the traceparent header for a delivery whose publisher set none. If it is nil, no
+	// header is added.
 	Context func(*core.Step) string
-	// TraceID reads the id of a trace in core.Step.Trace, for the log; may be nil.
+	// TraceID extracts the trace id from core.Step.Trace, for the log; may be nil.
 	TraceID func(string) string
 	// Hosts are the addresses, host:port, at which the cluster serves clients; may be nil.
 	Hosts  func() []string
-	Logger *slog.Logger // discards
+	Logger *slog.Logger // nil discards the log
 
 	secrets chan struct{} // has an element for each connection that reads a large token
 }
 
-// EnsureDefaults fills in what is zero.
+// EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
 	defaults(&o.MaxMessageBytes, 16<<20)
 	defaults(&o.HandshakeTimeout, 10*time.Second)
@@ -206,7 +207,7 @@ func defaults[T comparable](field *T, value T) {
 	}
 }
 
-// RandomName is 128 random bits, as RabbitMQ's generated names have behind their prefix.
+// RandomName returns 128 random bits, encoded like the suffix of RabbitMQ's generated names.
 func RandomName() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails

@@ -69,7 +69,7 @@ func (o *Outbox) rest() bool {
 	o.resting.Store(true)
 	select {
 	case <-o.wake:
-		o.hint() // for this writer, or for one that was started meanwhile
+		o.hint() // restores the wake-up, for this writer or one that has started meanwhile
 		return !o.resting.CompareAndSwap(true, false)
 	default:
 		return true

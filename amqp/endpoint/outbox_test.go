@@ -30,7 +30,7 @@ func TestAClientIsNotReadWhileItTakesNoAnswers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := NewOutbox()
 		o.Push([]session.Event{event(core.EffectDelivered, answersBytes+1)})
-		o.await() // deliveries do not count
+		o.await() // must not block, because deliveries do not count towards the limit
 		o.Push([]session.Event{event(core.EffectReturned, answersBytes+1)})
 		read := false
 		go func() {
@@ -81,7 +81,7 @@ func BenchmarkOutbox(b *testing.B) {
 
 // An event may arrive at any moment while the writer decides to exit. Exactly one writer must take
 // it, without the help of a later event.
-func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
+func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 	const events = 12
 	synctest.Test(t, func(t *testing.T) {
 		o := NewOutbox()
@@ -111,7 +111,8 @@ func TestNothingIsLeftWhereAWriterGoes(t *testing.T) {
 	})
 }
 
-// The same with real concurrency, for the moments within rest.
+// With real concurrency, an event may also arrive during Outbox.rest. Exactly one writer must take
+// it.
 func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
 	const events = 20_000
 	synctest.Test(t, func(t *testing.T) {

@@ -104,7 +104,7 @@ func (c *Conn) flowChanged() {
 // longAgo is a deadline in the past, which interrupts a read.
 var longAgo = time.Unix(1, 0)
 
-// interrupt calls the reader out of its read or wait. The caller holds c.mu.
+// interrupt wakes the reader from its read or wait. The caller holds c.mu.
 func (c *Conn) interrupt() {
 	c.calls = true
 	_ = c.nc.SetReadDeadline(longAgo)

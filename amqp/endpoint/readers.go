@@ -17,27 +17,28 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// streamTags is where the delivery tags of what streams deliver begin. The machine knows nothing of
-// these deliveries: its own tags stay below, and a client can tell numbers apart up to 2^53.
+// streamTags is the first delivery tag for messages from streams, which the state machine does not
+// track. The state machine's own tags stay below it. All tags stay within 2^53, the largest integer
+// that every client represents exactly.
 const streamTags = 3 << 51
 
-// OfStream says whether a delivery is a stream's.
+// OfStream reports whether a delivery tag belongs to a message from a stream.
 func OfStream(tag uint64) bool { return tag >= streamTags }
 
-// Tags of streams are never used twice in a session, which may have had other connections: each
-// begins with the time, as the machine has it. A channel would have to send tagsMilli messages each
-// millisecond to come to those of the next.
+// tagsMilli is the number of stream delivery tags per millisecond. A session must not reuse a tag
+// on a later connection, so a channel's first tag is derived from the state machine's clock. Tags
+// could collide only if a channel sent more than tagsMilli messages per millisecond.
 const tagsMilli = 1 << 11
 
 func tagsFrom(stamp uint64) uint64 { return streamTags + stamp%(1<<40)*tagsMilli }
 
-// Readers are a connection's consumers of streams. They get from this node's files what their
-// credit allows, and settle with nobody else. Settle belongs to the reading goroutine, Report to
-// both, all else to the writing one. Nil has none.
+// Readers are a connection's stream consumers. They read messages as their credit allows, and
+// settle them locally, without the state machine. Settle belongs to the reading goroutine, Report
+// to both, and all other methods to the writing goroutine. A nil *Readers has no consumers.
 type Readers struct {
 	wake func()
 	log  *slog.Logger // may be nil
-	some atomic.Bool  // there was one
+	some atomic.Bool  // the connection has had a stream consumer
 	// lineage is set for a bridge, before it has a reader.
 	lineage func(stream uint64) (core.Lineage, bool)
 
@@ -45,8 +46,8 @@ type Readers struct {
 	turns  turns
 	events []session.Event
 
-	mu       sync.Mutex // guards what follows, and what a reader has of it
-	channels map[uint16]*shelf
+	mu       sync.Mutex // guards the following fields, and the readers' credit and progress
+	channels map[uint16]*streamChannel
 	moved    []*reader // the readers that may have progress to report
 }
 
@@ -55,69 +56,70 @@ type readerKey struct {
 	name    string
 }
 
-// Taker is the protocol's end of a reader whose client grants credit apart from settling, as in
-// AMQP 1.0.
+// Taker is the protocol's side of a stream consumer whose client grants credit separately from
+// settling, as in AMQP 1.0.
 type Taker interface {
-	// Room is how many messages the client takes now. It has to be 0 until all that the reader has
-	// answered before is sent: their records last no longer.
+	// Room returns how many messages the client accepts now. It must return 0 until the previous batch
+	// has been sent, because the next read invalidates that batch's records.
 	Room() int
-	// Dry says that there is room, and nothing to fill it with.
+	// Dry is called when the client has credit, but no message can be delivered.
 	Dry()
-	// Progress tells the machine that all before an offset is settled. Either goroutine calls it.
+	// Progress tells the state machine that all messages before offset are settled. Either goroutine
+	// may call it.
 	Progress(offset uint64)
 }
 
 type reader struct {
 	from    session.Reader
-	to      Taker // nil where settling alone gives credit
+	to      Taker // nil if only settlements return credit
 	noAck   bool
 	channel uint16
 	name    string
 	stream  string
-	waits   atomic.Bool   // for messages
+	waits   atomic.Bool   // the reader is waiting for new messages
 	lineage *core.Lineage // nil unless the client is a bridge
 
-	reported time.Time // when it was last reported to be at limits.StreamUnsettled
+	reported time.Time // when the log last reported that the reader reached limits.StreamUnsettled
 
-	queued bool // in turns, whose lock guards it
-	moved  bool // in Readers.moved
+	queued bool // the reader is in Readers.turns, whose lock guards this field
+	moved  bool // the reader is in Readers.moved
 	ended  bool
 
-	batches list.List // of *batch, oldest first
+	batches list.List // the reader's *batch values, oldest first
 	credit  int
-	next    uint64 // offset behind the last message that it was sent
-	told    uint64 // how far the machine knows it to be
+	next    uint64 // offset after the last message sent
+	told    uint64 // offset last reported to the state machine
 }
 
 // batch is the deliveries of one turn of a reader, while any is unsettled. Their tags are
 // consecutive.
 type batch struct {
 	reader    *reader
-	element   *list.Element // in reader.batches
-	first     uint64        // tag
+	element   *list.Element // this batch's element of reader.batches
+	first     uint64        // tag of the first delivery
 	unsettled int
 }
 
-// shelf is what a channel was sent of streams, by tag.
-type shelf struct {
-	tag     uint64 // the last
-	queues  uint64 // highest tag of a queue's that the channel was sent
+// streamChannel tracks one channel's deliveries from streams, in the order of their tags.
+type streamChannel struct {
+	tag     uint64 // last tag assigned to a stream delivery
+	queues  uint64 // highest tag of a queue delivery on this channel
 	lent    []lent
-	settled int // of lent
+	settled int // number of settled entries in lent
 }
 
 type lent struct {
 	tag    uint64
 	offset uint64
-	queues uint64 // shelf.queues when it was sent
-	to     *batch // nil once it is settled
+	queues uint64 // streamChannel.queues at the time of this delivery
+	to     *batch // nil once the delivery is settled
 }
 
-// Any says whether the connection has had a reader.
+// Any reports whether the connection has had a reader.
 func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 
-// Change carries out a core.EffectReading. sent is the highest tag of a queue's delivery that the
-// channel was sent so far; to may be nil.
+// Change starts, replaces or ends a stream consumer as a core.EffectReading requests. sent is the
+// highest tag of a queue delivery on the channel so far. to may be nil.
 func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	c := e.Reading()
 	if r.End(c.Channel, c.Consumer); c.Ended {
@@ -144,11 +146,11 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.turns.add(x)
 	r.some.Store(true)
 	if r.channels == nil {
-		r.channels, r.named = map[uint16]*shelf{}, map[readerKey]*reader{}
+		r.channels, r.named = map[uint16]*streamChannel{}, map[readerKey]*reader{}
 	}
 	r.named[readerKey{x.channel, x.name}] = x
 	if r.channels[c.Channel] == nil {
-		r.channels[c.Channel] = &shelf{tag: tagsFrom(uint64(c.Stamp)), queues: sent}
+		r.channels[c.Channel] = &streamChannel{tag: tagsFrom(uint64(c.Stamp)), queues: sent}
 	}
 	r.wake()
 }
@@ -160,7 +162,8 @@ func (r *Readers) End(channel uint16, name string) {
 	}
 }
 
-// Wake has the readers looked at again: one may have room. Safe from any goroutine.
+// Wake makes the writer poll the stream consumers, one of which may have new credit. It is safe
+// from any goroutine.
 func (r *Readers) Wake() { r.wake() }
 
 func (r *Readers) remove(x *reader) {
@@ -171,8 +174,8 @@ func (r *Readers) remove(x *reader) {
 	r.mu.Unlock()
 }
 
-// Sent takes note of a queue's delivery: a client that settles up to a tag means what came before
-// it, wherever it is from.
+// Sent records a delivery from a queue. An acknowledgement with multiple covers all earlier
+// deliveries, from queues and streams alike, so their relative order must be known.
 func (r *Readers) Sent(channel uint16, tag uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -181,7 +184,8 @@ func (r *Readers) Sent(channel uint16, tag uint64) {
 	}
 }
 
-// Forget is called when a channel is opened anew: those of queues begin again.
+// Forget drops a channel's unsettled stream deliveries. It is called when the channel is reopened,
+// because the tags of queue deliveries then restart.
 func (r *Readers) Forget(channel uint16) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -189,12 +193,12 @@ func (r *Readers) Forget(channel uint16) {
 		for i := range c.lent {
 			r.release(c, i)
 		}
-		*c = shelf{tag: c.tag}
+		*c = streamChannel{tag: c.tag}
 	}
 }
 
-// Report tells the machine how far the readers have come, and answers whether there is something to
-// tell. now says that it may be told.
+// Report sends the stream consumers' progress to the state machine if now is set. It returns
+// whether unreported progress remains.
 func (r *Readers) Report(now bool, s Session) (some bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -217,15 +221,15 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 	return false
 }
 
-// noteMoved has the next Report look at a reader. r.mu is held.
+// noteMoved adds a reader to those that the next Report checks. r.mu is held.
 func (r *Readers) noteMoved(x *reader) {
 	if !x.moved {
 		x.moved, r.moved = true, append(r.moved, x)
 	}
 }
 
-// settledUpTo is the offset of the reader's first message that is not settled, or of the one that
-// comes next. r.mu is held.
+// settledUpTo returns the offset of the reader's first message that is not settled, or of the one
+// that comes next. r.mu is held.
 func (r *Readers) settledUpTo(x *reader) uint64 {
 	if x.batches.Len() == 0 {
 		return x.next
@@ -242,9 +246,9 @@ func (r *Readers) settledUpTo(x *reader) uint64 {
 // turnMessages is how many messages a reader gets in its turn.
 const turnMessages = 1000
 
-// Next answers what one reader is to be sent now, and whether there is more to do. The events are
-// valid until the next call. An error is the reader's whose name and channel come with it: it gets
-// nothing more.
+// Next returns the next batch of deliveries for one stream consumer, and whether there is more
+// work. The events are valid until the next call. After a read error the consumer is removed, and
+// failed is the event that cancels it.
 func (r *Readers) Next() (events []session.Event, more bool, failed *session.Event, err error) {
 	for range r.turns.len() {
 		x := r.turns.take()
@@ -261,7 +265,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			continue
 		}
 		list, err := x.from.Next(limit)
-		if errors.Is(err, message.ErrStreamOver) { // the machine's word of it is on its way
+		if errors.Is(err, message.ErrStreamOver) { // the state machine's event that ends the consumer will follow
 			continue
 		}
 		if err != nil {
@@ -311,7 +315,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 	return nil, more, nil, nil
 }
 
-// due is how many messages a reader may be sent in its turn.
+// due returns how many messages a reader may be sent in its turn.
 func (r *Readers) due(x *reader) int {
 	room := turnMessages
 	if x.to != nil {
@@ -347,13 +351,14 @@ func (x *reader) dry() {
 	}
 }
 
-func (r *Readers) channelOf(x *reader) *shelf {
+func (r *Readers) channelOf(x *reader) *streamChannel {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.channels[x.channel]
 }
 
-// lend takes credit for messages, which are about to be sent.
+// lend assigns tags to messages that are about to be sent, and deducts them from the reader's
+// credit.
 func (r *Readers) lend(x *reader, list []message.Numbered) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -372,10 +377,10 @@ func (r *Readers) lend(x *reader, list []message.Numbered) {
 	x.credit -= len(list)
 }
 
-// Settle settles a delivery, or with multiple all up to it, 0 being the last. It answers whether
-// the tag is a stream's, and that of the queue's delivery up to which the client means those as
-// well, 0 for none. In a named session a tag may be of an earlier connection: that was settled with
-// it.
+// Settle settles a stream delivery, or with multiple all that were sent up to tag; tag 0 then means
+// all. read reports whether tag belongs to a stream. If so, queues is the tag up to which the
+// caller must settle queue deliveries too, or 0. A named session may settle a tag of an earlier
+// connection, which has no effect.
 func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read bool, queues uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -389,7 +394,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 	case read:
 		queues = c.lent[at].queues
 	case OfStream(tag):
-		return named && tag <= c.tag, 0 // else the machine says that it is unknown
+		return named && tag <= c.tag, 0 // on false, the state machine refuses the unknown tag
 	}
 	switch {
 	case !multiple:
@@ -399,7 +404,7 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 		r.settleUpTo(c, at+1)
 	case tag == 0:
 		r.settleUpTo(c, len(c.lent))
-	default: // a queue's: what was sent before it
+	default: // a queue's tag: settles the stream deliveries that were sent before it
 		r.settleUpTo(c, sort.Search(len(c.lent), func(i int) bool { return c.lent[i].queues >= tag }))
 	}
 	c.tidy()
@@ -408,12 +413,12 @@ func (r *Readers) Settle(channel uint16, tag uint64, multiple, named bool) (read
 }
 
 // find returns the index of the first delivery with at least that tag.
-func (c *shelf) find(tag uint64) int {
+func (c *streamChannel) find(tag uint64) int {
 	return sort.Search(len(c.lent), func(i int) bool { return c.lent[i].tag >= tag })
 }
 
 // release marks a delivery as settled and returns its reader, or nil if it was settled before.
-func (r *Readers) release(c *shelf, at int) *reader {
+func (r *Readers) release(c *streamChannel, at int) *reader {
 	b := c.lent[at].to
 	if b == nil {
 		return nil
@@ -427,7 +432,7 @@ func (r *Readers) release(c *shelf, at int) *reader {
 	return b.reader
 }
 
-func (r *Readers) settle(c *shelf, at int) {
+func (r *Readers) settle(c *streamChannel, at int) {
 	if x := r.release(c, at); x != nil {
 		if x.credit++; x.credit == 1 {
 			r.turns.add(x)
@@ -435,21 +440,21 @@ func (r *Readers) settle(c *shelf, at int) {
 	}
 }
 
-func (r *Readers) settleUpTo(c *shelf, n int) {
+func (r *Readers) settleUpTo(c *streamChannel, n int) {
 	for i := range n {
 		r.settle(c, i)
 	}
 }
 
-// tidy lets go of what is settled, once that is most.
-func (c *shelf) tidy() {
+// tidy removes the settled entries once they make up half of the list.
+func (c *streamChannel) tidy() {
 	if c.settled*2 >= len(c.lent) {
 		c.lent = slices.DeleteFunc(c.lent, func(x lent) bool { return x.to == nil })
 		c.settled = 0
 	}
 }
 
-// close ends all of them. What there is to Report is left.
+// close closes all stream readers. Their progress can still be reported.
 func (r *Readers) close() {
 	for _, x := range r.named {
 		_ = x.from.Close()

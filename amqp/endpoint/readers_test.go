@@ -43,12 +43,12 @@ type streamSession struct {
 
 func (s *streamSession) Read(*session.Event) session.Reader { return s.stream }
 
-// reading begins a reader with credit for so many on channel 1.
+// reading starts a stream consumer with the given credit on channel 1.
 func reading(r *Readers, name string, credit uint32, s *toyStream) {
 	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: name, Count: credit}, &streamSession{stream: s}, 5, nil)
 }
 
-// sends checks how many messages are sent now, and answers the tag of the last.
+// sends checks how many messages are sent now, and returns the tag of the last.
 func sends(t *testing.T, r *Readers, want int) (last uint64) {
 	t.Helper()
 	n := 0
@@ -88,12 +88,12 @@ func TestAReaderGetsWhatItsCreditAllows(t *testing.T) {
 		}
 	}
 	settle(last-3, false, true, 0)
-	settle(last-3, false, false, 0) // again
-	settle(last+1, false, false, 0) // never sent
+	settle(last-3, false, false, 0) // a tag that is already settled
+	settle(last+1, false, false, 0) // a tag that was never sent
 	sends(t, r, 1)
-	settle(last-2, true, true, 5) // 7 of 8, one being settled
+	settle(last-2, true, true, 5) // covers 8 deliveries, of which one is already settled
 	sends(t, r, 7)
-	settle(0, true, false, 0) // all
+	settle(0, true, false, 0) // tag 0 settles everything
 	last = sends(t, r, 10)
 	if s.next != 28 || woken == 0 {
 		t.Errorf("it is at %d, woken %d times", s.next, woken)
@@ -102,16 +102,16 @@ func TestAReaderGetsWhatItsCreditAllows(t *testing.T) {
 	settle(last, true, true, 5)
 	sends(t, r, 0)
 	s.end += 3
-	sends(t, r, 0) // nobody said so
+	sends(t, r, 0) // the stream has not woken the reader yet
 	s.wake()
 	sends(t, r, 3)
 	r.Change(&session.Event{Kind: core.EffectReading, Channel: 1, Name: "a"}, nil, 0, nil)
 	s.end += 3
 	sends(t, r, 0)
-	settle(last+1, false, true, 0) // what a cancelled one has had is settled all the same
+	settle(last+1, false, true, 0) // a cancelled consumer's deliveries can still be settled
 }
 
-func TestWhoSettlesUpToATagMeansWhatWasSentBefore(t *testing.T) {
+func TestAMultipleAckCoversEarlierQueueAndStreamDeliveries(t *testing.T) {
 	r, s := &Readers{wake: func() {}}, &toyStream{end: 2}
 	reading(r, "a", 2, s)
 	first := sends(t, r, 2) - 1
@@ -162,7 +162,7 @@ func TestAReaderThatFailsIsNamedAndGetsNothingMore(t *testing.T) {
 	}
 }
 
-// progress notes what the machine is told of readers.
+// progress records the stream offsets that are reported to the state machine.
 type progress struct {
 	streamSession
 	told []string
@@ -187,9 +187,9 @@ func TestTheMachineHearsOfTheFirstMessageThatIsNotSettled(t *testing.T) {
 		p.told = nil
 	}
 	wants()
-	r.Settle(1, last-3, false, true) // the second
+	r.Settle(1, last-3, false, true) // settles the second delivery
 	wants()
-	r.Settle(1, last-2, true, true) // and the two around it
+	r.Settle(1, last-2, true, true) // settles the first and third deliveries
 	wants("a on 1 at 3")
 	wants()
 	r.Settle(1, 0, true, true)

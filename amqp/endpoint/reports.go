@@ -2,27 +2,27 @@ package endpoint
 
 import "github.com/understudy-mq/understudy/session"
 
-// Bounds of what a channel's deliveries may come to before the machine hears that they were
-// written.
+// A channel's written deliveries are reported to the state machine when they reach one of these
+// limits.
 const (
 	reportCount = 500
-	// reportCountSettled is for those that their client settles, which tells the machine as much, and
-	// mostly sooner.
+	// reportCountSettled applies to deliveries that the client settles. A settlement also proves that
+	// they were written, and usually comes sooner.
 	reportCountSettled = 1500
 	reportBytes        = 1 << 20
 )
 
-// Reports counts the deliveries of a session that the machine wants to hear of when they have
-// reached the socket, and tells it of many at once. It belongs to the writing goroutine.
+// Reports batches the notifications to the state machine that a session's deliveries have reached
+// the socket. It belongs to the writing goroutine.
 type Reports struct {
-	channels []unreported // by number
-	some     []uint16     // channels that have some
+	channels []unreported // indexed by channel number
+	some     []uint16     // channels with unreported deliveries
 }
 
 type unreported struct {
 	count, bytes int
 	tag          uint64
-	limit        int // of count
+	limit        int // the count that triggers a report
 }
 
 // Add counts a delivery that was written.
@@ -50,9 +50,9 @@ func (r *Reports) Drop(channel uint16) {
 	}
 }
 
-// Tell tells the machine of channels with many deliveries, or with all of every channel, and
-// answers whether some are left. Where the session is gone there is nobody to tell, and the
-// endpoint hears of it (session.Endpoint.Closed).
+// Tell reports the written deliveries of each channel that has reached a limit, or with all of
+// every channel. It returns whether unreported deliveries remain. It drops errors, because they
+// mean that the session has ended, which session.Endpoint.Closed reports.
 func (r *Reports) Tell(all bool, s Session) (left bool) {
 	kept := r.some[:0]
 	gone := false

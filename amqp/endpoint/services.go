@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Opener is what every protocol's receiver needs done outside of itself until its client is
-// attached; *Conn does it.
+// Opener has the operations that every protocol's receiver needs during the handshake. *Conn
+// implements it.
 type Opener interface {
 	Certified() bool
 	Login(sasl.Credentials) (name string, err error)
@@ -19,21 +19,21 @@ type Opener interface {
 	Heartbeats(silence, beat time.Duration)
 }
 
-// What follows is for the machines of a connection's protocol.
+// The following methods are for a connection's Receiver and Sender.
 
-// Log is the connection's logger.
+// Log returns the connection's logger.
 func (c *Conn) Log() *slog.Logger { return c.log }
 
-// Outbox is what waits for the Sender.
+// Outbox returns the queue of events and notices for the Sender.
 func (c *Conn) Outbox() *Outbox { return c.out }
 
-// Readers are the connection's consumers of streams.
+// Readers returns the connection's consumers of streams.
 func (c *Conn) Readers() *Readers { return c.readers }
 
-// Status is what the connection's goroutines tell each other.
+// Status returns the state that the connection's goroutines share.
 func (c *Conn) Status() *Status { return &c.status }
 
-// Session is what the client is attached to, nil until then. Safe from any goroutine.
+// Session returns the client's session, or nil until it is attached. It is safe from any goroutine.
 func (c *Conn) Session() Session {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,23 +47,23 @@ func (c *Conn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// ReadFrom is Write for all that r has; for net.Buffers that is one vectored write.
+// ReadFrom writes all of r to the client. For net.Buffers it uses one vectored write.
 func (c *Conn) ReadFrom(r io.Reader) (int64, error) {
 	n, err := io.Copy(c.nc, r)
 	c.sent.Add(uint64(n))
 	return n, err
 }
 
-// Heartbeats sets what was agreed, before the client can know of it: it is cut after two times
-// silence of which nothing came of it, and is sent something at least twice in each beat. 0 is for
-// never.
+// Heartbeats sets the negotiated intervals, and must be called before the client learns them. The
+// client is disconnected after 2*silence without input, and is sent a frame at least every beat/2.
+// An interval of 0 disables its rule.
 func (c *Conn) Heartbeats(silence, beat time.Duration) {
 	c.silence.Store(int64(silence))
 	c.beat.Store(int64(beat))
-	c.out.signal() // the writer has to learn of it
+	c.out.signal() // the writer must schedule its heartbeats
 }
 
-// Announce sends a message of the broker's own to a queue of the session's vhost, soon.
+// Announce asynchronously publishes a message from the broker to a queue of the session's vhost.
 func (c *Conn) Announce(queue string, properties, body []byte) {
 	c.mu.Lock()
 	vhost := c.info.Vhost
@@ -71,8 +71,8 @@ func (c *Conn) Announce(queue string, properties, body []byte) {
 	c.opts.Announce(vhost, queue, properties, body)
 }
 
-// Call has the reading goroutine call f soon, be it behind Receiver.Leave. It never blocks, and is
-// safe from the connection's goroutines.
+// Call schedules f on the reading goroutine, where it may run even after Receiver.Leave. Call never
+// blocks, and is safe from the connection's goroutines.
 func (c *Conn) Call(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -80,8 +80,8 @@ func (c *Conn) Call(f func()) {
 	c.interrupt()
 }
 
-// Await has wait called beside the reading goroutine, which goes on, and then called by that once
-// wait has come back. The context of wait ends after a time, and at stop.
+// Await runs wait in a new goroutine, and afterwards runs then on the reading goroutine. The
+// context of wait ends after limit, or when stop is called.
 func (c *Conn) Await(limit time.Duration, wait func(context.Context), then func()) (stop func()) {
 	ctx, stop := context.WithTimeout(context.Background(), limit)
 	c.waits.Go(func() {

@@ -10,9 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// socket reads from a client. Of a bare TCP connection it borrows a buffer when something has come,
-// not before: most connections of most brokers are idle. TLS wants to know beforehand where to put
-// what will come.
+// socket reads from a client. On plain TCP it holds no buffer while it waits for data, because most
+// connections are idle. TLS needs a buffer during the wait.
 type socket struct {
 	net.Conn
 	inbuf
@@ -43,7 +42,7 @@ func (s *socket) setLowWater(bytes int) {
 	})
 }
 
-// receive waits for octets and puts them into the room.
+// receive waits for data and appends it to the buffer.
 func (s *socket) receive() (int, error) {
 	if s.raw == nil {
 		n, err := s.Read(s.room())
@@ -63,7 +62,7 @@ func (s *socket) receive() (int, error) {
 	return s.n, nil
 }
 
-// attempt reads what there is, and answers false if there is nothing.
+// attempt does a non-blocking read, and returns false if no data is available.
 func (s *socket) attempt(fd uintptr) bool {
 	for s.fail = unix.EINTR; s.fail == unix.EINTR; {
 		s.n, s.fail = unix.Read(int(fd), s.room())

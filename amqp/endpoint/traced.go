@@ -13,11 +13,11 @@ import (
 type Delivery struct {
 	*core.Step
 	Client                   string // host:port
-	Exchange, RoutingKey, ID string // the message's
+	Exchange, RoutingKey, ID string // ID is the message-id property
 	BodySize                 uint64
 }
 
-// Describe fills in what is told of the message.
+// Describe sets the exchange, routing key, message id and body size from r.
 func (d *Delivery) Describe(r *message.Record) {
 	d.Exchange = string(r.Exchange)
 	d.RoutingKey = string(r.RoutingKey)
@@ -29,8 +29,8 @@ func (d *Delivery) Describe(r *message.Record) {
 	}
 }
 
-// Traced tells of the traced messages among those that a Sender writes (Options.Delivered). It
-// belongs to the writing goroutine.
+// Traced collects the traced messages that a Sender writes, and passes them to Options.Delivered.
+// It belongs to the writing goroutine.
 type Traced struct {
 	tell    func(Delivery)
 	context func(*core.Step) string
@@ -39,15 +39,15 @@ type Traced struct {
 	list    []Delivery
 }
 
-// Traced is for the connection's Sender.
+// Traced returns a new Traced for the connection's Sender.
 func (c *Conn) Traced() Traced { return c.opts.Traced(addressOf(c.nc.RemoteAddr())) }
 
-// Traced is for the Sender of a client, host:port.
+// Traced returns a new Traced for the client at the given host:port.
 func (o *Options) Traced(client string) Traced {
 	return Traced{tell: o.Delivered, context: o.Context, id: o.TraceID, client: client}
 }
 
-// Add notes a message that is encoded; r is it as its client sees it.
+// Add records an encoded delivery if it is traced. r is the message as the client sees it.
 func (t *Traced) Add(e *session.Event, r *message.Record) {
 	if t.tell == nil || e.Extra == nil || e.Extra.Step == nil {
 		return
@@ -57,10 +57,11 @@ func (t *Traced) Add(e *session.Event, r *message.Record) {
 	t.list = append(t.list, d)
 }
 
-// HeaderTrace is where a message says whose trace it belongs to.
+// HeaderTrace is the message header that carries the W3C trace context.
 const HeaderTrace = "traceparent"
 
-// Context is what a message that has no such header is to say, "" for nothing.
+// Context returns the traceparent header to add to a message, or "" if the message is not traced or
+// already has one.
 func (t *Traced) Context(e *session.Event, r *message.Record) string {
 	if t.context == nil || e.Extra == nil || e.Extra.Step == nil ||
 		message.HasAny(r.Properties, message.PropHeaders) && message.Header(r.Properties, HeaderTrace) != nil {
@@ -69,7 +70,7 @@ func (t *Traced) Context(e *session.Event, r *message.Record) string {
 	return t.context(e.Extra.Step)
 }
 
-// Logger adds the trace of a message to lines about it.
+// Logger returns log with the message's trace id, if it has one.
 func (t *Traced) Logger(log *slog.Logger, e *session.Event) *slog.Logger {
 	if t.id == nil || e.Extra == nil || e.Extra.Step == nil {
 		return log
@@ -77,7 +78,7 @@ func (t *Traced) Logger(log *slog.Logger, e *session.Event) *slog.Logger {
 	return log.With("trace_id", t.id(e.Extra.Step.Trace))
 }
 
-// Written tells of all that were noted.
+// Written passes the deliveries that Add has recorded to Options.Delivered.
 func (t *Traced) Written() {
 	if len(t.list) == 0 {
 		return

@@ -9,15 +9,15 @@ import (
 )
 
 const (
-	// reportAfter is how long the machine may wait to hear that deliveries were written.
+	// reportAfter is the longest delay before written deliveries are reported to the state machine.
 	reportAfter = time.Second
-	// restAfter is how long a writer waits for something to send before it goes.
+	// restAfter is how long the writing goroutine stays idle before it exits.
 	restAfter = 1500 * time.Millisecond
 )
 
-// write sends what the outbox holds, heartbeats, and reports. It ends when the connection is over,
-// or when there is nothing to do for a while: whoever has something for it then begins it anew
-// (Outbox.signal), the clock included. An idle connection has no writer.
+// write is the writing goroutine. It sends the outbox's contents, heartbeats and delivery reports.
+// It exits when the connection ends or has been idle for restAfter. Outbox.signal starts it again
+// when there is new work or its timer fires.
 func (c *Conn) write() {
 	if c.writeTurns() {
 		return
@@ -31,7 +31,8 @@ func (c *Conn) write() {
 	c.readers.close()
 }
 
-// writeTurns reports whether the writer rests. Otherwise nothing is to be written any more.
+// writeTurns runs the writer's loop. It returns true if the writer exits because it is idle, and
+// false if the connection has ended.
 func (c *Conn) writeTurns() (rests bool) {
 	defer c.contain()
 	var events []session.Event
@@ -105,8 +106,8 @@ func (c *Conn) turn(events []session.Event, notices []Notice) error {
 	return nil
 }
 
-// rest has the writer called when something is due unasked, and answers whether it may go until
-// then.
+// rest sets the timer for the writer's next deadline, and reports whether the writer is idle and
+// must exit.
 func (c *Conn) rest() bool {
 	clock := &c.clock
 	idle := clock.ended || clock.now.Sub(clock.busy) >= restAfter
@@ -122,7 +123,7 @@ func (c *Conn) rest() bool {
 	return c.out.rest()
 }
 
-// readOn sends what the next of the readers of streams is to get.
+// readOn sends a batch of messages to the next stream consumer.
 func (c *Conn) readOn() error {
 	events, more, failed, err := c.readers.Next()
 	if err != nil {
@@ -131,7 +132,7 @@ func (c *Conn) readOn() error {
 		c.Call(func() {
 			s := c.Session()
 			s.Do(&entry.Cancel{Ref: entry.Ref{Channel: failed.Channel}, Tag: failed.Name, NoWait: true})
-			_ = s.Flush() // else the session is gone
+			_ = s.Flush() // an error means that the session has ended
 		})
 	}
 	if more {
@@ -144,16 +145,16 @@ func (c *Conn) readOn() error {
 	return c.protocol.Sender.Send(events, nil)
 }
 
-// pace is when the writer has to do something unasked.
+// pace tracks the writer's deadlines for heartbeats, delivery reports and going idle.
 type pace struct {
-	now    time.Time // of the turn at hand
-	busy   time.Time // when something was sent that is no heartbeat
-	wrote  time.Time // when anything was
-	report time.Time // zero: nothing to report
+	now    time.Time // time of the current round
+	busy   time.Time // last write other than a heartbeat
+	wrote  time.Time // last write of any kind
+	report time.Time // deadline of the next delivery report; zero if there is none
 	ended  bool      // a close was written: nothing is due any more
 
-	timer *time.Timer // calls the writer
-	calls time.Time   // when it does, or did last
+	timer *time.Timer // wakes the writer
+	calls time.Time   // when the timer fires, or last fired
 }
 
 func (p *pace) sent(now time.Time) {
@@ -178,7 +179,7 @@ func (p *pace) reports(some bool) {
 	}
 }
 
-// due is when a heartbeat or a report is, zero for never.
+// due returns the time of the next heartbeat or delivery report, or zero if there is none.
 func (p *pace) due(interval time.Duration) time.Time {
 	if p.ended {
 		return time.Time{}
@@ -190,8 +191,8 @@ func (p *pace) due(interval time.Duration) time.Time {
 	return next
 }
 
-// call has the writer called at a time, or earlier: a timer that is set is left alone, since most
-// of what it is set for is put off again and again. Zero is for never.
+// call arranges to wake the writer no later than at; zero means never. A timer that fires earlier
+// is not reset, because most deadlines are postponed again and again.
 func (p *pace) call(at time.Time, out *Outbox) {
 	set := p.now.Before(p.calls)
 	switch {
@@ -205,11 +206,11 @@ func (p *pace) call(at time.Time, out *Outbox) {
 	p.calls = at
 }
 
-// WriteBytes is how much a Sender encodes before it writes it out, within one wake.
+// WriteBytes is the number of encoded bytes at which a Sender flushes its buffer within a batch.
 const WriteBytes = 256 << 10
 
-// WriteOut writes what a Sender has encoded, unless writing has failed before, and answers the
-// buffer for what comes next.
+// WriteOut writes buf to w, unless failed holds an earlier error. It returns an empty buffer for
+// reuse, and the first error.
 func WriteOut(w io.Writer, buf []byte, failed error) ([]byte, error) {
 	if len(buf) > 0 && failed == nil {
 		_, failed = w.Write(buf)

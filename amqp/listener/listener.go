@@ -15,27 +15,27 @@ import (
 )
 
 const (
-	backoff   = 100 * time.Millisecond // before Accept tries again
-	tellEvery = 30 * time.Second       // how often the log tells of trouble that lasts
+	backoff     = 100 * time.Millisecond // delay before Accept retries after an error
+	logInterval = 30 * time.Second       // minimum interval between log lines about a persistent problem
 )
 
 // Options bound a Listener. Zero values stand for no limit and no log.
 type Options struct {
-	// Open is how many connections there are, and Max how many the process's limit of open files
-	// leaves room for.
+	// Open returns the current number of connections, and Max the number that the process's open-file
+	// limit allows.
 	Open, Max func() int
 	Logger    *slog.Logger
 }
 
-// Listener is a net.Listener whose Accept goes on after errors, and closes connections for which
-// there is no room.
+// Listener is a net.Listener whose Accept retries after errors, and closes connections above the
+// limit.
 type Listener struct {
 	net.Listener
 	o       Options
 	closed  chan struct{}
 	once    sync.Once
-	failed  acceptError
-	crowded acceptError
+	failed  logThrottle
+	crowded logThrottle
 }
 
 // New makes a Listener of l.
@@ -47,7 +47,7 @@ func New(l net.Listener, o Options) *Listener {
 	return &Listener{Listener: l, o: o, closed: make(chan struct{})}
 }
 
-// Accept answers the next connection. Its one error is that the listener is closed.
+// Accept returns the next connection. It fails only if the listener is closed.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		nc, err := l.Listener.Accept()
@@ -66,9 +66,8 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// wait lets some time pass after an error of Accept's: which of them last nobody can tell
-// (accept(2) passes on errors of the network and of a firewall, too). It answers false if the
-// listener is closed meanwhile.
+// wait logs an accept error and backs off. Any error may be temporary, because accept(2) also
+// passes on network and firewall errors. It returns false if the listener is closed meanwhile.
 func (l *Listener) wait(err error) bool {
 	if before, tell := l.failed.tell(time.Now()); tell {
 		l.o.Logger.Warn("cannot accept a connection; retrying", "error", err, "failures_before", before)
@@ -81,7 +80,7 @@ func (l *Listener) wait(err error) bool {
 	}
 }
 
-// full says whether there is no room for the connection that has come.
+// full reports whether the connection limit is reached, and logs that.
 func (l *Listener) full() bool {
 	if l.o.Max == nil || l.o.Open == nil {
 		return false
@@ -104,38 +103,39 @@ func (l *Listener) Close() error {
 	return l.Listener.Close()
 }
 
-// acceptError decides when the log tells of what happens again and again.
-type acceptError struct {
-	told   time.Time
-	unsaid int
+// logThrottle limits how often a recurring problem is logged.
+type logThrottle struct {
+	told       time.Time
+	suppressed int
 }
 
-// tell says whether it is time to tell, and how often it happened since the last time.
-func (t *acceptError) tell(now time.Time) (before int, tell bool) {
-	if !t.told.IsZero() && now.Sub(t.told) < tellEvery {
-		t.unsaid++
+// tell reports whether to log this occurrence, and how many were suppressed since the last logged
+// one.
+func (t *logThrottle) tell(now time.Time) (before int, tell bool) {
+	if !t.told.IsZero() && now.Sub(t.told) < logInterval {
+		t.suppressed++
 		return 0, false
 	}
-	before = t.unsaid
+	before = t.suppressed
 	t.told = now
-	t.unsaid = 0
+	t.suppressed = 0
 	return before, true
 }
 
-// FilesMax is how many files and sockets the process may have open: its soft limit, which the Go
-// runtime raises to the hard one at the start. 0 if the system does not tell.
+// FilesMax returns how many files and sockets the process may have open: its soft limit, which the
+// Go runtime raises to the hard one at the start. 0 if the system does not tell.
 func FilesMax() int {
 	var l syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil {
 		return 0
 	}
-	return int(min(l.Cur, 1<<30)) // "unlimited" is more than a number of files can be
+	return int(min(l.Cur, 1<<30)) // caps RLIM_INFINITY to a value that fits an int
 }
 
 // Count counts an http.Server's connections.
 type Count struct{ open atomic.Int64 }
 
-// Note is the server's ConnState.
+// Note updates the count. Use it as http.Server.ConnState.
 func (c *Count) Note(_ net.Conn, s http.ConnState) {
 	switch s {
 	case http.StateNew:
@@ -145,5 +145,5 @@ func (c *Count) Note(_ net.Conn, s http.ConnState) {
 	}
 }
 
-// Open is how many there are.
+// Open returns the number of open connections.
 func (c *Count) Open() int { return int(c.open.Load()) }

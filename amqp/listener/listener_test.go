@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// port hands out what the test puts in, and is closed by Close.
+// port is a fake listener whose Accept returns the connections and errors that the test supplies.
 type port struct {
 	come   chan any // a net.Conn or an error
 	closed chan struct{}
@@ -65,7 +65,7 @@ func TestNoErrorButAClosedListenerEndsAccept(t *testing.T) {
 			_, err := l.Accept()
 			ended <- err
 		}()
-		synctest.Wait() // it waits before it tries again
+		synctest.Wait() // Accept is now backing off
 		began := time.Now()
 		if err := l.Close(); err != nil {
 			t.Error(err)

@@ -17,8 +17,8 @@ const (
 	Anonymous = "ANONYMOUS"
 )
 
-// Mechanisms is what a server offers, in the form of connection.start: separated by spaces.
-// EXTERNAL is for clients whose certificate says who they are.
+// Mechanisms returns the offered mechanisms, separated by spaces as in connection.start. EXTERNAL
+// is offered only to a client with a verified certificate.
 func Mechanisms(certified bool) string {
 	if certified {
 		return Plain + " " + AMQPlain + " " + Anonymous + " " + External
@@ -26,22 +26,22 @@ func Mechanisms(certified bool) string {
 	return Plain + " " + AMQPlain + " " + Anonymous
 }
 
-// ErrMechanism says that a mechanism is not offered.
+// ErrMechanism means that a mechanism is not offered.
 var ErrMechanism = errors.New("mechanism is not offered")
 
-// ErrResponse says that a response is not in its mechanism's form.
+// ErrResponse means that a response is not in its mechanism's form.
 var ErrResponse = errors.New("malformed SASL response")
 
 // Credentials are what a client logs in with.
 type Credentials struct {
 	User, Password string
-	External       bool // what the connection itself says, instead
+	External       bool // the TLS certificate identifies the user, instead of User and Password
 	Mechanism      string
 }
 
-// Parse reads the initial response of a mechanism; certified is as for Mechanisms. The response of
-// EXTERNAL is of no interest: clients put all kinds of things there, and RabbitMQ does not look.
-// Errors: ErrMechanism, ErrResponse.
+// Parse reads the initial response of a mechanism; certified is as for Mechanisms. Like RabbitMQ it
+// ignores the response of EXTERNAL, where clients send arbitrary data. Errors: ErrMechanism,
+// ErrResponse.
 func Parse(mechanism string, response []byte, certified bool) (Credentials, error) {
 	switch mechanism {
 	case External:

@@ -10,13 +10,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// A queue that is bound to one of the broker's own exchanges is told at once how things stand, and
-// of changes as they come: amq.session has the keys hosts, generation and session (this one tells
-// of the session that bound it); amq.failover, and amq.qpid with the key cluster, tell of hosts in
-// the way of Qpid.
+// A queue that is bound to one of the broker's status exchanges gets a message with the current
+// state at once, and another for each change. amq.session has the routing keys hosts, generation
+// and session; the last describes the session that made the binding. amq.failover, and amq.qpid
+// with the key cluster, list the hosts in Qpid's format.
 
-// AnnounceHosts is the message about the cluster's nodes that queues bound to an exchange of those
-// are sent.
+// AnnounceHosts returns the message that lists the cluster's nodes, in the format of the given
+// status exchange.
 func AnnounceHosts(exchange string, hosts []string) (key string, properties, body []byte) {
 	key = "hosts"
 	headers := message.Table{{Key: "x-session-hosts", Value: joinHosts(hosts)}}
@@ -29,16 +29,16 @@ func AnnounceHosts(exchange string, hosts []string) (key string, properties, bod
 		headers = message.Table{{Key: "amq.failover", Value: urls}}
 	}
 	body, err := json.Marshal(hosts)
-	if err != nil || exchange != "amq.session" { // Qpid's has none
+	if err != nil || exchange != "amq.session" { // Qpid's format has no body
 		body = nil
 	}
 	return key, announcement(headers), body
 }
 
-// AnnounceGeneration is the message about the cluster's generation, which a promotion raises.
+// AnnounceGeneration returns the message about the cluster's generation, which a promotion raises.
 func AnnounceGeneration(generation uint64) (properties, body []byte) {
 	body, err := json.Marshal(generation)
-	if err != nil { // of a number: never
+	if err != nil { // cannot happen for a number
 		body = nil
 	}
 	return announcement(message.Table{{Key: "x-session-generation", Value: int64(generation)}}), body
@@ -50,8 +50,8 @@ func announcement(headers message.Table) []byte {
 	})
 }
 
-// bindAnnouncements binds a queue to an exchange of the broker's, and notes what it is to be told
-// once that is done.
+// bindAnnouncements binds a queue to a status exchange, and records which status message the queue
+// gets once the binding is applied.
 func (r *receiver) bindAnnouncements(ch *channel, m *wire.QueueBind) *fault {
 	if fault := checkTable(m.ID(), m.Arguments); fault != nil {
 		return fault
@@ -76,7 +76,7 @@ func (r *receiver) bindAnnouncements(ch *channel, m *wire.QueueBind) *fault {
 	return nil
 }
 
-// bound tells a queue that was just bound how things stand.
+// bound sends the current status to a queue that was just bound to a status exchange.
 func (s *sender) bound(w wanted, e *session.Event) {
 	switch w.purpose {
 	case wantHosts:

@@ -7,24 +7,24 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// wanted is what the receiver expects of an answer that the machine will give on a channel.
+// wanted tells the sender how to handle a pending reply of the state machine on a channel.
 type wanted struct {
 	purpose purpose
-	quietly bool        // the client wants no answer
+	quietly bool        // the client set no-wait
 	method  wire.Method // the endpoint's own answer, for wantMethod
 	source  string      // the exchange that the queue is bound to, for wantHosts
-	queue   string      // the queue that is sent a message, for wantHosts and what follows there
+	queue   string      // the queue that gets the status message, for wantHosts and the later purposes
 }
 
-// purpose says which answer is expected, and what is made of it.
+// purpose says which reply of the state machine is expected, and how it is used.
 type purpose uint8
 
 const (
 	wantStatus      purpose = iota // the session's status, for the message of a basic.get
 	wantCounts                     // the session's status, for a queue.declare-ok
-	wantMethod                     // the session's status, in whose place the endpoint answers by itself
-	wantName                       // the name of a queue that the client left to name
-	wantNameQuietly                // the same, but the client wants no answer
+	wantMethod                     // the session's status, as a placeholder for a reply of the endpoint
+	wantName                       // the name of a server-named queue
+	wantNameQuietly                // the name of a server-named queue that was declared with no-wait
 	wantNothing                    // the name of a queue that the client named itself
 	wantBound                      // an ordinary binding
 	wantHosts                      // a binding whose queue is sent the addresses of the cluster's nodes
@@ -35,17 +35,17 @@ const (
 
 func (w purpose) ofName() bool { return w == wantName || w == wantNameQuietly }
 
-// answers is where the receiver notes what answers are to be made of, and learns the names of
-// queues that the machine chose: re-declared without a name, a named session's queue has the name
-// that it had.
+// answers is shared by receiver and sender. The receiver records how pending replies must be
+// handled, and learns the names of server-named queues. Only the state machine knows those, because
+// a named session that declares such a queue again gets its earlier name.
 type answers struct {
 	mu       sync.Mutex
 	expected map[uint16][]wanted
-	names    map[uint16]string // the last one, by channel
-	learners map[uint16]func() // by channel, who is called once its names are known, or will never be
+	names    map[uint16]string // name of the last server-named queue, by channel
+	learners map[uint16]func() // by channel; called when a pending name arrives or its declare fails
 }
 
-// expect notes what the next such answer on a channel is wanted for.
+// expect queues the handling of a channel's next reply.
 func (a *answers) expect(channel uint16, w wanted) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -57,7 +57,8 @@ func (a *answers) expect(channel uint16, w wanted) {
 	a.expected[channel] = append(a.expected[channel], w)
 }
 
-// take takes what an answer was wanted for; name is what it says.
+// take removes and returns the handling of a channel's oldest pending reply. name is the queue name
+// in the reply.
 func (a *answers) take(channel uint16, name string) (w wanted, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -74,9 +75,9 @@ func (a *answers) take(channel uint16, name string) (w wanted, ok bool) {
 	return w, true
 }
 
-// name answers the name of the queue that the channel declared last without one, "" if it never
-// will be known. While the machine has not said it, ok is false, and learner is called when that
-// may have changed. It must not block.
+// name returns the name of the channel's last server-named queue, or "" if the declare failed.
+// While the reply is pending, ok is false, and learner is called when that may have changed.
+// learner must not block.
 func (a *answers) name(channel uint16, learner func()) (name string, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -94,8 +95,8 @@ func (a *answers) learnt(channel uint16) {
 	}
 }
 
-// drop forgets what was expected on a channel that is shut, or on which the machine has refused
-// something: no answer comes any more.
+// drop forgets the pending replies of a channel that is closed or has failed, because they will
+// never arrive.
 func (a *answers) drop(channel uint16) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// occupied is a rig with open channels where a queue called "mine" is another connection's.
+// occupied returns a rig with open channels, in which the queue "mine" is exclusive to another
+// connection.
 func occupied(t *testing.T, channels ...uint16) *rig {
 	g := opened(t, channels...)
 	g.opts.Occupied = func(vhost, queue string) func(context.Context) {
@@ -175,7 +176,7 @@ func TestWhatWaitsBehindADeclarationIsBounded(t *testing.T) {
 	}
 }
 
-// vacating is an Options change by which "mine" is occupied until freed is closed.
+// vacating returns an Options change by which "mine" is occupied until freed is closed.
 func vacating(freed <-chan struct{}) func(*endpoint.Options) {
 	return func(o *endpoint.Options) {
 		o.Occupied = func(_, queue string) func(context.Context) {
@@ -223,13 +224,13 @@ func TestOtherChannelsAreServedWhileADeclarationWaits(t *testing.T) {
 	})
 }
 
-// Whatever a channel waits for with its declaration, the connection is read: also where much comes
-// behind it.
+// The connection must still be read while a declare waits, even if much data follows on that
+// channel.
 func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 	much := bytes.Repeat(published(1, strings.Repeat("x", 100_000)), blockedBytesMax/100_000+1)
 	for name, c := range map[string]struct {
 		named  bool
-		frames [][]byte // on channel 1
+		frames [][]byte // the frames to send on channel 1
 		answer []session.Event
 	}{
 		"for its queue": {frames: [][]byte{declare(1, "mine"), published(1, "a")}},
@@ -300,8 +301,8 @@ func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *test
 	})
 }
 
-// However a connection ends, its waits do: Serve comes back, and synctest finds goroutines that are
-// left.
+// However a connection ends, its waits must end too: Serve returns, and synctest finds no leaked
+// goroutine.
 func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.T) {
 	for name, end := range map[string]func(*peer){
 		"the client is gone": func(p *peer) { _ = p.nc.Close() },

@@ -6,53 +6,53 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// blockedBytesMax is how much one connection may send, in bytes of frames, that has to wait before
-// it is not read any more: what a client publishes until it has heard that publishers have to wait.
-// One that goes on regardless stops itself.
+// blockedBytesMax limits the bytes of frames that one connection withholds. It leaves room for the
+// publishes that a client sends before it sees connection.blocked. Beyond it the connection is no
+// longer read.
 const blockedBytesMax = 1 << 20
 
-// blocked is what a connection keeps back: frames of channels that have to wait, in their order.
+// blocked tracks the frames that a connection withholds, in order, for channels that must wait.
 //
-// While publishers have to wait a channel does from its first publish on, but for acknowledgements
-// outside of a transaction: they go ahead, for they make room, and nothing that a client can see
-// depends on their place. A channel whose declaration waits for its queue waits with all that comes
-// behind it, and so does one with a command for a queue whose name the machine has not said yet.
-// Other channels are not touched.
+// While publishers are blocked, a channel waits from its first publish on. Acknowledgements outside
+// a transaction pass, because they free space and the client cannot observe their position. A
+// channel also waits, with all later frames, while it declares another connection's exclusive
+// queue, or uses a queue name that the state machine has not returned yet. Other channels are not
+// affected.
 type blocked struct {
-	channels []*channel // that wait
+	channels []*channel // channels with withheld frames
 	bytes    int
-	allFull  bool                  // all connections together keep back too much
-	notified bool                  // the client has heard connection.blocked
-	closing  *wire.ConnectionClose // it came, and waits for what was sent before it
+	allFull  bool                  // the node's limit on withheld bytes is reached
+	notified bool                  // connection.blocked was sent
+	closing  *wire.ConnectionClose // the client's close, if it waits for withheld frames
 }
 
-// full says that nothing more is to be read for now.
+// full reports whether so many bytes are withheld that reading must pause.
 func (b *blocked) full() bool { return b.bytes > 0 && (b.allFull || b.bytes > blockedBytesMax) }
 
-// waiting is a method that waits, and its channel with it.
+// waiting is a deferred method, which also holds up the later frames of its channel.
 type waiting struct {
 	channel   *channel
-	stop      func() // has a declaration resume at once; nil for what waits for a name
-	published bool   // behind the method
+	stop      func() // ends a declare's wait early; nil if the method waits for a queue name
+	published bool   // a publish has followed the deferred method
 }
 
-// hurry ends the wait of a client that closes: what becomes of its queue is of no interest any
-// more, unless it has published what is to follow the declaration.
+// hurry ends a declare's wait because the client is closing, unless the client has since published
+// a message, which may depend on the queue.
 func (w *waiting) hurry() {
 	if w != nil && !w.published {
 		w.end()
 	}
 }
 
-// end has a declaration resume at once. What waits for a name goes on waiting: the machine will say
-// it.
+// end makes a waiting declare resume at once. A wait for a queue name continues, because the state
+// machine will reply.
 func (w *waiting) end() {
 	if w != nil && w.stop != nil {
 		w.stop()
 	}
 }
 
-// follow takes note of a method that comes behind the declaration.
+// follow records a method that arrives after the waiting declare.
 func (w *waiting) follow(id wire.ID) {
 	switch id {
 	case wire.IDBasicPublish:
@@ -62,7 +62,7 @@ func (w *waiting) follow(id wire.ID) {
 	}
 }
 
-// keepBack keeps a frame of an open channel back, if it has to wait.
+// keepBack withholds a frame of an open channel if it must wait, and reports whether it did.
 func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	switch {
 	case ch.waits != nil:
@@ -88,9 +88,8 @@ func settles(id wire.ID) bool {
 	return id == wire.IDBasicAck || id == wire.IDBasicNack || id == wire.IDBasicReject
 }
 
-// awaits has a declaration wait, and its channel with it, if the queue is another connection's of
-// which it is not known whether it lives: a client that comes back at once would take a refusal for
-// the last word.
+// awaits defers a declare, and reports true, if the queue is exclusive to another connection that
+// may be dead. A client that reconnects quickly would treat a refusal as final.
 func (r *receiver) awaits(ch *channel, m *wire.QueueDeclare) bool {
 	if ch.waited {
 		ch.waited = false
@@ -111,9 +110,9 @@ func (r *receiver) awaits(ch *channel, m *wire.QueueDeclare) bool {
 	return true
 }
 
-// awaitsName has a method wait, and its channel with it, that leaves out its queue's name where
-// only the machine knows it: a named session's queue that is declared without a name may be there
-// already, under the name that it had.
+// awaitsName defers a method with an empty queue name, and reports true, while the name of the
+// channel's last server-named queue is pending. In a named session that queue may already exist
+// under an earlier name, which only the state machine knows.
 func (r *receiver) awaitsName(ch *channel, m wire.Method) bool {
 	if !ch.unnamed || !r.grant.Named {
 		return false
@@ -137,16 +136,17 @@ func (r *receiver) awaitsName(ch *channel, m wire.Method) bool {
 	return false
 }
 
-// wait keeps a method back until its channel is resumed.
+// wait withholds a method until its channel is resumed.
 func (r *receiver) wait(w *waiting, m wire.Method) {
 	w.channel.waits = w
 	r.keep(w.channel, wire.AppendMethod(w.channel.blocked, w.channel.number, m))
 }
 
-// Full says that too much is kept back to read on.
+// Full reports whether so many bytes are withheld that reading must pause.
 func (r *receiver) Full() bool { return r.blocked.full() }
 
-// keep takes a channel's frames that are to be kept back, longer by one than they were.
+// keep replaces a channel's withheld frames with frames, which has one more, and updates the byte
+// counts.
 func (r *receiver) keep(ch *channel, frames []byte) {
 	if len(ch.blocked) == 0 {
 		r.blocked.channels = append(r.blocked.channels, ch)
@@ -155,7 +155,7 @@ func (r *receiver) keep(ch *channel, frames []byte) {
 	ch.blocked = frames
 	r.blocked.bytes += more
 	r.blocked.allFull = !r.opts.Flow.KeepBack(more)
-	if r.blocked.full() { // of what is read on: declarations do not keep a connection from being read
+	if r.blocked.full() { // a waiting declare must not stop the connection from being read
 		for _, ch := range r.blocked.channels {
 			ch.waits.end()
 		}
@@ -170,7 +170,7 @@ func (r *receiver) tellBlocked(reason string) {
 	}
 }
 
-// FlowChanged is called when publishers have to wait, or need not any more.
+// FlowChanged processes the withheld frames if publishers are no longer blocked.
 func (r *receiver) FlowChanged() {
 	if _, blocked := r.opts.Flow.Blocked(r.vhost); blocked {
 		return
@@ -188,14 +188,13 @@ func (r *receiver) FlowChanged() {
 	r.closeLate()
 }
 
-// resume is called when a channel's method has waited long enough: it is taken now, whatever comes
-// of it.
+// resume processes a channel's deferred method and the frames after it, once the wait has ended.
 func (r *receiver) resume(ch *channel) {
 	r.release(ch)
 	r.closeLate()
 }
 
-// release takes what a channel keeps back, as if it had come now.
+// release processes a channel's withheld frames as if they had just arrived.
 func (r *receiver) release(ch *channel) {
 	frames := ch.blocked
 	r.letGo(ch)
@@ -203,7 +202,7 @@ func (r *receiver) release(ch *channel) {
 		var f wire.Frame
 		n, err := wire.Parse(frames, r.payloadMax(), &f)
 		if err != nil || n == 0 {
-			return // cannot be: they were whole
+			return // cannot happen: only complete frames are withheld
 		}
 		frames = frames[n:]
 		if fault := r.frame(&f); fault != nil {
@@ -212,14 +211,14 @@ func (r *receiver) release(ch *channel) {
 	}
 }
 
-// closeLate does what a connection.close asks for that waited until nothing is kept back.
+// closeLate handles a deferred connection.close once no frames are withheld.
 func (r *receiver) closeLate() {
 	if m := r.blocked.closing; m != nil && r.blocked.bytes == 0 && r.phase == running {
 		r.closedByClient(m)
 	}
 }
 
-// letGo forgets what a channel keeps back.
+// letGo discards a channel's withheld frames.
 func (r *receiver) letGo(ch *channel) {
 	if len(ch.blocked) == 0 {
 		return
@@ -232,7 +231,7 @@ func (r *receiver) letGo(ch *channel) {
 	ch.waits = nil
 }
 
-// Leave forgets all that is kept back: the connection is over.
+// Leave discards all withheld frames at the end of the connection.
 func (r *receiver) Leave() {
 	for _, ch := range slices.Clone(r.blocked.channels) {
 		r.letGo(ch)

@@ -12,10 +12,11 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// published is a message for queue q.
+// published returns a message for queue q.
 func published(channel uint16, body string) []byte { return publish(channel, "", "q", body) }
 
-// alarmed is a rig with open channels whose client hears of alarms, while there is one.
+// alarmed returns a rig with open channels and an active alarm, whose client supports
+// connection.blocked.
 func alarmed(t *testing.T, channels ...uint16) *rig {
 	g := opened(t, channels...)
 	g.recv.client.connectionBlocked = true
@@ -23,7 +24,7 @@ func alarmed(t *testing.T, channels ...uint16) *rig {
 	return g
 }
 
-// clear ends the alarm and answers the frames that come of it.
+// clear ends the alarm and returns the resulting frames.
 func (g *rig) clear() []string {
 	g.opts.Flow.SetAll("")
 	g.recv.FlowChanged()
@@ -192,7 +193,7 @@ func TestWhatIsHeldBackIsBounded(t *testing.T) {
 		t.Errorf("not full with %d bytes", g.recv.blocked.bytes)
 	}
 	other := alarmed(t, 1)
-	other.opts.Flow.KeepBack(64 << 20) // by other connections
+	other.opts.Flow.KeepBack(64 << 20) // other connections have used up the node's limit
 	other.in(published(1, "x"))
 	if !other.recv.blocked.full() {
 		t.Error("not full while all together keep back too much")
@@ -203,7 +204,7 @@ func TestWhatIsHeldBackIsBounded(t *testing.T) {
 	}
 }
 
-// blocking is an Options change that has the connection heed flow.
+// blocking returns an Options change that sets Flow.
 func blocking(flow *session.Flow) func(*endpoint.Options) {
 	return func(o *endpoint.Options) { o.Flow = flow }
 }
@@ -228,7 +229,7 @@ func TestAClientThatPublishesOnAndOnIsNotReadUntilTheAlarmIsOver(t *testing.T) {
 			}
 			sent <- nil
 		}()
-		time.Sleep(time.Hour) // the client is not heard of, but it is the broker that does not listen
+		time.Sleep(time.Hour) // no heartbeat timeout, because it is the broker that has stopped reading
 		synctest.Wait()
 		select {
 		case err := <-sent:
@@ -263,7 +264,7 @@ func TestAnIdleClientHearsOfTheEndOfAnAlarmAtOnce(t *testing.T) {
 		p.open(0)
 		flow.SetAll("low on disk")
 		p.send(published(1, "a"))
-		for i := range 3 { // changes of the reason interrupt it too
+		for i := range 3 { // a change of the alarm's reason interrupts the read too
 			flow.SetAll(fmt.Sprint("reason ", i))
 			synctest.Wait()
 		}

@@ -2,9 +2,9 @@ package v091
 
 import "github.com/understudy-mq/understudy/amqp/v091/wire"
 
-// bulk hands the big frames of a big body at the start of b on as one fragment, from where they
-// lie, and answers how many octets they were. The frame that ends a body, and any that something
-// may be wrong with, is left to go the way of all frames.
+// bulk submits the large body frames at the start of b as one fragment, without copying them, and
+// returns the bytes consumed. It leaves a body's last frame, and any frame that may be invalid, to
+// the normal path.
 func (r *receiver) bulk(number uint16, b []byte) (n int) {
 	if r.phase != running || int(number) >= len(r.channels) {
 		return 0

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// joining is a session that puts bodies together as the machine does.
+// joining is a session that puts bodies together as the state machine does.
 type joining struct {
 	endpoint.Session
 	parts, bodies [3][]byte // by channel

@@ -27,7 +27,7 @@ type channel struct {
 	content    assembly
 	transacted bool     // tx.select was sent
 	blocked    []byte   // withheld frames
-	waits      *waiting // why they are withheld; nil: publishers are blocked
+	waits      *waiting // the deferred method; nil if frames are withheld because publishers are blocked
 	waited     bool     // the next method is a declaration that has already waited
 }
 

@@ -27,7 +27,6 @@ func refused404(channel uint16) session.Event {
 	}
 }
 
-// each case feeds frames to a connection with channel 1 open.
 func TestAClientThatHasUsedUpItsChannelsIsTold(t *testing.T) {
 	g := newRig(t)
 	g.recv.Start()
@@ -238,7 +237,7 @@ func TestWhatTheEndpointAnswersKeepsItsPlaceAmongTheMachinesAnswers(t *testing.T
 		frame(1, &wire.ChannelFlow{Active: true}))
 	want(t, "answers of every kind", g.tell(reply(1, entry.KindQueueDeclare), reply(1, entry.KindQueueBind), status(1)),
 		"1 QueueDeclareOk", "1 QueueBindOk", "1 ChannelFlowOk Active=true")
-	g.out.Push([]session.Event{refused404(1)}) // not sent yet
+	g.out.Push([]session.Event{refused404(1)}) // a refusal that the sender has not sent yet
 	want(t, "none behind a channel.close", g.in(frame(1, &wire.ChannelFlow{Active: true})),
 		`1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no queue 'q' in vhost '/'" ClassID=50 MethodID=10`)
 }
@@ -276,7 +275,7 @@ func TestEmptyQueueNameWithoutADeclaredQueueIsNotFound(t *testing.T) {
 	}
 }
 
-func Test22_NamesOfAnyScriptAndOpaqueRoutingKeysAreTaken(t *testing.T) {
+func TestNamesOfAnyScriptAndOpaqueRoutingKeysAreTaken(t *testing.T) {
 	g := opened(t, 1)
 	name := strings.Repeat("\U0001F430", 63) + "\r\n"
 	want(t, "frames", g.in(frame(1, &wire.QueueDeclare{Queue: name}),
@@ -311,7 +310,7 @@ func TestHardRefusalOfTheMachineClosesTheConnection(t *testing.T) {
 	}
 }
 
-func TestB12_FramesInFlightToARefusedChannelAreDiscarded(t *testing.T) {
+func TestFramesInFlightToARefusedChannelAreDiscarded(t *testing.T) {
 	g := opened(t, 1, 2)
 	g.tell(refused404(1))
 	g.in(publish(1, "", "q", "lost"), frame(1, &wire.BasicAck{DeliveryTag: 1}), frame(1, &wire.BasicQos{PrefetchSize: 1}),
@@ -320,7 +319,7 @@ func TestB12_FramesInFlightToARefusedChannelAreDiscarded(t *testing.T) {
 	want(t, "commands", g.commands(), `Get Channel=2 Queue="q"`, "ChannelClose Channel=1")
 }
 
-func TestB13_ChannelIsOpenedAnewAfterCloseOk(t *testing.T) {
+func TestChannelIsOpenedAnewAfterCloseOk(t *testing.T) {
 	g := opened(t, 1)
 	g.tell(refused404(1))
 	want(t, "frames", g.in(frame(1, &wire.ChannelCloseOk{}), frame(1, &wire.ChannelOpen{})))
@@ -330,7 +329,7 @@ func TestB13_ChannelIsOpenedAnewAfterCloseOk(t *testing.T) {
 		"1 ChannelOpenOk", "1 BasicQosOk")
 }
 
-func TestB13_ChannelOpenWithoutCloseOkIsRefused(t *testing.T) {
+func TestChannelOpenWithoutCloseOkIsRefused(t *testing.T) {
 	for name, refuse := range map[string]func(*rig){
 		"by the machine":  func(g *rig) { g.tell(refused404(1)) },
 		"by the endpoint": func(g *rig) { g.in(frame(1, &wire.BasicGet{})) },
@@ -372,8 +371,8 @@ func TestARefusalOfTheEndpointComesBehindTheAnswersToWhatWasSentBefore(t *testin
 		`1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no previously declared queue" ClassID=60 MethodID=70`)
 }
 
-// The client has answered a refusal and opened the channel again, with a fault right behind, before
-// the machine has opened it.
+// The client confirms a channel close, reopens the channel and causes another error, all before the
+// state machine has applied the open.
 func TestARefusalOnAChannelThatIsBeingOpenedAgainIsTold(t *testing.T) {
 	g := opened(t, 1)
 	g.tell(refused404(1))
@@ -384,7 +383,7 @@ func TestARefusalOnAChannelThatIsBeingOpenedAgainIsTold(t *testing.T) {
 
 func TestOneChannelCloseForTwoRefusalsThatCross(t *testing.T) {
 	g := opened(t, 1)
-	g.out.Push([]session.Event{refused404(1)}) // not sent yet when the endpoint refuses something too
+	g.out.Push([]session.Event{refused404(1)}) // this refusal is still unsent when the endpoint finds another error
 	got := g.in(frame(1, &wire.BasicGet{}))
 	want(t, "frames", got, `1 ChannelClose ReplyCode=404 ReplyText="NOT_FOUND - no queue 'q' in vhost '/'" ClassID=50 MethodID=10`)
 }

@@ -2,8 +2,8 @@ package v091
 
 import "sync"
 
-// closes is why channels are being closed, for the answers that the machine will give: nil where
-// the client asked for it.
+// closes records the cause of each channel close that awaits the state machine's reply. A nil cause
+// means that the client requested the close.
 type closes struct {
 	mu       sync.Mutex
 	expected map[uint16][]*fault

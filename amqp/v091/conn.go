@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// What is proposed to clients, who may ask for less.
+// The limits that the broker proposes in connection.tune. A client may lower them.
 const (
 	channelMax        = 2047
 	frameMax          = 131072
@@ -23,7 +23,8 @@ type proposal struct {
 
 var defaultProposal = proposal{channelMax, frameMax, heartbeatInterval}
 
-// New makes what a connection speaks whose protocol header, Header or HeaderOld, has been read.
+// New returns the AMQP 0-9-1 Protocol for a connection whose protocol header, Header or HeaderOld,
+// has been read.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	sh := newShared(c.Status())
 	receiver := newReceiver(opts, c.Log(), c, c.Outbox(), sh)

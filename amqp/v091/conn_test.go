@@ -21,8 +21,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// peer is a client of a Conn, over a connection in memory. It reads at once whatever comes, until
-// it is told to stop.
+// peer is a client of a Conn, on an in-memory connection. It reads continuously until it is
+// stopped.
 type peer struct {
 	t       *testing.T
 	nc      net.Conn
@@ -112,9 +112,9 @@ func (p *peer) open(heartbeat uint16) {
 	p.session.forget()
 }
 
-// taken answers the frames that came since the last time.
+// taken returns the frames that came since the last time.
 func (p *peer) taken() []string {
-	synctest.Wait() // for its reader
+	synctest.Wait() // lets the peer's reading goroutine catch up
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer func() { p.frames, p.at = nil, nil }()
@@ -207,7 +207,7 @@ func TestHeartbeatsAreNotSentWhileThereIsTraffic(t *testing.T) {
 	})
 }
 
-func TestB11_SilentClientIsCutAfterTwoIntervals(t *testing.T) {
+func TestSilentClientIsCutAfterTwoIntervals(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(1)
@@ -220,7 +220,7 @@ func TestB11_SilentClientIsCutAfterTwoIntervals(t *testing.T) {
 	})
 }
 
-func TestB11_AnyOctetIsASignOfLife(t *testing.T) {
+func TestAnyOctetIsASignOfLife(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(1)
@@ -236,7 +236,7 @@ func TestB11_AnyOctetIsASignOfLife(t *testing.T) {
 	})
 }
 
-func TestB11_HeartbeatOfZeroIsOff(t *testing.T) {
+func TestHeartbeatOfZeroIsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
@@ -248,7 +248,7 @@ func TestB11_HeartbeatOfZeroIsOff(t *testing.T) {
 	})
 }
 
-func TestB11_HeartbeatIsUnsigned(t *testing.T) {
+func TestHeartbeatIsUnsigned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(65535)
@@ -349,7 +349,7 @@ func TestClientStillWritingCanReadWhyItIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connect(t, nil)
 		p.open(0)
-		p.send([]byte{3, 0, 1, 0xff, 0xff, 0xff, 0xff}) // a frame too large, and its payload comes behind it
+		p.send([]byte{3, 0, 1, 0xff, 0xff, 0xff, 0xff}) // the header of an oversized frame, whose payload follows
 		rest := make([]byte, 1<<20)
 		if n, err := p.nc.Write(rest); err != nil && !errors.Is(err, io.ErrClosedPipe) {
 			t.Errorf("after %d octets: %v", n, err)
@@ -423,7 +423,7 @@ func TestClientThatHasNotOpenedIsCutWithoutAWord(t *testing.T) {
 	}
 }
 
-// three is a stream of as many messages.
+// three is a fake stream with three messages.
 type three struct{ next uint64 }
 
 func (s *three) Next(int) (list []message.Numbered, err error) {

@@ -12,10 +12,11 @@ import (
 // selectorArguments are the names under which clients and other brokers pass a consumer's selector.
 var selectorArguments = []string{"x-selector", "selector", "x-jms-selector", "x-filter-jms-selector"}
 
-// checkConsumeArguments refuses arguments that ask for other deliveries than the consumer would
-// get. The machine checks those that depend on the queue. All others are labels, as in RabbitMQ.
+// checkConsumeArguments refuses unsupported arguments that would change which messages a consumer
+// gets. The state machine checks those that depend on the queue. All others are ignored, as in
+// RabbitMQ.
 func checkConsumeArguments(m *wire.BasicConsume) *fault {
-	arguments, _ := message.ParseTable(m.Arguments) // checkTable has passed them
+	arguments, _ := message.ParseTable(m.Arguments) // checkTable has validated the table
 	for _, f := range arguments {
 		remedy := ""
 		switch {

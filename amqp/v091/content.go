@@ -40,7 +40,7 @@ type assembly struct {
 	exchange   uint8  // length of the exchange in names
 	key        uint8  // length of the routing key in names
 	names      []byte // exchange, routing key and properties, copied from the read buffer
-	size       uint64 // of the whole body
+	size       uint64 // announced size of the body
 	received   uint64 // bytes of the body so far
 	body       []byte // received and not yet encoded as a fragment
 }

@@ -22,7 +22,7 @@ func TestMessageInPiecesIsPutTogether(t *testing.T) {
 	all = append(all[:len(all)-len(header(1, 0))], header(1, 10)...)
 	all = append(append(all, bodyOf(1, "01234")...), bodyOf(1, "56789")...)
 	const published = `Publish 1 mandatory=false fragmented=false "ex" "key" "\x00\x00" "0123456789" of 10`
-	for cut := 1; cut < len(all); cut += 7 { // read bursts that end anywhere
+	for cut := 1; cut < len(all); cut += 7 { // splits the input into two reads at many offsets
 		g := opened(t, 1)
 		n := g.recv.Input(bytes.Clone(all[:cut]))
 		rest := bytes.Clone(all[n:])
@@ -33,7 +33,7 @@ func TestMessageInPiecesIsPutTogether(t *testing.T) {
 	}
 }
 
-func TestB1_EmptyBodyIsCompleteWithItsHeader(t *testing.T) {
+func TestEmptyBodyIsCompleteWithItsHeader(t *testing.T) {
 	g := opened(t, 1)
 	g.in(publish(1, "", "q", ""), publish(1, "", "q", "next"))
 	want(t, "commands", g.commands(), `Publish 1 mandatory=false fragmented=false "" "q" "\x00\x00" "" of 0`,
@@ -177,12 +177,12 @@ func TestPropertiesThatKeepTheirPromiseAreTaken(t *testing.T) {
 	}
 }
 
-func Test16_UnfinishedMessagesHaveABudgetOfBytesReceived(t *testing.T) {
+func TestUnfinishedMessagesHaveABudgetOfBytesReceived(t *testing.T) {
 	g := newRig(t)
 	g.opts.MaxMessageBytes = 1000 / assemblies
 	g.recv.Start()
 	g.in(startOk("guest", "guest"), tuneOk(0, 0, 0), connectionOpen("/"))
-	for c := uint16(1); c <= 1000; c++ { // each announces as much as it may, and sends one octet
+	for c := uint16(1); c <= 1000; c++ { // each channel announces the largest body, and sends one byte
 		if got := g.in(frame(c, &wire.ChannelOpen{}), frame(c, &wire.BasicPublish{}),
 			header(c, g.opts.MaxMessageBytes), bodyOf(c, "x")); len(got) > 0 && c > 1 {
 			t.Fatalf("channel %d: %q", c, got)

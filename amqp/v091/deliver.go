@@ -33,7 +33,7 @@ func (s *sender) delivered(e *session.Event, c *outChannel) {
 	}
 }
 
-// delivering takes note of a queue's delivery that is about to be sent.
+// delivering records a queue's delivery that is about to be sent.
 func (s *sender) delivering(e *session.Event, c *outChannel) {
 	s.advance(e.Channel, c, e.Tag)
 	c.sent = max(c.sent, e.Tag)
@@ -64,8 +64,8 @@ func (s *sender) gotten(e *session.Event, c *outChannel) {
 	}
 }
 
-// returned sends an unroutable message back. Pending confirms of messages before it may come after
-// it, never its own before it: they are of a later event.
+// returned sends basic.return for an unroutable message. It may overtake pending confirms of
+// earlier messages. The message's own confirm is a later event, and so always follows it.
 func (s *sender) returned(e *session.Event) {
 	parts, ok := s.content(e)
 	if !ok {
@@ -78,9 +78,8 @@ func (s *sender) returned(e *session.Event) {
 	s.body(e.Channel, parts)
 }
 
-// content reads a message into s.record. Where that fails for a channel that the client still has,
-// the connection is closed: its deliveries return to their queues, rather than be counted as under
-// way for ever.
+// content reads a message into s.record. If that fails on an open channel, it closes the
+// connection, so that the deliveries are requeued and do not stay in flight forever.
 func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	if s.outgoing == nil {
 		s.outgoing = new(outgoing)
@@ -117,16 +116,16 @@ func (s *sender) content(e *session.Event) (parts [][]byte, ok bool) {
 	return nil, false
 }
 
-// contextBytes is more than a header with a trace's context takes.
+// contextBytes is an upper bound on the encoded size of a traceparent header.
 const contextBytes = 100
 
-// propertiesMax is how long a property list may be: the client takes it in one frame, with class,
-// weight, size of the body and maybe the message's number.
+// propertiesMax returns the longest property list that fits into one frame, together with the
+// class, weight, body size and a possible message-number header.
 func (s *sender) propertiesMax() int {
 	return int(s.shared.FrameMax.Load()) - wire.FrameOverhead - 12 - (len(headerNumber) + 10)
 }
 
-// body sends the content header and the body of s.record, in frames that the client takes.
+// body sends the content header and the body of s.record, split at the negotiated frame size.
 func (s *sender) body(channel uint16, parts [][]byte) {
 	s.buf = wire.AppendHeader(s.buf, channel, classBasic, s.record.BodySize, s.record.Properties)
 	limit := int(s.shared.FrameMax.Load()) - wire.FrameOverhead
@@ -149,11 +148,11 @@ func (s *sender) pieces(channel uint16, b []byte, limit int) {
 	}
 }
 
-// uncopiedFrameBytes is the least size of a frame that is worth being a piece of its own, rather
-// than copied.
+// uncopiedFrameBytes is the frame size from which a payload is passed by reference instead of
+// copied.
 const uncopiedFrameBytes = 32 << 10
 
-// uncopied has a big body written from where it lies, in frames of at most so many octets.
+// uncopied queues a large body for writing without a copy, in frames of at most limit bytes.
 func (s *sender) uncopied(channel uint16, parts [][]byte, limit int) {
 	for _, b := range parts {
 		for piece := range slices.Chunk(b, limit) {

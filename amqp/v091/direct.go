@@ -10,19 +10,19 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Direct reply-to is RabbitMQ's: who consumes from the queue called directQueue may publish
-// requests with that as their reply-to, and gets the answers. Here it stands for an exclusive queue
-// under a name that nobody can guess, which goes with its consumer; the requests carry that name,
-// with which others can publish to it and do nothing else. A named session's has the same name on
+// directQueue is the pseudo-queue of RabbitMQ's direct reply-to. A client that consumes from it may
+// publish requests with it as their reply-to, and receives the replies. Here it stands for an
+// exclusive queue with an unguessable name, which is deleted with its consumer. Requests carry that
+// name, which lets other clients only publish to it. A named session's queue has the same name on
 // every connection, and keeps replies while the session is detached.
 
 const directQueue = "amq.rabbitmq.reply-to"
 
-// directExpiry is how long such a queue stays, in milliseconds, if its consumer never came to be.
+// directExpiry is the lifetime, in milliseconds, of a reply queue that never gets its consumer.
 const directExpiry = 60_000
 
-// Bounds of the replies that wait for a named session, which may be away for a while; the oldest go
-// first.
+// Limits on the replies that are kept for a named session, which may be detached. The oldest are
+// dropped first.
 const (
 	directLength = 10_000
 	directBytes  = 16 << 20
@@ -30,8 +30,8 @@ const (
 
 // replies is a channel's direct reply-to.
 type replies struct {
-	queue string // "" for none
-	tag   string // of its consumer
+	queue string // name of the reply queue; "" for none
+	tag   string // tag of the reply consumer
 }
 
 // consumeReplies begins direct reply-to on a channel.
@@ -45,7 +45,7 @@ func (r *receiver) consumeReplies(ch *channel, m *wire.BasicConsume) *fault {
 	ch.replies = replies{queue: directQueue + "." + r.random(), tag: m.ConsumerTag}
 	arguments := message.Table{{Key: "x-expires", Value: int32(directExpiry)}}
 	if r.grant.Named {
-		// The name that it had on the connection before: requests under way carry it.
+		// The queue keeps its name across connections, because pending requests carry it.
 		ch.replies.queue = fmt.Sprintf("%s.%s.%d", directQueue, r.grant.Address, ch.number)
 		arguments = message.Table{{Key: "x-max-length", Value: int32(directLength)}, {Key: "x-max-length-bytes", Value: int32(directBytes)}}
 	}
@@ -56,13 +56,13 @@ func (r *receiver) consumeReplies(ch *channel, m *wire.BasicConsume) *fault {
 	return nil
 }
 
-// direct says whether a property list's reply-to may be directQueue: a look for its bytes.
+// direct reports, without parsing, whether a property list's reply-to may be directQueue.
 func direct(properties []byte) bool {
 	return message.HasAny(properties, message.PropReplyTo) && bytes.Contains(properties, []byte("\x15"+directQueue))
 }
 
-// nameReplies puts the name of the channel's reply queue into a request's properties, and answers
-// those.
+// nameReplies returns a request's properties with directQueue replaced by the name of the channel's
+// reply queue.
 func (ch *channel) nameReplies(properties []byte) ([]byte, *fault) {
 	p, err := message.ParseProperties(properties)
 	if err != nil || p.ReplyTo != directQueue {

@@ -26,7 +26,7 @@ func TestDirectReplyToIsAQueueOfTheChannelsOwn(t *testing.T) {
 	}
 }
 
-func TestA23_DirectReplyToIsRefused(t *testing.T) {
+func TestDirectReplyToIsRefused(t *testing.T) {
 	consume := func(noAck bool) []byte { return frame(1, &wire.BasicConsume{Queue: directQueue, NoAck: noAck}) }
 	for _, c := range []struct {
 		name, want string

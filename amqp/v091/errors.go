@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// replyCodes is the one table from a refusal's class to 0-9-1's reply codes.
+// replyCodes maps the state machine's error codes to AMQP 0-9-1 reply codes.
 var replyCodes = [...]uint16{
 	core.CodeOK:                 wire.ReplyReplySuccess,
 	core.CodeContentTooLarge:    wire.ReplyContentTooLarge,
@@ -74,7 +74,7 @@ var methodOf = map[entry.Kind]wire.ID{
 	entry.KindTxRollback:      wire.IDTxRollback,
 }
 
-// settledBy names the method that an outcome came by.
+// settledBy returns the method (ack, nack or reject) that produces an outcome.
 func settledBy(o entry.Outcome) wire.ID {
 	switch o {
 	case entry.Accepted:
@@ -85,16 +85,16 @@ func settledBy(o entry.Outcome) wire.ID {
 	return wire.IDBasicReject
 }
 
-// fault is why the endpoint itself refuses what a client sent. Soft ones end the channel, hard ones
-// the connection.
+// fault is a client error that the endpoint itself detects. A soft error closes the channel, and a
+// hard error the connection.
 type fault struct {
 	code core.Code
 	text string
 	id   wire.ID // the method at fault, 0 for none
 	hard bool
-	// named says that a named session was refused: the client hears it behind open-ok.
+	// named is set for the refusal of a named session, which is sent after open-ok.
 	named bool
-	// broken says that the stream is out of step: no frame after it can be read.
+	// broken is set if frame boundaries are lost, so that no further frame can be read.
 	broken bool
 }
 

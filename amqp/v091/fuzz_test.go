@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// seeds are streams of a client from its start-ok on.
+// seeds returns sample client input, starting at connection.start-ok.
 func seeds() [][]byte {
 	opening := bytes.Join([][]byte{startOk("guest", "guest"), tuneOk(0, 8192, 0), connectionOpen("/"), frame(1, &wire.ChannelOpen{})}, nil)
 	var all [][]byte
@@ -26,8 +26,8 @@ func seeds() [][]byte {
 	return all
 }
 
-// FuzzConnection feeds the receiver any octets, in two read bursts, and lets the machine confirm
-// whatever it likes.
+// FuzzConnection feeds the receiver arbitrary bytes in two reads, and the sender arbitrary
+// confirms.
 func FuzzConnection(f *testing.F) {
 	for _, s := range seeds() {
 		f.Add(s, uint16(len(s)/2), uint8(1))
@@ -47,8 +47,8 @@ func FuzzConnection(f *testing.F) {
 	})
 }
 
-// FuzzOpenConnection feeds frames with any payloads to an open connection: most octets are no frame
-// at all.
+// FuzzOpenConnection feeds an open connection well-framed random payloads, because random bytes
+// rarely form a frame.
 func FuzzOpenConnection(f *testing.F) {
 	f.Add(uint8(1), uint8(1), (&wire.BasicPublish{}).Append(nil), uint8(2), header(1, 5)[7:21], uint8(3), []byte("hello"))
 	f.Add(uint8(1), uint8(1), (&wire.QueueBind{}).Append(nil), uint8(1), (&wire.BasicGet{}).Append(nil), uint8(8), []byte{})

@@ -97,7 +97,7 @@ func (r *receiver) startOk(m *wire.ConnectionStartOk) *fault {
 	} else {
 		_, _ = r.world.Login(sasl.Credentials{}) // for the same delay and log line as any failure
 	}
-	if !errors.As(err, &r.unjudged) && err != nil {
+	if !errors.As(err, &r.authErr) && err != nil {
 		return r.loginRefused(m, err)
 	}
 	r.phase = awaitTuneOk
@@ -192,8 +192,8 @@ func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
 // open attaches the connection. The refusal of a named session is sent after open-ok, because many
 // libraries hide why a connection failed to open.
 func (r *receiver) open(m *wire.ConnectionOpen) *fault {
-	if r.unjudged != nil {
-		return refusal(r.unjudged, m.ID())
+	if r.authErr != nil {
+		return refusal(r.authErr, m.ID())
 	}
 	asked := session.Attach{Vhost: m.VirtualHost, User: r.user, Properties: r.client.properties}
 	about := endpoint.Info{Title: r.client.name, Properties: r.client.shown, ChannelMax: r.channelMax}
@@ -208,7 +208,7 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		return f
 	}
 	r.session, r.grant, r.vhost = r.shared.Commands(s), s.Grant(), m.VirtualHost
-	if r.client.omitted { // only now, so that a client that cannot log in raises no problem
+	if r.client.omitted { // reported only after the attach, so that a refused client cannot cause a warning
 		limits.ClientProperties.Report(r.log, "a connection to vhost '"+m.VirtualHost+"'")
 	}
 	r.phase = running

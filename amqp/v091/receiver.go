@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// phase is how far a connection is.
+// phase is a connection's stage, from the handshake to the close.
 type phase uint8
 
 const (
@@ -33,7 +33,7 @@ func (p phase) String() string {
 // earlyFrameMax bounds the payload of a frame before tune. It leaves room for a large token.
 const earlyFrameMax = 64 << 10
 
-// world is what the receiver needs done outside of itself; *endpoint.Conn does it.
+// world is the part of *endpoint.Conn that the receiver uses.
 type world interface {
 	endpoint.Opener
 	Refresh(secret string) error
@@ -41,19 +41,19 @@ type world interface {
 	Await(limit time.Duration, wait func(context.Context), then func()) (stop func())
 }
 
-// shared is what receiver and sender tell each other.
+// shared is the state that both the receiver and the sender use.
 type shared struct {
 	*endpoint.Status
-	// failed has a bit for each channel that the machine refused something on: set by the sender ahead
-	// of channel.close, cleared by the receiver at its answer.
+	// failed has a bit for each channel on which the state machine refused a command. The sender sets
+	// it before channel.close, and the receiver clears it at the client's reply.
 	failed bits
-	// gone has a bit for each channel that the client has closed: deliveries that wait for it need not
-	// be read.
+	// gone has a bit for each closed channel. The messages of its queued deliveries need not be
+	// readable.
 	gone         bits
 	delivered    atomic.Uint64 // deliveries sent that the client is to settle
 	cancelNotify atomic.Bool   // the client declared consumer_cancel_notify
 
-	grant   atomic.Pointer[session.Grant] // of a named session, once it is attached
+	grant   atomic.Pointer[session.Grant] // set once a named session is attached
 	answers answers
 	closes  closes
 	tags    tags
@@ -63,14 +63,14 @@ func newShared(status *endpoint.Status) *shared {
 	return &shared{Status: status}
 }
 
-// bits is a set of channels. Most clients have few, whose numbers are low: the others have their
-// bits in a block of their own.
+// bits is a set of channel numbers. Most clients use only low numbers, so the bits from 64 up are
+// allocated on demand.
 type bits struct {
 	low  atomic.Uint64
 	high atomic.Pointer[[channelMax/64 + 1]atomic.Uint64]
 }
 
-// word is where a channel's bit is, nil if there is no such place yet.
+// word returns the word that holds a channel's bit, or nil if it is not allocated.
 func (b *bits) word(channel uint16) *atomic.Uint64 {
 	if channel < 64 {
 		return &b.low
@@ -99,7 +99,7 @@ func (b *bits) remove(channel uint16) {
 	}
 }
 
-// receiver is the machine that frames come into. It belongs to one goroutine.
+// receiver turns the client's frames into commands. It belongs to the reading goroutine.
 type receiver struct {
 	opts    *endpoint.Options
 	log     *slog.Logger
@@ -110,7 +110,7 @@ type receiver struct {
 
 	phase      phase
 	user       string
-	unjudged   *session.Error // why the login could not be judged, nil if it was
+	authErr    *session.Error // set if authentication was unavailable; sent in reply to connection.open
 	vhost      string
 	client     clientInfo
 	session    *endpoint.Commands
@@ -119,14 +119,14 @@ type receiver struct {
 	frameMax   uint32
 	channelMax uint16
 
-	channels  []*channel // by number; nil was never opened
+	channels  []*channel // indexed by number; nil if never opened
 	content   budget
 	blocked   blocked
 	*incoming               // nil until the client publishes
-	random    func() string // of generated names
+	random    func() string // returns the random part of a generated name
 }
 
-// incoming is scratch for a publish: a local one would escape.
+// incoming is scratch space for a publish. Local variables would escape to the heap.
 type incoming struct {
 	record  message.Record
 	publish wire.BasicPublish
@@ -139,11 +139,11 @@ func newReceiver(opts *endpoint.Options, log *slog.Logger, w world, out *endpoin
 	}
 }
 
-// payloadMax is the largest payload of the next frame. Frames may exceed frame_max by their own
-// overhead, as RabbitMQ allows clients that count the payload alone.
+// payloadMax returns the largest payload of the next frame. Frames may exceed frame_max by their
+// own overhead, as RabbitMQ allows clients that count the payload alone.
 func (r *receiver) payloadMax() uint32 { return r.frameMax }
 
-// FrameSize says how much the frame at the start of b takes, and how much one may take.
+// FrameSize implements endpoint.Receiver.
 func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return wire.Want(b), int(r.payloadMax()) + wire.FrameOverhead
 }
@@ -155,11 +155,10 @@ func (r *receiver) MayHoldSecret(b []byte) bool {
 	return b[0] == wire.FrameMethod && b[1] == 0 && b[2] == 0
 }
 
-// Finished says that no more frames are taken.
+// Finished implements endpoint.Receiver.
 func (r *receiver) Finished() bool { return r.phase == finished }
 
-// Input takes the frames at the start of b, and answers how many octets they were. The rest is an
-// incomplete frame. Once the connection is finished all of it is taken and discarded.
+// Input implements endpoint.Receiver. Once the connection is finished, it discards all input.
 func (r *receiver) Input(b []byte) (n int) {
 	for n < len(b) && r.phase != finished {
 		if r.shared.Closing.Load() {
@@ -191,8 +190,7 @@ func (r *receiver) Input(b []byte) (n int) {
 	return n
 }
 
-// Flush hands on the commands of a read burst; it blocks where the broker has too much under way.
-// An error means that the session is gone.
+// Flush implements endpoint.Receiver.
 func (r *receiver) Flush() error {
 	if r.session == nil {
 		return nil
@@ -200,7 +198,7 @@ func (r *receiver) Flush() error {
 	return r.session.Flush()
 }
 
-// broken answers octets that are no frame; nothing behind them can be read.
+// broken closes the connection after a framing error, which makes all further input unreadable.
 func (r *receiver) broken(err error) {
 	if r.phase == closing {
 		r.phase = finished
@@ -209,8 +207,8 @@ func (r *receiver) broken(err error) {
 	r.refused(0, &fault{code: core.CodeFrameError, text: err.Error(), hard: true, broken: true})
 }
 
-// refused closes what a fault ends: the channel or the connection. What came before the fault
-// counts.
+// refused closes the channel after a soft error, or the connection after a hard one. Earlier
+// commands still take effect.
 func (r *receiver) refused(channel uint16, f *fault) {
 	if !f.hard {
 		r.refuseChannel(channel, f)
@@ -227,7 +225,7 @@ func (r *receiver) refused(channel uint16, f *fault) {
 	}
 }
 
-// frame takes one frame.
+// frame dispatches one frame by the connection's phase and the frame's channel.
 func (r *receiver) frame(f *wire.Frame) *fault {
 	switch {
 	case r.phase == closing:
@@ -244,8 +242,8 @@ func (r *receiver) frame(f *wire.Frame) *fault {
 	return r.channelFrame(f)
 }
 
-// beyond refuses a channel above channel_max, which is the highest number; RabbitMQ counts open
-// channels, and clients know its word for a client that has used them all up.
+// beyond refuses a channel number above channel_max. If the client has used up all channels, it
+// returns RabbitMQ's error text, which clients recognise.
 func (r *receiver) beyond(f *wire.Frame) *fault {
 	id := frameMethod(f)
 	n := r.shared.Channels.Load()
@@ -255,7 +253,7 @@ func (r *receiver) beyond(f *wire.Frame) *fault {
 	return refuse(core.CodeChannelError, id, "channel number %d is higher than the negotiated channel_max (%d)", f.Channel, r.channelMax)
 }
 
-// heartbeat checks one; that octets came is all that it says.
+// heartbeat validates a heartbeat frame, which needs no other handling.
 func heartbeat(f *wire.Frame) *fault {
 	if f.Channel != 0 {
 		return refuse(core.CodeUnexpectedFrame, 0, "heartbeat on channel %d", f.Channel)
@@ -274,7 +272,8 @@ func (r *receiver) closingFrame(f *wire.Frame) *fault {
 	case wire.IDConnectionCloseOk:
 		r.phase = finished
 	case wire.IDConnectionClose:
-		// The closes have crossed. Ours is the last method that we send: the client has its answer in it.
+		// Both sides sent connection.close at once. Nothing may follow the broker's, so it serves as the
+		// reply.
 		r.phase = finished
 	}
 	if r.phase == finished && r.session != nil {
@@ -291,7 +290,7 @@ func frameMethod(f *wire.Frame) wire.ID {
 	return id
 }
 
-// connectionFrame takes a frame on channel 0 of an open connection.
+// connectionFrame handles a frame on channel 0 of an open connection.
 func (r *receiver) connectionFrame(f *wire.Frame) *fault {
 	if f.Type != wire.FrameMethod {
 		return refuse(core.CodeUnexpectedFrame, 0, "type %d on channel 0", f.Type)
@@ -338,7 +337,7 @@ func (r *receiver) closedByClient(m *wire.ConnectionClose) {
 	r.log.Debug("client closed the connection", "code", m.ReplyCode, "text", m.ReplyText)
 	var reply wire.Method = &wire.ConnectionCloseOk{}
 	if r.session != nil {
-		if r.readers.Any() { // a session that is kept goes on from there
+		if r.readers.Any() { // a session that outlives the connection resumes its streams from this progress
 			r.readers.Report(true, r.session)
 		}
 		if why := r.session.Close(); why != nil {
@@ -354,8 +353,8 @@ func noMethod(f *wire.Frame) *fault {
 	return refuse(core.CodeFrameError, 0, "type %d, all octets = <<%x>>: unknown_frame", f.Type, f.Payload)
 }
 
-// decode reads a method's arguments. Cut ones are a syntax error; octets behind the last one mean
-// that a length within was wrong, which is the frame's fault.
+// decode reads a method's arguments. Truncated arguments are a syntax error. Trailing bytes mean a
+// wrong length field, and are a frame error.
 func decode(m wire.Method, args []byte) *fault {
 	switch err := m.Decode(args); {
 	case errors.Is(err, wire.ErrTrailing):
@@ -374,7 +373,7 @@ func checkTable(id wire.ID, table []byte) *fault {
 	return nil
 }
 
-// refusal is a session's refusal as a fault of method id.
+// refusal converts a session's error to a hard fault of method id.
 func refusal(err error, id wire.ID) *fault {
 	var e *session.Error
 	if errors.As(err, &e) {
@@ -383,10 +382,10 @@ func refusal(err error, id wire.ID) *fault {
 	return &fault{code: core.CodeInternalError, text: err.Error(), id: id, hard: true}
 }
 
-// clientInfo is what a client says about itself.
+// clientInfo holds the client's properties and capabilities.
 type clientInfo struct {
-	properties                 message.Table // until it is attached
-	shown                      []byte        // of the properties, for listings
+	properties                 message.Table // kept only until the client is attached
+	shown                      []byte        // the encoded properties for listings
 	omitted                    bool          // shown lacks some properties
 	name                       string
 	authenticationFailureClose bool

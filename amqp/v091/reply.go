@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// plainReplies are the answers that say nothing but that it is done.
+// plainReplies maps commands to their reply methods, for replies without arguments.
 var plainReplies = map[entry.Kind]wire.Method{
 	entry.KindChannelOpen:     &wire.ChannelOpenOk{},
 	entry.KindChannelClose:    &wire.ChannelCloseOk{},
@@ -25,8 +25,8 @@ var plainReplies = map[entry.Kind]wire.Method{
 	entry.KindTxRollback:      &wire.TxRollbackOk{},
 }
 
-// opens says whether an event is for a channel that channel.close was sent on: the answers to the
-// client's own open and close are.
+// opens reports whether an event must be sent even after the broker's channel.close. That holds for
+// the replies to the client's open and close, and for hard errors.
 func opens(e *session.Event) bool {
 	return e.Kind == core.EffectReply && (e.Command == entry.KindChannelOpen || e.Command == entry.KindChannelClose) ||
 		e.Kind == core.EffectRefused && e.Code.Hard()
@@ -45,7 +45,7 @@ func (s *sender) reply(e *session.Event, c *outChannel) {
 			s.readers.Forget(e.Channel)
 		}
 	case entry.KindQueueDeclare:
-		if s.grant != nil { // of a named session
+		if s.grant != nil { // the session is named
 			if w, ok := s.shared.answers.take(e.Channel, e.Name); ok && w.purpose == wantNameQuietly {
 				return
 			}

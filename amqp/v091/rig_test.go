@@ -20,7 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// fakeSession writes down what it is told.
+// fakeSession records its calls.
 type fakeSession struct {
 	mu      sync.Mutex
 	log     []string
@@ -30,7 +30,7 @@ type fakeSession struct {
 	stream  session.Reader
 	ended   string
 	quiet   bool
-	flushes bool     // they are written down
+	flushes bool     // record calls of Flush too
 	tagged  bool     // the user is an impersonator
 	later   int      // calls of FlushLater
 	closed  []uint16 // channels whose close is to be answered
@@ -45,7 +45,7 @@ func (f *fakeSession) say(format string, args ...any) {
 	f.log = append(f.log, fmt.Sprintf(format, args...))
 }
 
-// told answers what the session was told since forget.
+// told returns the calls recorded since forget.
 func (f *fakeSession) told() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,7 +85,7 @@ func (f *fakeSession) Settle(channel uint16, o entry.Outcome, multiple bool, fir
 }
 func (f *fakeSession) Impersonates() bool { return f.tagged }
 
-// What AMQP 1.0 alone asks for.
+// Only AMQP 1.0 calls the following methods.
 func (f *fakeSession) Forbids(*message.Record) string                           { return "" }
 func (f *fakeSession) PublishKnown(uint16, bool, *message.Record, []byte, bool) {}
 func (f *fakeSession) Attachment() entry.Ref                                    { return entry.Ref{} }
@@ -102,7 +102,7 @@ func (f *fakeSession) FlushLater() error {
 	return nil
 }
 func (f *fakeSession) Progress(channel uint16, consumer string, offset uint64) {
-	if f.ended == "" { // else nobody takes notice
+	if f.ended == "" { // a session that has ended ignores the call
 		f.say("Progress %d %s %d", channel, consumer, offset)
 	}
 }
@@ -137,8 +137,8 @@ func (f *fakeSession) leave(how string) {
 	}
 }
 
-// rig is the endpoint's two machines without a driver, the client's frames going in on one side and
-// the machine's events on the other.
+// rig is a receiver and a sender without a Conn. Tests feed it the client's frames and the state
+// machine's events.
 type rig struct {
 	t       testing.TB
 	opts    endpoint.Options
@@ -153,9 +153,9 @@ type rig struct {
 	heartbeat           time.Duration
 	asked               session.Attach
 	announced           []string
-	waits               []func() // what follows the waits of declarations, ever
-	stopped             []int    // which of them were ended: 1 for the first
-	calls               []func() // to be made once the sender has sent
+	waits               []func() // the continuations of all declares that have waited
+	stopped             []int    // the waits that were stopped, numbered from 1
+	calls               []func() // functions to run after the sender's next batch
 }
 
 func newRig(t testing.TB) *rig {
@@ -164,7 +164,7 @@ func newRig(t testing.TB) *rig {
 	sh := newShared(&endpoint.Status{})
 	g.out = endpoint.NewOutbox()
 	g.recv = newReceiver(&g.opts, g.opts.Logger, g, g.out, sh)
-	g.recv.readers = &endpoint.Readers{} // a connection always has them
+	g.recv.readers = &endpoint.Readers{} // never nil in a real connection
 	names := 0
 	g.recv.random = func() string {
 		names++
@@ -174,7 +174,8 @@ func newRig(t testing.TB) *rig {
 	return g
 }
 
-// opened is a rig whose connection is open, with the channels open, confirmed by the machine.
+// opened returns a rig whose connection is open, with the channels open, confirmed by the state
+// machine.
 func opened(t testing.TB, channels ...uint16) *rig {
 	g := newRig(t)
 	g.recv.Start()
@@ -190,7 +191,7 @@ func opened(t testing.TB, channels ...uint16) *rig {
 	return g
 }
 
-// told writes down an announcement.
+// told records an announcement.
 func (g *rig) told(queue string, properties, body []byte) {
 	g.announced = append(g.announced, fmt.Sprintf("%s %q %s", queue, properties, body))
 }
@@ -225,7 +226,7 @@ func (g *rig) Await(_ time.Duration, _ func(context.Context), then func()) (stop
 	return func() { g.stopped = append(g.stopped, n) }
 }
 
-// resume has a declaration go on that waits, and answers the frames that come of it.
+// resume continues a waiting declare, and returns the resulting frames.
 func (g *rig) resume(wait func()) []string {
 	g.t.Helper()
 	wait()
@@ -237,8 +238,8 @@ func (g *rig) resume(wait func()) []string {
 
 func (g *rig) Heartbeats(silence, _ time.Duration) { g.heartbeat = silence }
 
-// in feeds frames and answers the frames that come back at once. Channels that the endpoint refuses
-// something on the machine closes at once, too.
+// in feeds frames, and returns the immediate replies. It also simulates the state machine's reply
+// for each channel that the endpoint closes with an error.
 func (g *rig) in(frames ...[]byte) []string {
 	g.t.Helper()
 	g.feed(frames...)
@@ -250,7 +251,7 @@ func (g *rig) in(frames ...[]byte) []string {
 	return g.frames()
 }
 
-// feed feeds frames. The machine says nothing.
+// feed passes frames to the receiver, without simulating any reply of the state machine.
 func (g *rig) feed(frames ...[]byte) {
 	g.t.Helper()
 	g.session.closed = nil
@@ -263,7 +264,7 @@ func (g *rig) feed(frames ...[]byte) {
 	}
 }
 
-// tell hands events of the machine's to the sender and answers the frames that come of them.
+// tell passes the state machine's events to the sender, and returns the resulting frames.
 func (g *rig) tell(events ...session.Event) []string {
 	g.t.Helper()
 	g.out.Push(events)
@@ -285,7 +286,7 @@ func (g *rig) frames() []string {
 	return wiretest.Frames(g.wrote.Bytes())
 }
 
-// commands answers what the session was told since the last time.
+// commands returns the session's calls since the last time.
 func (g *rig) commands() []string {
 	defer g.session.forget()
 	return g.session.told()
@@ -327,7 +328,7 @@ func tuneOk(channelMax uint16, frameMax uint32, heartbeat uint16) []byte {
 
 func connectionOpen(vhost string) []byte { return frame(0, &wire.ConnectionOpen{VirtualHost: vhost}) }
 
-// publish is the frames of one message.
+// publish returns the frames of one message.
 func publish(channel uint16, exchange, key, body string) []byte {
 	b := frame(channel, &wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
 	b = append(b, header(channel, uint64(len(body)))...)

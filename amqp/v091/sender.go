@@ -46,7 +46,7 @@ type sender struct {
 	ahead                 net.Buffers
 	aheadEnd, aheadBodies int
 
-	channels []outChannel // by number
+	channels []outChannel // indexed by channel number
 	dirty    []uint16     // channels with pending confirms
 	advanced []uint16     // channels of a named session whose highest tag the receiver lacks
 	reports  endpoint.Reports

@@ -86,7 +86,7 @@ func TestGetIsAnswered(t *testing.T) {
 		`1 header 1 "\x00\x00"`, `1 body "x"`)
 }
 
-func TestB4_BodiesAreSplitAtFrameMax(t *testing.T) {
+func TestBodiesAreSplitAtFrameMax(t *testing.T) {
 	for size, frames := range map[int][]int{4087: {4087}, 4088: {4088}, 4089: {4088, 1}, 8176: {4088, 4088}, 8177: {4088, 4088, 1}} {
 		g := opened(t, 1)
 		g.recv.shared.FrameMax.Store(4096)
@@ -118,7 +118,7 @@ func TestConfirmsAreCountedFromOneOnEachChannel(t *testing.T) {
 	want(t, "anew", g.tell(reply(1, entry.KindChannelOpen), confirmed(1, 1)), "1 ChannelOpenOk", "1 BasicAck DeliveryTag=1")
 }
 
-func TestD1_ConfirmDoesNotOvertakeItsReturn(t *testing.T) {
+func TestConfirmDoesNotOvertakeItsReturn(t *testing.T) {
 	g := opened(t, 1)
 	got := g.tell(confirmed(1, 1), returned(1, "lost"), confirmed(1, 1), returned(1, "lost too"), confirmed(1, 1))
 	want(t, "frames", got,

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// named is a rig whose connection is attached to a named session with channels open.
+// named returns a rig whose connection is attached to a named session with channels open.
 func named(t *testing.T, grant session.Grant, channels ...uint16) *rig {
 	t.Helper()
 	g := newRig(t)
@@ -178,7 +178,7 @@ func TestAQueueDeclaredWithoutANameAndWithoutWaitingIsStillLearnt(t *testing.T) 
 	}
 }
 
-// TestACommandWaitsForTheNameOfItsQueue: the client has pipelined a purge behind its declare.
+// The client pipelines a purge after the declare of a server-named queue.
 func TestACommandWaitsForTheNameOfItsQueue(t *testing.T) {
 	g := named(t, session.Grant{}, 1, 2)
 	g.in(frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueuePurge{}),

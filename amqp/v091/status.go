@@ -11,8 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// sessionQueue is no queue: what a client gets from it is a message about its session, and a
-// passive declare answers how many deliveries that has in flight. Both work with every library.
+// sessionQueue is a pseudo-queue. basic.get returns a message with the session's status, and a
+// passive declare returns the number of its unsettled deliveries. Both work with every client
+// library.
 const sessionQueue = "amq.session"
 
 // headerNumber carries the message's number in its vhost, for sessions that ask for it.
@@ -31,13 +32,13 @@ func (r *receiver) askStatus(ch *channel, w wanted) {
 	r.session.Do(&entry.SessionStatus{Ref: entry.Ref{Channel: ch.number}})
 }
 
-// answer answers a request that the endpoint can answer by itself, behind the machine's answers to
-// those before.
+// answer sends the endpoint's own reply m, after the state machine's replies to the channel's
+// earlier requests.
 func (r *receiver) answer(ch *channel, m wire.Method) {
 	r.askStatus(ch, wanted{purpose: wantMethod, method: m})
 }
 
-// status sends what the machine says of the session, in the form that was asked for.
+// status sends the session's status in the form that the client requested.
 func (s *sender) status(e *session.Event) {
 	switch w, ok := s.shared.answers.take(e.Channel, ""); {
 	case !ok || e.Status == nil:
@@ -54,7 +55,7 @@ func (s *sender) status(e *session.Event) {
 	default:
 		s.confirm(e.Channel)
 		body := statusBody(e.Status)
-		// The tag is of no delivery; some libraries take a message without one for none.
+		// The tag is a dummy, because some libraries treat tag 0 as no message.
 		s.buf = wire.AppendMethod(s.buf, e.Channel, &wire.BasicGetOk{DeliveryTag: 1, RoutingKey: []byte(sessionQueue)})
 		s.outgoing = &outgoing{record: message.Record{Properties: statusProperties(e, s.hosts()), BodySize: uint64(len(body)), Body: body}}
 		s.body(e.Channel, nil)
@@ -85,8 +86,8 @@ func statusProperties(e *session.Event, hosts []string) []byte {
 	})
 }
 
-// statusBody is the details: per channel the highest tag and those in flight, per publisher the
-// last sequence.
+// statusBody returns a session's details as JSON: each channel's highest and unsettled tags, and
+// each publisher's last sequence number.
 func statusBody(x *core.SessionStatus) []byte {
 	type channelRow struct {
 		Number   uint16   `json:"number"`
@@ -112,15 +113,15 @@ func statusBody(x *core.SessionStatus) []byte {
 		body.Publishers = append(body.Publishers, publisherRow{p.Name, p.Last})
 	}
 	b, err := json.Marshal(body)
-	if err != nil { // of numbers and names: never
+	if err != nil { // cannot happen for numbers and strings
 		return []byte("{}")
 	}
 	return b
 }
 
-// tags is the highest delivery tag that each channel of a named session was sent on this
-// connection. The sender tells the receiver, who has to know what a client means that acknowledges
-// all.
+// tags holds the highest delivery tag sent on each channel of a named session's current connection.
+// The sender updates it, and the receiver substitutes it when the client acknowledges everything
+// with tag 0.
 type tags struct {
 	mu        sync.Mutex
 	byChannel map[uint16]uint64
@@ -143,7 +144,8 @@ func (t *tags) advance(channels []outChannel, advanced []uint16) {
 	}
 }
 
-// advance notes a tag that a named session is sent, or with 0 that its channel was opened anew.
+// advance records a delivery tag that is sent to a named session. Tag 0 records that the channel
+// was reopened.
 func (s *sender) advance(number uint16, c *outChannel, tag uint64) {
 	if s.grant == nil || tag != 0 && tag <= c.highest {
 		return

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// topology takes the methods that declare, bind and consume.
+// topology handles the methods that declare, bind and consume.
 func (r *receiver) topology(ch *channel, m wire.Method) *fault {
 	ref := entry.Ref{Channel: ch.number}
 	switch m := m.(type) {
@@ -33,7 +33,7 @@ func (r *receiver) topology(ch *channel, m wire.Method) *fault {
 	return r.ofQueue(ch, m)
 }
 
-// checked encodes a command once its arguments are seen to be a field table.
+// checked encodes a command if its arguments are a valid field table.
 func (r *receiver) checked(id wire.ID, arguments []byte, cmd entry.Addressed) *fault {
 	if fault := checkTable(id, arguments); fault != nil {
 		return fault
@@ -42,11 +42,11 @@ func (r *receiver) checked(id wire.ID, arguments []byte, cmd entry.Addressed) *f
 	return nil
 }
 
-// queueDeclare makes the name of a server-named queue before it is proposed: the machine has no
-// randomness.
+// queueDeclare handles queue.declare. It generates the name of a server-named queue, because the
+// state machine has no randomness.
 func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
-	m.Queue = session.CleanName(m.Queue) // the channel remembers it, and an empty one is generated
-	if m.Queue == directQueue {          // it is there, whatever a client makes of it
+	m.Queue = session.CleanName(m.Queue) // cleaned here, because the channel remembers the name and an empty one is replaced
+	if m.Queue == directQueue {          // the pseudo-queue always exists, whatever the declare's flags
 		if !m.NoWait {
 			r.answer(ch, &wire.QueueDeclareOk{Queue: directQueue, ConsumerCount: 1})
 		}
@@ -81,8 +81,8 @@ func (r *receiver) queueDeclare(ch *channel, m *wire.QueueDeclare) *fault {
 	return nil
 }
 
-// expectName has the name read of the queue that a named session declares: one without a name may
-// be there already, under the name that it had.
+// expectName arranges to read the queue's name from the reply to a named session's declare. A
+// server-named queue may already exist under an earlier name.
 func (r *receiver) expectName(cmd *entry.QueueDeclare) {
 	want := wantNothing
 	switch {
@@ -97,8 +97,8 @@ func (r *receiver) expectName(cmd *entry.QueueDeclare) {
 	r.shared.answers.expect(cmd.Channel, wanted{purpose: want})
 }
 
-// queueOf is where a method names its queue, and where the routing key that goes by the queue's
-// name if both are left out; nil for none.
+// queueOf returns pointers to a method's queue name and routing key, or nil for a field that the
+// method lacks.
 func queueOf(m wire.Method) (queue, key *string) {
 	switch m := m.(type) {
 	case *wire.QueueBind:
@@ -117,8 +117,8 @@ func queueOf(m wire.Method) (queue, key *string) {
 	return nil, nil
 }
 
-// expand puts the queue declared last in place of a name that was left out, and in place of an
-// empty routing key beside it.
+// expand replaces an empty queue name with the channel's last declared queue. If the routing key is
+// empty too, it gets the same name.
 func (ch *channel) expand(id wire.ID, queue, key *string) *fault {
 	if ch.lastQueue == "" {
 		return refuse(core.CodeNotFound, id, "no previously declared queue")
@@ -130,7 +130,7 @@ func (ch *channel) expand(id wire.ID, queue, key *string) *fault {
 	return nil
 }
 
-// ofQueue takes the methods that name a queue, or leave it empty for the one declared last on the
+// ofQueue handles the methods that name a queue, or leave it empty for the one declared last on the
 // channel.
 func (r *receiver) ofQueue(ch *channel, m wire.Method) *fault {
 	if queue, key := queueOf(m); queue != nil && *queue == "" {
@@ -175,7 +175,7 @@ func (r *receiver) ofQueue(ch *channel, m wire.Method) *fault {
 }
 
 func (r *receiver) bind(ch *channel, m *wire.QueueBind) *fault {
-	m.Queue, m.Exchange = session.CleanName(m.Queue), session.CleanName(m.Exchange) // announcements use them
+	m.Queue, m.Exchange = session.CleanName(m.Queue), session.CleanName(m.Exchange) // announcements need the cleaned names
 	if m.Queue == directQueue {
 		return refuse(core.CodeAccessRefused, m.ID(), "cannot bind or unbind to a volatile (direct reply-to) queue")
 	}

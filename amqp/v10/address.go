@@ -8,28 +8,29 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// place is what an address names.
+// place is the queue, exchange or special node that an address names.
 type place struct {
 	exchange, key string
-	selector      string // of the binding to the exchange
-	queue         string // that has to be there
-	declare       bool   // or is made
-	own           bool   // it is made for the link, and goes with it; bound to the exchange where there is one
-	subscription  bool   // it is made for the client, and outlives the link until that is closed
-	looked        bool   // the client only asks whether it is there
-	bySubject     bool   // each message's subject is its key
-	topic         bool   // of JMS: a message that nobody has subscribed to is accepted
+	selector      string // selector of the binding to the exchange
+	queue         string // name of a queue that must exist
+	declare       bool   // create the queue if it is missing
+	own           bool   // the queue is created and deleted with the link, and bound to exchange if that is set
+	subscription  bool   // the queue is a durable subscription, deleted only when the client closes the link
+	lookupOnly    bool   // the client only looks the subscription up, and does not consume
+	bySubject     bool   // each message's subject is its routing key
+	topic         bool   // a JMS topic, which accepts a message without subscribers
 	temporary     bool   // key names a temporary topic
 	noLocal       bool   // the subscriber skips its own messages
-	byTo          bool   // each message says itself where it goes: the anonymous terminus
-	management    bool   // the broker itself
-	coordinator   bool   // of transactions
+	byTo          bool   // the anonymous terminus: each message's `to` field is its address
+	management    bool   // the /management node
+	coordinator   bool   // the transaction coordinator
 }
 
 // managementAddress is the node that requests go to, and their responses come from.
 const managementAddress = "/management"
 
-// ownQueue is a queue for a link alone, bound to an exchange if that is not "".
+// ownQueue returns a place with a new queue for one link, to be bound to exchange unless that is
+// "".
 func ownQueue(exchange, key string) place {
 	name := "amq.gen-" + endpoint.RandomName()
 	if exchange == "" {
@@ -38,8 +39,8 @@ func ownQueue(exchange, key string) place {
 	return place{exchange: exchange, key: key, queue: name, own: true}
 }
 
-// targetOf reads the address of a target: of RabbitMQ's version 2 (/exchanges/E/KEY, /queues/Q), of
-// its version 1 (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), or a queue's bare name.
+// targetOf parses a target address: RabbitMQ's format 2 (/exchanges/E/KEY, /queues/Q), its format 1
+// (/exchange/E/KEY, /topic/KEY, /queue/Q, /amq/queue/Q), or a bare queue name.
 func targetOf(address string) (place, *fault) {
 	kind, rest := split(address)
 	switch kind {
@@ -65,8 +66,8 @@ func targetOf(address string) (place, *fault) {
 	return p, f
 }
 
-// sourceOf reads the address of a source: a queue's. An exchange's, of version 1, is that of a
-// queue of the link's own that is bound to it.
+// sourceOf parses a source address. For an exchange in RabbitMQ's format 1, the link gets its own
+// queue that is bound to the exchange.
 func sourceOf(address string) (place, *fault) {
 	kind, rest := split(address)
 	switch kind {
@@ -111,7 +112,8 @@ func queueAt(address, kind, rest string) (place, *fault) {
 	return p, nil
 }
 
-// split answers the first segment of a path and the rest, and "" for what is none.
+// split returns the first segment of a path and the rest. kind is "" if the address does not begin
+// with a slash.
 func split(address string) (kind, rest string) {
 	path, isPath := strings.CutPrefix(address, "/")
 	if !isPath {
@@ -124,7 +126,7 @@ func split(address string) (kind, rest string) {
 	return kind, rest
 }
 
-// unescape undoes percent-encoding; what is none stays as it is.
+// unescape decodes percent-encoding. It returns s unchanged if the encoding is invalid.
 func unescape(s string) string {
 	if out, err := url.PathUnescape(s); err == nil {
 		return out
@@ -132,7 +134,7 @@ func unescape(s string) string {
 	return s
 }
 
-// textOf is the text of an encoded address, "" for null.
+// textOf returns the text of an encoded address, "" for null.
 func textOf(b []byte) (string, *fault) {
 	if b == nil {
 		return "", nil

@@ -14,25 +14,25 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// inLink is what the receiver keeps of a link.
+// inLink is the receiver's state of a link.
 type inLink struct {
 	*link
 	session     *inSession
-	attachBytes int                     // size of its attach
-	declared    map[string]*transaction // of a coordinator link: its open transactions, by id
+	attachBytes int                     // size of the link's attach frame
+	declared    map[string]*transaction // a coordinator link's open transactions, by id
 
-	at        place          // of a publisher: where its messages go
-	message   assembly       // of a publisher: the one under way
-	last      inSectionCache // of a publisher: the one before it
+	at        place          // the node that the link's address names
+	message   assembly       // a publisher's incomplete message
+	last      inSectionCache // the sections of a publisher's previous message
 	mode      uint8          // snd-settle-mode
-	keeps     uint32         // seconds that its terminus outlives it
-	settled   []entry.Modify // of a consumer that is back: what it has settled
-	closed    bool           // nothing of it stays
-	count     uint64         // of a consumer: deliveries that it has seen
-	hurried   uint64         // of a consumer: the credit that the machine was told of at once
-	asks      message.Table  // of a consumer: its properties and stream filters, as arguments
-	starting  bool           // of a consumer: its attach is not answered yet, and its credit waits
-	published uint64         // of a browser: receiver.published when it asked last
+	keeps     uint32         // seconds for which the terminus outlives the link
+	settled   []entry.Modify // outcomes from a reattaching consumer's unsettled map
+	closed    bool           // the link was closed, so its terminus is not kept
+	count     uint64         // a consumer's delivery-count, extended to 64 bits
+	hurried   uint64         // a consumer's credit as last submitted without delay
+	asks      message.Table  // a consumer's link properties and stream filters, as consumer arguments
+	starting  bool           // a consumer's attach is not answered yet, so its credit is held back
+	published uint64         // the result of receiver.published at a browser's last page request
 }
 
 // Settle modes of a sender and a receiver.
@@ -40,14 +40,15 @@ const (
 	modeUnsettled = 0
 	modeSettled   = 1
 	modeMixed     = 2
-	modeSecond    = 1 // of a receiver
+	modeSecond    = 1 // a value of rcv-settle-mode
 )
 
-// consumerTag is the tag of the one consumer that a channel of ours has.
+// consumerTag is the tag of every link's consumer. Each link has its own channel, so it is unique
+// there.
 const consumerTag = "link"
 
-// attach takes an attach. What is wrong with the link is told behind our own attach, which then has
-// no terminus: clients wait for it.
+// attach handles an attach frame. Clients wait for the broker's attach even if the link is refused,
+// so a refusal is an attach without a terminus, followed by a detach with the error.
 func (r *receiver) attach(s *inSession, list []byte) *fault {
 	x := &wire.Attach{}
 	if err := wire.DecodeList(list, x); err != nil {
@@ -107,15 +108,15 @@ func (r *receiver) attach(s *inSession, list []byte) *fault {
 	return nil
 }
 
-// steal ends a link of the same name and direction: the one that comes later has it.
+// steal ends an existing link with the same name and direction, because the later attach wins.
 func (r *receiver) steal(x *wire.Attach) {
 	if l := r.attached.byName[linkName{x.Name, !x.Receiver}]; l != nil {
 		r.refuseLink(l.session, l, refuse(linkStolen, "link %q was attached again", x.Name))
 	}
 }
 
-// refuseLink ends a link for a fault. The client hears of it behind the answers to what it had sent
-// before.
+// refuseLink ends a link with an error. The detach follows the replies to the client's earlier
+// frames.
 func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 	s.gone[l.handle] = true
 	l.closed = f.condition != linkStolen
@@ -123,7 +124,7 @@ func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 	r.drop(s, l)
 }
 
-// lead finds out where a link leads, and has its answer say so.
+// lead resolves a link's source or target, and sets the effective terminus in answer.
 func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	if l.publisher {
 		if f := l.leadTo(x, answer); f != nil {
@@ -177,7 +178,7 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 	return f
 }
 
-// find fills in where a terminus leads. A dynamic one gets the address of what is made for it.
+// find resolves a terminus's address into l.at. A dynamic terminus gets the address of a new node.
 func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	text, f := textOf(*n.address)
 	if f == nil {
@@ -200,7 +201,7 @@ func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	return f
 }
 
-// makeNode leads the link to a node of its own, and returns the address.
+// makeNode assigns the link a new dynamic node, and returns its address.
 func (l *inLink) makeNode(n node) string {
 	l.at = ownQueue("", "")
 	switch name := l.at.queue; {
@@ -215,13 +216,14 @@ func (l *inLink) makeNode(n node) string {
 	return convert.Queue(l.at.queue)
 }
 
-// start has the machine begin a link. Its answer to the last command is that of the attach.
+// start encodes the commands that set up a link. The reply to the last one triggers the broker's
+// attach frame.
 func (r *receiver) start(l *inLink) {
 	ref := entry.Ref{Channel: l.channel}
 	if !l.at.management && !l.at.coordinator {
 		r.require(l, ref)
 	}
-	if l.at.management || l.at.looked || l.publisher {
+	if l.at.management || l.at.lookupOnly || l.publisher {
 		r.session.Do(&entry.ConfirmSelect{Ref: ref})
 		return
 	}
@@ -241,7 +243,8 @@ func (r *receiver) start(l *inLink) {
 		NoAck:     l.presettled && !l.acknowledges,
 		Arguments: l.arguments(),
 	})
-	// only its unsettled map could tell what it has
+	// Without an unsettled map, the broker cannot know which deliveries the client still has, so it
+	// resends them.
 	if grant := r.session.Grant(); l.kept == nil && grant.KeepInFlight && grant.State != core.StateNew {
 		r.session.Do(&entry.Recover{Ref: ref, NoWait: true})
 	}
@@ -262,8 +265,8 @@ func (r *receiver) started(attached *link) {
 	}
 }
 
-// require has a link refused where what it names is missing. A queue that a client of version 1
-// names is made, and one of its own.
+// require encodes the commands that refuse a link whose queue or exchange is missing. It creates
+// the link's own queue, and a missing queue whose address format implies a declare.
 func (r *receiver) require(l *inLink, ref entry.Ref) {
 	at := &l.at
 	switch {
@@ -283,14 +286,14 @@ func (r *receiver) require(l *inLink, ref entry.Ref) {
 			r.bind(at, ref)
 		}
 	case at.temporary:
-		if r.checkTemporary(at.key) != nil { // this node may not have heard of it yet
+		if r.checkTemporary(at.key) != nil { // this node's state may be behind, so the state machine decides
 			r.session.Do(&entry.QueueDeclare{Ref: ref, Name: at.key, Passive: true, NoWait: true})
 		}
-	case at.subscription && !at.looked:
+	case at.subscription && !at.lookupOnly:
 		r.subscribe(l, ref)
 	case at.queue != "":
 		_, there := r.look.Queue(r.vhost, at.queue)
-		if there && l.publisher { // be it another connection's own: replies go there
+		if there && l.publisher { // even another connection's exclusive queue, which may be a reply queue
 			return
 		}
 		missing := at.declare && !there
@@ -315,7 +318,7 @@ func (r *receiver) bind(at *place, ref entry.Ref) {
 	}
 }
 
-// detachedByClient takes a detach: the client's own, or the answer to ours.
+// detachedByClient handles a detach frame, which the client either initiates or sends in reply.
 func (r *receiver) detachedByClient(s *inSession, list []byte) *fault {
 	var x wire.Detach
 	if err := wire.DecodeList(list, &x); err != nil {
@@ -339,7 +342,7 @@ func (r *receiver) detachedByClient(s *inSession, list []byte) *fault {
 	return nil
 }
 
-// lost takes note of a link that the machine has ended. The sender has told the client.
+// lost removes a link that the broker has ended. The sender has already sent the detach.
 func (r *receiver) lost(channel uint16, ended *link) {
 	s := r.sessions[channel]
 	if s == nil {

@@ -14,7 +14,7 @@ type linkName struct {
 type attached struct {
 	byName    map[linkName]*inLink
 	byChannel map[uint16]*inLink
-	bytes     int // of their attach frames
+	bytes     int // total size of the links' attach frames
 }
 
 func (a *attached) add(l *inLink) {

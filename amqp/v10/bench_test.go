@@ -39,8 +39,8 @@ func (silentSession) Join(session.Attach, session.Endpoint) (endpoint.Session, e
 }
 func (silentSession) Heartbeats(_, _ time.Duration) {}
 
-// rig is both machines without a connection, with a publisher on handle 0 and a consumer on handle
-// 1.
+// rig is a receiver and a sender without a connection, with a publisher on handle 0 and a consumer
+// on handle 1.
 type rig struct {
 	*receiver
 	*sender
@@ -73,7 +73,7 @@ func newRig(t testing.TB) *rig {
 	return g
 }
 
-// exchange has the sender do what the receiver wants of it.
+// exchange passes the receiver's queued notices to the sender.
 func (g *rig) exchange(t testing.TB) {
 	events, notices, _ := g.out.Take(nil, nil)
 	if err := g.Send(events, notices); err != nil {
@@ -134,7 +134,7 @@ func BenchmarkPublish(b *testing.B) {
 				g.publisher.granted.Store(g.publisher.received.Load() + 100)
 				g.Input(in)
 				g.publisher.unsettled.take(100)
-				g.exchange(b) // the window
+				g.exchange(b) // passes the session's window to the sender
 			}
 			if int(g.publisher.received.Load()) != 100*b.N {
 				b.Fatal("not all were taken")

@@ -14,7 +14,7 @@ import (
 
 const (
 	// browsedMax is how many unsettled deliveries a session may have when a browser gets another.
-	// They hold no message in the machine, so nothing else bounds them.
+	// They hold no message in the state machine, so nothing else bounds them.
 	browsedMax = 1 << 20
 	// watchInterval is the time between checks for new messages for browsers at the end of their
 	// queue, and watchBatch how many of a connection's are checked each time.
@@ -26,17 +26,16 @@ const (
 type browsing struct {
 	linkCredit
 	cursor     entry.Cursor
-	page       []session.Event // not sent yet
+	page       []session.Event // browsed messages that are not sent yet
 	asked      int             // size of the page that was asked for and is not complete; 0 for none
-	more       bool            // the queue may have messages behind the page
+	more       bool            // the queue may have messages after this page
 	sparse     bool            // the last page had messages that were skipped
-	queued     bool            // its turn is in outSession.waiting
+	queued     bool            // the browser has an entry in outSession.waiting
 	watched    bool            // the receiver checks the queue for new messages
 	unreadable uint64          // number of the last message that could not be read
 }
 
-// browseNotice has a browser look for messages: its client has sent a flow, or its queue has
-// changed.
+// browseNotice makes a browser check for messages, after a flow frame or a change of its queue.
 type browseNotice struct {
 	*link
 	flow, drain, echo bool
@@ -61,7 +60,7 @@ func (n browseNotice) send(s *sender) {
 	s.pump(l.session)
 }
 
-// answered takes the reply that ends a page, or the first, which completes the attach.
+// answered handles the reply that ends a page. The first such reply completes the attach.
 func (b *browsing) answered() {
 	b.more = b.more || len(b.page) == b.asked
 	b.asked = 0
@@ -74,7 +73,7 @@ func (b *browsing) advance() {
 	switch {
 	case b.l.ended || b.l.answer != nil || b.asked > 0 || b.queued || b.l.session.current.link == b.l:
 	case b.left() == 0:
-		b.dropPage() // it would be out of date when credit comes
+		b.dropPage() // the page would be stale by the time that credit arrives
 		if b.draining {
 			b.drained()
 		}
@@ -166,7 +165,7 @@ func (b *browsing) load(e *session.Event) (wanted bool, err error) {
 }
 
 // cannotRead asks for the page again, since a message that was consumed meanwhile may be gone from
-// the disk. If the machine names the message a second time, it is damaged.
+// the disk. If the state machine names the message a second time, it is damaged.
 func (b *browsing) cannotRead(number uint64, err error) {
 	if b.dropPage(); b.unreadable == number {
 		b.s.log.Error("cannot read a message", "channel", b.l.channel, "number", number, "error", err)
@@ -183,7 +182,7 @@ func (r *receiver) published(l *inLink) uint64 {
 	return 0
 }
 
-// watch has a browser told when its queue changes. Checks read this node's state and write no
+// watch polls a browser's queue until it changes. Polling reads this node's state and writes no log
 // entry.
 func (r *receiver) watch(l *link) {
 	if r.watched = append(r.watched, l); len(r.watched) == 1 {

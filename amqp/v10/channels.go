@@ -9,16 +9,16 @@ import (
 // channelsMax is how many links, and requests under way, a connection may have at once.
 const channelsMax = 4095
 
-// channels are the numbers of a connection's channels in its core session. A link of a name gets
-// the same one on every connection, unless another has it: there are its deliveries, under their
-// tags, where the session is resumed.
+// channels allocates the state machine's channel numbers to a connection's links. The number is a
+// hash of the link's name, unless that is taken. A resumed session thus finds a link's deliveries
+// on the same channel, under the same tags.
 type channels struct {
 	taken [channelsMax/64 + 1]uint64 // bit n is channel n+1
 	count int
-	freed func() []uint16 // those that the machine has closed since
+	freed func() []uint16 // returns the channels that the state machine has closed since the last call
 }
 
-// take answers a channel that is free, 0 for none.
+// take allocates a channel for a link name, or returns 0 if none is free.
 func (c *channels) take(name string) uint16 {
 	for _, n := range c.freed() {
 		word := &c.taken[(n-1)/64]

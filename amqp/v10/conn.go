@@ -8,32 +8,32 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// The protocol headers of AMQP 1.0: with a login first, and without.
+// The protocol headers of AMQP 1.0, with and without SASL.
 const (
 	HeaderSASL = "AMQP\x03\x01\x00\x00"
 	Header     = "AMQP\x00\x01\x00\x00"
 )
 
-// What is proposed to clients.
+// The limits that the broker announces to clients.
 const (
 	frameMax    = 131072
 	frameMin    = 512
 	channelMax  = 1023
 	handleMax   = 1023
 	tagMax      = 32
-	idleTimeOut = 30 * time.Second // twice that is tolerated
-	// windowFrames is how many transfers a client may send ahead in a session, creditMax how many
-	// messages on a link.
+	idleTimeOut = 30 * time.Second // a client is disconnected after twice this time without a frame
+	// windowFrames is a session's incoming window, in transfers. creditMax is a publisher's link
+	// credit, in messages.
 	windowFrames = 4096
 	creditMax    = 1000
 )
 
-// New makes what a connection speaks that has begun with Header.
+// New returns the AMQP 1.0 Protocol for a connection that began with Header.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	return speak(c, opts, awaitOpen)
 }
 
-// NewSASL makes what a connection speaks that has begun with HeaderSASL.
+// NewSASL returns the AMQP 1.0 Protocol for a connection that began with HeaderSASL.
 func NewSASL(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	return speak(c, opts, awaitInit)
 }

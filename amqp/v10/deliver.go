@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// performativeBytes is more than a frame's header and a transfer take.
+// performativeBytes is an upper bound on the size of a frame header and a transfer performative.
 const performativeBytes = 64
 
 // outgoing is a message on its way to a client.
@@ -23,15 +23,15 @@ type outgoing struct {
 	pieces  [][]byte
 	begun   bool
 	settled bool
-	resumed bool // the client has it
+	resumed bool // the client's unsettled map lists this delivery
 
-	store [4][]byte // of pieces
+	store [4][]byte // backing array of pieces
 }
 
-// headKept is how much of a head's memory is kept for the next message.
+// headKept is the largest buffer of encoded sections that is reused for the next message.
 const headKept = 4 << 10
 
-// pop takes out the first that waits.
+// pop removes and returns the session's first waiting entry.
 func (x *outSession) pop() (h held) {
 	h, x.waiting[x.first] = x.waiting[x.first], h
 	switch x.first++; {
@@ -39,14 +39,14 @@ func (x *outSession) pop() (h held) {
 		if x.waiting, x.first = x.waiting[:0], 0; cap(x.waiting) > 1024 {
 			x.waiting = nil
 		}
-	case x.first >= 1024 && 2*x.first >= len(x.waiting): // some always wait
+	case x.first >= 1024 && 2*x.first >= len(x.waiting): // compacts a queue that never becomes empty
 		x.waiting = slices.Delete(x.waiting, 0, x.first)
 		x.first = 0
 	}
 	return h
 }
 
-// pump sends what waits in a session, as far as the client's window goes.
+// pump sends a session's waiting entries, as far as the client's window allows.
 func (s *sender) pump(x *outSession) {
 	for {
 		o := &x.current
@@ -67,7 +67,7 @@ func (s *sender) pump(x *outSession) {
 	}
 }
 
-// sent takes note of a message whose last frame has gone.
+// sent records that a message's last frame has been encoded.
 func (s *sender) sent(l *outLink, e *session.Event) {
 	switch {
 	case l.reading != nil:
@@ -85,10 +85,10 @@ func (s *sender) sent(l *outLink, e *session.Event) {
 	}
 }
 
-// frameRoom is how much of a message goes into one frame.
+// frameRoom returns how much of a message goes into one frame.
 func (s *sender) frameRoom() int { return int(s.shared.FrameMax.Load()) - performativeBytes }
 
-// next takes up the first message that waits.
+// next starts the session's first waiting message, and reports whether there is one to send.
 func (s *sender) next(x *outSession) bool {
 	for x.first < len(x.waiting) && !s.closed {
 		if h := &x.waiting[x.first]; h.question == nil && x.window <= 0 && !h.link.ended {
@@ -113,7 +113,8 @@ func (s *sender) next(x *outSession) bool {
 	return false
 }
 
-// start makes a message the one that is being sent; false if it cannot be read, or is too large.
+// start makes e the session's current message. It returns false if the message is unreadable or too
+// large.
 func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 	o := &x.current
 	o.event = *e
@@ -142,9 +143,8 @@ func (l *outLink) number(e *session.Event) uint32 {
 	return l.session.deliveries.add(channel, tag)
 }
 
-// content makes the pieces of a message as the client is to see it. Where it cannot be read the
-// connection is closed: its deliveries return to their queues, rather than be counted as under way
-// for ever.
+// content encodes a message for the client, into o.pieces. If the message cannot be read, it closes
+// the connection, so that the deliveries are requeued and do not stay in flight forever.
 func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	e := &o.event
 	record := e.Record
@@ -173,7 +173,7 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	if e.Extra != nil {
 		d.Failed = e.Extra.Failed + e.Extra.EarlierFailures
 		d.Remarks = e.Extra.Remarks
-		d.First = d.First && !e.Extra.Moved // a dead letter
+		d.First = d.First && !e.Extra.Moved // a dead letter does not count as first acquired
 	}
 	if e.Resent && !o.resumed {
 		d.Failed++
@@ -189,8 +189,8 @@ func (s *sender) content(o *outgoing, last *outSectionCache) (ok bool) {
 	return true
 }
 
-// inject has a message say whose trace it belongs to. What a client of AMQP 1.0 has published stays
-// as it is: an annotation says it.
+// inject adds a trace context to a message. A bare AMQP 1.0 message must not be changed, so it gets
+// an annotation instead of a header.
 func (s *sender) inject(d *convert.Delivery, context string) {
 	if s.record.Form == message.FormAMQP091 {
 		s.record.Properties = message.AddHeader(s.record.Properties, endpoint.HeaderTrace, context)
@@ -212,7 +212,7 @@ func (s *sender) transferFrame(x *outSession, o *outgoing) {
 		binary.BigEndian.PutUint64(s.tag[:], o.event.Tag)
 		t.DeliveryID, t.DeliveryTag, t.MessageFormat = wire.Some(o.id), s.tag[:], wire.Some(0)
 		if o.resumed {
-			// all of it comes
+			// A resumed delivery is resent from its first byte.
 			t.Resume = true
 			t.State = partial
 		}

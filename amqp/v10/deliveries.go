@@ -6,13 +6,13 @@ import (
 	"sync"
 )
 
-// place of a delivery in the session's terms.
+// delivery identifies a delivery in the state machine.
 type delivery struct {
-	channel uint16 // 0: settled
+	channel uint16 // 0 means that the delivery is settled
 	tag     uint64
 }
 
-// browsedTag is the tag of a browsed copy. The machine has no such delivery: its outcome does
+// browsedTag is the tag of a browsed copy. The state machine has no such delivery: its outcome does
 // nothing.
 const browsedTag = 0
 
@@ -25,22 +25,23 @@ const sparesMax = 2
 
 type page struct {
 	number int64
-	left   int // that are not settled
+	left   int // number of unsettled deliveries
 	list   [pageSize]delivery
 }
 
-// deliveries number what a session delivers, and are what its client is to settle. An id is the
-// lower half of a number, so that ids wrap and numbers do not. Safe from any goroutine.
+// deliveries assigns a session's delivery ids, and tracks the unsettled deliveries. An id is the
+// lower 32 bits of a number that never wraps. It is safe from any goroutine.
 type deliveries struct {
 	mu     sync.Mutex
-	pages  []*page            // by number; none is empty
+	pages  []*page            // sorted by number; no page is empty
 	used   map[uint16][]int64 // by channel, the numbers of the pages that may hold its deliveries
 	recent uint16             // a channel that is known to list the last page in used, or 0
-	spare  []*page            // empty ones, to be used again
+	spare  []*page            // empty pages for reuse
 	next   int64              // number of the next delivery
 }
 
-// add numbers a delivery, and answers its id. One of channel 0 is settled.
+// add records a delivery and returns its id. Channel 0 marks a pre-settled delivery, which is not
+// tracked.
 func (d *deliveries) add(channel uint16, tag uint64) (id uint32) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -115,10 +116,11 @@ func (d *deliveries) checkRoom() *fault {
 		"settle the oldest ones, or browse pre-settled", unsettled, len(d.pages), pageSize)
 }
 
-// number is the one nearest to the next whose id this is.
+// number extends a 32-bit delivery id to the delivery number that is nearest to d.next.
 func (d *deliveries) number(id uint32) int64 { return d.next + int64(int32(id-uint32(d.next))) }
 
-// settle takes out those from first to last that are there, and calls each in order, with its id.
+// settle removes the unsettled deliveries with ids from first to last, and passes them to each in
+// order.
 func (d *deliveries) settle(first, last uint32, each func(uint32, delivery)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -155,7 +157,7 @@ func (d *deliveries) tidy(at int) {
 	}
 }
 
-// forget takes out the deliveries of a link that ends, and calls each in order.
+// forget removes the deliveries of a link that ends, and passes them to each in order.
 func (d *deliveries) forget(channel uint16, each func(delivery)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

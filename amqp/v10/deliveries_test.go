@@ -13,7 +13,7 @@ import (
 func TestDeliveriesAreSettledByIdsThatWrap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := &deliveries{next: rapid.SampledFrom([]int64{0, math.MaxInt32 - 400, math.MaxUint32 - 400}).Draw(t, "next")}
-		var ids []uint32 // in order; the model
+		var ids []uint32 // the model: the unsettled ids, in order
 		var open []delivery
 		take := func(want []delivery, do func(func(delivery))) {
 			t.Helper()
@@ -70,7 +70,7 @@ func TestADeliveryThatIsHeldLongCanBeSettled(t *testing.T) {
 	d := &deliveries{}
 	d.add(1, 7)
 	for range 1 << 10 {
-		d.next += 1 << 20 // others came, and were settled
+		d.next += 1 << 20 // simulates other deliveries that are already settled
 		id := d.add(1, 8)
 		count := 0
 		d.settle(id, id, func(uint32, delivery) { count++ })
@@ -92,7 +92,7 @@ func TestABrowserOverTheLimitIsToldHowManyDeliveriesAreUnsettled(t *testing.T) {
 			t.Fatalf("refused with %d pages: %v", len(d.pages), f)
 		}
 		d.add(1, browsedTag)
-		d.next += pageSize - 1 // others came, and were settled
+		d.next += pageSize - 1 // simulates other deliveries that are already settled
 	}
 	if f := d.checkRoom(); f == nil || !strings.Contains(fmt.Sprint(*f), "has 4096 unsettled deliveries") {
 		t.Errorf("the refusal is %v", f)

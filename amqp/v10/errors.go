@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// The conditions that are told.
+// The AMQP 1.0 error conditions that the broker sends.
 const (
 	decodeError        amqp10.Symbol = "amqp:decode-error"
 	framingError       amqp10.Symbol = "amqp:connection:framing-error"
@@ -34,7 +34,7 @@ const (
 	windowViolation    amqp10.Symbol = "amqp:session:window-violation"
 )
 
-// conditions are those of the machine's codes.
+// conditions maps the state machine's error codes to AMQP 1.0 error conditions.
 var conditions = map[core.Code]amqp10.Symbol{
 	core.CodeContentTooLarge:    messageSize,
 	core.CodeAccessRefused:      unauthorized,
@@ -48,12 +48,12 @@ var conditions = map[core.Code]amqp10.Symbol{
 	core.CodeNotImplemented:     notImplemented,
 }
 
-// fault is what is wrong, in the protocol's words.
+// fault is an AMQP 1.0 error for the client.
 type fault struct {
 	condition amqp10.Symbol
 	text      string
-	tag       []byte        // of the delivery at fault, where nothing else tells it
-	field     amqp10.Symbol // that is invalid, where clients look for its name
+	tag       []byte        // tag of the offending delivery, if nothing else identifies it
+	field     amqp10.Symbol // name of the invalid field, for clients that check it
 	silent    bool          // the connection ends without a frame, and only the log has the text
 }
 
@@ -63,10 +63,10 @@ func refuse(condition amqp10.Symbol, format string, args ...any) *fault {
 	return &fault{condition: condition, text: fmt.Sprintf(format, args...)}
 }
 
-// malformed is the fault of octets that do not decode.
+// malformed wraps a decoding error in a fault.
 func malformed(err error) *fault { return refuse(decodeError, "%v", err) }
 
-// refusal is what a session refuses.
+// refusal converts a session's error to a fault.
 func refusal(err error) *fault {
 	var e *session.Error
 	if errors.As(err, &e) {
@@ -80,7 +80,7 @@ func refusal(err error) *fault {
 
 func refused(code core.Code, text string) *fault {
 	if code == core.CodeConnectionForced {
-		text = "Connection forced: " + text // what clients look for
+		text = "Connection forced: " + text // clients match this prefix
 	}
 	if condition, ok := conditions[code]; ok {
 		return &fault{condition: condition, text: text}
@@ -99,7 +99,7 @@ func errorOf(f *fault) *wire.Error {
 	return x
 }
 
-// encoded is a fault as the field of another value, nil for none.
+// encoded returns f as an encoded error field, or nil if f is nil.
 func encoded(f *fault) []byte {
 	if f == nil {
 		return nil

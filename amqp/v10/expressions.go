@@ -38,8 +38,8 @@ func (l *inLink) addExpression(kind expressionKind, value any) *fault {
 	return nil
 }
 
-// requireStream gives a consumer with expressions the default offset as an argument. The machine
-// then refuses it if its queue, which this node may not know yet, is not a stream.
+// requireStream gives a consumer with expressions the default offset as an argument. The state
+// machine then refuses it if its queue, which this node may not know yet, is not a stream.
 func (l *inLink) requireStream() {
 	const offset = "x-stream-offset"
 	if l.expressions != nil && !slices.ContainsFunc(l.asks, func(f message.Field) bool { return f.Key == offset }) {
@@ -62,7 +62,7 @@ type filteringReader struct {
 	session.Reader
 	of   filteringSession
 	list []message.Numbered
-	head []byte // scratch
+	head []byte // scratch buffer for the encoded sections
 }
 
 // skippedPerTurn is how many messages a reader skips before others get their turn.
@@ -90,7 +90,7 @@ func (r *filteringReader) Next(limit int) ([]message.Numbered, error) {
 func (r *filteringReader) wants(record []byte) bool {
 	var rec message.Record
 	if message.ParseRecord(record, &rec) != nil {
-		return true // sending it reports the damage
+		return true // the sender reports the corrupt record when it tries to send it
 	}
 	if cap(r.head) > headKept {
 		r.head = nil

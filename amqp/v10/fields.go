@@ -27,7 +27,7 @@ var (
 	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": "x-consumer-timeout"}
 )
 
-// readAttach takes the fields of an attach other than its termini.
+// readAttach handles the fields of an attach other than its termini.
 func (l *inLink) readAttach(x *wire.Attach) *fault {
 	if x.SenderSettleMode > modeMixed || x.ReceiverSettleMode > modeSecond {
 		return refuse(invalidField, "snd-settle-mode %d with rcv-settle-mode %d: the modes are 0 to 2 and 0 to 1",
@@ -75,7 +75,8 @@ func targetNode(x *wire.Target) node {
 
 func (n node) has(capability amqp10.Symbol) bool { return slices.Contains(*n.capabilities, capability) }
 
-// check refuses what the terminus cannot be, and leaves it the capabilities that are in effect.
+// check refuses an invalid or unsupported terminus, and removes the capabilities that have no
+// effect.
 func (n node) check(address string) *fault {
 	switch {
 	case n.durable > 2:
@@ -123,7 +124,7 @@ func describedAs(x amqp10.Described, name amqp10.Symbol, code uint64) bool {
 	return symbol == name || number == code
 }
 
-// expire decides how long the terminus outlives its link, and has our answer say so.
+// expire decides how long the terminus outlives its link, and sets that in the broker's attach.
 func (l *inLink) expire(n node) {
 	switch l.keeps = l.outlives(*n.timeout, *n.policy); {
 	case l.at.subscription:
@@ -133,7 +134,8 @@ func (l *inLink) expire(n node) {
 	}
 }
 
-// distribute takes a source's distribution-mode, and has our answer name the one in effect.
+// distribute validates a source's distribution-mode, and sets the effective mode for the broker's
+// attach.
 func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *fault {
 	switch mode := source.DistributionMode; {
 	case mode != "" && mode != "move" && mode != "copy":
@@ -155,7 +157,7 @@ func (r *receiver) distribute(l *inLink, source *wire.Source, stream bool) *faul
 	return nil
 }
 
-// readSource takes the source of a receiver, and makes it the one that is in effect.
+// readSource applies a receiving link's source, and rewrites it to the effective values.
 func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	n := sourceNode(source)
 	if f := l.find(n, sourceOf); f != nil {
@@ -188,7 +190,7 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	return f
 }
 
-// readOutcomes takes a source's default-outcome and outcomes.
+// readOutcomes handles a source's default-outcome and outcomes.
 func (l *inLink) readOutcomes(source *wire.Source) *fault {
 	for _, o := range source.Outcomes {
 		if !slices.Contains(knownOutcomes, o) {

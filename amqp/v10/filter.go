@@ -11,22 +11,21 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// streamFilters are RabbitMQ's filters of streams, and the arguments by which a consumer of AMQP
-// 0-9-1 says the same.
+// streamFilters maps RabbitMQ's stream filters to the equivalent consumer arguments of AMQP 0-9-1.
 var streamFilters = map[amqp10.Symbol]string{
 	"rabbitmq:stream-offset-spec":      "x-stream-offset",
 	"rabbitmq:stream-filter":           "x-stream-filter",
 	"rabbitmq:stream-match-unfiltered": "x-stream-match-unfiltered",
 }
 
-// mayBeStream says whether a source is a stream, or a queue that this node may not have heard of
+// mayBeStream reports whether a source is a stream, or a queue that this node may not have heard of
 // yet.
 func (r *receiver) mayBeStream(at *place) bool {
 	q, there := r.look.Queue(r.vhost, at.queue)
 	return q.Stream != nil || !there && at.queue != "" && !at.declare && !at.own && !at.subscription
 }
 
-// arguments are those of the link's consumer.
+// arguments returns the encoded arguments of the link's consumer.
 func (l *inLink) arguments() []byte {
 	if l.asks == nil {
 		return nil
@@ -34,7 +33,7 @@ func (l *inLink) arguments() []byte {
 	return message.AppendTable(nil, l.asks)
 }
 
-// filter takes the filters of a source. Clients do not check which ones our answer lists, so a
+// filter handles the filters of a source. Clients do not check which ones our answer lists, so a
 // filter that would have no effect refuses the link.
 func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 	seen := map[string]bool{}
@@ -84,7 +83,7 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 	return "", refuse(notImplemented, "it is not implemented: the filters are JMS selectors, no-local and those of streams")
 }
 
-// readSelector takes a JMS selector: for the binding of a subscriber, or for a browser.
+// readSelector handles a JMS selector: for the binding of a subscriber, or for a browser.
 func (l *inLink) readSelector(value any) *fault {
 	text, isText := value.(string)
 	switch {
@@ -105,7 +104,7 @@ func (l *inLink) readSelector(value any) *fault {
 	return nil
 }
 
-// bindingArguments are those with which a link's queue is bound.
+// bindingArguments returns the encoded arguments for binding a link's queue.
 func (p *place) bindingArguments() []byte {
 	if p.selector == "" {
 		return nil

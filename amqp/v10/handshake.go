@@ -15,15 +15,15 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// feature is the feature level of the commands that this endpoint sends (entry.Credit), and of
-// messages in its form.
+// feature is the feature level that this endpoint needs, for its commands (entry.Credit) and for
+// messages in AMQP 1.0 format.
 const feature = 2
 
-// Results of a login.
+// The codes of sasl-outcome.
 const (
 	loginGood      = 0
 	loginRefused   = 1
-	loginUncertain = 4 // it may be tried again
+	loginUncertain = 4 // a temporary failure; the client may retry
 )
 
 // Start implements endpoint.Receiver.
@@ -40,7 +40,7 @@ func (r *receiver) Start() {
 	r.out.Notify(frameNotice{kind: wire.TypeSASL, body: &wire.Mechanisms{Names: names}})
 }
 
-// login takes sasl-init.
+// login handles sasl-init.
 func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if code != wire.CodeInit {
 		return refuse(notAllowed, "expected sasl-init, got %v", code)
@@ -53,7 +53,7 @@ func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if err == nil {
 		r.user, err = r.world.Login(credentials)
 	} else {
-		_, _ = r.world.Login(sasl.Credentials{}) // the same delay, and a line in the log
+		_, _ = r.world.Login(sasl.Credentials{}) // for the same delay and log line as any failed login
 	}
 	outcome := &wire.Outcome{Result: loginGood}
 	r.phase = awaitHeader
@@ -69,7 +69,7 @@ func (r *receiver) login(code wire.Code, list []byte) *fault {
 	return nil
 }
 
-// header takes the protocol header behind a login.
+// header handles the protocol header that follows the SASL exchange.
 func (r *receiver) header(b []byte) *fault {
 	if string(b) != Header {
 		return refuse(framingError, "protocol header %q after the login, expected %q", b, Header)
@@ -137,9 +137,8 @@ func (r *receiver) open(code wire.Code, list []byte) *fault {
 	return nil
 }
 
-// about is what a client is told of its named session. Where else that can be resumed it is not
-// told: Qpid JMS would forget the addresses that it was given for those, and a standby's are not
-// among them.
+// about returns the open properties that describe a named session. They omit the other nodes'
+// addresses: Qpid JMS would replace its configured addresses with them, and so lose the standby's.
 func about(grant session.Grant) amqp10.Map {
 	if !grant.Named {
 		return nil
@@ -152,7 +151,8 @@ func about(grant session.Grant) amqp10.Map {
 	}
 }
 
-// opened is our open. Behind a refusal it says that no connection comes of it.
+// opened returns the broker's open frame. If failed is set, the frame announces that a close
+// follows.
 func (r *receiver) opened(failed bool) *wire.Open {
 	symbol := func(key string, value any) amqp10.Pair { return amqp10.Pair{Key: amqp10.Symbol(key), Value: value} }
 	product, version := r.opts.Identity()

@@ -44,8 +44,8 @@ func TestAnnotationsOfOutcomesAreBounded(t *testing.T) {
 	for _, x := range tx.settles {
 		kept += len(x.Remarks)
 	}
-	if kept > remarksBytesMax || tx.spoilt == "" || tx.settles[len(tx.settles)-1].Last != 1000 {
-		t.Errorf("the transaction keeps %d bytes and is rolled back because %q", kept, tx.spoilt)
+	if kept > remarksBytesMax || tx.rollbackCause == "" || tx.settles[len(tx.settles)-1].Last != 1000 {
+		t.Errorf("the transaction keeps %d bytes and is rolled back because %q", kept, tx.rollbackCause)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// shared is what receiver and sender tell each other.
+// shared is the state that both the receiver and the sender use.
 type shared struct {
 	*endpoint.Status
 	readers *endpoint.Readers
@@ -18,14 +18,14 @@ type shared struct {
 	free []uint16 // channels of links that have ended
 }
 
-// release gives the channel of a link back that the machine has closed.
+// release frees a link's channel number, after the state machine has closed the channel.
 func (s *shared) release(channel uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.free = append(s.free, channel)
 }
 
-// freed answers the channels that were given back since.
+// freed returns the channels that were released since the last call.
 func (s *shared) freed() (list []uint16) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -34,47 +34,47 @@ func (s *shared) freed() (list []uint16) {
 	return list
 }
 
-// link is what both machines know of a link.
+// link is the state of a link that both the receiver and the sender use.
 type link struct {
 	name      string
-	handle    uint32 // the client's, and ours
-	channel   uint16 // of the session
-	publisher bool   // the client sends on it
+	handle    uint32 // both sides use the client's handle
+	channel   uint16 // the link's channel in the state machine
+	publisher bool   // the client is the link's sender
 	initial   uint32 // delivery-count of a publisher's first message
-	queue     string // that a publisher sends to, "" for an exchange
+	queue     string // a publisher's target queue; "" for an exchange
 	second    bool   // a publisher settles first (rcv-settle-mode second)
-	// Of a consumer:
-	presettled   bool                // its deliveries are sent settled
-	acknowledges bool                // and this side acknowledges them to the machine (size.go)
-	sizeMax      int                 // its max-message-size, 0 for none
-	browses      bool                // it gets copies of a queue's messages
-	selector     *selector.Selector  // of a browser; may be nil
-	expressions  []expression.Filter // of a stream's reader
-	// Of one whose terminus is kept:
-	kept   endpoint.Session // that of the terminus; nil for other links
-	mapped bool             // the client has said what is unsettled, and wants to hear it too
-	holds  map[uint64]bool  // deliveries that a consumer still has
+	// The following fields are for a consumer.
+	presettled   bool                // deliveries are sent pre-settled
+	acknowledges bool                // the endpoint acknowledges pre-settled deliveries to the state machine (size.go)
+	sizeMax      int                 // the client's max-message-size; 0 for none
+	browses      bool                // the link is a queue browser, and gets copies of messages
+	selector     *selector.Selector  // a browser's selector; may be nil
+	expressions  []expression.Filter // a stream consumer's filters
+	// The following fields are for a link whose terminus outlives it.
+	kept   endpoint.Session // the terminus's own session; nil for other links
+	mapped bool             // the client sent an unsettled map, and expects one in reply
+	holds  map[uint64]bool  // tags of the deliveries that a consumer still has
 
-	credit    atomic.Uint64 // of a consumer: deliveries that its client takes in all
+	credit    atomic.Uint64 // a consumer's cumulative credit: delivery-count plus link-credit
 	sentUpTo  atomic.Uint64 // tag of the last delivery that is to be acknowledged, or 0
-	reads     atomic.Bool   // a stream
-	received  atomic.Uint64 // messages of a publisher
-	granted   atomic.Uint64 // messages that it may have sent in all
+	reads     atomic.Bool   // the link consumes from a stream
+	received  atomic.Uint64 // messages received from a publisher
+	granted   atomic.Uint64 // cumulative credit granted to a publisher
 	unsettled transfers
 }
 
-// run is transfers in a row whose outcomes are not known yet, all with higher ids than the first.
+// run is a range of consecutive delivery ids whose outcomes are pending. It never wraps around.
 type run struct {
 	first, count uint32
-	settled      bool // by the client: it wants no answer
+	settled      bool // pre-settled, so the client expects no disposition
 }
 
-// transfers are a publisher's messages that the machine has not answered, in order. Safe from any
-// goroutine.
+// transfers are a publisher's messages that the state machine has not answered, in order. Safe from
+// any goroutine.
 type transfers struct {
 	mu   sync.Mutex
 	runs []run
-	at   int // of the oldest
+	at   int // index of the oldest run
 }
 
 func (t *transfers) add(id uint32, settled bool) {
@@ -89,8 +89,8 @@ func (t *transfers) add(id uint32, settled bool) {
 	t.runs = append(t.runs, run{id, 1, settled})
 }
 
-// take answers the oldest of n transfers at most that follow each other; 0 of them where there are
-// none.
+// take removes and returns up to n of the oldest transfers, with consecutive ids. The count is 0 if
+// none is pending.
 func (t *transfers) take(n uint32) run {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -103,7 +103,7 @@ func (t *transfers) take(n uint32) run {
 	if first.count > 0 {
 		return out
 	}
-	if t.at++; t.at == len(t.runs) || t.at > creditMax { // there are no more than that to move
+	if t.at++; t.at == len(t.runs) || t.at > creditMax { // at most creditMax runs remain to be copied
 		t.runs = append(t.runs[:0], t.runs[t.at:]...)
 		t.at = 0
 	}

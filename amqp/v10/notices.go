@@ -5,18 +5,20 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// notice is what the receiver has the sender do, in its place among the machine's events.
+// notice is an action that the receiver queues for the sender, in order with the state machine's
+// events.
 type notice interface{ send(*sender) }
 
-// caller is what has a channel to itself that no link has, until that is closed.
+// caller handles the events of a channel that belongs to no link: that of a transaction or a
+// management request.
 type caller interface {
 	hear(*sender, *session.Event)
 }
 
 type (
-	// rawNotice is octets: a protocol header.
+	// rawNotice sends raw bytes: a protocol header.
 	rawNotice string
-	// frameNotice is a frame.
+	// frameNotice sends one frame.
 	frameNotice struct {
 		kind    byte
 		channel uint16
@@ -30,61 +32,64 @@ type (
 		window  uint32
 		*counts
 	}
-	// endNotice ends a session, for a fault or because the client has.
+	// endNotice ends a session, after an error or in reply to the client's end.
 	endNotice struct {
 		channel uint16
 		fault   *fault
 	}
-	// windowNotice is what the client tells of its window.
+	// windowNotice passes on the client's incoming window from a flow frame.
 	windowNotice struct {
 		channel uint16
 		next    wire.Uint
 		window  uint32
 		echo    bool
 	}
-	// incomingNotice says that so many transfers have come, and whether the client may send more.
+	// incomingNotice renews the broker's incoming window from transfer id next, or closes it if shut
+	// is set.
 	incomingNotice struct {
 		channel uint16
 		next    uint32
 		shut    bool
 	}
-	// attachNotice makes a link known; answer is sent once the machine has it.
+	// attachNotice registers a link with the sender, which sends answer once the state machine has set
+	// the link up.
 	attachNotice struct {
 		session uint16
 		*link
 		answer *wire.Attach
 	}
-	// detachNotice says how a link ends, once the machine has closed its channel.
+	// detachNotice says how a link ends, once the state machine has closed its channel.
 	detachNotice struct {
 		*link
 		closed bool
 		fault  *fault
 	}
-	// creditQuestion says what the machine's next answer about a consumer's credit is for.
+	// creditQuestion tells the sender how to handle the state machine's next reply about a consumer's
+	// credit.
 	creditQuestion struct {
 		*link
 		drain   bool               // the client waits for the end of a drain
-		settles []wire.Disposition // or to hear that these are settled; else of its credit
-		active  []byte             // and of this, a map of properties
+		settles []wire.Disposition // dispositions to send instead of a flow frame
+		active  []byte             // encoded properties for the flow frame
 	}
-	// limitNotice is what a client grants for the responses of /management.
+	// limitNotice passes on the client's credit for responses from /management.
 	limitNotice struct {
 		*link
 		limit       uint64
 		drain, echo bool
 	}
-	// callNotice says who hears what the machine says of a channel that no link has.
+	// callNotice registers the handler for the events of a channel that belongs to no link.
 	callNotice struct {
 		channel uint16
 		caller  caller
 	}
-	// creditNotice has a publisher, or with nil all of them, told of its credit.
+	// creditNotice sends a publisher its link credit. A nil link means all publishers.
 	creditNotice struct{ *link }
 )
 
 func (n callNotice) send(s *sender) { s.calls[n.channel] = n.caller }
 
-// hangUp gives a caller's channel back.
+// hangUp unregisters a channel's caller, and frees the channel number.
 func (s *sender) hangUp(channel uint16) {
 	delete(s.calls, channel)
 	s.shared.release(channel)

@@ -11,24 +11,24 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// outcome is what becomes of a delivery.
+// outcome is how a consumer settles a delivery.
 type outcome struct {
 	entry.Outcome
-	until    int64  // when the message is there again, in Unix milliseconds
-	remarks  string // what its client says of it, a table of AMQP 0-9-1
-	declined bool   // it is rejected, but the delivery has not failed
+	until    int64  // when the message becomes available again, in Unix milliseconds
+	remarks  string // annotations of a modified outcome, as an encoded AMQP 0-9-1 table
+	declined bool   // undeliverable-here was set without delivery-failed
 }
 
-// releasedOutcome is that of deliveries whose source has no default-outcome.
+// releasedOutcome applies to unsettled deliveries whose source has no default-outcome.
 var releasedOutcome = outcome{Outcome: entry.Released}
 
-// keyDeliveryTime is the annotation that says when a message is to come again.
+// keyDeliveryTime is the annotation with the time at which a message is to be redelivered.
 const keyDeliveryTime = "x-opt-delivery-time"
 
-// remarksMax is how many bytes of annotations the machine keeps with a message.
+// remarksMax is how many bytes of annotations the state machine keeps with a message.
 const remarksMax = 16 << 10
 
-// command gives a delivery its fate.
+// command returns the command that settles d with this outcome.
 func (x outcome) command(d delivery) entry.Modify {
 	cmd := entry.Modify{
 		Settle: entry.Settle{Ref: entry.Ref{Channel: d.channel}, Outcome: x.Outcome, First: d.tag, Last: d.tag},
@@ -40,12 +40,12 @@ func (x outcome) command(d delivery) entry.Modify {
 	return cmd
 }
 
-// settle gives a delivery its fate.
+// settle settles one delivery with an outcome.
 func (r *receiver) settle(d delivery, how outcome) {
 	if d.tag == browsedTag {
 		return
 	}
-	if endpoint.OfStream(d.tag) { // which keeps it, whatever its reader says
+	if endpoint.OfStream(d.tag) { // a stream keeps its messages, whatever the outcome
 		r.shared.readers.Settle(d.channel, d.tag, false, false)
 		return
 	}
@@ -57,7 +57,7 @@ func (r *receiver) settle(d delivery, how outcome) {
 	r.session.Do(&cmd)
 }
 
-// outcomeOf is what a client's state means for the message; false where it is no outcome yet.
+// outcomeOf decodes a delivery state. terminal is false if the state is not an outcome.
 func outcomeOf(state []byte) (how outcome, terminal bool, f *fault) {
 	if state == nil {
 		return outcome{}, false, nil
@@ -82,7 +82,7 @@ func outcomeOf(state []byte) (how outcome, terminal bool, f *fault) {
 	return outcome{}, false, refuse(notImplemented, "the delivery state %v is not implemented", code)
 }
 
-// modified reads an outcome by which a client says more.
+// modified decodes a modified outcome and its annotations.
 func modified(list []byte) (how outcome, f *fault) {
 	var m wire.Modified
 	if err := wire.DecodeList(list, &m); err != nil {

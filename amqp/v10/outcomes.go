@@ -7,14 +7,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// The outcomes that publishers are told.
+// The encoded outcomes that publishers receive.
 var (
 	accepted = wire.Append(nil, &wire.Accepted{})
 	released = wire.Append(nil, &wire.Released{})
 )
 
-// rejection is the outcome of messages that a queue refuses; a client of RabbitMQ's tells its
-// program what Info says.
+// rejection caches the encoded outcome for messages that a queue refuses. RabbitMQ's client
+// libraries pass its error's Info to the application.
 type rejection struct {
 	queue string
 	state []byte
@@ -37,7 +37,7 @@ func (r *rejection) by(queue string) []byte {
 	return r.state
 }
 
-// outcomes is a run of transfers with one outcome that the client was not told yet.
+// outcomes is a range of transfers with the same outcome, whose disposition has not been sent yet.
 type outcomes struct {
 	session     *outSession
 	first, last uint32
@@ -45,7 +45,8 @@ type outcomes struct {
 	second      bool // the publisher settles first
 }
 
-// answer takes the machine's word for the next n messages of a publisher.
+// answer gives a publisher's next n messages the outcome that the state machine decided, and renews
+// the link's credit.
 func (s *sender) answer(l *outLink, n uint32, state []byte) {
 	l.answered += uint64(n)
 	if l.returned && n > 0 && l.queue != "" {
@@ -73,10 +74,10 @@ func (s *sender) settle(l *outLink, n uint32, state []byte) {
 	}
 }
 
-// outcome joins what follows what is not told yet.
+// outcome queues a disposition, and merges it with the pending one if their ranges are adjacent.
 func (s *sender) outcome(l *outLink, first, last uint32, state []byte) {
 	o := &s.outcomes
-	// some clients do not count over the end
+	// A range must not wrap around, because some clients cannot iterate over that.
 	if o.session == l.session && o.second == l.second && &o.state[0] == &state[0] && first == o.last+1 && first != 0 {
 		o.last = last
 		return
@@ -85,7 +86,8 @@ func (s *sender) outcome(l *outLink, first, last uint32, state []byte) {
 	*o = outcomes{l.session, first, last, state, l.second}
 }
 
-// tellOutcomes tells the client. Callers go on to encode something that must not overtake it.
+// tellOutcomes encodes the pending disposition. Call it before encoding a frame that must not
+// overtake it.
 func (s *sender) tellOutcomes() {
 	o := s.outcomes
 	if o.session == nil {
@@ -101,8 +103,8 @@ func (s *sender) tellOutcomes() {
 	})
 }
 
-// grant gives a publisher credit: when a tenth of it is used up, or at once. While publishers have
-// to wait it gets none.
+// grant renews a publisher's credit once a tenth of it is used, or at once if now is set. A blocked
+// publisher gets no new credit.
 func (s *sender) grant(l *outLink, now bool) {
 	highest := l.answered + creditMax
 	granted := l.granted.Load()
@@ -113,7 +115,7 @@ func (s *sender) grant(l *outLink, now bool) {
 	if !now && highest-granted < creditMax/10 {
 		return
 	}
-	l.granted.Store(highest) // before the client can use it
+	l.granted.Store(highest) // stored before the client can use the credit
 	s.flow(l.session, &wire.Flow{
 		Handle:        wire.Some(l.handle),
 		DeliveryCount: wire.Some(l.initial + uint32(received)),

@@ -9,11 +9,11 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// reading is the sender's end of a link that reads a stream. The machine says where it begins and
-// counts none of its deliveries: its credit is reckoned here.
+// reading is the sender's state of a link that consumes a stream. The state machine only decides
+// the start offset, so the link's credit is counted here.
 type reading struct{ linkCredit }
 
-// linkCredit is the credit of a link whose deliveries the machine does not count.
+// linkCredit is the credit of a link whose deliveries the state machine does not count.
 type linkCredit struct {
 	s        *sender
 	l        *outLink
@@ -23,7 +23,7 @@ type linkCredit struct {
 
 var _ endpoint.Taker = (*reading)(nil)
 
-// read takes the machine's word that a link's queue is a stream, or that its reader is no more.
+// read handles a core.EffectReading, which starts or ends a link's stream consumer.
 func (s *sender) read(l *outLink, e *session.Event) {
 	if l.reading == nil {
 		l.reading = &reading{linkCredit{s: s, l: l}}
@@ -36,7 +36,7 @@ func (s *sender) read(l *outLink, e *session.Event) {
 	s.shared.readers.Change(e, from, 0, l.reading)
 }
 
-// left is the credit that is not used.
+// left returns the credit that is not used.
 func (r *linkCredit) left() uint64 {
 	credit := r.l.credit.Load()
 	return min(credit-min(r.given, credit), math.MaxInt32)
@@ -74,8 +74,8 @@ func (r *reading) sent() {
 	}
 }
 
-// asked answers a client's question about its credit: a drain once the credit or the stream is at
-// its end.
+// asked replies to a flow frame with echo or drain. A drain completes when the credit is used up or
+// the stream has no more messages.
 func (r *reading) asked(drain bool) {
 	switch {
 	case !drain:

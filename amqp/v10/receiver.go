@@ -10,26 +10,26 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// phase is how far a connection is.
+// phase is a connection's stage, from the handshake to the close.
 type phase uint8
 
 const (
-	awaitInit   phase = iota // sasl-init
-	awaitHeader              // the protocol header behind a login
+	awaitInit   phase = iota // waiting for sasl-init
+	awaitHeader              // waiting for the protocol header that follows SASL
 	awaitOpen
 	running
 	closing // this side sent close: everything but the answer is discarded
 	finished
 )
 
-// world is what has to be done outside; *endpoint.Conn does it.
+// world is the part of *endpoint.Conn that the receiver uses.
 type world interface {
 	endpoint.Opener
 	Refresh(secret string) error
 	Join(session.Attach, session.Endpoint) (endpoint.Session, error)
 }
 
-// receiver is the machine that frames come into. It belongs to one goroutine.
+// receiver turns the client's frames into commands. It belongs to the reading goroutine.
 type receiver struct {
 	opts   *endpoint.Options
 	log    *slog.Logger
@@ -41,26 +41,26 @@ type receiver struct {
 	phase        phase
 	user         string
 	vhost        string
-	container    string // the client's id
+	container    string // the client's container-id
 	session      *commands
-	call         func(func(*receiver)) // has it called by the receiver's goroutine, soon
+	call         func(func(*receiver)) // schedules a function on the reading goroutine
 	sessions     map[uint16]*inSession // by channel
-	recent       *inSession            // of the last frame, nil once it has ended
+	recent       *inSession            // session of the last frame; nil once it has ended
 	channels     channels
 	attached     attached
 	transactions map[string]*transaction // by id
-	declared     uint32                  // transactions so far
+	declared     uint32                  // number of transactions declared so far
 	blocked      bool                    // publishers get no more credit
 	gathered     int                     // octets of unfinished messages
-	exchange     string                  // that was seen to be there, in this read burst
-	temporary    string                  // a temporary topic, likewise
+	exchange     string                  // an exchange that was found to exist during this read burst
+	temporary    string                  // a temporary topic that was found to exist during this read burst
 	sole         bool                    // no other connection has the container-id
 	watched      []*link                 // browsers that wait for new messages
 	api          apiRequests
 
-	record message.Record // scratch: a local one would escape
+	record message.Record // scratch; a local variable would escape to the heap
 	list   []byte         // scratch: a property list
-	names  []byte         // scratch: an exchange's and a routing key
+	names  []byte         // scratch: an exchange name and a routing key
 	x      wire.Transfer
 	flow   wire.Flow
 	states wire.Disposition
@@ -111,7 +111,7 @@ func (r *receiver) Input(b []byte) (n int) {
 			return n
 		case size > limit || size < len(Header):
 			r.refuse(refuse(framingError, "a frame has %d bytes; 8 to %d are allowed", size, limit))
-			r.phase = finished // what follows cannot be read
+			r.phase = finished // frame boundaries are lost, so no further input can be read
 		case size > len(b)-n:
 			return n
 		default:
@@ -155,7 +155,8 @@ func (r *receiver) FlowChanged() {
 	}
 }
 
-// Full implements endpoint.Receiver: nothing is held back, credit bounds what comes.
+// Full implements endpoint.Receiver. It is always false, because link credit limits the input and
+// no frame is withheld.
 func (r *receiver) Full() bool { return false }
 
 // Finished implements endpoint.Receiver.
@@ -178,7 +179,7 @@ func (r *receiver) Leave() {
 	clear(r.session.termini)
 }
 
-// refuse closes the connection for its client's fault.
+// refuse closes the connection after a client error.
 func (r *receiver) refuse(f *fault) {
 	if r.phase == closing {
 		return
@@ -196,7 +197,7 @@ func (r *receiver) refuse(f *fault) {
 	r.phase = closing
 }
 
-// take takes one frame, or the protocol header.
+// take handles one frame, or the protocol header.
 func (r *receiver) take(b []byte) *fault {
 	if r.phase == awaitHeader {
 		return r.header(b)
@@ -206,7 +207,7 @@ func (r *receiver) take(b []byte) *fault {
 		return refuse(framingError, "%v", err)
 	}
 	if len(f.Body) == 0 {
-		return nil // a sign of life
+		return nil // an empty frame is a heartbeat
 	}
 	code, list, payload, err := wire.Split(f.Body)
 	if err != nil {
@@ -232,13 +233,13 @@ func (r *receiver) take(b []byte) *fault {
 // closed ends the connection: the client has closed it, or answers our close.
 func (r *receiver) closed() {
 	switch {
-	case r.session == nil: // it was refused
+	case r.session == nil: // the connection was refused before it had a session
 	case r.phase == closing:
 		r.session.Answered()
 	default:
 		for _, s := range r.sessions {
 			for _, l := range s.links {
-				r.settleUntold(s, l)
+				r.settleByDefault(s, l)
 			}
 		}
 		_ = r.session.Flush() // the termini's commands go first; Close reports a failure

@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// Some clients attach a link that is refused again at once, and for ever. So only so many in a row
-// are told at once; the rest hear it late, while all other links of the connection go on.
+// Some clients reattach a refused link immediately and forever. After refusalsAtOnce consecutive
+// refusals, each further one is therefore delayed. The connection's other links are not affected.
 const (
 	refusalsAtOnce = 100
 	refusalDelay   = 100 * time.Millisecond
@@ -28,15 +28,15 @@ func (n refusalNotice) send(s *sender) {
 	}
 }
 
-// detach ends a link towards the client. One that was not attached yet has to be, without a
-// terminus.
+// detach sends a detach frame. If the client's attach is still unanswered, an attach without a
+// terminus precedes it.
 func (s *sender) detach(l *outLink, end *wire.Detach) {
 	if l.answer == nil {
 		s.frame(wire.TypeAMQP, l.session.channel, end)
 		return
 	}
 	n := refusalNotice{l.session, l.answer, end}
-	if s.turnedAway++; s.turnedAway <= refusalsAtOnce {
+	if s.refusalRun++; s.refusalRun <= refusalsAtOnce {
 		n.send(s)
 		return
 	}
@@ -46,9 +46,10 @@ func (s *sender) detach(l *outLink, end *wire.Detach) {
 	})
 }
 
-// withoutTerminus makes an answer one that says that a link is refused: a detach follows.
+// withoutTerminus turns the broker's attach into a refusal, which a detach must follow.
 func withoutTerminus(a *wire.Attach) *wire.Attach {
-	// ours alone would do, but go-amqp 1.5 sees no refusal unless both are missing
+	// Omitting the broker's terminus should suffice, but go-amqp 1.5 sees a refusal only if both are
+	// missing.
 	a.Source = nil
 	a.Target = nil
 	return a

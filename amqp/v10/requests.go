@@ -20,8 +20,8 @@ const requestMax = 64 << 10
 // emptyBody is a body that holds null.
 var emptyBody = amqp10.AppendSection(nil, amqp10.SectionValue, nil)
 
-// inOrder is a request with its body at the end: RabbitMQ's client for Python begins with an empty
-// one.
+// inOrder moves a leading empty body to the end of a request. RabbitMQ's Python client sends the
+// sections in that wrong order.
 func inOrder(b []byte) []byte {
 	if head, early := bytes.CutPrefix(b, emptyBody); early && len(head) > 0 {
 		return slices.Concat(head, emptyBody)
@@ -29,16 +29,16 @@ func inOrder(b []byte) []byte {
 	return b
 }
 
-// request is one to /management that is being carried out.
+// request is a request to /management that is in progress.
 type request struct {
-	link  *link // that it came on
-	to    *link // that its response goes out on
-	id    any   // its message-id
+	link  *link // the link on which the request arrived
+	to    *link // the link for the response
+	id    any   // the request's message-id
 	reply session.Event
 	then  func(*session.Event) (management.Response, *management.Step)
 }
 
-// request takes a message to /management. Its response goes to the receiver of the same name.
+// request handles a message to /management. Its response goes to the receiver of the same name.
 func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte) *fault {
 	to := r.attached.byName[linkName{l.name, false}]
 	if to == nil || to.session != s || !to.at.management {
@@ -55,7 +55,7 @@ func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte)
 	in.Path, _ = textOf(path)
 	in.Method, _ = textOf(method)
 	q := &request{link: l.link, to: to.link}
-	q.id, _ = amqp10.Parse(slices.Clone(id)) // octets are a view, and what came is soon another connection's memory
+	q.id, _ = amqp10.Parse(slices.Clone(id)) // a binary id would point into the read buffer, which other connections reuse
 	value, err := amqp10.Parse(body)
 	section, _ := value.(amqp10.Described)
 	in.Body = section.Value
@@ -110,7 +110,8 @@ func (r *receiver) step(q *request, step *management.Step) {
 	r.session.Do(&entry.ChannelClose{Ref: ref, Reply: true})
 }
 
-// hear takes what the machine says of a part of a request. The last is that the channel is closed.
+// hear handles the state machine's events for one step of a request. The last event is the close of
+// the step's channel.
 func (q *request) hear(s *sender, e *session.Event) {
 	switch {
 	case e.Kind == core.EffectReply && e.Command == entry.KindChannelOpen:
@@ -131,8 +132,9 @@ func (q *request) hear(s *sender, e *session.Event) {
 	}
 }
 
-// forbidden returns the fault of a request that lacks a permission, which is not a reserved name.
-// RabbitMQ ends the session for it, and its clients raise their security error only then.
+// forbidden returns a fault if the request was refused for a missing permission, as opposed to a
+// reserved name. RabbitMQ ends the session in that case, and its clients raise their security error
+// only then.
 func (q *request) forbidden() *fault {
 	if e := &q.reply; e.Kind == core.EffectRefused && e.Code == core.CodeAccessRefused && strings.Contains(e.Text, "' refused for user '") {
 		return refused(e.Code, e.Text)
@@ -147,7 +149,7 @@ func (r *receiver) endSessionOf(l *link, f *fault) {
 	}
 }
 
-// responseNotice is the response to a request that the machine has no part in.
+// responseNotice is the response to a request that the state machine has no part in.
 type responseNotice struct {
 	request  *request
 	response management.Response
@@ -161,8 +163,8 @@ type response struct {
 	asked *outLink
 }
 
-// respond sends a response once the client has credit for it. Until then it is not told that its
-// request was taken, so that it has no credit for any number of them.
+// respond sends a response once the client has credit for it. The request is accepted only then, so
+// the request link's credit limits the number of queued responses.
 func (s *sender) respond(q *request, r management.Response) {
 	asked := s.links[q.link.channel]
 	l := s.links[q.to.channel]
@@ -179,7 +181,7 @@ func (s *sender) respond(q *request, r management.Response) {
 	s.giveResponses(l)
 }
 
-// giveResponses has responses sent as far as credit goes.
+// giveResponses sends queued responses as far as the link's credit allows.
 func (s *sender) giveResponses(l *outLink) {
 	for len(l.responses) > 0 && l.responded < l.limit {
 		x := l.responses[0]
@@ -210,7 +212,7 @@ func (n limitNotice) send(s *sender) {
 	s.hold(l, &creditQuestion{link: l.link, drain: n.drain}, &session.Event{Tag: l.responded, Count: left})
 }
 
-// encodeResponse is a response as a message.
+// encodeResponse encodes a management response as an AMQP 1.0 message.
 func encodeResponse(id any, r management.Response) []byte {
 	b := amqp10.AppendSection(nil, amqp10.SectionProperties, amqp10.List{nil, nil, nil, strconv.Itoa(r.Status), nil, id})
 	b = amqp10.AppendSection(b, amqp10.SectionApplicationProperties, amqp10.Map{{Key: "http:response", Value: "1.1"}})

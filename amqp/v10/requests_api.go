@@ -18,8 +18,8 @@ const (
 // apiRequests are a connection's requests to the admin API. They run one at a time, in order.
 type apiRequests struct {
 	call    func(endpoint.APIRequest, func(endpoint.APIResponse)) (stop func())
-	waiting []apiRequest // the first one is running
-	stop    func()       // cancels the first one
+	waiting []apiRequest // the first request is running
+	stop    func()       // cancels the running request
 }
 
 type apiRequest struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// TestAResponseSaysNothingOfOtherClients: the buffer that a request came in is another connection's
-// while the machine carries the request out.
+// Another connection reuses the read buffer while a request is in progress. Its bytes must not leak
+// into the response.
 func TestAResponseSaysNothingOfOtherClients(t *testing.T) {
 	g, address := newRig(t), amqp10.Append(nil, managementAddress)
 	for _, x := range []wire.Composite{

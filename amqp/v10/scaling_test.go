@@ -21,7 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// workloads are what a client can do n times, or with n of something.
+// workloads are client activities whose size grows with n.
 var workloads = map[string]func(w *workload, n int){
 	"links":      func(w *workload, n int) { w.attachMany(n, wire.Source{}) },
 	"kept links": func(w *workload, n int) { w.attachMany(n, wire.Source{ExpiryPolicy: "never"}) },
@@ -105,7 +105,8 @@ type workload struct {
 	t *testing.T
 }
 
-// flushable is deaf, also as the session of a terminus.
+// flushable is a fake session that ignores commands, and can also serve as the session of a
+// terminus.
 type flushable struct{ silentSession }
 
 func (flushable) Attachment() entry.Ref { return entry.Ref{Session: 1} }

@@ -11,23 +11,23 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Messages of a link mostly have the same octets ahead of their bodies. What was made of those of
-// the last one is kept, and taken for the next one that has them too.
+// Consecutive messages on a link often have identical bytes before their bodies. The conversion of
+// the last message's bytes is cached, and reused if the next message matches.
 
-// sectionCacheMax is how many octets are kept for that.
+// sectionCacheMax is the longest message prefix that is cached, in bytes.
 const sectionCacheMax = 1 << 10
 
-// inSectionCache is of what a publisher sends.
+// inSectionCache caches the converted sections of a publisher's last message.
 type inSectionCache struct {
 	known      bool
-	toTopic    bool   // as in assembly
-	sections   []byte // up to the body
-	properties []byte // of them, nil for none
+	toTopic    bool   // see assembly.toTopic
+	sections   []byte // the encoded sections before the body
+	properties []byte // the properties section within sections; nil for none
 	list       []byte // the property list of AMQP 0-9-1
 }
 
-// body answers where that of a message begins which has all of the last one's sections ahead of one
-// of data, and nothing behind that.
+// body returns the offset of the body if b consists of the cached sections and exactly one data
+// section.
 func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 	if !k.known || !bytes.HasPrefix(b, k.sections) {
 		return 0, false
@@ -37,9 +37,9 @@ func (k *inSectionCache) body(b []byte) (at int, ok bool) {
 	return at, ok && uint64(len(b)-at) == size
 }
 
-// takeAlike publishes such a message where it comes in one frame with nothing unusual about it,
-// without an assembly. False: nothing was done.
-func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
+// publishCached is the fast path for an ordinary single-frame message that matches the section
+// cache. It publishes the message, or returns false without any effect.
+func (r *receiver) publishCached(l *inLink, x *wire.Transfer, b []byte) bool {
 	if l.message.under || l.kept != nil || !l.usual(x) || uint64(len(b)) > r.opts.MaxMessageBytes || l.received.Load() >= l.granted.Load() {
 		return false
 	}
@@ -65,18 +65,18 @@ func (r *receiver) takeAlike(l *inLink, x *wire.Transfer, b []byte) bool {
 	return true
 }
 
-// usual says whether a transfer is a whole delivery outside of transactions, with nothing wrong.
+// usual reports whether a transfer is a valid, complete delivery outside a transaction.
 func (l *inLink) usual(x *wire.Transfer) bool {
 	return x.DeliveryID.Set && len(x.DeliveryTag) <= tagMax && x.MessageFormat.Value == 0 &&
 		x.State == nil && !x.More && !x.Aborted && !x.Resume && l.allows(x.Settled)
 }
 
-// allows says whether the link's snd-settle-mode lets a message be settled, or not be.
+// allows reports whether the link's snd-settle-mode permits this value of the settled flag.
 func (l *inLink) allows(settled bool) bool {
 	return settled && l.mode != modeUnsettled || !settled && l.mode != modeSettled
 }
 
-// learn keeps what was made of a message with data alone.
+// learn caches the converted sections of a message whose body is one data section.
 func (k *inSectionCache) learn(a *assembly, list []byte) {
 	at := a.head.Body
 	if k.known = at <= sectionCacheMax; !k.known {
@@ -90,14 +90,14 @@ func (k *inSectionCache) learn(a *assembly, list []byte) {
 	}
 }
 
-// outSectionCache is of what a consumer gets.
+// outSectionCache caches the encoded sections of a consumer's last delivery.
 type outSectionCache struct {
-	record []byte // up to the body
-	head   []byte // what the client was sent ahead of it
+	record []byte // the stored record, up to its body
+	head   []byte // the sections that were sent before the body
 }
 
-// body answers that of a record which has all of the last one's octets ahead of it. Only deliveries
-// with nothing of their own are alike.
+// body returns a record's body if the bytes before it match the cache. A redelivery, or a delivery
+// with extra data, never matches.
 func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok bool) {
 	if len(k.record) == 0 || e.Extra != nil || e.Redelivered || e.Resent || !bytes.HasPrefix(record, k.record) {
 		return nil, false
@@ -105,14 +105,15 @@ func (k *outSectionCache) body(e *session.Event, record []byte) (body []byte, ok
 	return record[len(k.record):], true
 }
 
-// sendAlike sends such a delivery where one frame takes it; nothing is ahead of it. False: it is
-// not sent, and may have its record now.
-func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
+// sendCached is the fast path for a delivery that matches the section cache and fits into one
+// frame. Nothing may be waiting before it. If it returns false, it has sent nothing, but may have
+// loaded e.Record.
+func (s *sender) sendCached(l *outLink, e *session.Event) bool {
 	if e.Kind != core.EffectDelivered || len(e.Parts) > 0 || l.reading != nil || l.acknowledges {
 		return false
 	}
 	if e.Record == nil {
-		e.Record, _, _ = s.get().Content(e) // what fails is tried again, and told then
+		e.Record, _, _ = s.get().Content(e) // the slow path retries a failed read, and reports the error
 	}
 	body, ok := l.last.body(e, e.Record)
 	if !ok || len(l.last.head)+len(body) > s.frameRoom() || l.sizeMax > 0 && len(l.last.head)+len(body) > l.sizeMax {
@@ -129,8 +130,8 @@ func (s *sender) sendAlike(l *outLink, e *session.Event) bool {
 	return true
 }
 
-// learn keeps what a delivery looks like, unless that depends on its body or on more than its
-// record.
+// learn caches a record's prefix, unless the encoded sections depend on the body or on data outside
+// the record.
 func (k *outSectionCache) learn(e *session.Event, record []byte, r *message.Record) {
 	k.record = k.record[:0]
 	at := len(record) - len(r.Body)

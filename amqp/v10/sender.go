@@ -13,69 +13,69 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// windowMax is the outgoing window that a client is told: there is no bound.
+// windowMax is the outgoing window that the broker announces, which is effectively unlimited.
 const windowMax = 1<<31 - 1
 
-// outSession is what the sender keeps of a session.
+// outSession is the sender's state of an AMQP 1.0 session.
 type outSession struct {
 	channel uint16
 	next    uint32 // id of the next transfer
-	window  int64  // transfers that the client takes
+	window  int64  // transfers left in the client's incoming window
 	shut    bool   // the client may send no transfers
 	*counts
-	current outgoing            // a message of which frames are left, if it has a link
-	waiting []held              // behind it
-	first   int                 // of those: memory is used again
-	stale   load                // those of links that have ended
-	links   map[uint16]*outLink // by channel of the machine
+	current outgoing            // the partly sent message; its link is nil if there is none
+	waiting []held              // entries queued after the current message
+	first   int                 // index of the first unsent entry in waiting
+	stale   load                // the waiting entries of links that have ended
+	links   map[uint16]*outLink // by channel of the state machine
 }
 
-// outLink is what the sender keeps of a link.
+// outLink is the sender's state of a link.
 type outLink struct {
 	*link
 	session   *outSession
-	answer    *wire.Attach     // until the machine has the link
-	end       *wire.Detach     // once it is to end
-	ended     bool             // the client has been told, or needs not be
+	answer    *wire.Attach     // the broker's attach; nil once it is sent
+	end       *wire.Detach     // the detach to send when the link's channel is closed
+	ended     bool             // nothing more is sent on the link
 	returned  bool             // a publisher's next message found no queue
-	answered  uint64           // messages of a publisher
-	count     uint32           // deliveries to a consumer, as the protocol counts them
-	questions []creditQuestion // about a consumer's credit, that the machine has not answered
-	last      outSectionCache  // what a consumer got last
-	reading   *reading         // nil unless it reads a stream
-	browsing  *browsing        // nil unless it browses a queue
-	waiting   load             // its part of outSession.waiting
-	undrained bool             // it is in sender.undrained
+	answered  uint64           // number of a publisher's messages that have an outcome
+	count     uint32           // a consumer's delivery-count
+	questions []creditQuestion // pending requests to the state machine about a consumer's credit
+	last      outSectionCache  // the sections of a consumer's last delivery
+	reading   *reading         // nil unless the link consumes a stream
+	browsing  *browsing        // nil unless the link browses a queue
+	waiting   load             // the link's share of outSession.waiting
+	undrained bool             // the link is in sender.undrained
 
-	responses []response // of /management, that wait for credit
-	limit     uint64     // responses that the client takes in all
-	responded uint64     // and what it has been given
+	responses []response // responses from /management that wait for credit
+	limit     uint64     // the client's cumulative credit for responses
+	responded uint64     // credit that responses and drains have used
 }
 
-// sender is the machine that frames come out of. It belongs to one goroutine.
+// sender encodes events and notices as frames. It belongs to the writing goroutine.
 type sender struct {
 	log    *slog.Logger
 	shared *shared
 	get    func() endpoint.Session
-	call   func(func(*receiver)) // by the receiver's goroutine, soon
+	call   func(func(*receiver)) // schedules a function on the reading goroutine
 	w      io.Writer
 
 	buf       []byte
-	err       error // of the writer
+	err       error // the first write error
 	sessions  map[uint16]*outSession
-	links     map[uint16]*outLink // by channel of the machine
-	recent    *outLink            // of the last delivery
+	links     map[uint16]*outLink // by channel of the state machine
+	recent    *outLink            // link of the last delivery
 	reports   endpoint.Reports
 	traced    endpoint.Traced
 	outcomes  outcomes
 	rejected  rejection
-	undrained []*outLink        // drains that are to be asked for again
+	undrained []*outLink        // links whose drain must be requested again
 	calls     map[uint16]caller // by channel
 	closed    bool
 	held      int // octets of records that wait in all sessions
-	answers   int // about credit, that wait there
+	answers   int // flow replies that wait in all sessions
 
-	turnedAway int // links in a row that were refused as they were attached
+	refusalRun int // number of consecutive refused attaches
 
 	record   message.Record // scratch
 	transfer wire.Transfer
@@ -125,7 +125,8 @@ func (s *sender) room() {
 	}
 }
 
-// Rest implements endpoint.Sender. The last record would keep the whole entry that it lies in.
+// Rest implements endpoint.Sender. It drops the last record, which would keep its log entry in
+// memory.
 func (s *sender) Rest() {
 	s.buf = nil
 	s.record = message.Record{}
@@ -162,7 +163,7 @@ func (s *sender) frame(kind byte, channel uint16, x wire.Composite) {
 	s.buf = wire.AppendFrame(s.buf, kind, channel, x)
 }
 
-// flow tells a client of a session's windows, and what x says of a link.
+// flow adds the session's windows to f, and sends it.
 func (s *sender) flow(x *outSession, f *wire.Flow) {
 	f.NextIncomingID = wire.Some(x.told.Load())
 	f.IncomingWindow = windowFrames
@@ -174,7 +175,7 @@ func (s *sender) flow(x *outSession, f *wire.Flow) {
 	s.frame(wire.TypeAMQP, x.channel, f)
 }
 
-// event sends what the machine told.
+// event handles one event of the state machine.
 func (s *sender) event(e *session.Event) {
 	if l := s.recent; l != nil && e.Kind == core.EffectDelivered && l.channel == e.Channel && !l.ended {
 		s.hold(l, nil, e)
@@ -233,7 +234,7 @@ func (s *sender) event(e *session.Event) {
 	}
 }
 
-// cancelled is why a link's consumer has ended.
+// cancelled returns why a link's consumer has ended.
 func cancelled(l *outLink, e *session.Event) *fault {
 	if e.Code == core.CodeInternalError {
 		return refuse(internalError, "the stream of link %q cannot be read: see the node's log", l.name)
@@ -241,21 +242,21 @@ func cancelled(l *outLink, e *session.Event) *fault {
 	return refuse(resourceDeleted, "queue of link %q was deleted", l.name)
 }
 
-// attached takes the machine's answer to the last command that a link begins with.
+// attached sends the broker's attach frame if e is the reply to the link's last setup command.
 func (s *sender) attached(l *outLink, e *session.Event) {
 	if l.answer == nil || e.Command != entry.KindConfirmSelect && e.Command != entry.KindConsume && e.Command != entry.KindBrowse {
 		return
 	}
 	s.frame(wire.TypeAMQP, l.session.channel, l.answer)
-	if l.answer, s.turnedAway = nil, 0; l.publisher {
+	if l.answer, s.refusalRun = nil, 0; l.publisher {
 		s.grant(l, true)
 	} else if e.Command == entry.KindConsume {
 		s.call(func(r *receiver) { r.started(l.link) })
 	}
 }
 
-// credited tells a client of a consumer's credit, behind the deliveries that it has caused. A drain
-// that waits for the socket is asked for again once more has been written.
+// credited sends a flow frame with a consumer's credit, after the deliveries that used it. A drain
+// that is stalled by the socket is requested again once more has been written.
 func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	if l.reading != nil {
 		l.reading.asked(q.drain)
@@ -267,7 +268,7 @@ func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 		}
 		return
 	}
-	l.count = uint32(e.Tag) // a drain counts what it gives up
+	l.count = uint32(e.Tag) // a drain advances delivery-count by the unused credit
 	s.flow(l.session, &wire.Flow{
 		Handle:        wire.Some(l.handle),
 		DeliveryCount: wire.Some(l.count),
@@ -278,12 +279,12 @@ func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	})
 }
 
-// activity tells a client whether its consumer is the one that the queue serves.
+// activity returns the flow properties that tell a consumer whether it is its queue's active one.
 func activity(active bool) []byte {
 	return amqp10.Append(nil, amqp10.Map{{Key: amqp10.Symbol("rabbitmq:active"), Value: active}})
 }
 
-// refuse ends a link that the machine has ended.
+// refuse detaches a link with an error, and tells the receiver to remove it.
 func (s *sender) refuse(l *outLink, f *fault) {
 	s.tellOutcomes()
 	s.detach(l, &wire.Detach{Handle: l.handle, Closed: true, Error: encoded(f)})
@@ -292,7 +293,7 @@ func (s *sender) refuse(l *outLink, f *fault) {
 	s.call(func(r *receiver) { r.lost(channel, l.link) })
 }
 
-// over ends a link whose channel the machine has closed.
+// over ends a link whose channel the state machine has closed.
 func (s *sender) over(l *outLink) {
 	s.tellOutcomes()
 	if !l.ended && l.end != nil {

@@ -9,23 +9,23 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// counts is what both machines know of a session.
+// counts is the state of an AMQP 1.0 session that both the receiver and the sender use.
 type counts struct {
-	deliveries deliveries    // to the client
-	told       atomic.Uint32 // id of the client's next transfer, as it was told last
+	deliveries deliveries    // deliveries to the client
+	told       atomic.Uint32 // the next-incoming-id that the client was last sent
 }
 
-// inSession is what the receiver keeps of a session.
+// inSession is the receiver's state of an AMQP 1.0 session.
 type inSession struct {
 	*counts
 	channel  uint16
 	links    map[uint32]*inLink // by handle
 	gone     map[uint32]bool    // handles of links that have ended; true while the client does not know yet
-	defaults map[uint16]outcome // of deliveries that the client says nothing of, by channel; else they are released
-	ended    bool               // we have sent an end: all but the client's is discarded
+	defaults map[uint16]outcome // the links' default outcomes, by channel; released if absent
+	ended    bool               // the broker has sent end, and discards all frames except the client's end
 	incoming uint32             // id of the next transfer
-	renewed  uint32             // and what it was when the client was given a window
-	shut     bool               // that window is 0, because publishers are blocked
+	renewed  uint32             // the value of incoming when the window was last renewed
+	shut     bool               // the incoming window is 0, because publishers are blocked
 }
 
 // publishes reports whether the session has a link that publishes messages. Other sessions keep
@@ -45,7 +45,7 @@ func (r *receiver) renewWindow(s *inSession) {
 	r.out.Notify(incomingNotice{s.channel, s.incoming, s.shut})
 }
 
-// sessionFrame takes a frame of an open connection.
+// sessionFrame handles a frame of an open connection.
 func (r *receiver) sessionFrame(channel uint16, code wire.Code, list, payload []byte) *fault {
 	if r.recent == nil || r.recent.channel != channel {
 		r.recent = r.sessions[channel]
@@ -72,8 +72,8 @@ func (r *receiver) sessionFrame(channel uint16, code wire.Code, list, payload []
 	return f
 }
 
-// linkFrame takes a frame of a session. Its faults end the session; where the frame cannot be read,
-// the connection.
+// linkFrame handles a frame within a session. A fault ends the session, or the connection if the
+// frame is malformed.
 func (r *receiver) linkFrame(s *inSession, code wire.Code, list, payload []byte) *fault {
 	switch code {
 	case wire.CodeTransfer:
@@ -118,7 +118,7 @@ func (r *receiver) begin(channel uint16, list []byte) *fault {
 	return nil
 }
 
-// end ends a session for its client's fault.
+// end ends a session after a client error.
 func (r *receiver) end(s *inSession, f *fault) {
 	r.log.Info("ending a session after a client error", "user", r.user, "channel", s.channel, "error", f)
 	r.dropLinks(s)
@@ -126,7 +126,7 @@ func (r *receiver) end(s *inSession, f *fault) {
 	r.out.Notify(endNotice{s.channel, f})
 }
 
-// overrun ends a session whose client says that it has got more transfers than there were.
+// overrun ends a session whose client claims to have received more transfers than were sent.
 func (r *receiver) overrun(channel uint16, c *counts, next uint32) {
 	if s := r.sessions[channel]; s != nil && s.counts == c && !s.ended {
 		r.end(s, refuse(windowViolation, "next-incoming-id %d is ahead of what was sent", next))
@@ -142,14 +142,15 @@ func (r *receiver) endedByClient(s *inSession) {
 	}
 }
 
-// dropLinks closes what the links of a session have in the broker.
+// dropLinks drops all links of a session.
 func (r *receiver) dropLinks(s *inSession) {
 	for _, l := range s.links {
 		r.drop(s, l)
 	}
 }
 
-// drop closes what a link has in the broker. The machine's answer frees its channel.
+// drop releases a link's resources in the broker. The state machine's reply frees the link's
+// channel number.
 func (r *receiver) drop(s *inSession, l *inLink) {
 	r.attached.remove(l)
 	r.forget(&l.message)
@@ -162,11 +163,11 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 	}
 	if t := r.session.termini[l.channel]; t != nil {
 		if t.closed = l.closed; !l.closed {
-			r.session.of(l.channel).Do(&entry.SessionStatus{}) // its answer ends the link, and the terminus stays
+			r.session.of(l.channel).Do(&entry.SessionStatus{}) // the reply ends the link, and the terminus is kept
 			return
 		}
 	}
-	r.settleUntold(s, l)
+	r.settleByDefault(s, l)
 	ref := entry.Ref{Channel: l.channel}
 	if l.at.own {
 		r.session.Do(&entry.QueueDelete{Ref: ref, Name: l.at.queue, NoWait: true})
@@ -174,7 +175,7 @@ func (r *receiver) drop(s *inSession, l *inLink) {
 	r.session.Do(&entry.ChannelClose{Ref: ref, Reply: true})
 }
 
-// untold is the outcome of a link's deliveries that the client says nothing of.
+// untold returns a link's default outcome, for deliveries to which the client gives none.
 func (s *inSession) untold(channel uint16) outcome {
 	if how, ok := s.defaults[channel]; ok {
 		return how
@@ -182,9 +183,8 @@ func (s *inSession) untold(channel uint16) outcome {
 	return releasedOutcome
 }
 
-// settleUntold gives what a client has not settled of a link's deliveries the outcome that its
-// source has for them.
-func (r *receiver) settleUntold(s *inSession, l *inLink) {
+// settleByDefault applies the source's default outcome to a link's unsettled deliveries.
+func (r *receiver) settleByDefault(s *inSession, l *inLink) {
 	r.acknowledgeSent(l)
 	if l.reads.Load() {
 		delete(s.defaults, l.channel)
@@ -198,7 +198,7 @@ func (r *receiver) settleUntold(s *inSession, l *inLink) {
 	}
 }
 
-// flowed takes a flow: the client's window, and credit of a link.
+// flowed handles a flow frame, which updates the session's window and optionally a link's credit.
 func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	r.out.Notify(windowNotice{channel: s.channel, next: x.NextIncomingID, window: x.IncomingWindow, echo: x.Echo && !x.Handle.Set})
 	if !x.Handle.Set {
@@ -207,7 +207,7 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	l := s.links[x.Handle.Value]
 	_, gone := s.gone[x.Handle.Value]
 	switch {
-	case l == nil && gone: // some clients still say what they take when they have detached
+	case l == nil && gone: // some clients send a flow for a link that they have detached
 		return nil
 	case l == nil:
 		return refuse(unattachedHandle, "flow of link %d, which is not attached", x.Handle.Value)
@@ -217,7 +217,7 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 		}
 		return nil
 	}
-	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // it wraps
+	l.count += uint64(int64(int32(x.DeliveryCount.Or(0) - uint32(l.count)))) // delivery-count wraps at 32 bits
 	credit := l.count + uint64(x.LinkCredit.Or(0))
 	before := l.credit.Swap(credit)
 	if l.at.management {
@@ -242,8 +242,8 @@ func (r *receiver) flowed(s *inSession, x *wire.Flow) *fault {
 	return nil
 }
 
-// grant tells the machine of a consumer's credit. What tops it up by less than a quarter may wait
-// for company, as settlements do.
+// grant submits a consumer's credit to the state machine. An increase of less than a quarter may be
+// delayed for batching, as settlements are.
 func (r *receiver) grant(l *inLink, before uint64, x *wire.Flow) {
 	if l.starting && !x.Echo {
 		return
@@ -257,16 +257,16 @@ func (r *receiver) grant(l *inLink, before uint64, x *wire.Flow) {
 	r.session.Do(cmd)
 }
 
-// drain has the machine give up what is left of a consumer's credit.
+// drain asks the state machine to use or discard a consumer's remaining credit.
 func (r *receiver) drain(l *link) {
 	r.out.Notify(creditQuestion{link: l, drain: true})
 	r.session.Do(&entry.Credit{Ref: entry.Ref{Channel: l.channel}, Count: l.credit.Load(), Drain: true})
 }
 
-// disposition takes the states that a client tells of deliveries.
+// disposition handles a disposition frame from the client.
 func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if !x.Receiver {
-		return nil // a publisher settles what it has sent: it was settled with its outcome
+		return nil // a publisher's settlement needs no action: the broker forgot the transfer with its outcome
 	}
 	t, state, f := r.inTransaction(x.State)
 	if f != nil {
@@ -276,7 +276,7 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	if untold := state == nil && x.Settled; f != nil || !terminal && !untold {
 		return f
 	}
-	if told.declined && r.session.Grant().Identified { // which implies the feature level
+	if told.declined && r.session.Grant().Identified { // Identified implies the feature level of entry.Declined
 		told.Outcome = entry.Declined
 	}
 	if x.Settled && t == nil && terminal && told.remarks == "" && !r.shared.readers.Any() {
@@ -304,8 +304,8 @@ func (r *receiver) disposition(s *inSession, x *wire.Disposition) *fault {
 	return nil
 }
 
-// settleRuns takes the usual disposition, which says an outcome and no more: deliveries that follow
-// each other are settled as one.
+// settleRuns is the fast path for a settled disposition with a plain outcome. It settles
+// consecutive deliveries with one command.
 func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome) {
 	var first delivery
 	var n uint64
@@ -324,7 +324,8 @@ func (r *receiver) settleRuns(s *inSession, x *wire.Disposition, o entry.Outcome
 	flush()
 }
 
-// answers are deliveries that are told as settled, in runs by link.
+// answers collects the dispositions that confirm a client's outcomes, as ranges of delivery ids for
+// each link.
 type answers struct {
 	channels []uint16 // in the order of their first delivery
 	runs     map[uint16][]wire.Disposition
@@ -346,8 +347,9 @@ func (a *answers) add(id uint32, channel uint16) {
 	a.runs[channel] = append(runs, wire.Disposition{First: id, Last: wire.Some(id), Settled: true})
 }
 
-// settleSecond tells a client that waits for it that deliveries are settled, once the machine says
-// so: it answers a question about each link's credit behind them.
+// settleSecond settles deliveries for a client that waits for the broker to settle first. It sends
+// a credit request for each link, whose reply proves that the state machine has applied the
+// outcomes.
 func (r *receiver) settleSecond(a *answers, state []byte) {
 	for _, channel := range a.channels {
 		l := r.attached.byChannel[channel]

@@ -3,8 +3,8 @@ package v10
 import "github.com/understudy-mq/understudy/core/entry"
 
 // A receiver's max-message-size is checked when a message has been encoded, since only then its
-// size is known. The machine would have dropped a pre-settled delivery by then, so such a link
-// consumes with acknowledgements, and this side acknowledges what it has sent.
+// size is known. The state machine would have dropped a pre-settled delivery by then, so such a
+// link consumes with acknowledgements, and this side acknowledges what it has sent.
 
 // sizeUnlimited is larger than any message; some clients write "no limit" as a huge number.
 const sizeUnlimited = 1 << 30
@@ -25,7 +25,7 @@ func (s *sender) fits(l *outLink, pieces [][]byte) bool {
 	return size <= l.sizeMax
 }
 
-// acknowledge has the deliveries of a link up to a tag accepted, soon.
+// acknowledge asks the receiver to accept a link's deliveries up to tag.
 func (s *sender) acknowledge(l *link, tag uint64) {
 	if l.sentUpTo.Swap(tag) != 0 {
 		return // a call is pending

@@ -83,13 +83,14 @@ func queueArgument(arguments []byte, key string) string {
 	return text
 }
 
-// lookUp is for a link without a source, by which a client asks for a subscription, to end it.
+// lookUp handles an attach without a source, with which a client looks up a durable subscription in
+// order to delete it.
 func (r *receiver) lookUp(l *inLink, answer *wire.Attach) *fault {
 	name, exists := r.subscriptionQueue(l)
 	if !exists {
 		return refuse(notFound, "no subscription %q of client %q", l.name, r.container)
 	}
-	l.at = place{queue: name, subscription: true, looked: true}
+	l.at = place{queue: name, subscription: true, lookupOnly: true}
 	answer.Source = wire.Append(nil, &wire.Source{Address: amqp10.Append(nil, convert.Queue(name)), Durable: 2, ExpiryPolicy: "never"})
 	return nil
 }
@@ -113,18 +114,19 @@ func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 	r.bind(at, ref)
 }
 
-// unsubscribe deletes the subscription of a link that its client closes. The machine refuses that,
-// as it refuses to replace one, while another connection with the same container-id receives from
-// it. A sole connection has no such other, but its named session may still hold a former consumer.
+// unsubscribe deletes the subscription of a link that its client closes. The state machine refuses
+// that, as it refuses to replace one, while another connection with the same container-id receives
+// from it. A sole connection has no such other, but its named session may still hold a former
+// consumer.
 func (r *receiver) unsubscribe(l *inLink) {
 	ref := entry.Ref{Channel: l.channel}
-	r.settleUntold(l.session, l)
+	r.settleByDefault(l.session, l)
 	r.session.Do(&entry.Cancel{Ref: ref, Tag: consumerTag, NoWait: true})
 	r.session.Do(&entry.QueueDelete{Ref: ref, Name: l.at.queue, IfUnused: !r.sole, NoWait: true})
 }
 
 // queueArguments returns the arguments of the queue that is made for a link. A named session's has
-// a unique one, or the machine would take the declaration for that of a queue of an earlier
+// a unique one, or the state machine would take the declaration for that of a queue of an earlier
 // connection.
 func (r *receiver) queueArguments(l *inLink) []byte {
 	var t message.Table
@@ -142,8 +144,8 @@ func (r *receiver) queueArguments(l *inLink) []byte {
 	return message.AppendTable(nil, t)
 }
 
-// isOther says whether a subscription of that name is to another topic, or has another selector or
-// noLocal. JMS has it that to subscribe anew then ends it, and begins another one.
+// isOther reports whether the existing subscription has a different topic, selector or noLocal. JMS
+// requires that subscribing then replaces it.
 func (r *receiver) isOther(at *place) bool {
 	if q, ok := r.look.Queue(r.vhost, at.queue); ok && at.noLocal != (queueArgument(q.Arguments, core.ArgumentNoLocal) != "") {
 		return true

@@ -13,38 +13,39 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// terminus is this side's end of a link that outlives its connection: a named session of its own,
-// on whose one channel the link is (DESIGN.md). To the rest of the protocol it is a channel of the
-// connection as any other.
+// terminus is the broker's end of a link that outlives its connection. It has its own named session
+// with one channel (DESIGN.md), but looks like an ordinary channel of the connection to the rest of
+// this package.
 type terminus struct {
 	*endpoint.Commands
-	channel uint16 // the link's, among the connection's
+	channel uint16 // the link's channel number within the connection
 	of      *receiver
-	closed  bool // it ends with its link
-	listed  bool // it is in commands.unflushed
+	closed  bool // the terminus ends with its link
+	listed  bool // the terminus is in commands.unflushed
 }
 
 // terminusChannel is the channel of a terminus in its own session.
 const terminusChannel = 1
 
-// neverSeconds is how long deliveries wait for a receiver that says it will always come back:
-// others may want them.
+// neverSeconds is how long unsettled deliveries are kept for a receiver with the expiry policy
+// never. It is finite because other consumers may want the messages.
 const neverSeconds = 60
 
-// attachRoom is more than an attach takes beside its map, entryRoom than a delivery takes in that.
+// Upper bounds in bytes: attachRoom for an attach frame without its unsettled map, and entryRoom
+// for one entry of the map.
 const (
 	attachRoom = 2048
 	entryRoom  = 16
 )
 
-// partial says of a delivery that nothing of it has come.
+// partial is the encoded delivery state "received" at offset 0: no byte of the message has arrived.
 var partial = wire.Append(nil, &wire.Received{})
 
 // Events implements session.Endpoint.
 func (t *terminus) Events(events []session.Event) {
 	for i := range events {
 		e := &events[i]
-		if e.Kind == core.EffectStatus && e.Channel == 0 { // the last answer of a link that is suspended
+		if e.Kind == core.EffectStatus && e.Channel == 0 { // the last reply for a suspended link
 			e.Kind = core.EffectReply
 			e.Command = entry.KindChannelClose
 		}
@@ -61,18 +62,19 @@ func (t *terminus) Closed(why *session.Error) {
 // Ending implements session.Endpoint.
 func (t *terminus) Ending() bool { return t.of.shared.Closing.Load() }
 
-// commands go to the connection's session, or to that of the terminus whose channel they name.
+// commands routes each command to the connection's session, or to the session of the terminus that
+// owns its channel.
 type commands struct {
 	*endpoint.Commands
 	termini   map[uint16]*terminus
-	unflushed []*terminus // those that were given commands since the last Flush
+	unflushed []*terminus // termini with commands since the last Flush
 }
 
 func newCommands(own *endpoint.Commands) *commands {
 	return &commands{Commands: own, termini: map[uint16]*terminus{}}
 }
 
-// of returns the terminus of a channel, or nil, and has the next Flush include it.
+// of returns the terminus of a channel, or nil, and marks it for the next Flush.
 func (c *commands) of(channel uint16) *terminus {
 	t := c.termini[channel]
 	if t != nil && !t.listed {
@@ -102,7 +104,7 @@ func (c *commands) Fragment(channel uint16, piece []byte) {
 	c.Commands.Fragment(channel, piece)
 }
 
-// Settle encodes the fate of deliveries.
+// Settle encodes the outcome of deliveries.
 func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first, last uint64) {
 	if t := c.of(channel); t != nil {
 		t.Settle(terminusChannel, o, multiple, first, last)
@@ -111,11 +113,11 @@ func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first,
 	c.Commands.Settle(channel, o, multiple, first, last)
 }
 
-// Flush hands on what was encoded.
+// Flush submits the encoded commands of the termini and of the connection.
 func (c *commands) Flush() error {
 	for _, t := range c.unflushed {
 		if t.listed = false; c.termini[t.channel] != t {
-			continue // leaving its session has flushed it
+			continue // the terminus was flushed when it left its session
 		}
 		if err := t.Flush(); err != nil {
 			return err
@@ -126,11 +128,13 @@ func (c *commands) Flush() error {
 	return c.Commands.Flush()
 }
 
-// outlives is for how many seconds a terminus is kept behind its link, 0 for not at all.
+// outlives returns for how many seconds a terminus is kept after its link ends, or 0 if it is not
+// kept.
 func (l *inLink) outlives(timeout uint32, policy amqp10.Symbol) uint32 {
 	at := &l.at
 	switch {
-	case at.management || at.coordinator || at.own || at.subscription || at.looked || l.browses || !l.publisher && l.mode == modeSettled:
+	case at.management || at.coordinator || at.own || at.subscription || at.lookupOnly ||
+		l.browses || !l.publisher && l.mode == modeSettled:
 		return 0
 	case policy == "never" && l.publisher:
 		return math.MaxUint32
@@ -140,17 +144,18 @@ func (l *inLink) outlives(timeout uint32, policy amqp10.Symbol) uint32 {
 	return timeout
 }
 
-// keep gives a link the terminus that it had, or a new one, and compares what both sides hold.
+// keep attaches a link to its retained terminus, or to a new one, and reconciles the unsettled
+// deliveries of both sides.
 func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	role := "receiver"
 	if l.publisher {
 		role = "sender"
 	}
-	if err := r.session.Flush(); err != nil { // one of the same name may be ending
+	if err := r.session.Flush(); err != nil { // a terminus of the same name may have pending commands
 		return refusal(err)
 	}
 	t := &terminus{channel: l.channel, of: r}
-	key := fmt.Sprintf("%s\u00a0%q of %q", role, l.name, r.container) // no client can say that character
+	key := fmt.Sprintf("%s\u00a0%q of %q", role, l.name, r.container) // a client's session id cannot contain U+00A0
 	client := &session.Client{Parent: r.session.Attachment().Session}
 	s, err := r.world.Join(session.Attach{
 		Vhost:    r.vhost,
@@ -175,7 +180,7 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	}
 	held, _ := value.(amqp10.Map)
 	if l.mapped = true; t.Grant().State == core.StateNew {
-		held = nil // it has expired: all is sent anew
+		held = nil // the terminus has expired, so everything is sent again
 	}
 	if l.publisher {
 		return l.resumes(held, answer, r.roomForMap())
@@ -186,7 +191,8 @@ func (r *receiver) keep(l *inLink, x, answer *wire.Attach) *fault {
 	return l.reconcile(held)
 }
 
-// stateOf is what an unsettled map says of a delivery, nil for nothing.
+// stateOf returns the encoded delivery state of an entry in an unsettled map, or nil if it has
+// none.
 func stateOf(p amqp10.Pair) []byte {
 	if p.Value == nil {
 		return nil
@@ -194,16 +200,16 @@ func stateOf(p amqp10.Pair) []byte {
 	return amqp10.Append(nil, p.Value)
 }
 
-// roomForMap is how many octets an unsettled map of ours may take.
+// roomForMap returns how many octets an unsettled map of ours may take.
 func (r *receiver) roomForMap() int { return max(int(r.shared.FrameMax.Load())-attachRoom, 0) }
 
-// resumes answers a sender's map: it is to send all of it again, and what had come is recognised
-// then.
+// resumes builds the reply to a sender's unsettled map. It requests every message again, and
+// deduplication drops those that had already arrived.
 func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault {
 	again := amqp10.Map{}
 	for _, p := range held {
 		if _, terminal, f := outcomeOf(stateOf(p)); f != nil || terminal {
-			continue // it knows the outcome
+			continue // the client already knows the outcome
 		}
 		tag, _ := p.Key.(amqp10.Binary)
 		if room -= len(tag) + 2 + len(partial); room < 0 {
@@ -219,13 +225,14 @@ func (l *inLink) resumes(held amqp10.Map, answer *wire.Attach, room int) *fault 
 	return nil
 }
 
-// reconcile takes a receiver's map: what it has settled is so, and what it has will be resumed.
+// reconcile reads a receiver's unsettled map. Its outcomes will be applied, and its other
+// deliveries resumed.
 func (l *inLink) reconcile(held amqp10.Map) *fault {
 	l.holds = map[uint64]bool{}
 	for _, p := range held {
 		tag, _ := p.Key.(amqp10.Binary)
 		if len(tag) != 8 || endpoint.OfStream(binary.BigEndian.Uint64(tag)) {
-			continue // none of ours, or none that the machine knows
+			continue // not a tag of this broker, or a stream's tag, which the state machine does not track
 		}
 		d := delivery{l.channel, binary.BigEndian.Uint64(tag)}
 		how, terminal, f := outcomeOf(stateOf(p))
@@ -241,9 +248,9 @@ func (l *inLink) reconcile(held amqp10.Map) *fault {
 	return nil
 }
 
-// restore has the machine bring a receiver's terminus to where both sides were, before it consumes:
-// what is left is sent again under its tags, ahead of all else. No more is in flight than a map has
-// room for.
+// restore applies a reattaching receiver's outcomes before it consumes. The remaining unsettled
+// deliveries are resent first, under their tags. A prefetch limits them to the number that fits
+// into an unsettled map.
 func (r *receiver) restore(l *inLink, ref entry.Ref) {
 	r.session.Do(&entry.Qos{Ref: ref, Prefetch: uint32(max(r.roomForMap()/entryRoom, 1))})
 	for i := range l.settled {
@@ -254,7 +261,7 @@ func (r *receiver) restore(l *inLink, ref entry.Ref) {
 	}
 }
 
-// unsettledOf is our map of what a receiver has not settled.
+// unsettledOf returns the broker's encoded unsettled map for a receiver.
 func unsettledOf(status *core.SessionStatus) []byte {
 	m := amqp10.Map{}
 	for _, h := range status.Channels {
@@ -265,7 +272,7 @@ func unsettledOf(status *core.SessionStatus) []byte {
 	return amqp10.Append(nil, m)
 }
 
-// dispossessed ends a link whose terminus is no longer the connection's.
+// dispossessed ends a link whose terminus was taken over or closed by the broker.
 func (r *receiver) dispossessed(t *terminus, why *session.Error) {
 	if r.session.termini[t.channel] != t {
 		return
@@ -277,11 +284,11 @@ func (r *receiver) dispossessed(t *terminus, why *session.Error) {
 	if l := r.attached.byChannel[t.channel]; l != nil {
 		r.refuseLink(l.session, l, f)
 	}
-	// the machine answers no more
+	// The terminus's session gets no more events, so the reply to the close is made up here.
 	r.out.Push([]session.Event{{Kind: core.EffectReply, Command: entry.KindChannelClose, Channel: t.channel}})
 }
 
-// part leaves the terminus of a link that has ended.
+// part ends or detaches the terminus of a link that has ended.
 func (r *receiver) part(l *link) {
 	t := r.session.termini[l.channel]
 	if t == nil {
@@ -296,8 +303,8 @@ func (r *receiver) part(l *link) {
 	r.shared.release(l.channel)
 }
 
-// identity is what a sender's message is known by, if it is sent again: its tag, and what it says,
-// since tags are used again.
+// identity returns a message's deduplication id: its delivery tag and a hash of its bytes, because
+// clients reuse tags.
 func (a *assembly) identity() []byte {
 	return binary.BigEndian.AppendUint64(a.tag, a.sum.Sum64())
 }

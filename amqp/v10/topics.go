@@ -11,7 +11,7 @@ import (
 // A temporary topic is a routing key of amq.direct. The key is the name of an exclusive queue of
 // the link that made the topic, and the topic exists as long as that queue does.
 const (
-	temporaryTopics   = "temporary-topics" // first segment of their addresses
+	temporaryTopics   = "temporary-topics" // first segment of a temporary topic's address
 	temporaryExchange = "amq.direct"
 )
 
@@ -39,7 +39,7 @@ func toTopic(annotations []byte) bool {
 	value, _ := amqp10.Parse(annotations)
 	m, _ := value.(amqp10.Map)
 	kind, _ := m.Get(keyDestination)
-	return kind == any(int8(1)) || kind == any(int8(3)) // a topic, a temporary one
+	return kind == any(int8(1)) || kind == any(int8(3)) // 1 is a topic, and 3 a temporary topic
 }
 
 // checkTemporary refuses a message to a temporary topic that has ended.

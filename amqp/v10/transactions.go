@@ -13,37 +13,37 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// settlesMax is how many settlements one transaction has at most; deliveries in a row that are
-// settled alike are one.
+// settlesMax limits the settlements of one transaction. Consecutive deliveries with the same
+// outcome count as one.
 const settlesMax = 1 << 16
 
 // remarksBytesMax bounds the annotations of a transaction's modified outcomes together. One
 // disposition repeats its annotations for every delivery in its range.
 const remarksBytesMax = 1 << 20
 
-// transaction is one that a client has declared. Its messages wait on a channel of its own until it
-// is discharged; its settlements wait here, and take effect in the same step.
+// transaction is a declared transaction. Its messages wait on a dedicated channel, and its
+// settlements wait here. Both take effect atomically at the discharge.
 type transaction struct {
-	channel      uint16
-	by           *inLink // to the coordinator
-	remarksBytes int     // of settles
-	settles      []entry.Modify
-	ending       *ending
-	accepts      []byte // the state of its messages, until it ends
-	spoilt       string // why it comes to nothing, once that is known here
+	channel       uint16
+	by            *inLink // the coordinator link that declared the transaction
+	remarksBytes  int     // total size of the annotations in settles
+	settles       []entry.Modify
+	ending        *ending
+	accepts       []byte // the encoded transactional state that accepts a message
+	rollbackCause string // why the transaction must roll back; "" if it may commit
 }
 
-// ending is what the sender knows of a transaction, and how it answers its discharge.
+// ending is the sender's state of a transaction, from which it builds the reply to the discharge.
 type ending struct {
-	link      *link // that the discharge came on, nil for none
+	link      *link // the link on which the discharge arrived; nil for none
 	delivery  uint32
-	fail      bool // the client gives it up
+	fail      bool // the client requested a rollback
 	committed bool
-	why       string // it was not
+	why       string // why the transaction was not committed
 	settles   []entry.Modify
 }
 
-// control takes a message to the coordinator.
+// control handles a message to the coordinator.
 func (r *receiver) control(l *inLink, body []byte) *fault {
 	id := l.message.id
 	section, err := amqp10.Parse(body)
@@ -95,20 +95,21 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	return nil
 }
 
-// discharge ends a transaction; end, if it is not nil, is answered.
+// discharge commits or rolls back a transaction. A nil end rolls back without a reply to the
+// client.
 func (r *receiver) discharge(t *transaction, end *ending) {
 	ref := entry.Ref{Channel: t.channel}
 	if end == nil {
 		end = &ending{fail: true, settles: t.settles}
 	}
-	if len(t.settles) > settlesMax && t.spoilt == "" {
-		t.spoilt = fmt.Sprintf("it has more than %d settlements", settlesMax)
+	if len(t.settles) > settlesMax && t.rollbackCause == "" {
+		t.rollbackCause = fmt.Sprintf("it has more than %d settlements", settlesMax)
 	}
-	end.why = t.spoilt
+	end.why = t.rollbackCause
 	r.out.Notify(endingNotice{t.ending, end})
-	if !end.fail && t.spoilt == "" {
+	if !end.fail && t.rollbackCause == "" {
 		x := &entry.Discharge{Ref: ref}
-		for _, settled := range t.settles { // they go back as they are if it comes to nothing
+		for _, settled := range t.settles { // changes copies, because a rollback needs the originals
 			if own := r.session.termini[settled.Channel]; own != nil {
 				settled.Ref = own.Attachment()
 				settled.Channel = terminusChannel
@@ -120,8 +121,8 @@ func (r *receiver) discharge(t *transaction, end *ending) {
 	r.session.Do(&entry.ChannelClose{Ref: ref, Reply: true})
 }
 
-// inTransaction answers the transaction of a transactional state, and the outcome in it; nil for
-// any other state.
+// inTransaction returns the transaction and the outcome in a transactional state. For any other
+// state it returns nil and that state.
 func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, f *fault) {
 	if state == nil || !wire.Is(state, wire.CodeTransactionalState) {
 		return nil, state, nil
@@ -136,11 +137,11 @@ func (r *receiver) inTransaction(state []byte) (t *transaction, outcome []byte, 
 	return t, x.Outcome, f
 }
 
-// settle has a delivery settled once the transaction is committed.
+// settle records a settlement that takes effect when the transaction commits.
 func (t *transaction) settle(d delivery, how outcome) {
 	if t.remarksBytes += len(how.remarks); t.remarksBytes > remarksBytesMax {
-		if how.remarks = ""; t.spoilt == "" {
-			t.spoilt = fmt.Sprintf("the annotations of its modified outcomes exceed %d bytes", remarksBytesMax)
+		if how.remarks = ""; t.rollbackCause == "" {
+			t.rollbackCause = fmt.Sprintf("the annotations of its modified outcomes exceed %d bytes", remarksBytesMax)
 		}
 	}
 	next := how.command(d)
@@ -154,8 +155,8 @@ func (t *transaction) settle(d delivery, how outcome) {
 	t.settles = append(t.settles, next)
 }
 
-// giveBack returns what a client had settled in a transaction that came to nothing. The first goes
-// first: a consumer with credit gets each again as soon as it is back.
+// giveBack requeues the deliveries that were settled in a rolled-back transaction. It does so in
+// their original order, because a consumer with credit gets each one again immediately.
 func (r *receiver) giveBack(settles []entry.Modify) {
 	slices.SortFunc(settles, func(a, b entry.Modify) int {
 		return cmp.Or(cmp.Compare(a.Channel, b.Channel), cmp.Compare(a.First, b.First))
@@ -167,7 +168,7 @@ func (r *receiver) giveBack(settles []entry.Modify) {
 	}
 }
 
-// dropTransactions ends those that a link has declared: nobody can discharge them.
+// dropTransactions rolls back the open transactions of a coordinator link that has ended.
 func (r *receiver) dropTransactions(l *inLink) {
 	for id, t := range l.declared {
 		delete(r.transactions, id)
@@ -180,7 +181,7 @@ type (
 	outcomeNotice struct {
 		*link
 		delivery uint32
-		settled  bool // by the client: it wants no answer
+		settled  bool // pre-settled, so the client expects no disposition
 		state    []byte
 	}
 	// endingNotice says how a transaction ends.
@@ -197,13 +198,14 @@ func (n outcomeNotice) send(s *sender) {
 }
 
 func (n endingNotice) send(*sender) {
-	why := n.of.why // a message was refused before
+	why := n.of.why // set if one of the transaction's messages was refused earlier
 	if *n.of = *n.how; why != "" {
 		n.of.why = why
 	}
 }
 
-// hear takes what the machine says of a transaction. The last is that its channel is closed.
+// hear handles the state machine's events for a transaction. The last event is the close of its
+// channel.
 func (x *ending) hear(s *sender, e *session.Event) {
 	switch {
 	case e.Kind == core.EffectRefused:

@@ -22,29 +22,29 @@ const (
 
 // assembly is a message that comes in several frames.
 type assembly struct {
-	under    bool // way
+	under    bool // a message is in progress
 	id       uint32
-	tag      []byte // on a link without a target, or whose terminus is kept
-	resumed  bool   // it may have come before
+	tag      []byte // delivery tag; kept only for an anonymous or a retained terminus
+	resumed  bool   // the transfer has resume set, so the message may be a duplicate
 	settled  bool
 	toTopic  bool        // its `to` is the name of a JMS topic
-	octets   uint64      // received
-	sections []byte      // what stands before the body's octets, once that is known
-	head     amqp10.Head // of the sections
-	from     int         // where the properties are in them, if there are any
+	octets   uint64      // bytes received so far
+	sections []byte      // the encoded sections before the body, once they are complete
+	head     amqp10.Head // the parsed sections
+	from     int         // offset of the properties section in sections, if there is one
 	begun    bool
-	lone     uint64 // size of the data that the body begins with
-	data     bool   // it does begin with some
-	size     uint64 // of the body so far
-	rest     []byte // received and not handed on
-	held     int    // octets of memory
-	pieces   bool   // some were
+	lone     uint64 // size of the body's first data section
+	data     bool   // the body begins with a data section
+	size     uint64 // body bytes already submitted as fragments
+	rest     []byte // bytes received and not yet submitted
+	held     int    // bytes counted in receiver.gathered
+	pieces   bool   // a fragment has been submitted
 	check    amqp10.Body
-	in       *transaction   // that it is a part of, nil for none
-	sum      *xxhash.Digest // of the octets, where the terminus is kept
+	in       *transaction   // the message's transaction, or nil
+	sum      *xxhash.Digest // hash of the message, only for a retained terminus
 }
 
-// on is the channel that the message at hand is published on.
+// on returns the channel for the current message: its transaction's, or else the link's.
 func (l *inLink) on() uint16 {
 	if l.message.in != nil {
 		return l.message.in.channel
@@ -52,7 +52,7 @@ func (l *inLink) on() uint16 {
 	return l.channel
 }
 
-// largest is the largest message that a link takes.
+// largest returns the largest message that a link takes.
 func (r *receiver) largest(l *inLink) uint64 {
 	if l.at.management || l.at.coordinator {
 		return requestMax
@@ -60,7 +60,7 @@ func (r *receiver) largest(l *inLink) uint64 {
 	return r.opts.MaxMessageBytes
 }
 
-// account counts what a message that is under way holds.
+// account updates the connection's count of memory for an incomplete message.
 func (r *receiver) account(a *assembly) {
 	held := cap(a.rest) + len(a.sections)
 	r.gathered += held - a.held
@@ -72,13 +72,13 @@ func (r *receiver) forget(a *assembly) {
 	*a = assembly{}
 }
 
-// abandon ends a message that the machine does not get; the client is told the state, if there is
-// one. Pieces that the machine has already go with the link's channel, which begins anew. Those of
-// a transaction have it come to nothing.
+// abandon drops the current message, and sends the client state unless that is nil. Submitted
+// fragments are discarded by reopening the link's channel. In a transaction, fragments or a refusal
+// force a rollback.
 func (r *receiver) abandon(l *inLink, state []byte) {
 	a := &l.message
 	if ref := (entry.Ref{Channel: l.channel}); a.in != nil && (a.pieces || state != nil) {
-		a.in.spoilt = "one of its messages was refused or aborted"
+		a.in.rollbackCause = "one of its messages was refused or aborted"
 	} else if a.pieces {
 		r.session.Do(&entry.ChannelClose{Ref: ref})
 		r.session.Do(&entry.ChannelOpen{Ref: ref})
@@ -88,9 +88,9 @@ func (r *receiver) abandon(l *inLink, state []byte) {
 	r.forget(a)
 }
 
-// transfer takes a frame with a message, or a part of one.
+// transfer handles a frame with a message, or a part of one.
 func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fault {
-	if s.incoming-s.told.Load() >= 2*windowFrames { // some clients count only roughly
+	if s.incoming-s.told.Load() >= 2*windowFrames { // twice the window is tolerated, because some clients count inexactly
 		return refuse(windowViolation, "a transfer exceeds the session's window of %d", windowFrames)
 	}
 	s.incoming++
@@ -106,7 +106,7 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 		return refuse(unattachedHandle, "transfer on link %d, which is not attached", x.Handle)
 	case !l.publisher:
 		return refuse(notAllowed, "transfer on link %d, which the client attached as a receiver", x.Handle)
-	case r.takeAlike(l, x, payload):
+	case r.publishCached(l, x, payload):
 		return nil
 	}
 	if f := r.content(s, l, x, payload); f != nil {
@@ -115,7 +115,7 @@ func (r *receiver) transfer(s *inSession, x *wire.Transfer, payload []byte) *fau
 	return nil
 }
 
-// content takes what a frame brings. Its faults end the link.
+// content handles the payload of a transfer frame. A fault ends the link.
 func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []byte) *fault {
 	a := &l.message
 	if !a.under {
@@ -127,7 +127,7 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	}
 	a.settled = a.settled || x.Settled
 	switch {
-	// a sender that knows the outcome has nothing to send
+	// A sender that already knows a resumed delivery's outcome settles it without a payload.
 	case x.Aborted, x.Resume && x.Settled && !x.More && a.octets == 0 && len(payload) == 0:
 		r.abandon(l, nil)
 		return nil
@@ -154,10 +154,10 @@ func (r *receiver) content(s *inSession, l *inLink, x *wire.Transfer, payload []
 	if l.at.management {
 		rest = inOrder(rest)
 	}
-	return r.handOn(s, l, rest, !x.More)
+	return r.submit(s, l, rest, !x.More)
 }
 
-// first begins a delivery.
+// first validates the first transfer of a delivery, and starts its assembly.
 func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	switch {
 	case !x.DeliveryID.Set:
@@ -181,8 +181,8 @@ func (r *receiver) first(l *inLink, x *wire.Transfer) *fault {
 	return f
 }
 
-// handOn gives what has come of a message to the session: all of it, or pieces of a big one.
-func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault {
+// submit passes a complete message, or the full fragments of a large one, to the session.
+func (r *receiver) submit(s *inSession, l *inLink, b []byte, whole bool) *fault {
 	a := &l.message
 	if !a.begun {
 		var f *fault
@@ -207,8 +207,8 @@ func (r *receiver) handOn(s *inSession, l *inLink, b []byte, whole bool) *fault 
 	return nil
 }
 
-// begin reads what stands before the body's octets, and answers those. With keep, b will not last
-// as long as the message.
+// begin parses the sections before the body, and returns the body's bytes in b. If keep is set it
+// copies the sections, because b is reused before the message is complete.
 func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	var h amqp10.Head
 	if err := amqp10.ParseHead(b, &h); errors.Is(err, amqp10.ErrIncomplete) && len(b) >= fragmentBytes {
@@ -280,12 +280,12 @@ func (r *receiver) publish(l *inLink) *fault {
 		if !l.at.byTo || a.settled {
 			return f
 		}
-		r.abandon(l, wire.Append(nil, &wire.Rejected{Error: encoded(f)})) // other messages go elsewhere
+		r.abandon(l, wire.Append(nil, &wire.Rejected{Error: encoded(f)})) // the link stays open, since other messages have other addresses
 		return nil
 	}
 	if a.in == nil {
 		l.unsettled.add(a.id, a.settled)
-	} else { // it will be accepted, or all of the transaction comes to nothing
+	} else { // accepted at once: a later failure rolls the transaction back
 		r.out.Notify(outcomeNotice{l.link, a.id, a.settled, a.in.accepts})
 	}
 	if a.sum != nil {
@@ -298,7 +298,7 @@ func (r *receiver) publish(l *inLink) *fault {
 	return nil
 }
 
-// destination is where a message goes that says it itself.
+// destination resolves the `to` address of a message on a link without a target.
 func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 	address, f := textOf(to)
 	if f == nil && address != "" {
@@ -320,8 +320,8 @@ func (r *receiver) destination(to []byte, topic bool) (at place, f *fault) {
 	return at, nil
 }
 
-// address fills in where a message goes, and looks whether its sender may say what it says of
-// itself. topic reports whether the message is accepted without a subscriber.
+// address sets the exchange and routing key in r.record, and checks the message's user-id. topic
+// reports whether the message is accepted without a subscriber.
 func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bool, f *fault) {
 	var user, to, subject []byte
 	if properties != nil {
@@ -357,7 +357,7 @@ func (r *receiver) address(l *inLink, properties []byte, toTopic bool) (topic bo
 	r.names = append(append(r.names[:0], exchange...), key...)
 	r.record.Exchange = r.names[:len(exchange)]
 	r.record.RoutingKey = r.names[len(exchange):]
-	if l.at.byTo { // other messages may go where it is allowed
+	if l.at.byTo { // checked here, so that a denial rejects this message and not the link
 		if text := r.session.Forbids(&r.record); text != "" {
 			return false, &fault{condition: unauthorized, text: text, tag: l.message.tag}
 		}

@@ -9,37 +9,37 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Bounds of what one connection's sessions hold back while their windows are closed. How many
-// deliveries wait is bounded by the machine, which hears of those that were written.
+// Limits on the data that one connection queues while its sessions' windows are closed. The state
+// machine limits the number of queued deliveries, since it learns which were written.
 const (
 	// heldBytes is how much of the deliveries' records is kept. Further ones are read again when their
 	// turn comes.
 	heldBytes = 4 << 20
-	// answersMax is how many answers about credit wait behind deliveries.
+	// answersMax limits the flow replies that are queued after deliveries.
 	answersMax = 10000
 )
 
-// held is what a session sends when its turn comes: a delivery, or an answer about its link's
-// credit behind those before it.
+// held is an entry of a session's send queue: a delivery, or a flow reply that must follow earlier
+// deliveries.
 type held struct {
 	session.Event
 	link     *outLink
-	question *creditQuestion // that is answered; nil for a delivery
+	question *creditQuestion // the request that a flow reply answers; nil for a delivery
 }
 
-// free says that a delivery would begin at once: nothing is ahead of it, and the window is open.
+// free reports whether a delivery can be sent at once: nothing is queued, and the window is open.
 func (x *outSession) free() bool {
 	return x.window > 0 && x.current.link == nil && x.first == len(x.waiting)
 }
 
-// hold puts something behind all that waits in its session, and sends what may go.
+// hold queues a delivery or a flow reply in its session, and sends as much as the window allows.
 func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
 	if l.ended {
 		return
 	}
 	if question == nil && x.free() {
-		if !s.sendAlike(l, e) && s.start(x, l, e) {
+		if !s.sendCached(l, e) && s.start(x, l, e) {
 			s.pump(x)
 		}
 		return
@@ -52,7 +52,7 @@ func (s *sender) hold(l *outLink, question *creditQuestion, e *session.Event) {
 	s.pump(x)
 }
 
-// enqueue puts something behind all that waits in its session.
+// enqueue appends a delivery or a flow reply to its session's send queue.
 func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event) {
 	x := l.session
 	x.waiting = append(x.waiting, held{*e, l, question})
@@ -87,7 +87,7 @@ func (s *sender) count(l *outLink, x load, sign int) {
 	s.answers = s.answers + sign*x.answers
 }
 
-// letGo stops counting what waits no longer.
+// letGo subtracts an entry that has left the send queue from the counters.
 func (s *sender) letGo(h *held) {
 	if h.link.ended {
 		h.link.session.stale.add(h.load(), -1)
@@ -96,7 +96,7 @@ func (s *sender) letGo(h *held) {
 	}
 }
 
-// silence has nothing more sent on a link.
+// silence marks a link as ended, so that nothing more is sent on it.
 func (s *sender) silence(l *outLink) {
 	if l.ended = true; l.reading != nil {
 		s.shared.readers.End(l.channel, consumerTag)
@@ -116,7 +116,7 @@ func (s *sender) silence(l *outLink) {
 	}
 }
 
-// asked takes the machine's answer to the oldest question about a consumer's credit.
+// asked handles the state machine's answer to the oldest question about a consumer's credit.
 func (s *sender) asked(l *outLink, e *session.Event) {
 	if len(l.questions) == 0 || e.Command != entry.KindCredit {
 		return

@@ -9,7 +9,7 @@ import (
 // IsToken reports whether a text has the form of a signed or encrypted JWT: at least three parts,
 // of which the first encodes a JSON object.
 func IsToken(text string) bool {
-	const probeBytes = 16 // of base64, a multiple of 4
+	const probeBytes = 16 // base64 characters to decode; a multiple of 4
 	header, rest, _ := strings.Cut(text, ".")
 	if len(header) < probeBytes || !strings.Contains(rest, ".") {
 		return false

@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// operator combines two values of plain. Nil is SQL's unknown.
+// operator combines two values of the types that the function plain returns. Nil is SQL's unknown.
 type operator func(a, b any) any
 
 var operators = map[string]operator{
@@ -49,7 +49,7 @@ func both[T any](a, b any, convert func(any) (T, bool)) (x, y T, ok bool) {
 	return x, y, isX && isY
 }
 
-// logical returns the operator whose result is decided by one operand that is decisive.
+// logical returns SQL's three-valued OR if decisive is true, and AND if it is false.
 func logical(decisive bool) operator {
 	return func(a, b any) any {
 		switch {

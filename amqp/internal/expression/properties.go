@@ -57,7 +57,7 @@ func allOf(value any, lookUp func(name string) (func(*Message) (any, bool), erro
 	return All(all), nil
 }
 
-// All returns the filter that wants the messages that each of the filters wants.
+// All returns a filter that matches a message only if all the filters match it.
 func All(filters []Filter) Filter {
 	return func(m *Message) bool { return !slices.ContainsFunc(filters, func(f Filter) bool { return !f(m) }) }
 }

@@ -28,7 +28,7 @@ var token = regexp.MustCompile(`^(?:` + strings.Join([]string{
 // reserved are the words that are not names, in any case.
 var reserved = strings.Fields("AND OR NOT LIKE IN IS NULL ESCAPE TRUE FALSE EXISTS NAN INF LOWER UPPER LEFT RIGHT SUBSTRING UTC DATE")
 
-// term is a part of an expression. It returns a value of plain.
+// term evaluates a part of an expression, to one of the types that the function plain returns.
 type term func(*Message) any
 
 // SQL returns the filter of an amqp:sql-filter.
@@ -238,7 +238,7 @@ func (p *parser) primary() term {
 // number returns a number, or the bytes of a hexadecimal constant.
 func (p *parser) number(t string) any {
 	if digits, ok := strings.CutPrefix(t, "0x"); ok {
-		b, _ := hex.DecodeString(digits) // token has checked them
+		b, _ := hex.DecodeString(digits) // the tokenizer has validated the digits
 		return string(b)
 	}
 	if n, err := strconv.ParseInt(t, 10, 64); err == nil {

@@ -24,9 +24,9 @@ type linger struct {
 
 	delay    time.Duration // longest wait at the measured rate
 	measured time.Time     // when the rate was last measured
-	counted  uint64        // published at that time
+	counted  uint64        // the value of published when the rate was last measured
 
-	peaks   [2]uint64 // of unconfirmed publishes, in this period and the previous one
+	peaks   [2]uint64 // highest numbers of unconfirmed publishes, in this period and the previous one
 	rotated time.Time // when this period began
 	wide    time.Time // when lingerBriskWindow publishes were last unconfirmed
 }

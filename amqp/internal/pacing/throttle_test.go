@@ -16,7 +16,7 @@ func TestOnlyWhoPublishesFasterThanOthersConsumeIsSlowed(t *testing.T) {
 		name   string
 		events []session.Event
 		bytes  int
-		want   time.Duration // of 4 ms
+		want   time.Duration // the pause after a read that takes 4 ms at full speed
 	}{
 		{"nobody consumes, or all is read at once", []session.Event{confirmed(0)}, 64 << 10, 0},
 		{"a few wait", []session.Event{confirmed(throttleBacklogMin)}, 64 << 10, 0},
@@ -56,7 +56,7 @@ func TestAClientThatWritesOnWhileItIsNotReadKeepsAQuarterOfItsSpeed(t *testing.T
 	p := throttle{speed: speed, since: begin, due: begin}
 	p.backlog.Store(throttleBacklogMax)
 	now := begin
-	for range speed / read { // its socket is always full
+	for range speed / read { // the client always has data waiting
 		now = now.Add(p.pause(read, now))
 	}
 	if took := now.Sub(begin).Round(time.Millisecond); took != 4*time.Second {

@@ -10,8 +10,8 @@ const (
 	lingerPeakPeriod = time.Second            // a peak of unconfirmed publishes counts 1 to 2 periods
 	lingerWidePeriod = 10 * time.Second       // a window of lingerBriskWindow counts this long
 
-	lowWaterSpan    = 250 * time.Microsecond // the mark is the bytes that arrive in this time,
-	lowWaterSpanMax = time.Millisecond       // or in up to this time if commands linger anyway
+	lowWaterSpan    = 250 * time.Microsecond // the low-water mark is the bytes that arrive in this time
+	lowWaterSpanMax = time.Millisecond       // upper limit of the span, which grows while commands linger anyway
 	quietTimeout    = time.Millisecond       // read timeout while bytes or publishes may be waiting
 
 	throttlePauseMin    = 8 * time.Millisecond  // shorter pauses are merged
@@ -25,8 +25,8 @@ const (
 
 	lingerWindowShare = 3      // at most 1/3 of the client's window of unconfirmed publishes waits
 	lingerBusyRate    = 15_000 // publishes a second that make a client busy
-	lingerBriskRate   = 2000   // publishes a second that make a client brisk,
-	lingerBriskWindow = 32     // with this window: a smaller one would lose more than the node gains
+	lingerBriskRate   = 2000   // publishes a second that make a client brisk (moderately busy)
+	lingerBriskWindow = 32     // minimum confirm window of a brisk client; a smaller one would lose too much speed
 
 	lowWaterSpans    = 4         // spans measured before the mark moves
 	lowWaterBytesMin = 64        // a lower mark is not worth a timer
@@ -34,12 +34,12 @@ const (
 	lowWaterBulk     = 256 << 10 // highest mark within a large body
 
 	throttleBacklogMin  = 100     // ready messages that are normal while consumers keep up
-	throttleBacklogStep = 1000    // this many more halve the speed, twice as many leave a third
+	throttleBacklogStep = 1000    // this many further ready messages halve the speed; twice as many leave a third
 	throttleBacklogMax  = 20_000  // a longer queue is meant as a buffer, and throttles nobody
-	throttleFactorMax   = 4       // libraries write large messages 3 times as fast as they read them
+	throttleFactorMax   = 4       // largest slowdown; libraries write large messages 3 times as fast as they read them
 	throttleSpeedMin    = 8 << 20 // bytes a second; slower clients are never throttled
 
 	// Publishes between two pauses, which share their syncs.
-	throttleBatchLong  = 8                      // before a pause under throttlePauseMax
-	throttleBatchShort = 2 * throttleBacklogMin // before a pause under throttlePauseMin
+	throttleBatchLong  = 8                      // publishes needed before a pause shorter than throttlePauseMax
+	throttleBatchShort = 2 * throttleBacklogMin // publishes needed before a pause shorter than throttlePauseMin
 )

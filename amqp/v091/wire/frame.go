@@ -24,27 +24,27 @@ const (
 	FrameMaxMin = 4096
 )
 
-// Frame is one frame. Payload is a view.
+// Frame is one frame. Payload points into the parsed input.
 type Frame struct {
 	Type    uint8
 	Channel uint16
 	Payload []byte
 }
 
-// ErrFrameSize, ErrFrameEnd and ErrFrameType are what a *FrameError can be.
+// The possible causes of a *FrameError.
 var (
 	ErrFrameSize = errors.New("frame too large")
 	ErrFrameEnd  = errors.New("wrong end octet")
 	ErrFrameType = errors.New("unknown frame type")
 )
 
-// FrameError says why octets are no frame. The stream is out of step after it.
+// FrameError describes a malformed frame. No further frame can be read after it.
 type FrameError struct {
 	Err  error
 	Type uint8
-	Size uint32 // announced, of the payload
-	Max  uint32 // allowed, of the payload
-	End  uint8  // the octet in place of the end
+	Size uint32 // announced payload size
+	Max  uint32 // maximum payload size
+	End  uint8  // the octet found instead of frame-end
 }
 
 func (e *FrameError) Error() string {
@@ -59,9 +59,8 @@ func (e *FrameError) Error() string {
 
 func (e *FrameError) Unwrap() error { return e.Err }
 
-// Parse reads the frame at the start of b, and answers how many octets it takes: 0 if it is not
-// complete yet. A payload of more than max octets is refused as soon as its size is there. Errors:
-// *FrameError.
+// Parse reads the frame at the start of b and returns its size, or 0 if it is incomplete. A payload
+// larger than max is refused as soon as the frame header has arrived. Errors: *FrameError.
 func Parse(b []byte, max uint32, f *Frame) (n int, err error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -90,8 +89,7 @@ func Parse(b []byte, max uint32, f *Frame) (n int, err error) {
 	return n, nil
 }
 
-// Want is how many octets the incomplete frame at the start of b takes in all, 0 while that is not
-// known.
+// Want returns the total size of the frame at the start of b, or 0 if its header is incomplete.
 func Want(b []byte) int {
 	if len(b) < frameHead {
 		return 0
@@ -122,8 +120,8 @@ func AppendBody(dst []byte, channel uint16, piece []byte) []byte {
 	return End(append(Begin(dst, FrameBody, channel), piece...), start)
 }
 
-// AppendAroundBody appends a body frame of n octets without them: they belong ahead of the last
-// octet appended.
+// AppendAroundBody appends the header and end octet of a body frame with a payload of n bytes. The
+// caller writes the payload between them.
 func AppendAroundBody(dst []byte, channel uint16, n int) []byte {
 	dst = Begin(dst, FrameBody, channel)
 	binary.BigEndian.PutUint32(dst[len(dst)-4:], uint32(n))
@@ -140,7 +138,7 @@ type ContentHeader struct {
 	Class      uint16
 	Weight     uint16
 	BodySize   uint64
-	Properties []byte // property flags and list, a view
+	Properties []byte // property flags and list; points into the input
 }
 
 // Decode reads a header frame's payload. Errors: ErrTruncated.

@@ -8,10 +8,10 @@ import (
 // ID is a method's class id (upper 16 bits) and method id.
 type ID uint32
 
-// Class is the class id.
+// Class returns the class id.
 func (id ID) Class() uint16 { return uint16(id >> 16) }
 
-// Method is the method id within the class.
+// Method returns the method id within the class.
 func (id ID) Method() uint16 { return uint16(id) }
 
 // Method is the arguments of one method.
@@ -19,14 +19,14 @@ type Method interface {
 	ID() ID
 	// Decode reads the arguments, without the ids. Errors: ErrTruncated, ErrTrailing.
 	Decode(b []byte) error
-	// Append writes the ids and the arguments behind dst. Short strings are cut to 255 octets.
+	// Append appends the ids and the arguments to dst. Short strings are truncated to 255 octets.
 	Append(dst []byte) []byte
 }
 
-// ErrTruncated says that arguments end before their last field.
+// ErrTruncated means that arguments end before their last field.
 var ErrTruncated = errors.New("arguments are truncated")
 
-// ErrTrailing says that octets follow the last argument.
+// ErrTrailing means that octets follow the last argument.
 var ErrTrailing = errors.New("unexpected bytes after the last argument")
 
 // SplitMethod reads the ids at the start of a method frame's payload.
@@ -37,7 +37,8 @@ func SplitMethod(payload []byte) (id ID, args []byte, ok bool) {
 	return ID(binary.BigEndian.Uint32(payload)), payload[4:], true
 }
 
-// decoder reads arguments in order. After the first failure it answers zero values, and end tells.
+// decoder reads arguments in order. After the first failure it returns zero values, and end returns
+// the error.
 type decoder struct {
 	b    []byte
 	bad  bool

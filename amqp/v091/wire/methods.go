@@ -28,7 +28,7 @@ const (
 	ReplyInternalError      = 541
 )
 
-// ReplyName is a reply code's name as reply texts begin with it, "" for an unknown code.
+// ReplyName returns the name with which a reply code's texts begin, or "" for an unknown code.
 func ReplyName(code uint16) string {
 	switch code {
 	case ReplyFrameMinSize:
@@ -145,7 +145,7 @@ const (
 	IDAccessRequestOk          ID = 30<<16 | 11
 )
 
-// New makes an empty method of the id, nil for an unknown one.
+// New returns an empty method with the given id, or nil for an unknown one.
 func New(id ID) Method {
 	switch id {
 	case IDConnectionStart:
@@ -284,7 +284,7 @@ func New(id ID) Method {
 	return nil
 }
 
-// String is the method's name, such as basic.publish; "" for an unknown one.
+// String returns the method's name, such as basic.publish; "" for an unknown one.
 func (id ID) String() string {
 	switch id {
 	case IDConnectionStart:
@@ -423,7 +423,7 @@ func (id ID) String() string {
 	return ""
 }
 
-// HasContent says whether a content header and body follow the method.
+// HasContent reports whether a content header and body follow the method.
 func (id ID) HasContent() bool {
 	switch id {
 	case IDBasicPublish, IDBasicReturn, IDBasicDeliver, IDBasicGetOk:
@@ -441,7 +441,7 @@ type ConnectionStart struct {
 	Locales          []byte
 }
 
-// ID is 10, 10.
+// ID returns class 10, method 10.
 func (*ConnectionStart) ID() ID { return IDConnectionStart }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -455,7 +455,7 @@ func (m *ConnectionStart) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionStart) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionStart))
 	dst = append(dst, m.VersionMajor)
@@ -474,7 +474,7 @@ type ConnectionStartOk struct {
 	Locale           string
 }
 
-// ID is 10, 11.
+// ID returns class 10, method 11.
 func (*ConnectionStartOk) ID() ID { return IDConnectionStartOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -487,7 +487,7 @@ func (m *ConnectionStartOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionStartOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionStartOk))
 	dst = appendLong(dst, m.ClientProperties)
@@ -502,7 +502,7 @@ type ConnectionSecure struct {
 	Challenge []byte
 }
 
-// ID is 10, 20.
+// ID returns class 10, method 20.
 func (*ConnectionSecure) ID() ID { return IDConnectionSecure }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -512,7 +512,7 @@ func (m *ConnectionSecure) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionSecure) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionSecure))
 	dst = appendLong(dst, m.Challenge)
@@ -524,7 +524,7 @@ type ConnectionSecureOk struct {
 	Response []byte
 }
 
-// ID is 10, 21.
+// ID returns class 10, method 21.
 func (*ConnectionSecureOk) ID() ID { return IDConnectionSecureOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -534,7 +534,7 @@ func (m *ConnectionSecureOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionSecureOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionSecureOk))
 	dst = appendLong(dst, m.Response)
@@ -548,7 +548,7 @@ type ConnectionTune struct {
 	Heartbeat  uint16
 }
 
-// ID is 10, 30.
+// ID returns class 10, method 30.
 func (*ConnectionTune) ID() ID { return IDConnectionTune }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -560,7 +560,7 @@ func (m *ConnectionTune) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionTune) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionTune))
 	dst = binary.BigEndian.AppendUint16(dst, m.ChannelMax)
@@ -576,7 +576,7 @@ type ConnectionTuneOk struct {
 	Heartbeat  uint16
 }
 
-// ID is 10, 31.
+// ID returns class 10, method 31.
 func (*ConnectionTuneOk) ID() ID { return IDConnectionTuneOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -588,7 +588,7 @@ func (m *ConnectionTuneOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionTuneOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionTuneOk))
 	dst = binary.BigEndian.AppendUint16(dst, m.ChannelMax)
@@ -602,7 +602,7 @@ type ConnectionOpen struct {
 	VirtualHost string
 }
 
-// ID is 10, 40.
+// ID returns class 10, method 40.
 func (*ConnectionOpen) ID() ID { return IDConnectionOpen }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -614,7 +614,7 @@ func (m *ConnectionOpen) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionOpen) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionOpen))
 	dst = appendShort(dst, m.VirtualHost)
@@ -628,7 +628,7 @@ type ConnectionOpenOk struct {
 	KnownHosts string
 }
 
-// ID is 10, 41.
+// ID returns class 10, method 41.
 func (*ConnectionOpenOk) ID() ID { return IDConnectionOpenOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -638,7 +638,7 @@ func (m *ConnectionOpenOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionOpenOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionOpenOk))
 	dst = appendShort(dst, m.KnownHosts)
@@ -653,7 +653,7 @@ type ConnectionClose struct {
 	MethodID  uint16
 }
 
-// ID is 10, 50.
+// ID returns class 10, method 50.
 func (*ConnectionClose) ID() ID { return IDConnectionClose }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -666,7 +666,7 @@ func (m *ConnectionClose) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionClose) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionClose))
 	dst = binary.BigEndian.AppendUint16(dst, m.ReplyCode)
@@ -680,7 +680,7 @@ func (m *ConnectionClose) Append(dst []byte) []byte {
 type ConnectionCloseOk struct {
 }
 
-// ID is 10, 51.
+// ID returns class 10, method 51.
 func (*ConnectionCloseOk) ID() ID { return IDConnectionCloseOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -689,7 +689,7 @@ func (m *ConnectionCloseOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ConnectionCloseOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionCloseOk))
 	return dst
@@ -700,7 +700,7 @@ type ConnectionBlocked struct {
 	Reason string
 }
 
-// ID is 10, 60.
+// ID returns class 10, method 60.
 func (*ConnectionBlocked) ID() ID { return IDConnectionBlocked }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -710,7 +710,7 @@ func (m *ConnectionBlocked) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionBlocked) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionBlocked))
 	dst = appendShort(dst, m.Reason)
@@ -721,7 +721,7 @@ func (m *ConnectionBlocked) Append(dst []byte) []byte {
 type ConnectionUnblocked struct {
 }
 
-// ID is 10, 61.
+// ID returns class 10, method 61.
 func (*ConnectionUnblocked) ID() ID { return IDConnectionUnblocked }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -730,7 +730,7 @@ func (m *ConnectionUnblocked) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ConnectionUnblocked) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionUnblocked))
 	return dst
@@ -742,7 +742,7 @@ type ConnectionUpdateSecret struct {
 	Reason    string
 }
 
-// ID is 10, 70.
+// ID returns class 10, method 70.
 func (*ConnectionUpdateSecret) ID() ID { return IDConnectionUpdateSecret }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -753,7 +753,7 @@ func (m *ConnectionUpdateSecret) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConnectionUpdateSecret) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionUpdateSecret))
 	dst = appendLong(dst, m.NewSecret)
@@ -765,7 +765,7 @@ func (m *ConnectionUpdateSecret) Append(dst []byte) []byte {
 type ConnectionUpdateSecretOk struct {
 }
 
-// ID is 10, 71.
+// ID returns class 10, method 71.
 func (*ConnectionUpdateSecretOk) ID() ID { return IDConnectionUpdateSecretOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -774,7 +774,7 @@ func (m *ConnectionUpdateSecretOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ConnectionUpdateSecretOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConnectionUpdateSecretOk))
 	return dst
@@ -784,7 +784,7 @@ func (*ConnectionUpdateSecretOk) Append(dst []byte) []byte {
 type ChannelOpen struct {
 }
 
-// ID is 20, 10.
+// ID returns class 20, method 10.
 func (*ChannelOpen) ID() ID { return IDChannelOpen }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -794,7 +794,7 @@ func (m *ChannelOpen) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ChannelOpen) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelOpen))
 	dst = appendShort(dst, "")
@@ -805,7 +805,7 @@ func (*ChannelOpen) Append(dst []byte) []byte {
 type ChannelOpenOk struct {
 }
 
-// ID is 20, 11.
+// ID returns class 20, method 11.
 func (*ChannelOpenOk) ID() ID { return IDChannelOpenOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -815,7 +815,7 @@ func (m *ChannelOpenOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ChannelOpenOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelOpenOk))
 	dst = appendLong(dst, nil)
@@ -827,7 +827,7 @@ type ChannelFlow struct {
 	Active bool
 }
 
-// ID is 20, 20.
+// ID returns class 20, method 20.
 func (*ChannelFlow) ID() ID { return IDChannelFlow }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -838,7 +838,7 @@ func (m *ChannelFlow) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ChannelFlow) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelFlow))
 	dst = append(dst, bit(m.Active, 0))
@@ -850,7 +850,7 @@ type ChannelFlowOk struct {
 	Active bool
 }
 
-// ID is 20, 21.
+// ID returns class 20, method 21.
 func (*ChannelFlowOk) ID() ID { return IDChannelFlowOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -861,7 +861,7 @@ func (m *ChannelFlowOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ChannelFlowOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelFlowOk))
 	dst = append(dst, bit(m.Active, 0))
@@ -876,7 +876,7 @@ type ChannelClose struct {
 	MethodID  uint16
 }
 
-// ID is 20, 40.
+// ID returns class 20, method 40.
 func (*ChannelClose) ID() ID { return IDChannelClose }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -889,7 +889,7 @@ func (m *ChannelClose) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ChannelClose) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelClose))
 	dst = binary.BigEndian.AppendUint16(dst, m.ReplyCode)
@@ -903,7 +903,7 @@ func (m *ChannelClose) Append(dst []byte) []byte {
 type ChannelCloseOk struct {
 }
 
-// ID is 20, 41.
+// ID returns class 20, method 41.
 func (*ChannelCloseOk) ID() ID { return IDChannelCloseOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -912,7 +912,7 @@ func (m *ChannelCloseOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ChannelCloseOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDChannelCloseOk))
 	return dst
@@ -930,7 +930,7 @@ type ExchangeDeclare struct {
 	Arguments  []byte
 }
 
-// ID is 40, 10.
+// ID returns class 40, method 10.
 func (*ExchangeDeclare) ID() ID { return IDExchangeDeclare }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -949,7 +949,7 @@ func (m *ExchangeDeclare) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ExchangeDeclare) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeDeclare))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -964,7 +964,7 @@ func (m *ExchangeDeclare) Append(dst []byte) []byte {
 type ExchangeDeclareOk struct {
 }
 
-// ID is 40, 11.
+// ID returns class 40, method 11.
 func (*ExchangeDeclareOk) ID() ID { return IDExchangeDeclareOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -973,7 +973,7 @@ func (m *ExchangeDeclareOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ExchangeDeclareOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeDeclareOk))
 	return dst
@@ -986,7 +986,7 @@ type ExchangeDelete struct {
 	NoWait   bool
 }
 
-// ID is 40, 20.
+// ID returns class 40, method 20.
 func (*ExchangeDelete) ID() ID { return IDExchangeDelete }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1000,7 +1000,7 @@ func (m *ExchangeDelete) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ExchangeDelete) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeDelete))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1013,7 +1013,7 @@ func (m *ExchangeDelete) Append(dst []byte) []byte {
 type ExchangeDeleteOk struct {
 }
 
-// ID is 40, 21.
+// ID returns class 40, method 21.
 func (*ExchangeDeleteOk) ID() ID { return IDExchangeDeleteOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1022,7 +1022,7 @@ func (m *ExchangeDeleteOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ExchangeDeleteOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeDeleteOk))
 	return dst
@@ -1037,7 +1037,7 @@ type ExchangeBind struct {
 	Arguments   []byte
 }
 
-// ID is 40, 30.
+// ID returns class 40, method 30.
 func (*ExchangeBind) ID() ID { return IDExchangeBind }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1053,7 +1053,7 @@ func (m *ExchangeBind) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ExchangeBind) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeBind))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1069,7 +1069,7 @@ func (m *ExchangeBind) Append(dst []byte) []byte {
 type ExchangeBindOk struct {
 }
 
-// ID is 40, 31.
+// ID returns class 40, method 31.
 func (*ExchangeBindOk) ID() ID { return IDExchangeBindOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1078,7 +1078,7 @@ func (m *ExchangeBindOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ExchangeBindOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeBindOk))
 	return dst
@@ -1093,7 +1093,7 @@ type ExchangeUnbind struct {
 	Arguments   []byte
 }
 
-// ID is 40, 40.
+// ID returns class 40, method 40.
 func (*ExchangeUnbind) ID() ID { return IDExchangeUnbind }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1109,7 +1109,7 @@ func (m *ExchangeUnbind) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ExchangeUnbind) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeUnbind))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1125,7 +1125,7 @@ func (m *ExchangeUnbind) Append(dst []byte) []byte {
 type ExchangeUnbindOk struct {
 }
 
-// ID is 40, 51.
+// ID returns class 40, method 51.
 func (*ExchangeUnbindOk) ID() ID { return IDExchangeUnbindOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1134,7 +1134,7 @@ func (m *ExchangeUnbindOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ExchangeUnbindOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDExchangeUnbindOk))
 	return dst
@@ -1151,7 +1151,7 @@ type QueueDeclare struct {
 	Arguments  []byte
 }
 
-// ID is 50, 10.
+// ID returns class 50, method 10.
 func (*QueueDeclare) ID() ID { return IDQueueDeclare }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1169,7 +1169,7 @@ func (m *QueueDeclare) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueDeclare) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueDeclare))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1186,7 +1186,7 @@ type QueueDeclareOk struct {
 	ConsumerCount uint32
 }
 
-// ID is 50, 11.
+// ID returns class 50, method 11.
 func (*QueueDeclareOk) ID() ID { return IDQueueDeclareOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1198,7 +1198,7 @@ func (m *QueueDeclareOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueDeclareOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueDeclareOk))
 	dst = appendShort(dst, m.Queue)
@@ -1216,7 +1216,7 @@ type QueueBind struct {
 	Arguments  []byte
 }
 
-// ID is 50, 20.
+// ID returns class 50, method 20.
 func (*QueueBind) ID() ID { return IDQueueBind }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1232,7 +1232,7 @@ func (m *QueueBind) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueBind) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueBind))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1248,7 +1248,7 @@ func (m *QueueBind) Append(dst []byte) []byte {
 type QueueBindOk struct {
 }
 
-// ID is 50, 21.
+// ID returns class 50, method 21.
 func (*QueueBindOk) ID() ID { return IDQueueBindOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1257,7 +1257,7 @@ func (m *QueueBindOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*QueueBindOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueBindOk))
 	return dst
@@ -1271,7 +1271,7 @@ type QueueUnbind struct {
 	Arguments  []byte
 }
 
-// ID is 50, 50.
+// ID returns class 50, method 50.
 func (*QueueUnbind) ID() ID { return IDQueueUnbind }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1285,7 +1285,7 @@ func (m *QueueUnbind) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueUnbind) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueUnbind))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1300,7 +1300,7 @@ func (m *QueueUnbind) Append(dst []byte) []byte {
 type QueueUnbindOk struct {
 }
 
-// ID is 50, 51.
+// ID returns class 50, method 51.
 func (*QueueUnbindOk) ID() ID { return IDQueueUnbindOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1309,7 +1309,7 @@ func (m *QueueUnbindOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*QueueUnbindOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueUnbindOk))
 	return dst
@@ -1321,7 +1321,7 @@ type QueuePurge struct {
 	NoWait bool
 }
 
-// ID is 50, 30.
+// ID returns class 50, method 30.
 func (*QueuePurge) ID() ID { return IDQueuePurge }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1334,7 +1334,7 @@ func (m *QueuePurge) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueuePurge) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueuePurge))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1348,7 +1348,7 @@ type QueuePurgeOk struct {
 	MessageCount uint32
 }
 
-// ID is 50, 31.
+// ID returns class 50, method 31.
 func (*QueuePurgeOk) ID() ID { return IDQueuePurgeOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1358,7 +1358,7 @@ func (m *QueuePurgeOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueuePurgeOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueuePurgeOk))
 	dst = binary.BigEndian.AppendUint32(dst, m.MessageCount)
@@ -1373,7 +1373,7 @@ type QueueDelete struct {
 	NoWait   bool
 }
 
-// ID is 50, 40.
+// ID returns class 50, method 40.
 func (*QueueDelete) ID() ID { return IDQueueDelete }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1388,7 +1388,7 @@ func (m *QueueDelete) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueDelete) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueDelete))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1402,7 +1402,7 @@ type QueueDeleteOk struct {
 	MessageCount uint32
 }
 
-// ID is 50, 41.
+// ID returns class 50, method 41.
 func (*QueueDeleteOk) ID() ID { return IDQueueDeleteOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1412,7 +1412,7 @@ func (m *QueueDeleteOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *QueueDeleteOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDQueueDeleteOk))
 	dst = binary.BigEndian.AppendUint32(dst, m.MessageCount)
@@ -1426,7 +1426,7 @@ type BasicQos struct {
 	Global        bool
 }
 
-// ID is 60, 10.
+// ID returns class 60, method 10.
 func (*BasicQos) ID() ID { return IDBasicQos }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1439,7 +1439,7 @@ func (m *BasicQos) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicQos) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicQos))
 	dst = binary.BigEndian.AppendUint32(dst, m.PrefetchSize)
@@ -1452,7 +1452,7 @@ func (m *BasicQos) Append(dst []byte) []byte {
 type BasicQosOk struct {
 }
 
-// ID is 60, 11.
+// ID returns class 60, method 11.
 func (*BasicQosOk) ID() ID { return IDBasicQosOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1461,7 +1461,7 @@ func (m *BasicQosOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*BasicQosOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicQosOk))
 	return dst
@@ -1478,7 +1478,7 @@ type BasicConsume struct {
 	Arguments   []byte
 }
 
-// ID is 60, 20.
+// ID returns class 60, method 20.
 func (*BasicConsume) ID() ID { return IDBasicConsume }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1496,7 +1496,7 @@ func (m *BasicConsume) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicConsume) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicConsume))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1512,7 +1512,7 @@ type BasicConsumeOk struct {
 	ConsumerTag string
 }
 
-// ID is 60, 21.
+// ID returns class 60, method 21.
 func (*BasicConsumeOk) ID() ID { return IDBasicConsumeOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1522,7 +1522,7 @@ func (m *BasicConsumeOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicConsumeOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicConsumeOk))
 	dst = appendShort(dst, m.ConsumerTag)
@@ -1535,7 +1535,7 @@ type BasicCancel struct {
 	NoWait      bool
 }
 
-// ID is 60, 30.
+// ID returns class 60, method 30.
 func (*BasicCancel) ID() ID { return IDBasicCancel }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1547,7 +1547,7 @@ func (m *BasicCancel) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicCancel) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicCancel))
 	dst = appendShort(dst, m.ConsumerTag)
@@ -1560,7 +1560,7 @@ type BasicCancelOk struct {
 	ConsumerTag string
 }
 
-// ID is 60, 31.
+// ID returns class 60, method 31.
 func (*BasicCancelOk) ID() ID { return IDBasicCancelOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1570,7 +1570,7 @@ func (m *BasicCancelOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicCancelOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicCancelOk))
 	dst = appendShort(dst, m.ConsumerTag)
@@ -1585,7 +1585,7 @@ type BasicPublish struct {
 	Immediate  bool
 }
 
-// ID is 60, 40.
+// ID returns class 60, method 40.
 func (*BasicPublish) ID() ID { return IDBasicPublish }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1600,7 +1600,7 @@ func (m *BasicPublish) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicPublish) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicPublish))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1618,7 +1618,7 @@ type BasicReturn struct {
 	RoutingKey []byte
 }
 
-// ID is 60, 50.
+// ID returns class 60, method 50.
 func (*BasicReturn) ID() ID { return IDBasicReturn }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1631,7 +1631,7 @@ func (m *BasicReturn) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicReturn) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicReturn))
 	dst = binary.BigEndian.AppendUint16(dst, m.ReplyCode)
@@ -1650,7 +1650,7 @@ type BasicDeliver struct {
 	RoutingKey  []byte
 }
 
-// ID is 60, 60.
+// ID returns class 60, method 60.
 func (*BasicDeliver) ID() ID { return IDBasicDeliver }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1665,7 +1665,7 @@ func (m *BasicDeliver) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicDeliver) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicDeliver))
 	dst = appendShort(dst, m.ConsumerTag)
@@ -1682,7 +1682,7 @@ type BasicGet struct {
 	NoAck bool
 }
 
-// ID is 60, 70.
+// ID returns class 60, method 70.
 func (*BasicGet) ID() ID { return IDBasicGet }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1695,7 +1695,7 @@ func (m *BasicGet) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicGet) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicGet))
 	dst = binary.BigEndian.AppendUint16(dst, 0)
@@ -1713,7 +1713,7 @@ type BasicGetOk struct {
 	MessageCount uint32
 }
 
-// ID is 60, 71.
+// ID returns class 60, method 71.
 func (*BasicGetOk) ID() ID { return IDBasicGetOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1728,7 +1728,7 @@ func (m *BasicGetOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicGetOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicGetOk))
 	dst = binary.BigEndian.AppendUint64(dst, m.DeliveryTag)
@@ -1743,7 +1743,7 @@ func (m *BasicGetOk) Append(dst []byte) []byte {
 type BasicGetEmpty struct {
 }
 
-// ID is 60, 72.
+// ID returns class 60, method 72.
 func (*BasicGetEmpty) ID() ID { return IDBasicGetEmpty }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1753,7 +1753,7 @@ func (m *BasicGetEmpty) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*BasicGetEmpty) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicGetEmpty))
 	dst = appendShort(dst, "")
@@ -1766,7 +1766,7 @@ type BasicAck struct {
 	Multiple    bool
 }
 
-// ID is 60, 80.
+// ID returns class 60, method 80.
 func (*BasicAck) ID() ID { return IDBasicAck }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1778,7 +1778,7 @@ func (m *BasicAck) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicAck) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicAck))
 	dst = binary.BigEndian.AppendUint64(dst, m.DeliveryTag)
@@ -1792,7 +1792,7 @@ type BasicReject struct {
 	Requeue     bool
 }
 
-// ID is 60, 90.
+// ID returns class 60, method 90.
 func (*BasicReject) ID() ID { return IDBasicReject }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1804,7 +1804,7 @@ func (m *BasicReject) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicReject) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicReject))
 	dst = binary.BigEndian.AppendUint64(dst, m.DeliveryTag)
@@ -1817,7 +1817,7 @@ type BasicRecoverAsync struct {
 	Requeue bool
 }
 
-// ID is 60, 100.
+// ID returns class 60, method 100.
 func (*BasicRecoverAsync) ID() ID { return IDBasicRecoverAsync }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1828,7 +1828,7 @@ func (m *BasicRecoverAsync) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicRecoverAsync) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicRecoverAsync))
 	dst = append(dst, bit(m.Requeue, 0))
@@ -1840,7 +1840,7 @@ type BasicRecover struct {
 	Requeue bool
 }
 
-// ID is 60, 110.
+// ID returns class 60, method 110.
 func (*BasicRecover) ID() ID { return IDBasicRecover }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1851,7 +1851,7 @@ func (m *BasicRecover) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicRecover) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicRecover))
 	dst = append(dst, bit(m.Requeue, 0))
@@ -1862,7 +1862,7 @@ func (m *BasicRecover) Append(dst []byte) []byte {
 type BasicRecoverOk struct {
 }
 
-// ID is 60, 111.
+// ID returns class 60, method 111.
 func (*BasicRecoverOk) ID() ID { return IDBasicRecoverOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1871,7 +1871,7 @@ func (m *BasicRecoverOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*BasicRecoverOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicRecoverOk))
 	return dst
@@ -1884,7 +1884,7 @@ type BasicNack struct {
 	Requeue     bool
 }
 
-// ID is 60, 120.
+// ID returns class 60, method 120.
 func (*BasicNack) ID() ID { return IDBasicNack }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1897,7 +1897,7 @@ func (m *BasicNack) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *BasicNack) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDBasicNack))
 	dst = binary.BigEndian.AppendUint64(dst, m.DeliveryTag)
@@ -1909,7 +1909,7 @@ func (m *BasicNack) Append(dst []byte) []byte {
 type TxSelect struct {
 }
 
-// ID is 90, 10.
+// ID returns class 90, method 10.
 func (*TxSelect) ID() ID { return IDTxSelect }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1918,7 +1918,7 @@ func (m *TxSelect) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxSelect) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxSelect))
 	return dst
@@ -1928,7 +1928,7 @@ func (*TxSelect) Append(dst []byte) []byte {
 type TxSelectOk struct {
 }
 
-// ID is 90, 11.
+// ID returns class 90, method 11.
 func (*TxSelectOk) ID() ID { return IDTxSelectOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1937,7 +1937,7 @@ func (m *TxSelectOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxSelectOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxSelectOk))
 	return dst
@@ -1947,7 +1947,7 @@ func (*TxSelectOk) Append(dst []byte) []byte {
 type TxCommit struct {
 }
 
-// ID is 90, 20.
+// ID returns class 90, method 20.
 func (*TxCommit) ID() ID { return IDTxCommit }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1956,7 +1956,7 @@ func (m *TxCommit) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxCommit) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxCommit))
 	return dst
@@ -1966,7 +1966,7 @@ func (*TxCommit) Append(dst []byte) []byte {
 type TxCommitOk struct {
 }
 
-// ID is 90, 21.
+// ID returns class 90, method 21.
 func (*TxCommitOk) ID() ID { return IDTxCommitOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1975,7 +1975,7 @@ func (m *TxCommitOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxCommitOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxCommitOk))
 	return dst
@@ -1985,7 +1985,7 @@ func (*TxCommitOk) Append(dst []byte) []byte {
 type TxRollback struct {
 }
 
-// ID is 90, 30.
+// ID returns class 90, method 30.
 func (*TxRollback) ID() ID { return IDTxRollback }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -1994,7 +1994,7 @@ func (m *TxRollback) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxRollback) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxRollback))
 	return dst
@@ -2004,7 +2004,7 @@ func (*TxRollback) Append(dst []byte) []byte {
 type TxRollbackOk struct {
 }
 
-// ID is 90, 31.
+// ID returns class 90, method 31.
 func (*TxRollbackOk) ID() ID { return IDTxRollbackOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -2013,7 +2013,7 @@ func (m *TxRollbackOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*TxRollbackOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDTxRollbackOk))
 	return dst
@@ -2024,7 +2024,7 @@ type ConfirmSelect struct {
 	NoWait bool
 }
 
-// ID is 85, 10.
+// ID returns class 85, method 10.
 func (*ConfirmSelect) ID() ID { return IDConfirmSelect }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -2035,7 +2035,7 @@ func (m *ConfirmSelect) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *ConfirmSelect) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConfirmSelect))
 	dst = append(dst, bit(m.NoWait, 0))
@@ -2046,7 +2046,7 @@ func (m *ConfirmSelect) Append(dst []byte) []byte {
 type ConfirmSelectOk struct {
 }
 
-// ID is 85, 11.
+// ID returns class 85, method 11.
 func (*ConfirmSelectOk) ID() ID { return IDConfirmSelectOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -2055,7 +2055,7 @@ func (m *ConfirmSelectOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (*ConfirmSelectOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDConfirmSelectOk))
 	return dst
@@ -2071,7 +2071,7 @@ type AccessRequest struct {
 	Read      bool
 }
 
-// ID is 30, 10.
+// ID returns class 30, method 10.
 func (*AccessRequest) ID() ID { return IDAccessRequest }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -2087,7 +2087,7 @@ func (m *AccessRequest) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *AccessRequest) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDAccessRequest))
 	dst = appendShort(dst, m.Realm)
@@ -2100,7 +2100,7 @@ type AccessRequestOk struct {
 	Ticket uint16
 }
 
-// ID is 30, 11.
+// ID returns class 30, method 11.
 func (*AccessRequestOk) ID() ID { return IDAccessRequestOk }
 
 // Decode reads the arguments; byte fields are views into b.
@@ -2110,7 +2110,7 @@ func (m *AccessRequestOk) Decode(b []byte) error {
 	return d.end()
 }
 
-// Append writes the ids and the arguments behind dst.
+// Append appends the ids and the arguments to dst.
 func (m *AccessRequestOk) Append(dst []byte) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(IDAccessRequestOk))
 	dst = binary.BigEndian.AppendUint16(dst, m.Ticket)

@@ -58,7 +58,7 @@ func TestFrameFaultsAreRefused(t *testing.T) {
 	}
 }
 
-// every is one value of each method, each field filled with something of its own.
+// every returns one instance of each method, with distinct values in its fields.
 func every(t testing.TB) []Method {
 	var all []Method
 	for class := uint32(0); class < 100; class++ {

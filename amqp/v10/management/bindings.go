@@ -14,13 +14,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// binding is what a request names.
+// binding is a binding as a management request describes it.
 type binding struct {
 	entry.Binding
 	toQueue bool
 }
 
-// command binds, or with undo unbinds.
+// command returns a function that builds the bind command, or with undo the unbind command.
 func (b *binding) command(undo bool) func(entry.Ref) entry.Addressed {
 	return func(ref entry.Ref) entry.Addressed {
 		b.Ref = ref
@@ -58,7 +58,7 @@ func bind(r *Request, _, _ string) (Response, *Step) {
 	return one(b.command(false), done, linking)
 }
 
-// bindingOf reads what a location or a query says of a binding.
+// bindingOf parses a binding from a location path or a query string.
 func bindingOf(text, separator string, unescape func(string) (string, error)) (b *binding, hash string, ok bool) {
 	b = &binding{}
 	for _, field := range strings.Split(text, separator) {
@@ -84,8 +84,8 @@ func bindingOf(text, separator string, unescape func(string) (string, error)) (b
 	return b, hash, b.Source != "" && b.Destination != ""
 }
 
-// bound has b's source looked at, and then answers the bindings like b: the machine is not behind
-// what its clients know then.
+// bound passes the bindings with b's source, destination and key to then. It first declares the
+// source passively, so that this node's state includes every change that the client has seen.
 func (r *Request) bound(b *binding, then func([]core.BindingInfo) (Response, *Step)) (Response, *Step) {
 	look := func(ref entry.Ref) entry.Addressed {
 		return &entry.ExchangeDeclare{Ref: ref, Name: b.Source, Passive: true}
@@ -118,7 +118,7 @@ func getBindings(r *Request, _, query string) (Response, *Step) {
 	})
 }
 
-// about is what a client is told of a binding.
+// about returns the description of a binding for a response.
 func about(x *core.BindingInfo) amqp10.Map {
 	table, _ := message.ParseTable(x.Arguments)
 	short, long := "dste", "destination_exchange"

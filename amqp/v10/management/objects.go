@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// arguments are those of a declaration or a binding, as the machine takes them.
+// arguments returns the request's arguments as an encoded AMQP 0-9-1 table.
 func (f fields) arguments() []byte {
 	m, _ := f["arguments"].(amqp10.Map)
 	if len(m) == 0 {
@@ -18,7 +18,7 @@ func (f fields) arguments() []byte {
 }
 
 func getQueue(r *Request, name, _ string) (Response, *Step) {
-	name = session.CleanName(name) // for the lookup
+	name = session.CleanName(name) // the lookup needs the normalised name
 	return one(func(ref entry.Ref) entry.Addressed { return &entry.QueueDeclare{Ref: ref, Name: name, Passive: true} },
 		func(*session.Event) Response { return r.queue(name, 200) }, nil)
 }
@@ -28,7 +28,7 @@ func putQueue(r *Request, name, _ string) (Response, *Step) {
 	if err != nil {
 		return wrong("the body of PUT %s: %v", r.Path, err)
 	}
-	name = session.CleanName(name) // for the lookups
+	name = session.CleanName(name) // the lookup needs the normalised name
 	x := &entry.QueueDeclare{
 		Name:       name,
 		Durable:    f.truth("durable", true),
@@ -47,8 +47,8 @@ func putQueue(r *Request, name, _ string) (Response, *Step) {
 	}, declaring)
 }
 
-// queue is what a client is told of a queue. One that has gone meanwhile was there when the machine
-// said so.
+// queue returns the response that describes a queue, or status 404 if the queue has been deleted
+// meanwhile.
 func (r *Request) queue(name string, status int) Response {
 	q, there := r.Look.Queue(r.Vhost, name)
 	if !there {
@@ -68,7 +68,7 @@ func (r *Request) queue(name string, status int) Response {
 	}}
 }
 
-// counted is the response to what did away with messages.
+// counted returns the response to a purge or a delete, with the number of removed messages.
 func counted(e *session.Event) Response {
 	return Response{200, amqp10.Map{{Key: "message_count", Value: uint64(e.Messages)}}}
 }
@@ -86,7 +86,7 @@ func putExchange(r *Request, name, _ string) (Response, *Step) {
 	if err != nil {
 		return wrong("the body of PUT %s: %v", r.Path, err)
 	}
-	name = session.CleanName(name) // for the lookups
+	name = session.CleanName(name)
 	x := &entry.ExchangeDeclare{
 		Name: name, Type: f.text("type"), Durable: f.truth("durable", true), AutoDelete: f.truth("auto_delete", false),
 		Internal: f.truth("internal", false), Arguments: f.arguments(),

@@ -12,31 +12,31 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Request is what a client asks for.
+// Request is a client's request to /management.
 type Request struct {
 	Method, Path string
-	Body         any // as amqp10.Parse answers it
+	Body         any // a value from amqp10.Parse
 	Vhost        string
 	Look         endpoint.Look
 	// SetToken receives the body of PUT /auth/tokens; may be nil.
 	SetToken func(token string)
 }
 
-// Response is the answer. The status is one of HTTP; where it says that something is wrong, the
-// body is a text.
+// Response is the reply to a Request. Status is an HTTP status code. After an error, Body is a
+// string.
 type Response struct {
 	Status int
 	Body   any
 }
 
-// Step is a part of a request: a command, and what follows from its reply or refusal. That is the
-// response, or another step.
+// Step is one command of a request. Then turns its reply or refusal into the response, or into the
+// next step.
 type Step struct {
 	Command func(entry.Ref) entry.Addressed
 	Then    func(*session.Event) (Response, *Step)
 }
 
-// Begin answers the first step of a request, or the response to one that needs none.
+// Begin returns the first step of a request, or the response to one that needs none.
 func Begin(r *Request) (Response, *Step) {
 	path, query, _ := strings.Cut(r.Path, "?")
 	parts := strings.Split(strings.TrimPrefix(path, "/"), "/")
@@ -45,7 +45,7 @@ func Begin(r *Request) (Response, *Step) {
 		if err != nil {
 			return wrong("path '%s' has invalid percent-encoding: write %% as %%25", r.Path)
 		}
-		if parts[0] != "bindings" { // whose names are encoded a second time
+		if parts[0] != "bindings" { // a binding's fields are unescaped later, after they are split
 			parts[i] = text
 		}
 	}
@@ -61,7 +61,7 @@ func Begin(r *Request) (Response, *Step) {
 	return Response{404, "no such operation: " + r.Method + " " + path}, nil
 }
 
-// routes are what can be asked for: GET /queues/Q and so on.
+// routes are the supported operations, such as GET /queues/Q.
 var routes = []struct {
 	method, kind string
 	parts        int
@@ -92,8 +92,8 @@ func setToken(r *Request, _, _ string) (Response, *Step) {
 	return done(nil), nil
 }
 
-// one is a request of one command. done makes the response of its reply. statuses replace the usual
-// status of some refusals, as RabbitMQ does for that request.
+// one returns the step of a request that needs a single command. done builds the response from its
+// reply. statuses override the usual status of some refusals, to match RabbitMQ.
 func one(command func(entry.Ref) entry.Addressed, done func(*session.Event) Response, statuses map[core.Code]int) (Response, *Step) {
 	return Response{}, &Step{command, func(e *session.Event) (Response, *Step) {
 		if e.Kind == core.EffectRefused {
@@ -112,7 +112,7 @@ func wrong(format string, args ...any) (Response, *Step) {
 	return Response{400, fmt.Sprintf(format, args...)}, nil
 }
 
-// done is the response that says nothing more.
+// done returns the empty response for success.
 func done(*session.Event) Response { return Response{204, nil} }
 
 // refused returns the response to a refused command.

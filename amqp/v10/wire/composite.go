@@ -18,10 +18,11 @@ type Composite interface {
 	fields(*fields)
 }
 
-// Split reads what b begins with: the descriptor of a composite value, its list, and what stands
-// behind it. All are views. What is in the list is looked at when its fields are read.
+// Split returns the descriptor and the list of the composite value at the start of b, and the bytes
+// after it. The slices point into b. The list's contents are not validated until its fields are
+// read.
 func Split(b []byte) (code Code, list, rest []byte, err error) {
-	if len(b) > 3 && b[0] == 0 && b[1] == smallUlong { // nearly always
+	if len(b) > 3 && b[0] == 0 && b[1] == smallUlong { // the usual encoding of a descriptor
 		code, b = Code(b[2]), b[3:]
 	} else if code, b, err = descriptor(b); err != nil {
 		return 0, nil, nil, err
@@ -35,7 +36,8 @@ func Split(b []byte) (code Code, list, rest []byte, err error) {
 	return code, nil, nil, err
 }
 
-// listBytes is how many octets the list takes that b begins with, 0 if it begins with none.
+// listBytes returns the encoded size of the list at the start of b, or 0 if b does not start with a
+// list.
 func listBytes(b []byte) int {
 	switch {
 	case len(b) > 0 && b[0] == emptyList:
@@ -67,14 +69,13 @@ func descriptor(b []byte) (Code, []byte, error) {
 	return 0, nil, fmt.Errorf("%w: an unknown descriptor", amqp10.ErrMalformed)
 }
 
-// Is says whether b is a composite value of a type; null is none.
+// Is reports whether b encodes a composite value with the given descriptor. It is false for null.
 func Is(b []byte, code Code) bool {
 	got, _, err := descriptor(b)
 	return err == nil && got == code
 }
 
-// Decode reads a composite value, as it stands in another one's field, into x. All fields of x are
-// set.
+// Decode decodes a composite value, including its descriptor, into x. It sets all fields of x.
 func Decode(b []byte, x Composite) error {
 	code, list, _, err := Split(b)
 	if err == nil && code != x.Code() {
@@ -94,7 +95,7 @@ func DecodeList(list []byte, x Composite) error {
 	return readFields(list, x)
 }
 
-// items are the items of a list, and how many there are.
+// items returns the items of a list, and how many there are.
 func items(list []byte) (b []byte, n int) {
 	switch list[0] {
 	case smallList:
@@ -109,7 +110,7 @@ func readFields(list []byte, x Composite) error {
 	f := fields{code: x.Code()}
 	f.b, f.left = items(list)
 	f.visit(x)
-	for f.left > 0 && f.err == nil { // fields that nobody knows
+	for f.left > 0 && f.err == nil { // skips unknown trailing fields
 		f.next("", false)
 	}
 	if f.err == nil && len(f.b) > 0 {
@@ -153,10 +154,10 @@ type Uint struct {
 	Set   bool
 }
 
-// Some is a Uint that is there.
+// Some returns a Uint that is set to value.
 func Some(value uint32) Uint { return Uint{value, true} }
 
-// Or answers the value, or another one where it is missing.
+// Or returns the value, or other if it is not set.
 func (x Uint) Or(other uint32) uint32 {
 	if x.Set {
 		return x.Value
@@ -169,12 +170,12 @@ type fields struct {
 	code     Code
 	encoding bool
 	b        []byte // written so far, or still to be read
-	left     int    // fields that are written, or left
+	left     int    // number of fields written so far, or still to be read
 	err      error
 }
 
-// visit goes over the fields of x. The types that come once per message are called by their own
-// name: f stays on the stack then, where a call by an interface would have it allocated.
+// visit encodes or decodes the fields of x. The per-message types are called directly, because a
+// call through the interface would move f to the heap.
 func (f *fields) visit(x Composite) {
 	switch x := x.(type) {
 	case *Transfer:
@@ -190,7 +191,7 @@ func (f *fields) visit(x Composite) {
 	}
 }
 
-// next reads the next field; nil is a missing one.
+// next reads the next field, and returns nil if it is absent or null.
 func (f *fields) next(name string, required bool) []byte {
 	if f.err != nil {
 		return nil
@@ -217,8 +218,8 @@ func (f *fields) wrong(name string) {
 	f.err = fmt.Errorf("%w: %s of %v has the wrong type", amqp10.ErrMalformed, name, f.code)
 }
 
-// integer reads an unsigned integer of at most so many octets; other is its value where it is
-// missing.
+// integer reads an unsigned integer whose constructor is one of codes. It returns other if the
+// field is absent.
 func (f *fields) integer(name string, codes string, required bool, other uint64) (value uint64, there bool) {
 	b := f.next(name, required)
 	if b == nil {
@@ -262,7 +263,7 @@ func (f *fields) option(name string, x *Uint) {
 	}
 }
 
-// optionalUshort is remote-channel alone.
+// optionalUshort encodes or decodes an optional ushort. Only remote-channel is one.
 func (f *fields) optionalUshort(name string, x *Uint) {
 	switch {
 	case !f.encoding:
@@ -319,7 +320,7 @@ func (f *fields) bool(name string, x *bool, required bool) {
 	}
 }
 
-// octets is a text, a symbol or octets.
+// octets reads the content of a string, symbol or binary field.
 func (f *fields) octets(name, codes string, required bool) []byte {
 	b := f.next(name, required)
 	switch {
@@ -334,7 +335,7 @@ func (f *fields) octets(name, codes string, required bool) []byte {
 	return nil
 }
 
-// text is a string; an empty one that is not required is written as null.
+// text encodes or decodes a string field. An empty optional string is written as null.
 func (f *fields) text(name string, x *string, required bool) {
 	switch {
 	case !f.encoding:
@@ -359,7 +360,8 @@ func (f *fields) symbol(name string, x *amqp10.Symbol, required bool) {
 	}
 }
 
-// binary is octets: a view of what was read. Empty ones are there, nil ones are not.
+// binary encodes or decodes a binary field. A decoded value points into the input. nil stands for
+// null, unlike an empty slice.
 func (f *fields) binary(name string, x *[]byte, required bool) {
 	switch {
 	case !f.encoding:
@@ -373,7 +375,8 @@ func (f *fields) binary(name string, x *[]byte, required bool) {
 	}
 }
 
-// value is a value of any type: a view, nil for null.
+// value passes a field of any type through in encoded form. A decoded value points into the input,
+// and nil stands for null.
 func (f *fields) value(name string, x *[]byte) {
 	switch {
 	case !f.encoding:
@@ -385,7 +388,7 @@ func (f *fields) value(name string, x *[]byte) {
 	}
 }
 
-// table is a map, read whole.
+// table encodes or decodes a map field.
 func (f *fields) table(name string, x *amqp10.Map) {
 	switch {
 	case f.encoding && *x == nil:
@@ -414,8 +417,8 @@ func (f *fields) parsed(name string) any {
 	return value
 }
 
-// symbols is a field that may have several symbols: an array, a single one, or a list, which some
-// clients send.
+// symbols encodes or decodes a field of several symbols. It accepts an array, a single symbol, or a
+// list, which some clients send.
 func (f *fields) symbols(name string, x *[]amqp10.Symbol) {
 	if f.encoding {
 		f.writeSymbols(*x)

@@ -195,7 +195,7 @@ func (x *Target) fields(f *fields) {
 	f.symbols("capabilities", &x.Capabilities)
 }
 
-// policy is an expiry-policy: a terminus that names none ends with its session.
+// policy encodes or decodes an expiry-policy, whose default is session-end.
 func (f *fields) policy(x *amqp10.Symbol) {
 	if f.symbol("expiry-policy", x, false); !f.encoding && *x == "" {
 		*x = expirySessionEnd

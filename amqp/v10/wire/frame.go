@@ -14,17 +14,17 @@ const (
 
 const headerBytes = 8
 
-// ErrFraming says that octets are no frame: amqp:connection:framing-error.
+// ErrFraming means that a frame is malformed (amqp:connection:framing-error).
 var ErrFraming = errors.New("framing error")
 
-// Frame is one frame; Body is a view, empty in a sign of life.
+// Frame is one frame. Body points into the input, and is empty in a heartbeat.
 type Frame struct {
 	Type    byte
 	Channel uint16
 	Body    []byte
 }
 
-// FrameBytes answers how many octets the frame at the start of b takes, 0 while that is not known.
+// FrameBytes returns how many octets the frame at the start of b takes, 0 while that is not known.
 func FrameBytes(b []byte) int {
 	if len(b) < 4 {
 		return 0
@@ -32,7 +32,7 @@ func FrameBytes(b []byte) int {
 	return int(binary.BigEndian.Uint32(b))
 }
 
-// ReadFrame reads a frame of which b is exactly the octets.
+// ReadFrame parses b, which must be exactly one frame.
 func ReadFrame(b []byte) (Frame, error) {
 	if len(b) < headerBytes {
 		return Frame{}, fmt.Errorf("%w: a frame of %d bytes", ErrFraming, len(b))
@@ -47,19 +47,19 @@ func ReadFrame(b []byte) (Frame, error) {
 	return Frame{Type: b[5], Channel: binary.BigEndian.Uint16(b[6:]), Body: b[offset:]}, nil
 }
 
-// BeginFrame begins a frame; what it answers for at goes to FinishFrame.
+// BeginFrame appends a frame header. Pass the returned offset at to FinishFrame.
 func BeginFrame(dst []byte, kind byte, channel uint16) (_ []byte, at int) {
 	return binary.BigEndian.AppendUint16(append(dst, 0, 0, 0, 0, 2, kind), channel), len(dst)
 }
 
-// FinishFrame writes the size of a frame, now that all of it is there, but for more octets that the
-// caller writes behind it.
+// FinishFrame sets the size of the frame that starts at offset at. more is the number of payload
+// bytes that the caller writes after dst.
 func FinishFrame(dst []byte, at, more int) []byte {
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at+more))
 	return dst
 }
 
-// AppendFrame encodes a frame with a performative alone.
+// AppendFrame encodes a frame with a performative and no payload.
 func AppendFrame(dst []byte, kind byte, channel uint16, x Composite) []byte {
 	dst, at := BeginFrame(dst, kind, channel)
 	return FinishFrame(Append(dst, x), at, 0)

@@ -6,16 +6,16 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// A transfer is read and written for each message. What it mostly looks like is done here at once;
-// everything else goes over its fields.
+// Every message needs a transfer, so this file has fast paths for its usual form. Other forms use
+// the generic field codec.
 
-// plain says whether x has what a transfer mostly has, and nothing else.
+// plain reports whether x has only the usual fields, so that the fast path can encode it.
 func (x *Transfer) plain() bool {
 	return x.ReceiverSettleMode == nil && x.State == nil && !x.Resume && !x.Aborted && !x.Batchable &&
 		x.DeliveryID.Set && x.MessageFormat.Set && x.DeliveryTag != nil && len(x.DeliveryTag) <= 32
 }
 
-// append is what appendFields does, without going over fields: it is done for each message.
+// append is the fast path of appendFields for a transfer with only the usual fields.
 func (x *Transfer) append(dst []byte) []byte {
 	at := len(dst)
 	dst = amqp10.AppendUint(append(dst, 0, smallUlong, byte(CodeTransfer), smallList, 0, 11), x.Handle)
@@ -47,7 +47,8 @@ func AppendDelivery(dst []byte, handle, id uint32, tag uint64, settled bool) []b
 	return dst
 }
 
-// read takes a list that has nothing unusual; false, and x is to be read otherwise.
+// read decodes a transfer in its usual form. If it returns false, the caller must use the generic
+// decoder.
 func (x *Transfer) read(list []byte) bool {
 	b, left := items(list)
 	q := quick{b: b, left: left}
@@ -55,7 +56,7 @@ func (x *Transfer) read(list []byte) bool {
 	*x = Transfer{}
 	x.Handle, x.DeliveryID, x.DeliveryTag, x.MessageFormat, x.Settled, x.More = handle.Value,
 		q.uint(), q.binary(), q.uint(), q.bool(), q.bool()
-	for i := range min(5, q.left) { // a mode and a state; then flags
+	for i := range min(5, q.left) { // rcv-settle-mode and state must be null, and the three flags unset
 		if c := q.take(); c != null && (i < 2 || c != no) {
 			return false
 		}
@@ -67,10 +68,10 @@ func (x *Transfer) read(list []byte) bool {
 type quick struct {
 	b    []byte
 	left int
-	odd  bool // something else came
+	odd  bool // a field had an unusual encoding
 }
 
-// take reads a constructor, null where fields are left out.
+// take reads the next field's constructor, or returns null if the list has ended.
 func (q *quick) take() byte {
 	switch {
 	case q.left == 0:

@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// The constructors that fields are read by.
+// The format codes (constructors) of the field types.
 const (
 	null       = 0x40
 	yes        = 0x41
@@ -57,7 +57,7 @@ const (
 	CodeOutcome            Code = 0x44
 )
 
-// codes are the descriptors as symbols.
+// codes maps symbolic descriptors to their numeric codes.
 var codes = map[string]Code{
 	"amqp:open:list": CodeOpen, "amqp:begin:list": CodeBegin, "amqp:attach:list": CodeAttach, "amqp:flow:list": CodeFlow,
 	"amqp:transfer:list": CodeTransfer, "amqp:disposition:list": CodeDisposition, "amqp:detach:list": CodeDetach,
@@ -70,7 +70,7 @@ var codes = map[string]Code{
 	"amqp:sasl-response:list": CodeResponse, "amqp:sasl-outcome:list": CodeOutcome,
 }
 
-// String is the type's name.
+// String returns the type's name.
 func (c Code) String() string {
 	for name, code := range codes {
 		if code == c {
@@ -96,7 +96,7 @@ type (
 	}
 	// Begin begins a session.
 	Begin struct {
-		RemoteChannel       Uint // a ushort
+		RemoteChannel       Uint // encoded as a ushort
 		NextOutgoingID      uint32
 		IncomingWindow      uint32
 		OutgoingWindow      uint32
@@ -109,11 +109,11 @@ type (
 	Attach struct {
 		Name                 string
 		Handle               uint32
-		Receiver             bool // the role of who sends this
+		Receiver             bool // role of the peer that sends this frame
 		SenderSettleMode     uint8
 		ReceiverSettleMode   uint8
-		Source               []byte // a Source
-		Target               []byte // a Target or a Coordinator
+		Source               []byte // an encoded Source
+		Target               []byte // an encoded Target or Coordinator
 		Unsettled            []byte // a map of delivery tags to states
 		IncompleteUnsettled  bool
 		InitialDeliveryCount Uint
@@ -134,7 +134,7 @@ type (
 		Available      Uint
 		Drain          bool
 		Echo           bool
-		Properties     []byte // a map
+		Properties     []byte // an encoded map
 	}
 	// Transfer brings a message, or a part of one.
 	Transfer struct {
@@ -144,7 +144,7 @@ type (
 		MessageFormat      Uint
 		Settled            bool
 		More               bool
-		ReceiverSettleMode []byte // a ubyte
+		ReceiverSettleMode []byte // an encoded ubyte
 		State              []byte
 		Resume             bool
 		Aborted            bool
@@ -152,7 +152,7 @@ type (
 	}
 	// Disposition tells the state of deliveries.
 	Disposition struct {
-		Receiver  bool // the role of who sends this
+		Receiver  bool // role of the peer that sends this frame
 		First     uint32
 		Last      Uint
 		Settled   bool
@@ -163,13 +163,13 @@ type (
 	Detach struct {
 		Handle uint32
 		Closed bool
-		Error  []byte // an Error
+		Error  []byte // an encoded Error
 	}
 	// End ends a session.
 	End struct{ Error []byte }
 	// Close closes a connection.
 	Close struct{ Error []byte }
-	// Error is what went wrong.
+	// Error describes why a delivery, link, session or connection failed.
 	Error struct {
 		Condition   amqp10.Symbol
 		Description string
@@ -178,22 +178,23 @@ type (
 )
 
 type (
-	// Received is the state of a delivery of which a part has come.
+	// Received is the state of a partly received delivery.
 	Received struct {
 		SectionNumber uint32
 		SectionOffset uint64
 	}
-	// Accepted is the outcome of a delivery that was taken.
+	// Accepted is the outcome of a successfully processed delivery.
 	Accepted struct{}
-	// Rejected is the outcome of one that cannot be processed.
+	// Rejected is the outcome of a delivery that cannot be processed.
 	Rejected struct{ Error []byte }
-	// Released is the outcome of one that was not looked at.
+	// Released is the outcome of a delivery that is returned unprocessed.
 	Released struct{}
-	// Modified is the outcome of one that is given back with remarks.
+	// Modified is the outcome of a delivery that is returned with changes to its header or
+	// annotations.
 	Modified struct {
 		DeliveryFailed     bool
 		UndeliverableHere  bool
-		MessageAnnotations []byte // a map
+		MessageAnnotations []byte // an encoded map
 	}
 	// Source is where the messages of a link come from.
 	Source struct {
@@ -202,28 +203,28 @@ type (
 		ExpiryPolicy          amqp10.Symbol
 		Timeout               uint32 // seconds
 		Dynamic               bool
-		DynamicNodeProperties []byte // a map
+		DynamicNodeProperties []byte // an encoded map
 		DistributionMode      amqp10.Symbol
 		Filter                amqp10.Map
 		DefaultOutcome        []byte
 		Outcomes              []amqp10.Symbol
 		Capabilities          []amqp10.Symbol
 	}
-	// Target is where they go.
+	// Target is the destination of a link's messages.
 	Target struct {
 		Address               []byte
 		Durable               uint32
 		ExpiryPolicy          amqp10.Symbol
 		Timeout               uint32 // seconds
 		Dynamic               bool
-		DynamicNodeProperties []byte // a map
+		DynamicNodeProperties []byte // an encoded map
 		Capabilities          []amqp10.Symbol
 	}
 	// Coordinator is the target of links that control transactions.
 	Coordinator struct{ Capabilities []amqp10.Symbol }
 	// Declare begins a transaction.
 	Declare struct{ GlobalID []byte }
-	// Discharge ends one.
+	// Discharge commits or rolls back a transaction.
 	Discharge struct {
 		TransactionID []byte
 		Fail          bool
@@ -238,19 +239,19 @@ type (
 )
 
 type (
-	// Mechanisms are what a client may log in with.
+	// Mechanisms lists the SASL mechanisms that the server offers.
 	Mechanisms struct{ Names []amqp10.Symbol }
-	// Init is a client's login.
+	// Init is sasl-init, with the client's mechanism and credentials.
 	Init struct {
 		Mechanism amqp10.Symbol
 		Response  []byte
 		Hostname  string
 	}
-	// Challenge asks for more.
+	// Challenge is the server's SASL challenge.
 	Challenge struct{ Challenge []byte }
-	// Response answers it.
+	// Response is the client's reply to a SASL challenge.
 	Response struct{ Response []byte }
-	// Outcome says how a login ended: 0 is good.
+	// Outcome is the result of the SASL exchange; 0 means success.
 	Outcome struct {
 		Result         uint8
 		AdditionalData []byte

@@ -126,7 +126,7 @@ func TestTransfersAreReadAsEveryCompositeIs(t *testing.T) {
 			x.DeliveryTag = make([]byte, r.IntN(9))
 		}
 		_, list, _, _ := Split(appendFields(nil, &x))
-		if size := list[1]; r.IntN(2) == 0 { // as some clients write every list
+		if size := list[1]; r.IntN(2) == 0 { // some clients encode every list in the long form
 			list = append([]byte{bigList, 0, 0, 0, size + 3, 0, 0, 0}, list[2:]...)
 		}
 		for range r.IntN(3) {

@@ -37,7 +37,7 @@ func fields(v reflect.Value) (parts []string) {
 	return parts
 }
 
-// Octets renders a body, the beginning of a long one.
+// Octets renders a body, and truncates a long one.
 func Octets(b []byte) string {
 	if len(b) > bodyShown {
 		return fmt.Sprintf("%q and %d more", b[:8], len(b)-8)

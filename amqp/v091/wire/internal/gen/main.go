@@ -45,8 +45,8 @@ var coders = map[string]coder{
 	"table":     {"[]byte", "longstr", "appendLong(dst, %s)", "nil"},
 }
 
-// view is how the names of a message are carried: their methods come once per message, and a string
-// would allocate.
+// view decodes a short string as a slice of the input. It is used for a message's exchange and
+// routing key, where a string would allocate for each message.
 var view = coder{"[]byte", "shortview", "appendShort(dst, %s)", "[]byte(nil)"}
 
 func (m method) coder(f field) coder {
@@ -80,7 +80,7 @@ func constants(b *bytes.Buffer, s *spec) {
 			fmt.Fprintf(b, "\tReply%s = %d\n", goName(k.Name), k.Value)
 		}
 	}
-	b.WriteString(")\n\n// ReplyName is a reply code's name as reply texts begin with it, \"\" for an unknown code.\n")
+	b.WriteString(")\n\n// ReplyName returns the name with which a reply code's texts begin, or \"\" for an unknown code.\n")
 	b.WriteString("func ReplyName(code uint16) string {\n\tswitch code {\n")
 	for _, k := range s.Constants {
 		if k.Value >= 200 && k.Name != "frame-end" {
@@ -102,15 +102,15 @@ func ids(b *bytes.Buffer, s *spec) {
 }
 
 func tables(b *bytes.Buffer, s *spec) {
-	b.WriteString("// New makes an empty method of the id, nil for an unknown one.\nfunc New(id ID) Method {\n\tswitch id {\n")
+	b.WriteString("// New returns an empty method with the given id, or nil for an unknown one.\nfunc New(id ID) Method {\n\tswitch id {\n")
 	each(s, func(name string, _ class, _ method) { fmt.Fprintf(b, "\tcase ID%s:\n\t\treturn new(%s)\n", name, name) })
 	b.WriteString("\t}\n\treturn nil\n}\n\n")
-	b.WriteString("// String is the method's name, such as basic.publish; \"\" for an unknown one.\nfunc (id ID) String() string {\n\tswitch id {\n")
+	b.WriteString("// String returns the method's name, such as basic.publish; \"\" for an unknown one.\nfunc (id ID) String() string {\n\tswitch id {\n")
 	each(s, func(name string, c class, m method) {
 		fmt.Fprintf(b, "\tcase ID%s:\n\t\treturn %q\n", name, c.Name+"."+m.Name)
 	})
 	b.WriteString("\t}\n\treturn \"\"\n}\n\n")
-	b.WriteString("// HasContent says whether a content header and body follow the method.\nfunc (id ID) HasContent() bool {\n\tswitch id {\n\tcase ")
+	b.WriteString("// HasContent reports whether a content header and body follow the method.\nfunc (id ID) HasContent() bool {\n\tswitch id {\n\tcase ")
 	var with []string
 	each(s, func(name string, _ class, m method) {
 		if m.Content == 1 {

@@ -18,7 +18,7 @@ func methodType(b *bytes.Buffer, c class, m method) {
 		}
 		fmt.Fprintf(b, "\t%s %s\n", goName(f.Name), m.coder(f).goType)
 	}
-	fmt.Fprintf(b, "}\n\n// ID is %d, %d.\nfunc (*%s) ID() ID { return ID%s }\n\n", c.Index, m.Index, name, name)
+	fmt.Fprintf(b, "}\n\n// ID returns class %d, method %d.\nfunc (*%s) ID() ID { return ID%s }\n\n", c.Index, m.Index, name, name)
 }
 
 // decoder writes Decode. Consecutive bits share octets, the first in the lowest bit.
@@ -60,7 +60,7 @@ func appender(b *bytes.Buffer, c class, m method) {
 	if !usesReceiver(m) {
 		receiver = ""
 	}
-	fmt.Fprintf(b, "// Append writes the ids and the arguments behind dst.\nfunc (%s*%s) Append(dst []byte) []byte {\n", receiver, name)
+	fmt.Fprintf(b, "// Append appends the ids and the arguments to dst.\nfunc (%s*%s) Append(dst []byte) []byte {\n", receiver, name)
 	fmt.Fprintf(b, "\tdst = binary.BigEndian.AppendUint32(dst, uint32(ID%s))\n", name)
 	for i := 0; i < len(m.Fields); i++ {
 		f := m.Fields[i]
@@ -87,7 +87,7 @@ func usesReceiver(m method) bool {
 	return false
 }
 
-// appendBits writes one octet for the run of bits that fields begins with and answers how many bits
+// appendBits writes one octet for the run of bits that fields begins with and returns how many bits
 // that were. No method has a run of more than eight.
 func appendBits(b *bytes.Buffer, fields []field) int {
 	b.WriteString("\tdst = append(dst, ")

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// spec is what of an AMQP 0-9-1 specification file the generator uses.
+// spec holds the parts of an AMQP 0-9-1 specification file that the generator uses.
 type spec struct {
 	Constants []constant `xml:"constant"`
 	Domains   []domain   `xml:"domain"`
@@ -64,8 +64,7 @@ func readSpec(paths ...string) (*spec, error) {
 	return s, s.resolve()
 }
 
-// kept are reserved fields that are of use all the same, with the names that they had in earlier
-// specifications.
+// kept maps the reserved fields that the broker uses to their names in earlier specifications.
 var kept = map[string]string{"connection.open-ok.reserved-1": "known-hosts"}
 
 func (s *spec) resolve() error {
