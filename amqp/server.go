@@ -1,6 +1,7 @@
 package amqp
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"fmt"
@@ -53,18 +54,10 @@ type Server struct {
 
 // New makes a Server.
 func New(o Options) *Server {
-	if o.HandshakesMax == 0 {
-		o.HandshakesMax = 1024
-	}
-	if o.TLSHandshakeTimeout == 0 {
-		o.TLSHandshakeTimeout = 5 * time.Second
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
-	if o.Endpoint.Logger == nil {
-		o.Endpoint.Logger = o.Logger
-	}
+	o.HandshakesMax = cmp.Or(o.HandshakesMax, 1024)
+	o.TLSHandshakeTimeout = cmp.Or(o.TLSHandshakeTimeout, 5*time.Second)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	o.Endpoint.Logger = cmp.Or(o.Endpoint.Logger, o.Logger)
 	o.Endpoint.EnsureDefaults()
 	spoken, newConn := o.dialect()
 	return &Server{

@@ -1,6 +1,7 @@
 package endpoint
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/x509"
@@ -147,13 +148,13 @@ type Options struct {
 
 // EnsureDefaults sets zero fields to their defaults.
 func (o *Options) EnsureDefaults() {
-	defaults(&o.MaxMessageBytes, 16<<20)
-	defaults(&o.HandshakeTimeout, 10*time.Second)
-	defaults(&o.CloseTimeout, 3*time.Second)
-	defaults(&o.LoginDelay, 500*time.Millisecond)
-	defaults(&o.OccupiedWait, 10*time.Second)
-	defaults(&o.Product, compatibleProduct)
-	defaults(&o.Platform, "Go")
+	o.MaxMessageBytes = cmp.Or(o.MaxMessageBytes, 16<<20)
+	o.HandshakeTimeout = cmp.Or(o.HandshakeTimeout, 10*time.Second)
+	o.CloseTimeout = cmp.Or(o.CloseTimeout, 3*time.Second)
+	o.LoginDelay = cmp.Or(o.LoginDelay, 500*time.Millisecond)
+	o.OccupiedWait = cmp.Or(o.OccupiedWait, 10*time.Second)
+	o.Product = cmp.Or(o.Product, compatibleProduct)
+	o.Platform = cmp.Or(o.Platform, "Go")
 	if o.secrets == nil {
 		o.secrets = make(chan struct{}, secretsAtOnce)
 	}
@@ -199,12 +200,6 @@ func (o *Options) Identity() (product, version string) {
 		return compatibleProduct, compatibleVersion
 	}
 	return o.Product, o.Version
-}
-
-func defaults[T comparable](field *T, value T) {
-	if zero := *new(T); *field == zero {
-		*field = value
-	}
 }
 
 // RandomName returns 128 random bits, encoded like the suffix of RabbitMQ's generated names.

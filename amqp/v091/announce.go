@@ -2,6 +2,7 @@ package v091
 
 import (
 	"encoding/json"
+	"strconv"
 
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 	"github.com/understudy-mq/understudy/core"
@@ -37,10 +38,7 @@ func AnnounceHosts(exchange string, hosts []string) (key string, properties, bod
 
 // AnnounceGeneration returns the message about the cluster's generation, which a promotion raises.
 func AnnounceGeneration(generation uint64) (properties, body []byte) {
-	body, err := json.Marshal(generation)
-	if err != nil { // cannot happen for a number
-		body = nil
-	}
+	body = strconv.AppendUint(nil, generation, 10)
 	return announcement(message.Table{{Key: "x-session-generation", Value: int64(generation)}}), body
 }
 

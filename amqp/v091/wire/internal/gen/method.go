@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"fmt"
+	"slices"
 )
 
 func methodType(b *bytes.Buffer, c class, m method) {
@@ -79,12 +80,7 @@ func appender(b *bytes.Buffer, c class, m method) {
 }
 
 func usesReceiver(m method) bool {
-	for _, f := range m.Fields {
-		if f.Reserved != 1 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.Fields, func(f field) bool { return f.Reserved != 1 })
 }
 
 // appendBits writes one octet for the run of bits that fields begins with and returns how many bits
