@@ -197,7 +197,10 @@ func (b *Broker) attachCommand(a Attach, s *Session) (entry.Attach, error) {
 	r.Expiry = b.cappedExpiry(a, r.Expiry)
 	s.dedup = newRecogniser(&r)
 	s.grant = Grant{Named: true, Expiry: r.Expiry, KeepInFlight: r.KeepInFlight, KeepNumbers: r.KeepNumbers}
-	cmd.Key, cmd.Process, cmd.Expiry, cmd.Expect = r.Key, r.Incarnation, r.Expiry, entry.Expect(r.Expect)
+	cmd.Key = r.Key
+	cmd.Process = r.Incarnation
+	cmd.Expiry = r.Expiry
+	cmd.Expect = entry.Expect(r.Expect)
 	cmd.KeepInFlight = r.KeepInFlight
 	cmd.KeepOnClose = r.KeepOnClose
 	cmd.SessionsMax = b.o.SessionsMax

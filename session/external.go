@@ -38,7 +38,8 @@ const (
 // isTopic reports whether an exchange is, or may be, a topic exchange.
 func (x *external) isTopic(exchange string) bool {
 	if time.Until(x.plainUntil) <= 0 || len(x.plain) >= declaredMax {
-		x.plain, x.plainUntil = map[string]bool{}, time.Now().Add(plainInterval)
+		x.plain = map[string]bool{}
+		x.plainUntil = time.Now().Add(plainInterval)
 	}
 	if x.plain[exchange] {
 		return false

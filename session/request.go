@@ -120,7 +120,9 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	if err := printable(what, id, 1, limit); err != nil {
 		return Request{}, err
 	}
-	r.Key, r.DedupHeaders, r.bridge = id, policy.Headers, IsBridge(properties)
+	r.Key = id
+	r.DedupHeaders = policy.Headers
+	r.bridge = IsBridge(properties)
 	return r, r.read(w, name)
 }
 

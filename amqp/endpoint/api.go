@@ -31,7 +31,9 @@ const apiTimeout = 10 * time.Minute
 // CallAPI runs a request in a new goroutine, and then calls done on the reading goroutine. stop
 // cancels the request. Only the reading goroutine may call CallAPI.
 func (c *Conn) CallAPI(x APIRequest, done func(APIResponse)) (stop func()) {
-	x.User, x.Lease, x.Peer = c.User(), c.lease, c.nc.RemoteAddr()
+	x.User = c.User()
+	x.Lease = c.lease
+	x.Peer = c.nc.RemoteAddr()
 	response := APIResponse{Status: 404, Body: []byte("this server has no admin API")}
 	return c.Await(apiTimeout, func(ctx context.Context) {
 		if c.opts.API != nil {

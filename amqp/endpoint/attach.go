@@ -39,7 +39,8 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	} else if c.opts.Identify != nil && with.Mechanism != "" {
 		var who *auth.Identity
 		if who, err = c.opts.Identify(with.User, with.Password, c.nc.RemoteAddr()); err == nil {
-			name, c.lease = who.User, auth.NewLease(who)
+			name = who.User
+			c.lease = auth.NewLease(who)
 		}
 	} else if with.User != "" {
 		name, err = c.opts.Authenticate(with.User, with.Password, c.nc.RemoteAddr())

@@ -61,7 +61,9 @@ func (b *inbuf) change(next *[]byte) {
 	if b.from != nil {
 		giveBack(b.from)
 	}
-	if b.from, b.buf = next, nil; next != nil {
+	b.from = next
+	b.buf = nil
+	if next != nil {
 		b.buf, b.size = *next, len(*next)
 	}
 }
@@ -96,7 +98,9 @@ func (b *inbuf) taken(n int) { b.start += n }
 func (b *inbuf) arrange(frame, frameMax int) {
 	left := b.octets()
 	if len(left) == 0 && !b.brimful {
-		if b.start, b.end = 0, 0; b.small >= smallReadsMax && b.size > readBytesMin {
+		b.start = 0
+		b.end = 0
+		if b.small >= smallReadsMax && b.size > readBytesMin {
 			b.change(nil)
 			b.size = readBytesMin
 		}

@@ -61,10 +61,13 @@ func (c *Conn) Info() Info {
 	if c.status.Closing.Load() {
 		x.State = "closing"
 	}
-	x.Name, x.Protocol, x.Since = c.name, c.protocol.Name, c.since
+	x.Name = c.name
+	x.Protocol = c.protocol.Name
+	x.Since = c.since
 	x.Peer, x.Local = addressOf(c.nc.RemoteAddr()), addressOf(c.nc.LocalAddr())
 	x.Channels = c.Channels()
-	x.FrameMax, x.Heartbeat = c.status.FrameMax.Load(), time.Duration(c.silence.Load())
+	x.FrameMax = c.status.FrameMax.Load()
+	x.Heartbeat = time.Duration(c.silence.Load())
 	x.Received, x.Sent = c.received.Load(), c.sent.Load()
 	return x
 }

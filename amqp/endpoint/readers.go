@@ -146,7 +146,8 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.turns.add(x)
 	r.some.Store(true)
 	if r.channels == nil {
-		r.channels, r.named = map[uint16]*streamChannel{}, map[readerKey]*reader{}
+		r.channels = map[uint16]*streamChannel{}
+		r.named = map[readerKey]*reader{}
 	}
 	r.named[readerKey{x.channel, x.name}] = x
 	if r.channels[c.Channel] == nil {
@@ -209,7 +210,10 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 		if news && !now {
 			return true
 		}
-		if x.moved, r.moved[0], r.moved = false, nil, r.moved[1:]; !news {
+		x.moved = false
+		r.moved[0] = nil
+		r.moved = r.moved[1:]
+		if !news {
 			continue
 		}
 		if x.told = at; x.to != nil {
@@ -224,7 +228,8 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 // noteMoved adds a reader to those that the next Report checks. r.mu is held.
 func (r *Readers) noteMoved(x *reader) {
 	if !x.moved {
-		x.moved, r.moved = true, append(r.moved, x)
+		x.moved = true
+		r.moved = append(r.moved, x)
 	}
 }
 

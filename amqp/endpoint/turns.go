@@ -14,7 +14,8 @@ func (t *turns) add(x *reader) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !x.queued {
-		x.queued, t.queue = true, append(t.queue, x)
+		x.queued = true
+		t.queue = append(t.queue, x)
 	}
 }
 
@@ -29,6 +30,8 @@ func (t *turns) take() *reader {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	x := t.queue[0]
-	x.queued, t.queue[0], t.queue = false, nil, t.queue[1:]
+	x.queued = false
+	t.queue[0] = nil
+	t.queue = t.queue[1:]
 	return x
 }

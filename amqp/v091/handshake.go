@@ -131,7 +131,8 @@ func (r *receiver) describe(properties []byte) *fault {
 		return refuse(core.CodeSyntaxError, wire.IDConnectionStartOk, "connection.start-ok: %v", err)
 	}
 	c := &r.client
-	c.properties, c.name = table, session.ConnectionName(table)
+	c.properties = table
+	c.name = session.ConnectionName(table)
 	c.shown, c.omitted = shown(session.Presentable(table))
 	v, _ := table.Get("capabilities")
 	capabilities, _ := v.(message.Table)
@@ -167,7 +168,8 @@ func shown(properties message.Table) (table []byte, omitted bool) {
 
 // tuneOk fixes the negotiated limits. Where the client sends 0, the broker's limit applies.
 func (r *receiver) tuneOk(m *wire.ConnectionTuneOk) *fault {
-	const lower, higher = "negotiated %s = %d is lower than the minimum allowed value (%d)", "negotiated %s = %d is higher than the maximum allowed value (%d)"
+	const lower = "negotiated %s = %d is lower than the minimum allowed value (%d)"
+	const higher = "negotiated %s = %d is higher than the maximum allowed value (%d)"
 	frameMax := r.proposal.frameMax
 	channelMax := r.proposal.channelMax
 	m.FrameMax = cmp.Or(m.FrameMax, frameMax)
@@ -207,7 +209,9 @@ func (r *receiver) open(m *wire.ConnectionOpen) *fault {
 		}
 		return f
 	}
-	r.session, r.grant, r.vhost = r.shared.Commands(s), s.Grant(), m.VirtualHost
+	r.session = r.shared.Commands(s)
+	r.grant = s.Grant()
+	r.vhost = m.VirtualHost
 	if r.client.omitted { // reported only after the attach, so that a refused client cannot cause a warning
 		limits.ClientProperties.Report(r.log, "a connection to vhost '"+m.VirtualHost+"'")
 	}

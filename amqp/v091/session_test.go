@@ -183,7 +183,8 @@ func TestACommandWaitsForTheNameOfItsQueue(t *testing.T) {
 	g := named(t, session.Grant{}, 1, 2)
 	g.in(frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueueDeclare{}), frame(1, &wire.QueuePurge{}),
 		declare(1, "other"), frame(2, &wire.QueuePurge{Queue: "q"}))
-	const first, second = `QueueDeclare Channel=1 Name="amq.gen-name1" Generated=true`, `QueueDeclare Channel=1 Name="amq.gen-name2" Generated=true`
+	const first = `QueueDeclare Channel=1 Name="amq.gen-name1" Generated=true`
+	const second = `QueueDeclare Channel=1 Name="amq.gen-name2" Generated=true`
 	want(t, "at first", g.commands(), first, second, `QueuePurge Channel=2 Name="q"`)
 	g.tell(declared(1, "amq.gen-before"))
 	want(t, "once the first is named", g.commands())

@@ -19,7 +19,8 @@ type attached struct {
 
 func (a *attached) add(l *inLink) {
 	if a.byName == nil {
-		a.byName, a.byChannel = map[linkName]*inLink{}, map[uint16]*inLink{}
+		a.byName = map[linkName]*inLink{}
+		a.byChannel = map[uint16]*inLink{}
 	}
 	l.session.links[l.handle] = l
 	a.byName[linkName{l.name, l.publisher}] = l

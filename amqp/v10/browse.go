@@ -108,7 +108,8 @@ func (b *browsing) ask() {
 	cmd := &entry.Browse{Ref: entry.Ref{Channel: b.l.channel}, After: slices.Clone(b.cursor), Count: uint32(b.asked)}
 	b.s.call(func(r *receiver) {
 		if in := r.attached.find(l); in != nil {
-			cmd.Queue, in.published = in.at.queue, r.published(in)
+			cmd.Queue = in.at.queue
+			in.published = r.published(in)
 			r.session.Do(cmd)
 		}
 	})

@@ -36,7 +36,9 @@ func (x *outSession) pop() (h held) {
 	h, x.waiting[x.first] = x.waiting[x.first], h
 	switch x.first++; {
 	case x.first == len(x.waiting):
-		if x.waiting, x.first = x.waiting[:0], 0; cap(x.waiting) > 1024 {
+		x.waiting = x.waiting[:0]
+		x.first = 0
+		if cap(x.waiting) > 1024 {
 			x.waiting = nil
 		}
 	case x.first >= 1024 && 2*x.first >= len(x.waiting): // compacts a queue that never becomes empty

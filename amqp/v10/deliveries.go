@@ -71,7 +71,9 @@ func (d *deliveries) open(number int64) {
 	} else {
 		p = &page{}
 	}
-	p.number, d.pages, d.recent = number, append(d.pages, p), 0
+	p.number = number
+	d.pages = append(d.pages, p)
+	d.recent = 0
 }
 
 // use records that a channel has a delivery in the last page. Numbers of pages that are gone are
@@ -148,7 +150,8 @@ func (d *deliveries) tidy(at int) {
 		return
 	}
 	if at == 0 && len(d.pages) > pageSize { // a long list is not moved for each page
-		d.pages[0], d.pages = nil, d.pages[1:]
+		d.pages[0] = nil
+		d.pages = d.pages[1:]
 	} else {
 		d.pages = slices.Delete(d.pages, at, at+1)
 	}

@@ -99,7 +99,8 @@ func (t *transfers) take(n uint32) run {
 	}
 	first := &t.runs[t.at]
 	out := run{first.first, min(n, first.count), first.settled}
-	first.first, first.count = first.first+out.count, first.count-out.count
+	first.first += out.count
+	first.count -= out.count
 	if first.count > 0 {
 		return out
 	}

@@ -33,7 +33,8 @@ func (r *rejection) by(queue string) []byte {
 			{Key: amqp10.Symbol("queue"), Value: queue}, {Key: amqp10.Symbol("reason"), Value: amqp10.Symbol("maxlen")},
 		}}
 	}
-	r.queue, r.state = queue, wire.Append(nil, &wire.Rejected{Error: wire.Append(nil, &e)})
+	r.queue = queue
+	r.state = wire.Append(nil, &wire.Rejected{Error: wire.Append(nil, &e)})
 	return r.state
 }
 

@@ -129,7 +129,9 @@ func (r *receiver) Input(b []byte) (n int) {
 
 // Flush implements endpoint.Receiver.
 func (r *receiver) Flush() error {
-	if r.exchange, r.temporary = "", ""; r.session == nil {
+	r.exchange = ""
+	r.temporary = ""
+	if r.session == nil {
 		return nil
 	}
 	return r.session.Flush()

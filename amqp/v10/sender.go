@@ -248,7 +248,9 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 		return
 	}
 	s.frame(wire.TypeAMQP, l.session.channel, l.answer)
-	if l.answer, s.refusalRun = nil, 0; l.publisher {
+	l.answer = nil
+	s.refusalRun = 0
+	if l.publisher {
 		s.grant(l, true)
 	} else if e.Command == entry.KindConsume {
 		s.call(func(r *receiver) { r.started(l.link) })
@@ -264,7 +266,8 @@ func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	}
 	if q.drain && e.Count > 0 {
 		if !l.undrained {
-			l.undrained, s.undrained = true, append(s.undrained, l)
+			l.undrained = true
+			s.undrained = append(s.undrained, l)
 		}
 		return
 	}

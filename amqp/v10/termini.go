@@ -78,7 +78,8 @@ func newCommands(own *endpoint.Commands) *commands {
 func (c *commands) of(channel uint16) *terminus {
 	t := c.termini[channel]
 	if t != nil && !t.listed {
-		t.listed, c.unflushed = true, append(c.unflushed, t)
+		t.listed = true
+		c.unflushed = append(c.unflushed, t)
 	}
 	return t
 }

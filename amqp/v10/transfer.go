@@ -229,7 +229,10 @@ func (a *assembly) begin(b []byte, keep bool) (body []byte, f *fault) {
 	if err := a.check.Take(b[h.Body:at]); err != nil {
 		return nil, malformed(err)
 	}
-	if a.begun, a.sections, a.head = true, b[:at:at], h; keep {
+	a.begun = true
+	a.sections = b[:at:at]
+	a.head = h
+	if keep {
 		a.sections = slices.Clone(a.sections)
 		if err := amqp10.ParseSections(a.sections, &a.head); err != nil {
 			return nil, malformed(err)
@@ -258,7 +261,8 @@ func (r *receiver) finish(s *inSession, l *inLink, b []byte) *fault {
 	case err != nil:
 		return refuse(invalidField, "%v", err)
 	}
-	r.record.Properties, a.toTopic = r.list, l.at.byTo && toTopic(a.head.MessageAnnotations)
+	r.record.Properties = r.list
+	a.toTopic = l.at.byTo && toTopic(a.head.MessageAnnotations)
 	switch {
 	case l.at.management:
 		defer r.forget(a)

@@ -67,9 +67,9 @@ func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event)
 type load struct{ entries, bytes, answers int }
 
 func (a *load) add(b load, sign int) {
-	a.entries = a.entries + sign*b.entries
-	a.bytes = a.bytes + sign*b.bytes
-	a.answers = a.answers + sign*b.answers
+	a.entries += sign * b.entries
+	a.bytes += sign * b.bytes
+	a.answers += sign * b.answers
 }
 
 func (h *held) load() load {
@@ -83,8 +83,8 @@ func (h *held) load() load {
 // count adds (sign 1) or subtracts (sign -1) waiting entries of a link that has not ended.
 func (s *sender) count(l *outLink, x load, sign int) {
 	l.waiting.add(x, sign)
-	s.held = s.held + sign*x.bytes
-	s.answers = s.answers + sign*x.answers
+	s.held += sign * x.bytes
+	s.answers += sign * x.answers
 }
 
 // letGo subtracts an entry that has left the send queue from the counters.

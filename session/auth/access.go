@@ -91,7 +91,9 @@ func (a *Access) refresh() {
 	if s == a.of {
 		return
 	}
-	a.of, a.grant, a.decided = s, a.grantIn(s), map[decision]verdict{}
+	a.of = s
+	a.grant = a.grantIn(s)
+	a.decided = map[decision]verdict{}
 	a.published = nil
 	a.may = false
 	a.topic = nil

@@ -58,7 +58,8 @@ func (g *group) dispatch(fx *core.Effects) {
 			continue
 		}
 		if e.Session != current {
-			current, vhost = e.Session, g.vhostOf(e.Session, g.vhosts, func() string { return g.sessionVhost(e) })
+			current = e.Session
+			vhost = g.vhostOf(e.Session, g.vhosts, func() string { return g.sessionVhost(e) })
 			mode = g.mode(vhost)
 		}
 		switch {
