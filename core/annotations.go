@@ -7,14 +7,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message's content never changes. What the broker adds to it (the deaths that it died, another
-// exchange and key) are annotations: state beside the message, under its number, rendered when it
-// is delivered. The machine cannot read content again, so of a message that its queue may
-// dead-letter the keys and the priority are kept in annotations as it comes. What is missing when
-// it dies somebody else has to read (deadletter_pending.go).
+// A message's content never changes. Data that the broker adds, such as its dead-letter history or
+// a new exchange and key, is stored as annotations under the message's number, and rendered at
+// delivery. The state machine cannot read content later, so it annotates a message with its keys
+// and priority on arrival if its queue may dead-letter it. The leader reads any other routing data
+// from the log after the message has died (deadletter_pending.go).
 
-// keptHeadersMax bounds the headers that are kept for routing a dead letter by them; longer ones
-// count as none.
+// keptHeadersMax limits the bytes of headers that are kept for routing a dead letter. Larger
+// headers are treated as absent.
 const keptHeadersMax = 4096
 
 type annotationsRow struct {
@@ -22,38 +22,39 @@ type annotationsRow struct {
 	*annotationData
 }
 
-// annotationData are what annotations say. They never change once a row has them, so that rows that
-// say the same share them: a backlog of dead letters died the same death for the most part.
+// annotationData is the content of an annotations row. It is immutable once stored, so that equal
+// rows can share it: most dead letters of a backlog have the same history.
 type annotationData struct {
 	Key         string   // routing key
-	CC, BCC     []string // further ones
-	Headers     []byte   // the header table, where the message may be routed by it; from level 2 on with properties: routedBy
+	CC, BCC     []string // additional routing keys
+	Headers     []byte   // encoded headers, if routing may need them; from level 2 on, the result of routedBy
 	Priority    uint8
 	Moved       bool   // dead-lettered: it was published to Exchange with Key, and has no expiration
-	Exchange    string // of a moved one
+	Exchange    string // the dead-letter exchange, if Moved is set
 	NewKey      bool   // a queue's x-dead-letter-routing-key replaced the key and CC
 	FirstQueue  string
 	FirstReason uint8
 	Deaths      []Death // most recent first, one per queue and reason
-	Waited      bool    // an exchange has held it back
-	Lowest      bool    // see rank
-	Spread      uint32  // copies that it has become by dying, since a client last rejected it; 0 for one
+	Waited      bool    // a delayed exchange has delayed the message
+	Lowest      bool    // the priority was explicitly 0: see rank
+	Spread      uint32  // copies made by dead-lettering since a client last rejected the message; 0 means one
 
 	EarlierFailures uint32 // failed deliveries in the queues that it died in
 }
 
-// Death is how often a message left a queue for a reason, and how it was when it first did.
+// Death is an entry of x-death: how often a message was dead-lettered from a queue for one reason,
+// and its exchange and keys the first time.
 type Death struct {
 	Queue     string
 	Reason    string
 	Count     uint64
-	Time      int64 // of the first, in Unix seconds
+	Time      int64 // of the first such death, in Unix seconds
 	Published bool  // exchange, keys and expiration were those that the message was published with
 	Exchange  string
 	Keys      []string
 }
 
-// reasonNames are x-death's.
+// reasonNames are the reasons as the x-death header spells them.
 var reasonNames = [...]string{
 	reasonRejected:      "rejected",
 	reasonExpired:       "expired",
@@ -118,7 +119,7 @@ func (d *Death) code(c *rowCoder) {
 	c.strs(&d.Keys)
 }
 
-// size is about the bytes of the row; t may be nil.
+// size returns the approximate size of the row in bytes; t may be nil.
 func (t *annotationData) size() int {
 	if t == nil {
 		return 0
@@ -141,7 +142,8 @@ func (t *annotationData) size() int {
 // steps is the cost of making, comparing and hashing the row.
 func (t *annotationData) steps() int { return t.size() / 4 }
 
-// equal compares what differs most often first.
+// equal reports whether two annotations are the same. It first compares the fields that differ most
+// often.
 func (t *annotationData) equal(o *annotationData) bool {
 	return t.Key == o.Key && slices.EqualFunc(t.Deaths, o.Deaths, Death.equal) && t.Exchange == o.Exchange &&
 		t.FirstQueue == o.FirstQueue && t.FirstReason == o.FirstReason && t.Moved == o.Moved &&
@@ -155,13 +157,14 @@ func (d Death) equal(o Death) bool {
 		d.Exchange == o.Exchange && slices.Equal(d.Keys, o.Keys)
 }
 
-// sharing finds the newest particulars again. It is memory of this node's alone.
+// sharing caches recent annotation data, so that equal values share memory. It is not replicated.
 type sharing struct {
 	recent [8]*annotationData
 	next   int
 }
 
-// shared answers particulars that equal p, nil for none.
+// shared returns a cached value equal to p, or else caches and returns p. A nil p stands for empty
+// data.
 func (s *sharing) shared(p *annotationData) *annotationData {
 	if p == nil {
 		p = &annotationData{}
@@ -179,8 +182,8 @@ func (s *sharing) shared(p *annotationData) *annotationData {
 // annotationTable is the side table of annotations.
 type annotationTable struct{}
 
-// lay implements sideTable. A message that is made of another one has its annotations, unless x
-// brings new ones.
+// lay implements sideTable. A message derived from another inherits its annotations, unless x has
+// new ones.
 func (annotationTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	p := x.annotations
 	if from := v.annotations.of[x.of]; p == nil && from != nil {
@@ -215,9 +218,9 @@ func (annotationTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// needsAnnotations says whether a queue that the publish at hand goes to may have to route it once
-// more, by what only its record tells. One that came by the default exchange has the queue's name
-// for its key.
+// needsAnnotations reports whether the current publish enters a dead-lettering queue, and has
+// routing data that must be kept for that. The key of a publish to the default exchange need not be
+// kept, because it is the queue's name.
 func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	if v.deadLettering == 0 {
 		return false
@@ -235,12 +238,12 @@ func (m *Machine) needsAnnotations(v *vhost, x *messageMeta) bool {
 	return false
 }
 
-// keepsHeaders says whether annotations have the headers of messages, up to keptHeadersMax: from
-// level 2 on they are read when a message has died.
+// keepsHeaders reports whether annotations store message headers, up to keptHeadersMax. From level
+// 2 on, headers are instead read from the log after the message has died.
 func (m *Machine) keepsHeaders(v *vhost) bool { return v.byHeaders > 0 && m.header.Level < 2 }
 
-// newAnnotations is what routing the publish at hand again will need. whole is for one that an
-// exchange holds back: its headers and properties, too.
+// newAnnotations returns the data needed to route the current publish again. whole includes its
+// headers and properties, as a delayed exchange requires.
 func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotationData {
 	p := annotationDataOf(&m.record, x.rank)
 	switch {
@@ -254,7 +257,7 @@ func (m *Machine) newAnnotations(v *vhost, x *messageMeta, whole bool) *annotati
 	return p
 }
 
-// annotationDataOf is what a record says of where its message goes, but for its headers.
+// annotationDataOf returns a record's routing keys and priority, without its headers.
 func annotationDataOf(r *message.Record, x rank) *annotationData {
 	p := &annotationData{Key: string(r.RoutingKey), Priority: x.priority, Lowest: x.lowest}
 	if mayHaveCopies(r.Properties) {
@@ -264,8 +267,8 @@ func annotationDataOf(r *message.Record, x rank) *annotationData {
 	return p
 }
 
-// inQueues is what annotations say in the queues that a message comes to at once, while an exchange
-// holds it back as well.
+// inQueues returns the annotations for the copies of a message that are enqueued at once. They omit
+// the headers, which only a delayed copy needs.
 func (t *annotationsRow) inQueues(wait int64) *annotationData {
 	if wait == 0 || t.annotationData == nil {
 		return t.annotationData
@@ -275,7 +278,7 @@ func (t *annotationsRow) inQueues(wait int64) *annotationData {
 	return &p
 }
 
-// texts answers the texts of an array in a table.
+// texts returns the strings of the array that a table has under key.
 func texts(t message.Table, key string) []string {
 	value, _ := t.Get(key)
 	list, _ := value.([]any)
@@ -288,7 +291,7 @@ func texts(t message.Table, key string) []string {
 	return out
 }
 
-// extraOf is what a delivery of a message adds to its content, nil for almost all.
+// extraOf returns the data that the broker adds to a delivery, which is nil for most messages.
 func (m *Machine) extraOf(q *queue, r *ready.Ref) *Extra {
 	var t *annotations
 	var said []byte

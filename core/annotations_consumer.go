@@ -5,12 +5,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A consumer that settles a delivery may say something of the message: remarks, which lie beside
-// it. They are heard in the queue that the consumer has it from, and wherever the message goes from
-// there.
+// Remarks are annotations that a consumer adds to a message when it settles a delivery. They are
+// visible in the consumer's queue, and in any queue that the message moves to from there.
 
-// remarksMax bounds what is said of one message, in octets of a table. What goes beyond is not
-// heard.
+// remarksMax limits the encoded size of a message's consumer annotations, in bytes. An addition
+// that would exceed it is ignored.
 const remarksMax = 16 << 10
 
 type remarksRow struct {
@@ -21,7 +20,7 @@ type remarksRow struct {
 
 type said struct {
 	Queue   uint32 // 0 for every queue
-	Remarks []byte // a table; it never changes: deliveries may be reading it
+	Remarks []byte // an encoded table; immutable, because deliveries may be reading it
 }
 
 type remarks struct {
@@ -47,7 +46,7 @@ func (t *remarksRow) code(c *rowCoder) {
 	t.codeReleases(c)
 }
 
-// in answers what is said of a message in a queue, nil for nothing.
+// in returns the message's consumer annotations in a queue, or nil.
 func (t *remarks) in(queue uint32) (b []byte) {
 	if t == nil {
 		return nil
@@ -60,7 +59,7 @@ func (t *remarks) in(queue uint32) (b []byte) {
 	return b
 }
 
-// size is about the bytes of the row; t may be nil.
+// size returns the approximate size of the row in bytes; t may be nil.
 func (t *remarks) size() (n int) {
 	for i := 0; t != nil && i < len(t.Said); i++ {
 		n += 8 + len(t.Said[i].Remarks)
@@ -68,7 +67,7 @@ func (t *remarks) size() (n int) {
 	return n
 }
 
-// say replaces it.
+// say replaces the message's consumer annotations in a queue.
 func (t *remarksRow) say(queue uint32, b []byte) {
 	for i := range t.Said {
 		if t.Said[i].Queue == queue {
@@ -82,8 +81,8 @@ func (t *remarksRow) say(queue uint32, b []byte) {
 // remarkTable is the side table of remarks.
 type remarkTable struct{}
 
-// lay implements sideTable. Of a message that another one is made of it takes what was said in the
-// queue that it comes from.
+// lay implements sideTable. A message derived from another inherits the consumer annotations that
+// the original had in its queue.
 func (remarkTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	row := remarksRow{sideRow: sideRow{v.Vhost, number, refs}}
 	if b := v.remarks.of[x.of].in(x.queue); b != nil {
@@ -133,7 +132,7 @@ func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byt
 	m.notBefore = 0
 }
 
-// remark notes what the client of a delivery says of its message.
+// remark merges a consumer's annotations b into those of a delivery's message.
 func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	v, r := h.session.vhost, *h.flight.Get(tag)
 	all := message.AppendTable(nil, joined(tableOf(v.remarks.of[r.Number].in(r.Queue)), tableOf(b)))
@@ -149,12 +148,12 @@ func (m *Machine) remark(h *channel, tag uint64, b []byte) {
 	m.mark(h, tag, flagSideData, 0)
 }
 
-// joined is a table with the fields of more, which come before its own.
+// joined merges more into t. For a key in both, the value in more wins.
 func joined(t, more message.Table) message.Table {
 	if len(more) == 0 {
 		return t
 	}
-	index := make(map[string]int, len(t)+len(more)) // of the first field with each key
+	index := make(map[string]int, len(t)+len(more)) // position of each key's first field
 	for i := len(t) - 1; i >= 0; i-- {
 		index[t[i].Key] = i
 	}

@@ -12,32 +12,31 @@ import (
 // published. It is not changed once made, and may be read from any goroutine.
 type Extra struct {
 	Failed      uint32 // failed deliveries so far
-	Counted     bool   // by a queue that shows them in x-delivery-count
-	Waited      bool   // an exchange has held it back
-	Moved       bool   // it was dead-lettered: what follows counts
-	Exchange    string // that it came by
+	Counted     bool   // the queue reports failures in x-delivery-count
+	Waited      bool   // a delayed exchange has delayed the message
+	Moved       bool   // the message was dead-lettered; the fields up to Deaths are valid
+	Exchange    string // the dead-letter exchange
 	RoutingKey  string
 	NewKey      bool // the key replaced the message's own and its CC
 	FirstQueue  string
 	FirstReason string
 	Deaths      []Death // most recent first
-	Remarks     []byte  // a table: what consumers have said of it
-	Step        *Step   // of a traced message: nothing that its client sees
+	Remarks     []byte  // the consumers' annotations, as an encoded table
+	Step        *Step   // set for a traced message; not sent to the client
 
 	Acquired        uint32 // earlier deliveries from this queue, failed or not; 0 unless Counted
 	EarlierFailures uint32 // failed deliveries of a dead letter in the queues that it died in
 }
 
-// Render makes of a record what a client is to see: without its BCC header, and with what extra
-// (nil for nothing) says: the headers x-death, x-first-death-*, x-last-death-*, x-delivery-count
-// and x-acquired-count as RabbitMQ writes them, the exchange and key of a dead letter, which has
-// lost its expiration, and consumers' remarks. The delay of a message that has waited is below 0:
-// who publishes it again with its headers does not have it wait again.
+// Render rewrites a record for delivery to a client. It removes the BCC header and applies extra,
+// which may be nil. That adds x-death, x-first-death-*, x-last-death-*, x-delivery-count and
+// x-acquired-count as RabbitMQ writes them, and the consumers' annotations. A dead letter gets its
+// new exchange and key, and loses its expiration. A delayed message's x-delay is negated, so that a
+// republished copy is not delayed again.
 func Render(r *message.Record, extra *Extra) { RenderWithin(r, extra, 0) }
 
-// RenderWithin is Render for a client that takes properties of at most so many octets, 0 for any:
-// of what the broker adds, the oldest deaths are left out first, and then all that is not in
-// x-death.
+// RenderWithin is Render for a client that accepts at most limit bytes of properties; 0 means no
+// limit. To fit, it drops the oldest x-death entries first, and then the other dead-letter headers.
 func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	hidden := message.HasAny(r.Properties, message.PropHeaders) && bytes.Contains(r.Properties, []byte("\x03BCC"))
 	if extra != nil && !extra.Moved && !extra.Counted && !extra.Waited && extra.Remarks == nil {
@@ -48,7 +47,7 @@ func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	}
 	p, err := message.ParseProperties(r.Properties)
 	if err != nil {
-		return // the endpoint that took it in has checked it
+		return // cannot happen: the endpoint validated the properties at publish time
 	}
 	headers, err := message.ParseTable(p.Headers)
 	if err != nil {
@@ -72,15 +71,14 @@ func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	}
 }
 
-// shortened leaves out of a dead letter's headers what makes them longer than they may be by so
-// many octets, as far as the broker has added it.
+// shortened removes dead-letter headers until it has saved over bytes, or none are left.
 func shortened(t message.Table, over int) message.Table {
 	size := func(f message.Field) int { return len(message.AppendTable(nil, message.Table{f})) }
 	value, _ := t.Get("x-death")
 	deaths, _ := value.([]any)
 	for len(deaths) > 0 && over > 0 {
 		last := len(deaths) - 1
-		over -= size(message.Field{Value: deaths[last]}) - 1 // it has no key
+		over -= size(message.Field{Value: deaths[last]}) - 1 // an array element has no key length
 		deaths = deaths[:last]
 	}
 	t = set(t, "x-death", deaths)
@@ -96,7 +94,7 @@ func shortened(t message.Table, over int) message.Table {
 	return t
 }
 
-// withoutField answers a table without a field.
+// withoutField removes a key from a table, in place.
 func withoutField(t message.Table, key string) message.Table {
 	out := t[:0]
 	for _, f := range t {
@@ -107,7 +105,7 @@ func withoutField(t message.Table, key string) message.Table {
 	return out
 }
 
-// set gives a table's field a value.
+// set replaces or appends a field of a table.
 func set(t message.Table, key string, value any) message.Table {
 	for i := range t {
 		if t[i].Key == key {
@@ -152,7 +150,7 @@ func (x *Extra) headers(t message.Table, r *message.Record, p *message.Propertie
 	return t
 }
 
-// past is a delay that is over, as a header.
+// past returns the x-delay value of a message whose delay has elapsed: the negated delay.
 func past(wait int64) any {
 	if wait > math.MaxInt32 {
 		return -wait
@@ -160,14 +158,13 @@ func past(wait int64) any {
 	return int32(-wait)
 }
 
-// deathsShown is how many deaths a client is told of: a message that walked through many queues
-// must still fit its properties into one frame. The machine knows them all, or a long cycle would
-// never end.
+// deathsShown limits the x-death entries that a client receives, so that the properties fit into
+// one frame. The state machine keeps all deaths, because it needs them to detect long cycles.
 const deathsShown = 64
 
-// deaths merges the deaths into what the publisher sent as x-death: a message that a client
-// publishes again with its headers goes on counting. Whatever is no table with a queue, a reason
-// and a count is left out, and so are the oldest of more than deathsShown.
+// deaths merges the broker's record of deaths into the x-death that the publisher sent, so that the
+// counts of a republished message continue. It drops entries without a queue, reason and count, and
+// all but the newest deathsShown.
 func (x *Extra) deaths(former any, published *Death, p *message.Properties) []any {
 	list, _ := former.([]any)
 	var out []any
@@ -212,7 +209,7 @@ func text(t message.Table, key string) string {
 	return s
 }
 
-// table is one element of x-death.
+// table returns the death as an element of x-death.
 func (d *Death) table(published *Death, p *message.Properties) message.Table {
 	exchange, keys := d.Exchange, d.Keys
 	if d.Published {

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// table makes arguments.
+// table encodes alternating keys and values as a field table.
 func table(fields ...any) []byte {
 	var t message.Table
 	for i := 0; i < len(fields); i += 2 {
@@ -38,7 +38,7 @@ func seen(t *testing.T, e *core.Effect, record []byte) (message.Record, message.
 	return r, p, headers
 }
 
-// dieOnce publishes a record to queue q, which dead-letters to dlq, and answers the delivery after
+// dieOnce publishes a record to queue q, which dead-letters to dlq, and returns the delivery after
 // its TTL has passed.
 func dieOnce(t *testing.T, d *coretest.Driver, record []byte) core.Effect {
 	t.Helper()
@@ -193,7 +193,7 @@ func TestE2_ChainOfManyQueuesIsWalkedWithoutRecursion(t *testing.T) {
 	catchUp(d)
 	d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "c0", nil, "x")})
 	catchUp(d)
-	d.Stamp += 1000 // the vhost has its share again
+	d.Stamp += 1000 // let the vhost's work budget recover
 	got := d.Batch(1, &entry.Get{Ref: ref, Queue: fmt.Sprint("c", n)})
 	if len(got) != 1 || got[0].Kind != core.EffectGot || len(got[0].Extra.Deaths) != n {
 		t.Errorf("the end of the chain has %v", got)
@@ -203,7 +203,7 @@ func TestE2_ChainOfManyQueuesIsWalkedWithoutRecursion(t *testing.T) {
 func TestQueuesThatOverflowIntoEachOtherInEveryOrderComeToAnEnd(t *testing.T) {
 	d := started(t)
 	d.Batch(1, &entry.ExchangeDeclare{Ref: ref, Name: "all", Type: "fanout"})
-	for i := range 12 { // 12! ways
+	for i := range 12 { // 12! possible paths through the queues
 		name := fmt.Sprint("o", i)
 		d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: name, Arguments: table("x-max-length", int32(0), "x-dead-letter-exchange", "all")},
 			&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "all", Destination: name}})

@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// TestDeadLettersOfAKindAreSmall: of a million dead letters that died alike, what is kept beside
-// each takes little more than its place in the queue, also in a node that was started again.
+// Dead letters with the same history share their annotation data, so each takes little memory, even
+// after a restart.
 func TestDeadLettersOfAKindAreSmall(t *testing.T) {
 	const letters, bytesMax = 20_000, 250
 	before := heap()
@@ -43,7 +43,8 @@ func TestDeadLettersOfAKindAreSmall(t *testing.T) {
 	runtime.KeepAlive(rows)
 }
 
-// withDeadLetters is a machine with that many dead letters in a queue, of two kinds in turn.
+// withDeadLetters returns a state machine with that many dead letters in one queue, alternating
+// between two histories.
 func withDeadLetters(t *testing.T, letters int) *core.Machine {
 	d := started(t)
 	d.Batch(1, &entry.ExchangeDeclare{Ref: ref, Name: "x", Type: "fanout"})

@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The arguments that count when something is declared again; others are stored and not compared.
+// The arguments that a repeated declare must match. Others are stored but not compared.
 var (
 	exchangeArguments = []string{"alternate-exchange", "x-delayed-type"}
 	queueArguments    = []string{"x-expires", "x-message-ttl", argumentDeadExchange, "x-dead-letter-routing-key",
@@ -58,8 +58,8 @@ const (
 	queueTypeStream = "stream"
 )
 
-// compareArguments says what of the arguments named in keys differs between a declared thing and
-// its new declare.
+// compareArguments refuses a repeated declare if any argument in keys differs from the existing
+// object's.
 func compareArguments(what string, current, received []byte, keys []string) (Code, string) {
 	if len(current) == 0 && len(received) == 0 {
 		return CodeOK, ""
@@ -85,7 +85,7 @@ func compareArguments(what string, current, received []byte, keys []string) (Cod
 	return CodeOK, ""
 }
 
-// argument looks a value up; a queue without a type is a classic one.
+// argument looks up an argument. A missing x-queue-type defaults to "classic".
 func argument(t message.Table, key string) (any, bool) {
 	value, ok := t.Get(key)
 	if !ok && key == argumentQueueType {
@@ -128,7 +128,7 @@ func sameValue(a, b any) bool {
 	return string(message.AppendTable(nil, message.Table{{Value: a}})) == string(message.AppendTable(nil, message.Table{{Value: b}}))
 }
 
-// sameClass says whether values are of one kind, integers of any width being one.
+// sameClass reports whether two values have the same type. All integer types count as one.
 func sameClass(a, b any) bool {
 	_, x := message.Integer(a)
 	_, y := message.Integer(b)

@@ -12,9 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Audit counts anew everything that a Machine keeps twice: what is derived from rows, counts and
-// references within them, the deadlines; and says whether somebody waits though there is something
-// to give. It holds between any two entries.
+// Audit recomputes a Machine's redundant state (indexes, counts, references and deadlines) and
+// returns any mismatch. It also fails if a consumer waits although it could be served. It must pass
+// between any two entries.
 func Audit(m *Machine) error {
 	a := &audit{m: m}
 	a.lists()
@@ -34,7 +34,7 @@ type audit struct {
 	wrong []error
 }
 
-// same notes it where a count differs from what was counted.
+// same records an error if a maintained value differs from the recomputed one.
 func same[T comparable](a *audit, got, counted T, format string, args ...any) {
 	if got != counted {
 		a.wrong = append(a.wrong, fmt.Errorf("%s: it is %v, counted %v", fmt.Sprintf(format, args...), got, counted))
@@ -64,8 +64,8 @@ func (a *audit) lists() {
 	}
 }
 
-// inOrder checks that a series is in the order of its objects' numbers, knows how many are gone,
-// and has one that is there at each end.
+// inOrder checks that a series is sorted by number, counts its deleted objects correctly, and has a
+// live object at each end.
 func inOrder[T object](a *audit, s *series[T], number func(T) uint64, what string) {
 	gone := 0
 	for _, o := range s.list {
@@ -76,7 +76,7 @@ func inOrder[T object](a *audit, s *series[T], number func(T) uint64, what strin
 	a.must(len(s.list) == 0 || !s.oldest().state().gone && !s.newest().state().gone, "%s begin or end with one that is gone", what)
 }
 
-// timers checks that everything is scheduled for when it says itself that it is due.
+// timers checks that each object's timer is set to its deadline.
 func (a *audit) timers() {
 	n := 0
 	a.m.each(func(o object) {
@@ -132,7 +132,7 @@ func (a *audit) dedup() {
 	same(a, a.m.dedup.windows.len(), windows, "windows")
 }
 
-// traced checks that each traced message is followed for as long as somebody refers to it.
+// traced checks that each traced message has a trace row for as long as it is referenced.
 func (a *audit) traced() {
 	inOrder(a, &a.m.traced, func(t *traced) uint64 { return t.Order }, "traced")
 	a.must(a.m.traced.len() <= a.m.bounds.traced, "%d messages are followed, at most %d should be", a.m.traced.len(), a.m.bounds.traced)
@@ -149,9 +149,9 @@ func (a *audit) traced() {
 	same(a, a.m.traced.len(), n, "traced by number")
 }
 
-// holders are what a vhost's messages are referred to by.
+// holders counts the references to a vhost's messages.
 type holders struct {
-	sideData map[uint32]map[uint64]uint32 // references by the flag that they have, and message
+	sideData map[uint32]map[uint64]uint32 // number of references, by side-table flag and message
 	noted    map[uint32]map[uint64]bool   // messages with a note, by queue
 	unacked  map[uint32]uint32            // by queue
 	flying   map[uint32]uint64
@@ -215,8 +215,8 @@ func (h *holders) hold(r *ready.Ref, queue uint32) {
 	}
 }
 
-// references checks that all rows of side tables count who refers to their messages, and that
-// nobody looks for a row in vain.
+// references checks the reference counts of all side-table rows, and that every flagged reference
+// has a row.
 func (a *audit) references(v *vhost, h *holders) {
 	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagSideData: {}}
 	for _, s := range a.m.sides {
@@ -431,7 +431,7 @@ func (a *audit) stream(q *queue) {
 	same(a, q.ready.len(), 0, "ready in stream %s", q.Name)
 }
 
-// ring checks the service ring: who is in it, and in which order.
+// ring checks the members and the order of a queue's service ring.
 func (a *audit) ring(q *queue) {
 	n, previous := 0, (*consumer)(nil)
 	for c := q.first; c != nil; c = c.next {
@@ -466,7 +466,7 @@ func (a *audit) ring(q *queue) {
 	}), "consumers of %s are not in order", q.Name)
 }
 
-// service checks that nobody waits.
+// service checks that no consumer with credit waits while there is a message for it.
 func (a *audit) service(q *queue) {
 	for _, c := range q.consumers {
 		if c.Claim || c.channel.Dead || q.Behind || !c.credit() || q.set.singleActive && q.Active != c.Number && c.Owed == 0 {
@@ -491,7 +491,7 @@ func (a *audit) service(q *queue) {
 	}
 }
 
-// fenceHolds says whether nothing is delivered at present.
+// fenceHolds reports whether a fence or drain currently suspends deliveries.
 func (m *Machine) fenceHolds() bool {
 	if m.link.Role == RoleStandby {
 		return m.link.SourceFence.Holds()

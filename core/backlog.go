@@ -27,19 +27,19 @@ const (
 
 type backlogRow struct {
 	Vhost       uint32
-	Session     uint64 // whose line it is in
-	Place       uint64 // in that line
-	Node        uint64 // that has sent it,
-	Incarnation uint64 // and under which registration
+	Session     uint64 // the session, or the special line, in which the command waits
+	Place       uint64 // position in the line
+	Node        uint64 // the node that submitted the command
+	Incarnation uint64 // the submitting node's registration
 	Command     []byte
-	Loc         message.Loc // of a publish's record or a fragment's piece, which ends Command
-	Size        uint32      // of that; 0 for other commands
+	Loc         message.Loc // log location of the publish's record or the fragment's piece at the end of Command
+	Size        uint32      // size of the content at Loc; 0 for other commands
 	Rest        bool        // Command is a Modify for the rest of a settlement that has begun
-	Epoch       uint64      // of that settlement; for other commands, the cluster's generation
+	Epoch       uint64      // the settlement's epoch if Rest is set; otherwise the cluster's generation
 	task                    // only in the teardown line
 }
 
-// backlogged is a command that waits.
+// backlogged is a command that waits in its vhost's backlog.
 type backlogged struct {
 	meta
 	backlogRow
@@ -145,7 +145,7 @@ func (m *Machine) enterBacklog(v *vhost, row backlogRow) {
 	}
 	x := &backlogged{backlogRow: row, vhost: v}
 	m.addBacklogged(x)
-	const remindEvery = 64 // commands: the session may have been attached anew
+	const remindEvery = 64 // repeat the pause notice, in case the session has attached again
 	if row.Place%remindEvery == 0 {
 		m.tellBacklog(row.Session, true)
 	}
@@ -243,13 +243,13 @@ func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line ui
 	return nil, 0
 }
 
-// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns.
-// Which is first changes with the stamp, so that none starves.
+// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns. The
+// starting point varies with the timestamp, so that none starves.
 func (m *Machine) workOff() {
 	if len(m.behind) == 0 {
 		return
 	}
-	m.endCommand() // the Tick's own work
+	m.endCommand() // account for the Tick's own work first
 	batch, vhosts := m.batch, slices.Clone(m.behind)
 	turn := int(mix(uint64(m.header.Stamp), mixC) >> 33)
 	for i, total := 0, 0; i < len(vhosts) && total < m.budget.slice; i++ {
@@ -277,9 +277,9 @@ func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	case x.Session != policyLine && (n == nil || !n.Up || n.Incarnation != x.Incarnation):
 	case x.Rest:
 		m.resumeSettlement(x)
-	case x.Session != policyLine && x.Epoch != m.header.Generation: // n is another cluster's node
+	case x.Session != policyLine && x.Epoch != m.header.Generation: // submitted before a promotion
 	default:
-		_, _ = m.applyNext(x.Command) // it has been decoded before
+		_, _ = m.applyNext(x.Command) // cannot fail: the command was decoded before
 	}
 	m.serve()
 	if m.resumed = nil; !m.unfinished {
@@ -316,14 +316,14 @@ func (m *Machine) leaveBacklog(x *backlogged) {
 	m.touch(x)
 }
 
-// Deliveries that one part of a long settlement is about.
+// The number of deliveries in one slice of a long settlement, without and with annotations.
 const (
 	settleTags   = 2048
 	remarkedTags = 4
 )
 
-// settleInSlices settles a range that may be long, oldest first, and leaves to the backlog what the
-// budget does not suffice for.
+// settleInSlices settles a range of deliveries, oldest first. If the work budget runs out, it
+// leaves the rest to the backlog.
 func (m *Machine) settleInSlices(h *channel, x *settlement, until int64, remarks []byte) {
 	highest := settleTags
 	if len(remarks) > 0 {
@@ -367,7 +367,7 @@ func (m *Machine) settleRestLater(h *channel, x *settlement, until int64, remark
 func (m *Machine) resumeSettlement(waiting *backlogged) {
 	m.begin()
 	var x entry.Modify
-	_, _ = entry.Decode(waiting.Command, &x) // settleRestLater has encoded it
+	_, _ = entry.Decode(waiting.Command, &x) // cannot fail: settleRestLater encoded it
 	if h := m.channelOf(&x.Ref); h != nil {
 		m.settleInSlices(h, &settlement{settled{uint8(x.Outcome), x.First, x.Last}, waiting.Epoch}, x.Until, x.Remarks)
 	}

@@ -26,8 +26,8 @@ func BenchmarkPublishDeliverAck(b *testing.B) {
 	b.Run("idle sessions", func(b *testing.B) { benchLife(b, "", false, nil, 100_000) })
 }
 
-// BenchmarkLimitedQueue is the same on a queue with everything that costs: TTL, dead letters,
-// limits, priorities.
+// BenchmarkLimitedQueue is BenchmarkPublishDeliverAck on a queue with a TTL, a dead-letter exchange
+// and a length limit.
 func BenchmarkLimitedQueue(b *testing.B) {
 	for _, exchange := range []string{"", "amq.topic"} {
 		b.Run(fmt.Sprintf("exchange=%q", exchange), func(b *testing.B) {
@@ -152,7 +152,8 @@ func BenchmarkLoad(b *testing.B) {
 	b.ReportMetric(float64(size)/500_000, "bytes/message")
 }
 
-// processorTime is what the process has used so far: on a busy machine the wall clock tells little.
+// processorTime returns the process's CPU time, because wall-clock time is unreliable on a busy
+// host.
 func processorTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -161,8 +162,7 @@ func processorTime(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// BenchmarkDeletedVhost takes apart a vhost in which messages wait for their time, in the pieces
-// that Ticks take.
+// BenchmarkDeletedVhost measures the Ticks that free a deleted vhost with many delayed messages.
 func BenchmarkDeletedVhost(b *testing.B) {
 	const waiting = 300_000
 	for b.Loop() {

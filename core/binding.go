@@ -22,8 +22,8 @@ type binding struct {
 	bindingRow
 	identity     string // the row's key
 	source       *exchange
-	queue        *queue    // the destination, or
-	exchange     *exchange // this
+	queue        *queue    // the destination, if it is a queue
+	exchange     *exchange // the destination, if it is an exchange
 	at           int       // in vhost.bindings
 	atFrom, atTo int       // in source.from and the destination's list
 }
@@ -41,8 +41,8 @@ func (b *bindingRow) code(c *rowCoder) {
 	}
 }
 
-// bindingIdentity is the row key of a binding: what tells it from others. Arguments count as
-// RabbitMQ compares them, in any order.
+// bindingIdentity returns the row key that identifies a binding. As in RabbitMQ, the order of its
+// arguments does not matter.
 func bindingIdentity(b *bindingRow, args message.Table) string {
 	key := keyOf(nil, tableBinding, uint64(b.Vhost))
 	c := rowCoder{buf: key, encoding: true}
@@ -53,7 +53,7 @@ func bindingIdentity(b *bindingRow, args message.Table) string {
 	return string(c.buf) + route.Identity(args)
 }
 
-// dest is where the binding leads, for the router.
+// dest returns the binding's destination in the router's form.
 func (b *binding) dest() route.Dest {
 	if b.queue != nil {
 		return route.Dest{Queue: b.queue.ID}
@@ -61,8 +61,8 @@ func (b *binding) dest() route.Dest {
 	return route.Dest{Exchange: b.Destination}
 }
 
-// prepareBinding looks up what a binding command names. A code other than CodeOK is its refusal;
-// found is false if something does not exist.
+// prepareBinding resolves the source and destination of a bind or unbind. A code other than CodeOK
+// is a refusal; CodeNotFound means that one of them is missing.
 func (m *Machine) prepareBinding(h *channel, x *entry.Binding, toQueue bool) (b *binding, args message.Table, code Code, text string) {
 	v := h.session.vhost
 	x.Source, x.Destination = cleanName(x.Source), cleanName(x.Destination)
@@ -164,7 +164,8 @@ func (b *binding) toList() *[]*binding {
 	return &b.exchange.to
 }
 
-// applyUnbind undoes a binding. One that does not exist, or whose ends do not, is no error.
+// applyUnbind removes a binding. It succeeds even if the binding, its source or its destination
+// does not exist.
 func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
@@ -183,12 +184,12 @@ func (m *Machine) applyUnbind(x *entry.Binding, kind entry.Kind) {
 	m.reply(h, kind, x.NoWait)
 }
 
-// removeBinding removes a binding and puts its source on the doomed list if that was its last and
-// it is auto-delete: so one that never had a binding stays.
+// removeBinding removes a binding. An auto-delete exchange that loses its last binding is added to
+// m.doomed for deletion; one that never had a binding is therefore kept.
 func (m *Machine) removeBinding(v *vhost, b *binding) {
 	m.steps += stepsObject + len(b.Key) + len(b.Arguments)
 	args, err := message.ParseTable(b.Arguments)
-	if err == nil { // it parsed when it was bound
+	if err == nil { // always, because the bind parsed the same arguments
 		v.router.Unbind(b.Source, b.dest(), b.Key, args)
 	}
 	if b.source.Type == route.Headers {
@@ -216,8 +217,8 @@ func (m *Machine) removeBinding(v *vhost, b *binding) {
 	}
 }
 
-// take removes the element at a position of an unordered list, and answers the one that has its
-// place now, if any.
+// take removes an element from an unordered list by moving the last one into its place. It returns
+// the moved element, or nil.
 func take[T any](list *[]*T, at int) *T {
 	l := *list
 	last := len(l) - 1

@@ -15,38 +15,38 @@ import (
 // The cost of each kind of work, in steps. Routing, selectors and patterns count their own.
 const (
 	stepsCommand  = 5   // a publish, a settlement or a Written, before it has any effect
-	stepsDecode   = 50  // any other command, and
-	stepsByte     = 4   // each of its bytes: arguments are parsed several times
-	stepsRow      = 40  // to hash and schedule a changed row, once per entry, and
-	rowBytes      = 32  // one step more for so many of its bytes
+	stepsDecode   = 50  // any other command
+	stepsByte     = 4   // each byte of a decoded command, because arguments are parsed several times
+	stepsRow      = 40  // to hash and schedule a changed row, once per entry
+	rowBytes      = 32  // bytes of a changed row per additional step
 	stepsObject   = 150 // to make or delete a queue, exchange, binding, consumer or delayed message
 	stepsCopy     = 8   // a message enters or leaves a queue
 	stepsDelivery = 12  // a delivery begins, moves or ends
-	stepsMark     = 6   // its flags or its consumer change
+	stepsMark     = 6   // a delivery's flags or consumer change
 	stepsLetter   = 60  // a dead letter, before it is routed
 	stepsVisit    = 2   // to look at one item of a list
 	stepsSession  = 10  // to look at a session, which is rarely in the cache
 	stepsOrder    = 4   // to put a binding into the order of a teardown
-	pointersMoved = 16  // in a slice, per step
+	pointersMoved = 16  // slice elements that one step can shift
 )
 
 // Sizes of argument tables, in bytes.
 const (
-	largeArguments = 1024      // make a row costly
-	argumentsMax   = 128 << 10 // fit into one frame
+	largeArguments = 1024      // from this size on, arguments make a row expensive
+	argumentsMax   = 128 << 10 // the most that fits into one frame
 )
 
 // budget is how many steps each kind of work may take.
 type budget struct {
 	message  int // routing a message and entering it into its queues, a commit, or matching a name against policies
-	slice    int // a command that has taken so many leaves expiry, overflow, dead letters and policies to later entries
-	command  int // and from here on deliveries, too
+	slice    int // after this many steps, a command defers expiry, overflow, dead letters and policies to later entries
+	command  int // after this many steps, a command also defers deliveries
 	teardown int // a command that would take more leaves the end of a channel, session, queue or exchange to Ticks
-	free     int // of each command are not charged to its vhost
-	burst    int // that a vhost may be ahead of its share before its commands wait in the backlog
-	spread   int // copies that one message may become by being dead-lettered repeatedly, without a client's doing
-	txBytes  int // of the row of an open transaction
-	sideRow  int // bytes of a message's history of deaths, and of what consumers have said of it
+	free     int // steps of each command that are not charged to its vhost
+	burst    int // steps by which a vhost may exceed its share before its commands wait in the backlog
+	spread   int // copies that repeated expiry or overflow may make of one message
+	txBytes  int // size limit of an open transaction's row
+	sideRow  int // size limit of a message's dead-letter history, and of its consumer annotations, in bytes
 }
 
 var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000, free: 100, burst: 2_000_000,
@@ -55,11 +55,11 @@ var ourBudget = budget{message: 2_500_000, slice: 1_000_000, command: 4_000_000,
 // deliveriesMax bounds the deliveries of one command: each is an effect that takes memory.
 const deliveriesMax = 1 << 15
 
-// stepsPerMicro is a vhost's share. Ordinary traffic stays below it at any rate that a node
-// reaches.
+// stepsPerMicro is the work that a vhost may do per microsecond. Ordinary traffic stays below it at
+// any rate that a node reaches.
 const stepsPerMicro = 100
 
-// Work is what the machine has done since it was made or loaded. It is not replicated state.
+// Work counts the state machine's work since it was created or loaded. It is not replicated state.
 type Work struct {
 	Steps    uint64 // of all commands; a step is about 10 ns
 	Peak     uint64 // steps of the most expensive command
@@ -74,8 +74,8 @@ type Work struct {
 // were over budget and wait for another try; Dropped ones were copies that would have multiplied.
 type Overrun struct {
 	Count uint64
-	Stamp int64  // of the last one, Unix ms
-	Text  string // says where the last one was, which limit it met, and the remedy
+	Stamp int64  // time of the last occurrence, Unix ms
+	Text  string // the last occurrence's object, limit and remedy
 }
 
 // Work returns the machine's counts of work.
@@ -93,12 +93,14 @@ func (h *header) guarded() bool { return h.Level >= entry.LevelGuards }
 // sliceSpent reports whether work that can wait is to be left to a later entry.
 func (m *Machine) sliceSpent() bool { return m.steps >= m.budget.slice && m.header.guarded() }
 
-// commandSpent reports whether deliveries are to be left to a later entry, too.
+// commandSpent reports whether the command has done so much work that even deliveries must wait for
+// a later entry.
 func (m *Machine) commandSpent() bool {
 	return (m.steps >= m.budget.command || m.deliveries >= deliveriesMax) && m.header.guarded()
 }
 
-// messageSteps is the limit for one message or name.
+// messageSteps returns the work limit for routing one message, or matching one name against the
+// policies.
 func (m *Machine) messageSteps() int {
 	if m.header.guarded() {
 		return m.budget.message
@@ -106,7 +108,7 @@ func (m *Machine) messageSteps() int {
 	return math.MaxInt
 }
 
-// endCommand accounts for the command at hand.
+// endCommand records the current command's work, and charges it to its vhost.
 func (m *Machine) endCommand() {
 	m.work.Steps += uint64(m.steps)
 	m.work.Peak = max(m.work.Peak, uint64(m.steps))
@@ -118,8 +120,8 @@ func (m *Machine) endCommand() {
 	m.payer = nil
 }
 
-// charge moves on the time until which a vhost has used its share. The debt is capped, so that a
-// vhost is soon served at once again.
+// charge advances Busy, the time until which a vhost has used its share of work. The debt is
+// capped, so that its commands are soon applied without delay again.
 func (m *Machine) charge(v *vhost, steps int) {
 	if !m.header.guarded() || v.gone {
 		return
@@ -142,17 +144,19 @@ func (m *Machine) countDelivery() {
 	m.deliveries++
 }
 
-// copySteps is the cost of entering messages into queues so many times, rows included.
+// copySteps returns the cost of enqueuing that many copies of messages, including the changed queue
+// rows.
 func (v *vhost) copySteps(copies int) int {
 	const rowMax = argumentsMax / rowBytes
 	return copies*stepsCopy + min(copies, len(v.queues))*stepsRow + min(copies*rowMax, v.argumentBytes/rowBytes)
 }
 
-// heldSteps is the cost of having exchanges hold back a message with so many bytes of properties.
+// heldSteps returns the cost of delaying a message at a number of exchanges. bytes is the size of
+// its properties.
 func heldSteps(exchanges, bytes int) int { return exchanges * (stepsObject + stepsRow + bytes) }
 
-// routed counts the router's last search, and reports whether the message is within its budget if
-// it goes to so many queues, and to the exchanges that hold it back.
+// routed adds the router's last search to the step count. It reports whether routing, enqueuing the
+// copies and delaying the message together fit the work limit.
 func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
 	steps, ok := v.router.Steps()
 	m.steps += steps
@@ -166,7 +170,7 @@ func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
 	return ok && steps+v.copySteps(copies)+heldSteps(held, propertyBytes) <= m.messageSteps()
 }
 
-// tooMuchRouting is the reason why a message is over budget.
+// tooMuchRouting returns the error text for a message whose routing exceeds the work limit.
 func (m *Machine) tooMuchRouting(v *vhost, exchange string) string {
 	return fmt.Sprintf("routing the message from %s exceeds the work limit of %d steps: "+
 		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), m.budget.message)
@@ -177,20 +181,20 @@ func (m *Machine) holdBack(why string) {
 	m.noteOverrun(&m.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
 }
 
-// nextTry is when a message that is over budget is tried again: the later the more messages wait in
-// its vhost, because each try may cost a whole budget.
+// nextTry returns when to retry a message that exceeded the work limit. The delay grows with the
+// number of waiting messages in the vhost, because each try may cost a whole budget.
 func (m *Machine) nextTry(v *vhost) int64 {
 	const each, longest = 250, 3600 * 1000 // milliseconds
 	return m.header.Stamp + min(letterRetryMax+int64(v.delayed.len())*each, longest)
 }
 
-// leaveBehind has a Tick go on with the deliveries of a queue.
+// leaveBehind defers a queue's remaining deliveries to a Tick.
 func (m *Machine) leaveBehind(q *queue) {
 	q.Behind = true
 	m.touch(q)
 }
 
-// catchUp goes on with them.
+// catchUp resumes the deliveries that leaveBehind deferred.
 func (m *Machine) catchUp(q *queue) {
 	q.Behind = false
 	m.touch(q)

@@ -35,7 +35,7 @@ type tenant struct {
 	effects     map[core.EffectKind]int
 	entryMax    uint64 // steps of the most expensive entry
 	check       func() // is called after every entry; may be nil
-	lettersEach int    // by which a load divides its steps, where its output grows with its input
+	lettersEach int    // divides the measured steps of a load whose output grows with its input
 }
 
 // newTenant has session 1 with channel 1 in vhost "/".
@@ -78,7 +78,7 @@ func (x *tenant) send(cmds ...entry.Command) {
 	}
 }
 
-// do is send, with all the work that follows from it.
+// do sends commands, and then runs all the deferred work that they cause.
 func (x *tenant) do(cmds ...entry.Command) {
 	for part := range slices.Chunk(cmds, 4096) {
 		x.send(part...)
@@ -91,7 +91,7 @@ func (x *tenant) control(cmds ...entry.Command) {
 	x.wait(0)
 }
 
-// wait lets so many milliseconds pass, and plays the leader until no work is left over.
+// wait advances the time by millis, and acts as the leader until no work is left.
 func (x *tenant) wait(millis int64) {
 	for x.stamp += millis; ; x.stamp++ {
 		var letters []entry.Command
@@ -109,8 +109,8 @@ func (x *tenant) wait(millis int64) {
 	}
 }
 
-// sessions attaches n further sessions, with the ids from 2 on. Each has channel 1, on which it
-// sends the commands that also returns.
+// sessions attaches n more sessions, with ids from 2. Each opens channel 1 and sends the commands
+// that the callback `also` returns.
 func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Command) {
 	var cmds []entry.Command
 	for i := range n {
@@ -120,7 +120,7 @@ func (x *tenant) sessions(n int, named bool, also func(entry.Ref) []entry.Comman
 			attach.Key = nth(i)
 		}
 		cmds = append(append(cmds, attach, &entry.ChannelOpen{Ref: r}), also(r)...)
-		if len(cmds) > 500 || i == n-1 { // few enough not to wait, which would reorder the attaches
+		if len(cmds) > 500 || i == n-1 { // small batches avoid the backlog, which would reorder the attaches
 			x.do(cmds...)
 			x.wait(100)
 			cmds = nil

@@ -218,7 +218,7 @@ var loads = append([]load{
 	}},
 	{"ring of dead letters", 1000, func(x *tenant, n int, r *rand.Rand) func() {
 		x.fanOut(n, table(oneOf(r, "x-max-length", "x-message-ttl"), int32(0), "x-dead-letter-exchange", "amq.fanout"))
-		x.lettersEach = n // each letter is routed past all members
+		x.lettersEach = n // routing each dead letter visits all n queues
 		return sending(x, publishTo("amq.fanout", "", nil))
 	}},
 }, teardownLoads()...)

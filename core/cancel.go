@@ -82,7 +82,7 @@ func (m *Machine) replaceActive(q *queue) {
 	}
 	if active := q.vhost.consumer[q.Active]; active == nil {
 		m.promote(q)
-	} else if m.header.guarded() { // it may have been yielding to one of them
+	} else if m.header.guarded() { // the active consumer may have been yielding to one that has ended
 		m.regain(active)
 	}
 }

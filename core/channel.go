@@ -11,23 +11,23 @@ import (
 type channelRow struct {
 	Session   uint64
 	Number    uint16
-	Dead      bool // commands do nothing: it has failed, or is parked
+	Dead      bool // the channel has failed or is parked, so its commands are ignored
 	Confirm   bool
-	Prefetch  uint32 // of new consumers
-	Limit     uint32 // of the whole channel, 0 for none
-	InFlight  uint32 // unsettled deliveries to consumers: what Limit limits
+	Prefetch  uint32 // prefetch count for new consumers
+	Limit     uint32 // prefetch count of the whole channel, 0 for none
+	InFlight  uint32 // unsettled deliveries to consumers, which count towards Limit
 	LastTag   uint64
 	Written   uint64 // deliveries up to this tag have reached the socket
 	Served    uint32 // consumer that got the newest delivery
 	PartBytes uint64
-	Parts     []message.Part // of a big message on its way in
+	Parts     []message.Part // the fragments received so far of a large message
 	Tx        bool
 	Pending   []pending // publishes that wait for a commit
-	Settled   []settled // settlements that do
+	Settled   []settled // settlements that wait for a commit
 	Runs      []run     // when deliveries were made
-	Shortest  int64     // time-out of a delivery so far, 0 for the usual one
+	Shortest  int64     // the shortest acknowledgement timeout of any delivery so far, 0 for the default
 	Checked   int64     // stamp until which no delivery is late
-	again               // of a named session's
+	again               // redelivery state, in a named session
 	grant
 }
 
@@ -35,11 +35,11 @@ type channel struct {
 	meta
 	channelRow
 	timer       timer
-	publishes   bool // it has published
+	publishes   bool // the channel has published at least once
 	session     *session
 	flight      ledger.Ledger
 	consumers   []*consumer          // by number
-	byTag       map[string]*consumer // those that are no claims
+	byTag       map[string]*consumer // the consumers by tag, without claims
 	resentTimes map[uint64]int       // counts Resent by tag; made when needed
 	gathered    gathered
 }
@@ -75,7 +75,7 @@ func (h *channelRow) code(c *rowCoder) {
 	h.grant.code(c)
 }
 
-// channel answers the session's channel with a number, nil if it has none.
+// channel returns the session's channel with that number, or nil.
 func (s *session) channel(number uint16) *channel {
 	if h := s.lastUsed; h != nil && h.Number == number {
 		return h
@@ -92,8 +92,8 @@ func (s *session) searchChannel(number uint16) (int, bool) {
 	return slices.BinarySearchFunc(s.channels, number, func(h *channel, n uint16) int { return compare(h.Number, n) })
 }
 
-// channelOf answers the open channel that a command is for; nil if the command is dead: it is of an
-// attachment that is over, or its channel or session has failed.
+// channelOf returns the open channel that a command addresses. It returns nil if the command must
+// be ignored, because its attachment has ended or its channel or session has failed.
 func (m *Machine) channelOf(r *entry.Ref) *channel {
 	s := m.sessionOf(r)
 	if s == nil || s.Failed {
@@ -115,7 +115,7 @@ func (m *Machine) applyChannelOpen(x *entry.ChannelOpen) {
 		m.refuse(h, entry.KindChannelOpen, CodeChannelError, "second 'channel.open' seen")
 		return
 	}
-	if h != nil && !h.Parked { // it has failed
+	if h != nil && !h.Parked { // the number still belongs to a failed channel
 		m.forget(h)
 		h = s.channel(x.Channel)
 	}
@@ -153,24 +153,25 @@ func (m *Machine) applyChannelClose(x *entry.ChannelClose) {
 	}
 }
 
-// lastTagMax leaves a channel that is opened more tags than it will ever use below 2^53, from where
-// on some clients cannot tell them apart.
+// lastTagMax limits a new channel's first delivery tag, so that its tags stay below 2^53. Some
+// clients cannot represent larger integers exactly.
 const lastTagMax = 1 << 52
 
 // ending is how a channel or a session ends.
 type ending uint8
 
 const (
-	closed    ending = iota // by a command, in good order or because of a mistake
-	detached                // so, where its client grants credit: it has a word for what has failed, and has not said it
+	closed    ending = iota // closed by a command, cleanly or after an error
+	detached                // closed by an AMQP 1.0 client, which would have reported failed deliveries explicitly
 	late                    // a delivery was not settled in time
-	lost                    // its connection was, while its node lived, and nobody came back
-	crashed                 // with its node, or with that one's registration
+	lost                    // the connection was lost while its node stayed up, and the client did not resume
+	crashed                 // its node crashed or lost its registration
 	relocated               // its vhost moves to another group
 )
 
-// outcome is how deliveries go back. Who closes a channel may do so because a message was too much
-// for it, so that this counts as a failed delivery, but for versions of a feature level below 2.
+// outcome returns how an ending channel's deliveries are requeued. From feature level 2 on, even a
+// clean close counts as a failed delivery, because a client may close its channel when it cannot
+// handle a message.
 func (m *Machine) outcome(how ending) entry.Outcome {
 	if how == detached || how == late || how == relocated || how == closed && m.header.Level < 2 {
 		return entry.Released
@@ -178,13 +179,13 @@ func (m *Machine) outcome(how ending) entry.Outcome {
 	return entry.Modified
 }
 
-// outlasts says whether an auto-delete queue stays though its last consumer has ended so: no client
-// has left it. One that is not durable goes, as nobody may ever ask for it again.
+// outlasts reports whether an auto-delete queue survives losing its last consumer, because the
+// broker and not the client ended it. A transient queue does not, since it may never be used again.
 func (m *Machine) outlasts(q *queue, how ending) bool {
 	return how >= crashed && q.Durable && m.header.Level >= 2
 }
 
-// closing is how a channel ends that its client closes.
+// closing returns the kind of ending for a channel that its client closes.
 func (h *channel) closing() ending {
 	if h.Granted > 0 {
 		return detached
@@ -192,8 +193,8 @@ func (h *channel) closing() ending {
 	return closed
 }
 
-// forget closes a channel and frees its number. In a named session tags go on when it is opened
-// again.
+// forget closes a channel and frees its number. In a named session, delivery tags continue if the
+// number is reused.
 func (m *Machine) forget(h *channel) {
 	m.release(h, h.closing())
 	s := h.session
@@ -253,7 +254,7 @@ func (m *Machine) release(h *channel, how ending) {
 	m.touch(h)
 }
 
-// deleteLeft deletes the auto-delete queues that have lost their last consumer with these.
+// deleteLeft deletes the auto-delete queues whose last consumer was among the removed ones.
 func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 	var left []*queue
 	for _, c := range consumers {
@@ -264,7 +265,7 @@ func (m *Machine) deleteLeft(consumers []*consumer, how ending) {
 	m.autoDelete(left...)
 }
 
-// reply says that a command has been carried out, unless the client wants no answer.
+// reply emits a command's success reply, unless noWait is set.
 func (m *Machine) reply(h *channel, kind entry.Kind, noWait bool) *Effect {
 	if h == m.standIn.channel {
 		return &m.standIn.result
@@ -290,8 +291,8 @@ func (m *Machine) replyNamed(h *channel, kind entry.Kind, noWait bool, name stri
 	return e
 }
 
-// refuse refuses a command. The channel is failed from here on, or with a hard code the session:
-// what comes after is dead, and what it held is free at once, as if it were closed.
+// refuse refuses a command and fails its channel, or its session if the code is hard. Later
+// commands are ignored, and everything that it held is released at once, as on a close.
 func (m *Machine) refuse(h *channel, kind entry.Kind, code Code, text string) {
 	m.refuseAs(h, kind, code, text, closed)
 }
@@ -347,7 +348,7 @@ func (m *Machine) applyQos(x *entry.Qos) {
 	}
 	if x.Global {
 		h.Limit = x.Prefetch
-	} else { // as RabbitMQ has it, this ends the channel's common limit
+	} else { // as in RabbitMQ, a per-consumer prefetch clears the global one
 		h.Prefetch = x.Prefetch
 		h.Limit = 0
 	}
@@ -356,8 +357,8 @@ func (m *Machine) applyQos(x *entry.Qos) {
 	m.regainAll(h)
 }
 
-// confirm confirms one publish, or with EffectNacked refuses it, for that queue's sake. Those of a
-// channel in a row become one effect, which is answered where it begins.
+// confirm confirms one publish, or with EffectNacked rejects it because of queue. Consecutive
+// results of a channel are merged into one effect. It returns the effect only if it is new.
 func (m *Machine) confirm(h *channel, kind EffectKind, queue string) (begun *Effect) {
 	s := h.session
 	if h.Confirm {
@@ -421,14 +422,14 @@ func (m *Machine) settledOne(h *channel, c *consumer, r *ledger.Record) {
 	}
 	full := h.Limit > 0 && h.InFlight-h.Owed >= h.Limit
 	if h.InFlight--; full && h.InFlight-h.Owed >= h.Limit && m.header.guarded() {
-		full = false // there is still no room, so nobody else gains any
+		full = false // the channel is still at its prefetch limit, so no other consumer gains credit
 	}
 	if c != nil {
 		c.InFlight--
 		m.touchInline(c, &c.meta)
 	}
 	switch {
-	case full: // c among them, in its turn
+	case full: // all consumers of the channel regain credit, including c
 		m.regainAll(h)
 	case c != nil:
 		m.regain(c)

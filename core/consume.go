@@ -15,18 +15,18 @@ type consumerRow struct {
 	Tag            string
 	NoAck          bool
 	Exclusive      bool
-	Priority       int64  // who has the highest is served first
-	Timeout        int64  // of its deliveries, none for the queue's
-	Limit          uint32 // of unsettled deliveries, 0 for the window
-	InFlight       uint32 // unsettled
+	Priority       int64  // consumers with a higher priority are served first
+	Timeout        int64  // acknowledgement timeout in ms, or none to use the queue's
+	Limit          uint32 // prefetch count; if 0, only the window of unwritten deliveries applies
+	InFlight       uint32 // unsettled deliveries
 	Unwritten      uint32 // of a windowed consumer: deliveries not yet written to the socket
 	UnwrittenBytes uint64
 	Turn           uint64 // its place in the queue's service ring, 0 if it has none
 	Arguments      []byte
-	Claim          bool   // of a lost connection: it waits for its client, and gets nothing
-	Owed           uint32 // of its deliveries those that are to be sent again; it gets nothing new before
-	Cursor         uint64 // tag of the last one that was sent again
-	progress              // of a reader
+	Claim          bool   // its connection was lost; it gets no deliveries until its client resumes
+	Owed           uint32 // deliveries to resend before it gets new ones
+	Cursor         uint64 // tag of the last resent delivery
+	progress              // the position of a stream consumer
 }
 
 type consumer struct {
@@ -69,11 +69,11 @@ func (s *consumerRow) code(c *rowCoder) {
 // number of failed deliveries.
 const (
 	flagRedelivered = 1 << iota
-	flagFragmented  // content has parts: vhost.contents
+	flagFragmented  // the body is stored in several parts: see vhost.contents
 	flagNoAck       // of a delivery: it is settled when written
-	flagNoted       // the queue has a note on it: queue.notes
-	flagSideData    // something lies beside the message: sidetable.go
-	flagGathered    // of a delivery: a transaction has its settlement
+	flagNoted       // the queue records the message's expiry or size in queue.notes
+	flagSideData    // the message has a row in a side table: see sidetable.go
+	flagGathered    // of a delivery: its settlement waits in a transaction
 	flagOwed        // of a delivery: it is to be sent again
 	flagAgain       // of a delivery: channel.Written does not cover it, for it was sent again or on an earlier attachment
 	priorityShift   = 8
@@ -112,7 +112,7 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 		q.leave(active)
 		m.touch(active)
 	}
-	if q.Active == served { // else it has been told
+	if q.Active == served { // if the active consumer changed, c was already notified
 		m.tellActive(c)
 	}
 	m.regain(c)
@@ -157,13 +157,13 @@ func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim
 	return q, claim, code, text
 }
 
-// alone says whether a new consumer is to be the queue's only one. Quorum queues and streams take
-// no notice of the wish.
+// alone reports whether a new consumer is exclusive. Quorum queues and streams ignore the exclusive
+// flag.
 func (m *Machine) alone(q *queue, x *entry.Consume) bool {
 	return x.Exclusive && !(q.set.quorum && m.header.Level >= 2) && q.stream == nil
 }
 
-// newConsumer makes a consumer, or of claim what it is now.
+// newConsumer creates a consumer, or reactivates claim with the new settings if it is not nil.
 func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Consume) *consumer {
 	v := h.session.vhost
 	row := consumerRow{Vhost: v.Vhost, Queue: q.ID, Session: h.Session, Channel: h.Number, Tag: x.Tag, NoAck: x.NoAck,
@@ -205,7 +205,7 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	}
 }
 
-// tag has the channel find a consumer by its tag; a claim has none as long as nobody adopts it.
+// tag indexes a consumer by its tag. A claim is not indexed until it is adopted.
 func (h *channel) tag(c *consumer) {
 	if c.Claim {
 		return

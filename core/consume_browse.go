@@ -11,7 +11,7 @@ import (
 // A browser is not a consumer and has no state in the machine. Its node holds the cursor and asks
 // for one page at a time.
 
-// BrowsePageMax is how many messages one entry.Browse answers at most.
+// BrowsePageMax is the maximum number of messages that one entry.Browse returns.
 const BrowsePageMax = 100
 
 func (m *Machine) applyBrowse(x *entry.Browse) {

@@ -2,15 +2,14 @@ package core
 
 import "github.com/understudy-mq/understudy/core/entry"
 
-// grant is how many deliveries a channel's consumers may have been given in all, where its client
-// grants them (AMQP 1.0). It is a bound beside the others: prefetch, and the window of what is on
-// its way to the socket.
+// grant is a channel's AMQP 1.0 credit, as a cumulative count of deliveries. It applies in addition
+// to the prefetch and the window of unwritten deliveries.
 type grant struct {
-	Granted uint64 // one more than that; 0 where the client grants nothing, and may have any number
+	Granted uint64 // the total of deliveries allowed, plus one; 0 if the client does not use credit
 	Given   uint64 // deliveries to consumers, since the first grant
 }
 
-// exhausted says whether nothing of what was granted is left.
+// exhausted reports whether the channel's credit is used up.
 func (g *grant) exhausted() bool { return g.Granted > 0 && g.Given+1 >= g.Granted }
 
 // give counts a delivery.
@@ -20,8 +19,8 @@ func (g *grant) give() {
 	}
 }
 
-// code writes nothing for a channel without grants: state without them is what versions of feature
-// level 1 write.
+// code writes nothing for a channel without credit, so that its row keeps the format of feature
+// level 1.
 func (g *grant) code(c *rowCoder) {
 	if c.encoding && *g == (grant{}) || !c.encoding && len(c.buf) == 0 {
 		return
@@ -41,7 +40,7 @@ func (m *Machine) applyCredit(x *entry.Credit) {
 	if !x.Drain && !x.Echo {
 		return
 	}
-	m.serve() // the reply comes behind what the credit has caused
+	m.serve() // the reply must follow the deliveries that the credit allows
 	left, none := h.waiting()
 	if x.Drain && none {
 		h.Given = max(h.Given, x.Count)

@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// wait has a queue served at the end of the command, if there is anything to hand out and anyone to
-// take it.
+// wait schedules a queue to be served at the end of the command, if it has ready messages and
+// either a consumer with credit or a length limit to enforce.
 func (m *Machine) wait(q *queue) {
 	if (q.first != nil || q.trims) && q.ready.len() > 0 {
 		m.await(q)
@@ -21,8 +21,8 @@ func (m *Machine) await(q *queue) {
 	}
 }
 
-// serve does for the waiting queues what the command has left to do: messages go to consumers with
-// credit, and then those that there is no room or time for go.
+// serve runs at the end of a command. For each waiting queue it delivers messages to consumers with
+// credit, and then removes those that overflow or have expired.
 func (m *Machine) serve() {
 	if len(m.owing) > 0 {
 		m.resendAll()
@@ -36,7 +36,7 @@ func (m *Machine) serve() {
 		m.feed(q)
 		if q.trims {
 			m.trim(q)
-			m.feed(q) // where it had stopped at an expired message for want of budget, and that is gone now
+			m.feed(q) // trim may have removed an expired message at which feed had run out of budget
 		}
 		m.expire(q)
 	}
@@ -80,7 +80,7 @@ func (m *Machine) takeFrom(q *queue, lane *ready.List) ready.Ref {
 	return r
 }
 
-// taken counts a message out that was ready.
+// taken updates the counts and the fingerprint after a ready message was removed from its queue.
 func (m *Machine) taken(q *queue, r *ready.Ref) {
 	q.vhost.ready--
 	m.steps += stepsVisit
@@ -179,7 +179,7 @@ func (m *Machine) applyGet(x *entry.Get) {
 		return
 	}
 	some := !m.fence.Holds() && !q.Paused && m.expireHead(q)
-	m.wait(q) // for what was behind the expired ones
+	m.wait(q) // the messages after the expired ones may now be deliverable
 	if !some {
 		h.session.counters().GotEmpty++
 		q.counters.GotEmpty++

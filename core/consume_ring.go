@@ -6,13 +6,14 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// The window of consumers that have no prefetch: how much may be on its way to their socket.
+// A consumer without a prefetch has a window instead: these limits on the deliveries not yet
+// written to its socket.
 const (
 	windowMessages = 2000
 	windowBytes    = 4 << 20
 )
 
-// windowed says that the consumer has no prefetch.
+// windowed reports whether the consumer has no prefetch limit.
 func (c *consumer) windowed() bool { return c.Limit == 0 }
 
 // credit reports whether the consumer may get another delivery.
@@ -30,9 +31,9 @@ func (c *consumer) credit() bool {
 	return c.NoAck || c.channel.Limit == 0 || c.channel.InFlight-c.channel.Owed < c.channel.Limit
 }
 
-// yields says whether the active consumer of a quorum queue that serves one alone gets nothing
-// more, since one of a higher priority waits. That one follows as soon as all that this one holds
-// is settled, and no message is overtaken.
+// yields reports whether a quorum queue's single active consumer must get no more deliveries,
+// because one with a higher priority waits. To keep the order, that one becomes active only when c
+// has settled all its deliveries.
 func (m *Machine) yields(c *consumer) bool {
 	q := c.queue
 	if !q.set.singleActive || !q.set.quorum || m.header.Level < 2 || q.Active != c.Number {
@@ -47,13 +48,13 @@ func (m *Machine) yields(c *consumer) bool {
 	return true
 }
 
-// outranks says whether the queue has a consumer of a higher priority than c.
+// outranks reports whether the queue has a consumer of a higher priority than c.
 func (q *queue) outranks(c *consumer) bool {
 	return slices.ContainsFunc(q.consumers, func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
 }
 
-// promote makes another consumer the active one of a queue that serves one alone: of those with the
-// highest priority the oldest, claims behind all others.
+// promote chooses a queue's single active consumer: the oldest of the highest priority. A claim is
+// chosen only if no consumer is connected.
 func (m *Machine) promote(q *queue) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
@@ -94,8 +95,8 @@ func (m *Machine) regain(c *consumer) {
 	m.wait(c.queue)
 }
 
-// regainAll is regain for a channel's consumers, when its common limit has room again. It begins
-// behind the one that was served last, or that one would be served for ever.
+// regainAll calls regain for a channel's consumers when its global prefetch has room again. It
+// starts after the consumer that was served last, which would otherwise starve the others.
 func (m *Machine) regainAll(h *channel) {
 	n := len(h.consumers)
 	m.steps += n * stepsVisit
@@ -108,7 +109,7 @@ func (m *Machine) regainAll(h *channel) {
 	}
 }
 
-// renew gives back window for a delivery that was written, or settled before it was.
+// renew frees a delivery's space in the consumer's window, once it is written or settled.
 func (m *Machine) renew(c *consumer, r *ledger.Record) {
 	c.Unwritten--
 	c.UnwrittenBytes -= uint64(r.Size)
@@ -123,8 +124,8 @@ func (q *queue) join(c *consumer) (steps int) {
 	return q.link(c)
 }
 
-// link puts a consumer into the ring behind those of its own priority and of higher ones, and
-// returns the steps. It looks for the place from both ends.
+// link inserts a consumer into the service ring after those of equal or higher priority, searching
+// from both ends. It returns the steps of work.
 func (q *queue) link(c *consumer) (steps int) {
 	before := q.last
 	for ahead := q.first; before != nil && before.Priority < c.Priority; before, ahead = before.previous, ahead.next {

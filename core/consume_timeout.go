@@ -5,15 +5,14 @@ import (
 	"sort"
 )
 
-// A consumer that does not settle a delivery in time loses its channel, as with RabbitMQ. When a
-// delivery was made is kept to within a second, in runs of tags, so that a channel with very many
-// deliveries in flight keeps few times.
+// As in RabbitMQ, a channel is closed if a delivery is not settled in time. To save memory,
+// consecutive deliveries within one second share a timestamp; these are called a run.
 
 // consumerTimeout is how long a delivery may await its settlement unless its consumer or queue says
 // otherwise, in milliseconds.
 const consumerTimeout = 30 * 60 * 1000
 
-// runMillis is how long a run of deliveries is.
+// runMillis is the period within which deliveries share one timestamp.
 const runMillis = 1000
 
 // run says that the deliveries from Tag on were made at Stamp or less than runMillis later, up to
@@ -21,10 +20,10 @@ const runMillis = 1000
 type run struct {
 	Tag   uint64
 	Stamp int64
-	Epoch uint64 // of the attachment that they were last sent on; of a channel that was resumed
+	Epoch uint64 // the attachment on which the deliveries were last sent; stored only for a resumed channel
 }
 
-// runs codes runs, with their epochs or without.
+// runs encodes or decodes delivery times, with their epochs if epochs is set.
 func (c *rowCoder) runs(v *[]run, epochs bool) {
 	n := uint64(len(*v))
 	if c.count(&n); !c.encoding {
@@ -42,7 +41,7 @@ func (c *rowCoder) runs(v *[]run, epochs bool) {
 	}
 }
 
-// flown notes when a delivery is made that awaits a settlement. c is nil for a get.
+// flown records the time of a delivery that needs a settlement. c is nil for a get.
 func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
 	if n := len(h.Runs); n == 0 || m.header.Stamp-h.Runs[n-1].Stamp >= runMillis {
 		h.beginRun(tag, m.header.Stamp)
@@ -50,7 +49,7 @@ func (m *Machine) flown(h *channel, q *queue, c *consumer, tag uint64) {
 	m.allow(h, timeoutOf(q, c))
 }
 
-// allow notes that there is a delivery which is to be settled within a limit from now on.
+// allow makes the channel's timer cover a delivery that times out in limit milliseconds.
 func (m *Machine) allow(h *channel, limit int64) {
 	if limit != consumerTimeout && (h.Shortest == 0 || limit < h.Shortest) {
 		h.Shortest = limit
@@ -79,7 +78,7 @@ func (m *Machine) shortenTimeout(s *session, limit int64) {
 	}
 }
 
-// beginRun begins a run, and forgets those that no delivery is of any more.
+// beginRun starts a run of deliveries at tag, and drops leading runs that are fully settled.
 func (h *channel) beginRun(tag uint64, stamp int64) {
 	oldest := h.flight.Next(1)
 	past := 0
@@ -89,7 +88,7 @@ func (h *channel) beginRun(tag uint64, stamp int64) {
 	h.Runs = append(h.Runs[:copy(h.Runs, h.Runs[past:])], run{Tag: tag, Stamp: stamp, Epoch: h.session.Epoch})
 }
 
-// timeoutOf is how long a delivery may take; q and c may be nil.
+// timeoutOf returns a delivery's acknowledgement timeout in milliseconds; q and c may be nil.
 func timeoutOf(q *queue, c *consumer) int64 {
 	switch {
 	case c != nil && c.Timeout != none:
@@ -100,7 +99,7 @@ func timeoutOf(q *queue, c *consumer) int64 {
 	return consumerTimeout
 }
 
-// madeBy is a stamp by which a delivery had been made.
+// madeBy returns an upper bound of the time at which a delivery was made.
 func (h *channel) madeBy(tag uint64) int64 {
 	at := sort.Search(len(h.Runs), func(i int) bool { return h.Runs[i].Tag > tag })
 	return h.Runs[max(at-1, 0)].Stamp + runMillis
@@ -108,8 +107,8 @@ func (h *channel) madeBy(tag uint64) int64 {
 
 func (h *channel) timing() *timer { return &h.timer }
 
-// deadline is when the oldest delivery may be late, if all had the shortest time-out; due looks
-// closer.
+// deadline returns the earliest time at which a delivery could time out, assuming the channel's
+// shortest timeout. due does the exact check.
 func (h *channel) deadline() int64 {
 	if h.Dead || len(h.Runs) == 0 || h.flight.Len() == 0 {
 		return 0
@@ -161,6 +160,6 @@ func (m *Machine) findLate(h *channel, t *task) (done bool) {
 	return true
 }
 
-// timedOutText is RabbitMQ's.
+// timedOutText is RabbitMQ's error text for an acknowledgement timeout.
 const timedOutText = "delivery acknowledgement on channel %d timed out. Timeout value used: %d ms." +
 	" This timeout value can be configured, see consumers doc guide to learn more"

@@ -4,21 +4,21 @@ package core
 // part of the state: they are neither stored nor in the fingerprint, and replicas that were loaded
 // at different times differ.
 type Counters struct {
-	Node             uint64 // whose clients' doing it was
-	Published        uint64 // messages taken in
-	PublishedConfirm uint64 // of them those to be confirmed
-	PublishedBytes   uint64 // of their bodies
-	// Sizes counts them by the size of their bodies: up to the bound of SizeBounds in its place, and
-	// in the last above all.
+	Node             uint64 // the node whose clients are counted
+	Published        uint64 // messages received
+	PublishedConfirm uint64 // messages received on channels in confirm mode
+	PublishedBytes   uint64 // total size of the received bodies
+	// Sizes is a histogram of body sizes. SizeBounds has the buckets' upper bounds, and the last
+	// bucket counts all larger bodies.
 	Sizes          [len(SizeBounds) + 1]uint64
-	Routed         uint64 // of them those that went to a queue at least
-	Returned       uint64 // of them those that went to none, and back
-	Dropped        uint64 // of them those that went to none, and were dropped
+	Routed         uint64 // messages routed to at least one queue
+	Returned       uint64 // unroutable messages returned to their publisher
+	Dropped        uint64 // unroutable messages dropped
 	Confirmed      uint64
 	Nacked         uint64
 	Delivered      uint64 // to consumers that acknowledge
-	DeliveredNoAck uint64 // to consumers that do not
-	Redelivered    uint64 // of all deliveries those that were not the first
+	DeliveredNoAck uint64 // to no-ack consumers
+	Redelivered    uint64 // deliveries of a message that was delivered before
 	Got, GotNoAck  uint64 // with basic.get
 	GotEmpty       uint64 // gets that found nothing
 	Acknowledged   uint64
@@ -26,12 +26,12 @@ type Counters struct {
 	SessionsOpened uint64
 	SessionsClosed uint64
 	ChannelsClosed uint64
-	QueuesDeclared uint64 // declarations, of queues that were there too
+	QueuesDeclared uint64 // declares, including those of existing queues
 	QueuesCreated  uint64
 	QueuesDeleted  uint64
 }
 
-// SizeBounds are the bounds of Counters.Sizes, in bytes; RabbitMQ's.
+// SizeBounds are the upper bounds of the buckets of Counters.Sizes, in bytes, as in RabbitMQ.
 var SizeBounds = [...]uint64{100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000}
 
 // QueueCounters count what has passed through one queue, as Counters do.
@@ -51,10 +51,10 @@ type ExchangeCounters struct {
 // Buried counts dead letters by reason, as Counters do.
 type Buried struct {
 	Rejected, Expired, MaxLength, DeliveryLimit uint64
-	Arrived                                     uint64 // of all those that went to a queue at least
+	Arrived                                     uint64 // dead letters that reached at least one queue
 }
 
-// published counts a message with a body of so many bytes.
+// published counts a published message with a body of size bytes.
 func (c *Counters) published(size uint64) {
 	c.Published++
 	c.PublishedBytes += size
@@ -65,7 +65,7 @@ func (c *Counters) published(size uint64) {
 	c.Sizes[i]++
 }
 
-// Since is what was counted behind earlier, as Counters' is.
+// Since returns the increase of each count since earlier, like Counters.Since.
 func (b Buried) Since(earlier Buried) Buried {
 	return Buried{
 		Rejected:      Risen(b.Rejected, earlier.Rejected),
@@ -76,7 +76,7 @@ func (b Buried) Since(earlier Buried) Buried {
 	}
 }
 
-// Add adds another's.
+// Add adds the counts of x to b.
 func (b *Buried) Add(x Buried) {
 	b.Rejected += x.Rejected
 	b.Expired += x.Expired
@@ -85,7 +85,7 @@ func (b *Buried) Add(x Buried) {
 	b.Arrived += x.Arrived
 }
 
-// counters are the session's vhost's for the session's node.
+// counters returns the counters for the session's vhost and node.
 func (s *session) counters() *Counters {
 	if s.counted == nil || s.counted.Node != s.Node {
 		if s.counted = s.vhost.countersOf(s.Node); s.reports() {
@@ -95,7 +95,7 @@ func (s *session) counters() *Counters {
 	return s.counted
 }
 
-// answered counts an answer to a publish on a channel that confirms.
+// answered counts a publisher confirm or nack.
 func (c *Counters) answered(kind EffectKind) {
 	if kind == EffectNacked {
 		c.Nacked++
@@ -144,7 +144,7 @@ func (v *vhost) countersOf(node uint64) *Counters {
 	return c
 }
 
-// Add adds b to a; the node stays.
+// Add adds the counts of b to a, and leaves a.Node unchanged.
 func (a *Counters) Add(b *Counters) {
 	to, from := a.counts(), b.counts()
 	for i := range to {
@@ -152,8 +152,8 @@ func (a *Counters) Add(b *Counters) {
 	}
 }
 
-// Since is what was counted behind earlier. A count that is lower now began anew: what it shows has
-// come since.
+// Since returns the increase of each count since earlier. A count that has decreased is taken to
+// have restarted from zero.
 func (a Counters) Since(earlier Counters) Counters {
 	now, then := a.counts(), earlier.counts()
 	for i := range now {
@@ -162,7 +162,7 @@ func (a Counters) Since(earlier Counters) Counters {
 	return a
 }
 
-// Risen is by how much a count has risen that was something else earlier.
+// Risen returns a counter's increase, or its current value if it was reset in between.
 func Risen(now, earlier uint64) uint64 {
 	if now < earlier {
 		return now
@@ -170,7 +170,7 @@ func Risen(now, earlier uint64) uint64 {
 	return now - earlier
 }
 
-// counts are all that c has.
+// counts returns a pointer to each count of c.
 func (c *Counters) counts() []*uint64 {
 	list := []*uint64{
 		&c.Published, &c.PublishedConfirm, &c.PublishedBytes, &c.Routed, &c.Returned, &c.Dropped, &c.Confirmed, &c.Nacked,
@@ -184,7 +184,8 @@ func (c *Counters) counts() []*uint64 {
 	return list
 }
 
-// Counters are a vhost's, by node in no order; those of things that no client did are node 0's.
+// Counters returns a vhost's counters for each node, in no order, and its dead-letter counts. Node
+// 0 has the activity that no client caused.
 func (m *Machine) Counters(vhost string) (list []Counters, deadLettered Buried) {
 	v := m.vhost[vhost]
 	if v == nil {

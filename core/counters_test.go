@@ -32,14 +32,14 @@ func TestCountersCountWhatPasses(t *testing.T) {
 		&entry.QueueDeclare{Ref: ref, Name: "small", Arguments: limited},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: "small"}},
 		&entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: "amq.fanout", Destination: "q"}},
-		to("amq.fanout", "", false), to("amq.fanout", "", false)) // the second pushes the first out of small, into q
+		to("amq.fanout", "", false), to("amq.fanout", "", false)) // the second makes "small" dead-letter the first to q
 	d.Batch(1, &entry.Get{Ref: ref, Queue: "q"}, &entry.Get{Ref: ref, Queue: "q", NoAck: true},
 		&entry.Settle{Ref: ref, First: 1, Last: 1, Outcome: entry.Released}, &entry.Get{Ref: ref, Queue: "q"},
 		&entry.Settle{Ref: ref, First: 3, Last: 3}, &entry.QueueDelete{Ref: ref, Name: "small"}, &entry.QueueDeclare{Ref: ref, Name: "q"},
 		&entry.QueuePurge{Ref: ref, Name: "q"}, &entry.Get{Ref: ref, Queue: "q"},
 		publish("c"), publish("d"), &entry.Consume{Ref: ref, Queue: "q", Tag: "t"}, &entry.Cancel{Ref: ref, Tag: "t"},
 		publish("e"), &entry.Consume{Ref: ref, Queue: "q", Tag: "u", NoAck: true})
-	d.Batch(1, &entry.Written{Ref: ref, Tag: 1 << 40}) // what needs no acknowledgement is none by being written
+	d.Batch(1, &entry.Written{Ref: ref, Tag: 1 << 40}) // writing a no-ack delivery does not count as an acknowledgement
 	want := core.Counters{
 		Node:             1,
 		Published:        9,

@@ -9,18 +9,17 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message that no consumer has accepted is a dead letter where its queue says so: a new message,
-// with a number of its own and the old content, so that it goes behind all others. Its annotations
-// say how it died. Mostly it is published in the step in which its queue loses it;
-// deadletter_pending.go has those that must wait.
+// A dead letter is a new message with the old content. It gets a new number, so it goes to the end
+// of its queue, and its annotations record how it died. Usually it is published by the command that
+// removes it from its queue; deadletter_pending.go handles those that must wait.
 
-// letterRow is how a message died that waits to be published once more, and where its queue sends
-// it, which may be gone by then. The exchange is delayedRow's.
+// letterRow holds a pending dead letter's cause and routing key, because its queue may be deleted
+// before it is published. The exchange is in delayedRow.
 type letterRow struct {
-	Died   int64 // stamp; 0 for what is no dead letter
+	Died   int64 // timestamp of the death; 0 if the row is not a dead letter
 	Reason uint8
-	From   string // the queue
-	Keyed  bool   // the queue gives its dead letters a key: ToKey
+	From   string // the queue that the message died in
+	Keyed  bool   // ToKey replaces the message's routing key
 	ToKey  string
 }
 
@@ -32,8 +31,8 @@ func (l *letterRow) code(c *rowCoder) {
 	c.str(&l.ToKey)
 }
 
-// deadLetter ends a message that no consumer has accepted: it is dead-lettered where its queue says
-// so.
+// deadLetter disposes of a rejected, expired or dropped message, and dead-letters it if its queue
+// has a dead-letter exchange.
 func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	switch why {
 	case reasonExpired:
@@ -67,7 +66,7 @@ func (m *Machine) deadLetter(q *queue, r *ready.Ref, why reason) {
 	m.dispose(q.vhost, q, r)
 }
 
-// address says where a queue sends a dead letter.
+// address sets a dead letter's exchange and routing key from the queue's settings.
 func (q *queue) address(x *delayedRow) {
 	x.Exchange = q.set.deadExchange
 	x.Keyed = q.set.hasDeadKey
@@ -84,19 +83,19 @@ const (
 	aBudget             // routing it is over budget
 )
 
-// post is publishLetter for a message that has died in this very step.
+// post is publishLetter for a message that has died in the current command.
 func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	r := x.ref()
-	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread has replaced this
+	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread does this from level 3 on
 		if m.cascade++; m.cascade > m.bounds.cascades {
 			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
 			return m.noWay(q, x)
 		}
 	}
-	if q.unread > 0 { // it would overtake them
+	if q.unread > 0 { // do not overtake earlier dead letters that wait to be read
 		return aReader
 	}
-	if m.lettersSpent() { // the reader's commands carry it on, in order
+	if m.lettersSpent() { // later LetterRead commands publish the rest, in order
 		return aReader
 	}
 	missing := m.publishLetter(q.vhost, x, nil)
@@ -109,9 +108,8 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	return missing
 }
 
-// noWay is what becomes of a dead letter that cannot arrive: it is dropped, unless its queue lets
-// go of none that would be lost. What was too much for a queue cannot stay there, though. q may be
-// nil.
+// noWay decides whether an unroutable dead letter waits or is dropped. It waits only if its queue
+// dead-letters at least once, and it did not die of overflow. q may be nil.
 func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 	if m.header.Level >= 2 && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
 		return aWay
@@ -119,10 +117,10 @@ func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 	return nothing
 }
 
-// publishLetter publishes a dead letter, or says what it lacks for that; said is what its record
-// says, nil where nobody has read it. It is dropped where the exchange is missing, where it leads
-// nowhere, for each queue that turns it away, and for each queue that it has come from by itself,
-// without a client's reject; or it waits (noWay).
+// publishLetter publishes a dead letter, or returns why it must wait. said is the routing data from
+// its record, or nil if that has not been read. It skips full queues that reject it, and queues
+// that would form a cycle without a client's reject. If the exchange is missing or the dead letter
+// cannot arrive, noWay decides whether it is dropped.
 func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
 	q := v.queue[x.Queue]
 	noWay := m.noWay(q, x)
@@ -169,7 +167,7 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 		full = full || refuses
 		return refuses && !noLoss
 	})
-	if ring && p.Spread == 0 && m.header.guarded() { // the message has entered the ring in as many copies as it has members
+	if ring && p.Spread == 0 && m.header.guarded() { // the message entered the loop with one copy per queue
 		p.Spread = spreadOf(countQueues(v, routes, (*queue).diesAlone))
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
@@ -204,14 +202,14 @@ func (m *Machine) deliverLetter(v *vhost, x *delayedRow, p *annotationData, rout
 	}
 }
 
-// turnsAway says whether a queue is too full for a dead letter. One that would dead-letter it in
-// turn takes it: nothing is lost that way, and no chain of such queues has to be walked.
+// turnsAway reports whether a full queue rejects a dead letter. A queue that would dead-letter it
+// again accepts it instead, which loses nothing and avoids following a chain of such queues.
 func (q *queue) turnsAway(body uint64) bool {
 	return q.refuses(body) && !(q.set.overflow == rejectPublishDLX && q.set.deadLetters)
 }
 
-// afterDeath is what a message becomes by dying; old is what was known of it, nil for one that came
-// by the default exchange.
+// afterDeath returns a message's annotations with this death added. old is its previous
+// annotations, or nil if it was published to the default exchange.
 func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	d := Death{Queue: x.From, Reason: reasonNames[x.Reason], Count: 1, Time: x.Died / 1000, Published: true}
 	p := &annotationData{
@@ -241,8 +239,8 @@ func afterDeath(x *delayedRow, old *annotationData) *annotationData {
 	return p
 }
 
-// died adds a death in front: the one of the same queue and reason is counted up instead. deaths
-// stays as it is.
+// died returns a copy of deaths with d at the front. If an entry has the same queue and reason,
+// that entry is incremented and moved to the front instead.
 func died(deaths []Death, d Death) []Death {
 	at := slices.IndexFunc(deaths, func(x Death) bool { return x.Queue == d.Queue && x.Reason == d.Reason })
 	out := make([]Death, 0, len(deaths)+1)
@@ -254,8 +252,8 @@ func died(deaths []Death, d Death) []Death {
 	return append(append(append(out, again), deaths[:at]...), deaths[at+1:]...)
 }
 
-// routeLetter finds the queues of a dead letter and gives it its key. Machine.unread says
-// afterwards whether its headers were asked for and nobody has read them.
+// routeLetter sets a dead letter's routing key and returns its destination queues. It sets m.unread
+// if routing needed headers that have not been read from the log.
 func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationData) []uint32 {
 	var more [][]string
 	switch {
@@ -283,13 +281,15 @@ func (m *Machine) routeLetter(v *vhost, x *delayedRow, p, old, said *annotationD
 
 func (t *annotationData) tableOfHeaders() message.Table { return tableOf(t.Headers) }
 
-// missingHeaders stands for headers that nobody has read.
+// missingHeaders is the router's callback for a dead letter whose headers have not been read. It
+// records that they are needed.
 func (m *Machine) missingHeaders() message.Table {
 	m.unread = true
 	return nil
 }
 
-// routeKeys finds the queues that an exchange leads to by a key and any more.
+// routeKeys appends to routes the queues that an exchange selects for key or any of the keys in
+// more.
 func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() message.Table, routes []uint32, more ...[]string) []uint32 {
 	v.router.Seed(v.Messages)
 	keys := [][]byte{[]byte(key)}
@@ -305,7 +305,7 @@ func (m *Machine) routeKeys(v *vhost, exchange, key string, headers func() messa
 	return v.router.RouteAll([]byte(exchange), keys, headers, routes)
 }
 
-// delayLetter has a dead letter wait at an exchange that delays.
+// delayLetter stores a dead letter until its delay at a delayed exchange has elapsed.
 func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, said *annotationData) {
 	waiting := *p
 	waiting.Headers = said.Headers
@@ -334,14 +334,14 @@ func (m *Machine) delayLetter(v *vhost, x *delayedRow, exchange string, p, old, 
 	m.addDelay(v, row)
 }
 
-// cyclesOf returns a function that reports whether a message that died these deaths would come to a
-// queue again without anybody's reject.
+// cyclesOf returns a function that reports whether routing to a queue would be a cycle: the message
+// has died there since a client last rejected it.
 func cyclesOf(deaths []Death) func(queue string) bool {
 	if at := slices.IndexFunc(deaths, func(d Death) bool { return d.Reason == reasonNames[reasonRejected] }); at >= 0 {
 		deaths = deaths[:at]
 	}
 	var index map[string]bool
-	const scansMax = 8 // before an index pays
+	const scansMax = 8 // beyond this, a map is faster than linear searches
 	scans := 0
 	return func(queue string) bool {
 		if scans++; scans <= scansMax || len(deaths) <= scansMax {
@@ -357,13 +357,15 @@ func cyclesOf(deaths []Death) func(queue string) bool {
 	}
 }
 
-// lettersSpent reports whether further dead letters of the command at hand have to wait. Expiry and
-// overflow stop by themselves before that, and a part of a long settlement mostly fits in between.
+// lettersSpent reports whether the current command has done so much work that further dead letters
+// must wait. Expiry and overflow stop earlier, and one slice of a long settlement usually stays
+// below this limit.
 func (m *Machine) lettersSpent() bool {
 	return m.steps >= m.budget.command-m.budget.message && m.header.guarded()
 }
 
-// diesAlone reports whether the queue dead-letters messages without a client's doing.
+// diesAlone reports whether the queue dead-letters messages by its TTL or length limit, without any
+// client action.
 func (q *queue) diesAlone() bool {
 	return q.set.deadLetters && (q.set.ttl != none || q.trims)
 }
@@ -384,9 +386,10 @@ func spreadOf(copies int) uint32 {
 	return uint32(copies)
 }
 
-// limitSpread keeps dead letters from multiplying: n queues that expire or overflow into each other
-// would make n! of them. If a letter that has multiplied before would do so beyond the limit, the
-// queues that would pass it on are taken out of its routes. It returns those, and the new spread.
+// limitSpread stops dead letters from multiplying: n queues that expire or overflow into each other
+// would make n! copies. If a dead letter that has already multiplied would exceed the limit, the
+// queues that would forward it are removed from routes. It returns the remaining routes and the new
+// number of copies.
 func (m *Machine) limitSpread(v *vhost, exchange string, routes []uint32, spread uint32, passesOn func(*queue) bool) ([]uint32, uint32) {
 	if len(routes) <= 1 || !m.header.guarded() {
 		return routes, spread

@@ -7,18 +7,17 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A dead letter may have to wait, in the queue that it died in.
+// A dead letter may have to wait in the queue that it died in, for one of two reasons.
 //
-// For a reader: where it goes may depend on what its message was published with (keys, headers,
-// priority), and the machine, which cannot read content, has kept that only where a queue
-// dead-lettered when the message came. The group's leader reads the record in its log and has a
-// command say what it says. Until then all that dies in that queue waits behind it, so that the
-// order stays.
+// Its record must be read. Routing may need the original keys, headers and priority. The state
+// machine cannot read content, and has kept routing data only if the queue had a dead-letter
+// exchange when the message arrived. The leader reads the record from its log and proposes it as a
+// command. Later dead letters of the queue wait too, to keep their order.
 //
-// For a way: where the queue's strategy is at-least-once, a letter leaves it only together with its
-// arrival elsewhere. It tries again after a while, the longer the older it is.
+// It has no destination. With the at-least-once strategy, a dead letter leaves its queue only when
+// it arrives in another. It is retried at intervals that grow with its age.
 
-// Unread is a dead letter that waits for somebody to read its record.
+// Unread is a dead letter that waits for the leader to read its record from the log.
 type Unread struct {
 	Vhost  uint32
 	Letter uint64
@@ -27,12 +26,12 @@ type Unread struct {
 	Trace  string // entry.Publish.Trace of its message, "" for one that is not traced
 }
 
-// Unread lists the first of them, in the order in which their records are to be read: an
-// entry.LetterRead each is what they wait for. Effects.Unread tells when there are any.
+// Unread returns up to limit dead letters that each wait for an entry.LetterRead, in the order in
+// which to read them. Effects.Unread signals that there are some.
 func (m *Machine) Unread(limit int) (list []Unread) {
 	vhosts := slices.DeleteFunc(slices.Clone(m.vhosts), func(v *vhost) bool { return v.toRead == 0 })
 	for i, v := range vhosts {
-		share := len(list) + (limit-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // no vhost waits for all of another's
+		share := len(list) + (limit-len(list)+len(vhosts)-i-1)/(len(vhosts)-i) // a fair share, so that no vhost starves
 		for _, x := range v.unread {
 			if len(list) == share {
 				break
@@ -49,7 +48,8 @@ func (m *Machine) Unread(limit int) (list []Unread) {
 	return list
 }
 
-// Read is the command that a dead letter waits for; record is empty where it cannot be read.
+// Read returns the command that supplies a dead letter's record. Pass an empty record if it is
+// unreadable.
 func (x Unread) Read(record []byte) *entry.LetterRead {
 	cmd := &entry.LetterRead{Vhost: x.Vhost, Letter: x.Letter}
 	var r message.Record
@@ -67,18 +67,19 @@ func (x Unread) Read(record []byte) *entry.LetterRead {
 
 func (x *delayed) isUnread() bool { return x.Died != 0 && x.Until == 0 && !x.gone }
 
-// letterRetryMax is how long a dead letter without a way waits at most for its next try, in
-// milliseconds; where a queue has very many, longer.
+// letterRetryMax is the longest retry interval of an unroutable dead letter, in milliseconds. It is
+// extended if very many wait in the queue.
 const letterRetryMax = 10_000
 
-// keepLetter has a message that has died stay in its queue.
+// keepLetter keeps a dead letter in its queue until it can be published.
 func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
 	x.Until = m.waitOfLetter(v, x, missing)
 	m.addDelay(v, *x).markOverBudget(missing == aBudget)
 	m.fx.Unread = m.fx.Unread || missing == aReader
 }
 
-// waitOfLetter is the Until of a dead letter.
+// waitOfLetter returns the time of a dead letter's next try, or 0 if it waits for its record to be
+// read.
 func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int64 {
 	if missing == aReader {
 		return 0
@@ -131,7 +132,8 @@ func (x *delayed) markOverBudget(over bool) {
 	}
 }
 
-// countUnread counts a dead letter in or out among those that wait for a reader.
+// countUnread adds n, which is 1 or -1, to the counts of dead letters that wait to be read, if x is
+// one.
 func (v *vhost) countUnread(x *delayed, n int) {
 	if !x.isUnread() {
 		return
@@ -144,8 +146,8 @@ func (v *vhost) countUnread(x *delayed, n int) {
 	}
 }
 
-// tidyUnread forgets those at the head of the list that have been read. It says whether any are
-// left.
+// tidyUnread drops the dead letters that have been read from the head of v.unread, and reports
+// whether any remain.
 func (v *vhost) tidyUnread() bool {
 	for len(v.unread) > 0 && !v.unread[0].isUnread() {
 		v.unread[0] = nil
@@ -154,14 +156,14 @@ func (v *vhost) tidyUnread() bool {
 	return len(v.unread) > 0
 }
 
-// reading is the work that the entry at hand has done for a run of one vhost's dead letters.
+// reading counts the current entry's work on consecutive dead letters of one vhost.
 type reading struct {
 	vhost *vhost
 	steps int
 }
 
-// applyLetterRead takes note of what the record of a dead letter says. One that could not be read
-// is tried again after a while.
+// applyLetterRead routes a waiting dead letter with the record that the leader has read. If the
+// record was unreadable, it is retried later.
 func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok {
@@ -175,7 +177,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	if m.reading.vhost != v {
 		m.reading = reading{vhost: v}
 	}
-	if m.reading.steps >= m.budget.slice && m.header.guarded() { // the reader proposes it again
+	if m.reading.steps >= m.budget.slice && m.header.guarded() { // the leader will propose it again
 		m.fx.Unread = true
 		return
 	}
@@ -190,7 +192,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }
 
-// readAtHand is readLetter where the entry at hand carries the record.
+// readAtHand calls readLetter if the record is in the current entry, and otherwise returns nil.
 func (m *Machine) readAtHand(x *delayedRow) *annotationData {
 	if x.Loc.Index() != m.index {
 		return nil
@@ -199,7 +201,7 @@ func (m *Machine) readAtHand(x *delayedRow) *annotationData {
 	return readLetter(m.data[at : at+int(x.Size)])
 }
 
-// readLetter is what a record says of where its message goes, nil where it is none.
+// readLetter returns a record's routing data, or nil if the record is malformed.
 func readLetter(record []byte) *annotationData {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {

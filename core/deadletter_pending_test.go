@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// crowd is a queue with many messages that came by another exchange, before a policy had them
-// dead-lettered; all expire together.
+// crowd sets up a queue with n messages that expire together. They arrived through a named exchange
+// before a policy added dead-lettering, so their records must be read.
 func crowd(t *testing.T, n int) *coretest.Driver {
 	d := coretest.NewOf(t, core.NewNarrow)
 	d.Audit = core.Audit
@@ -43,7 +43,7 @@ func crowd(t *testing.T, n int) *coretest.Driver {
 }
 
 func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
-	const n, limit = 300, 2 // of a narrow machine
+	const n, limit = 300, 2 // limit is NewNarrow's bound on unread dead letters
 	d := crowd(t, n)
 	d.Stamp += 1000
 	waited := 0
@@ -61,7 +61,7 @@ func TestManyLettersAreReadInPiecesAndKeepTheirOrder(t *testing.T) {
 		if read%7 == 0 {
 			d.Restart()
 		}
-		cmds := d.Letters(1 + read%2) // and a new leader reads them again
+		cmds := d.Letters(1 + read%2) // applied twice, as after a leader change
 		d.Control(cmds...)
 		d.Control(cmds...)
 		read += len(cmds)

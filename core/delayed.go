@@ -7,31 +7,30 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message may have to wait before it is there for anybody: one that has come to an
-// x-delayed-message exchange with an x-delay header, before that routes it; one that was given back
-// to a queue with delayed retry, before it returns to its place; a dead letter
-// (deadletter_pending.go). Each is a row of its own, mostly with a deadline of its own.
+// Three kinds of message wait before they are enqueued: one with an x-delay header at an
+// x-delayed-message exchange, one that was requeued to a queue with delayed retry, and a pending
+// dead letter (deadletter_pending.go). Each has its own row, usually with a deadline.
 
 type delayedRow struct {
 	Vhost  uint32
 	ID     uint64
-	Until  int64  // stamp
-	Queue  uint32 // whose it is: it returns there, or died there, and the queue may have gone since; 0 for one that an exchange holds back
-	Number uint64 // of a queue's
+	Until  int64  // when the wait ends, Unix ms
+	Queue  uint32 // the queue that it returns to or died in, which may be deleted; 0 at a delayed exchange
+	Number uint64 // the message's number, if Queue is set
 	Loc    message.Loc
 	Size   uint32
-	Flags  uint32 // of a queue's
-	// Of one that is still to be routed:
+	Flags  uint32 // the message's flags, if Queue is set
+	// For a message that has yet to be routed:
 	Exchange string
 	TTL      int64
 	Body     uint64
-	// Of one that an exchange holds back:
+	// For a message at a delayed exchange:
 	Parts       []message.Part
-	Annotations annotationsRow // key, copies, headers, priority
+	Annotations annotationsRow // routing key, CC and BCC keys, headers, priority
 	letterRow
-	tracing           // of one that an exchange holds back
-	transit           // of one that another fragment pulls
-	Reports ReportSet // that the queue of a dead letter held
+	tracing           // for a message at a delayed exchange
+	transit           // for a message in transit to another fragment
+	Reports ReportSet // for a dead letter, the kinds of broker report that its queue held
 	Skips   ReportSet // the reports whose listeners it must not reach
 }
 
@@ -91,7 +90,8 @@ func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
 func (v *vhost) addDelayed(row delayedRow) *delayed {
 	row.Annotations.annotationData = v.sharing.shared(row.Annotations.annotationData)
 	x := &delayed{delayedRow: row, vhost: v}
-	// What returns at one time returns in its order: each is offered to consumers before the next.
+	// Messages that are due together return in message order, because each is offered to consumers
+	// before the next.
 	x.timer = timer{table: tableDelayed, vhost: v.Vhost, rank: row.Number, id: row.ID, owner: x}
 	v.delayed.add(x)
 	if q := v.queue[row.Queue]; q != nil {
@@ -106,7 +106,7 @@ func (v *vhost) addDelayed(row delayedRow) *delayed {
 	return x
 }
 
-// addDelay keeps a message until its time. Its reference to the content is the caller's.
+// addDelay stores a delayed message. The caller must have counted its reference to the content.
 func (m *Machine) addDelay(v *vhost, row delayedRow) *delayed {
 	m.steps += stepsObject + row.Annotations.annotationData.steps() + len(row.Parts)*stepsVisit
 	v.Delayed++
@@ -210,8 +210,8 @@ func (x *delayedRow) ref() ready.Ref {
 	return ready.Ref{Number: x.Number, Loc: uint64(x.Loc), Size: x.Size, Flags: x.Flags}
 }
 
-// waited is what annotations say behind an exchange that has held the message back: nothing routes
-// it by its headers here any more, and a client sees that it has waited.
+// waited returns a message's annotations after its delay: marked as delayed, and without the
+// headers that were kept for routing.
 func (t *annotationData) waited() *annotationData {
 	p := *t
 	p.Headers = nil
@@ -222,8 +222,8 @@ func (t *annotationData) waited() *annotationData {
 	return &p
 }
 
-// heldBack are the exchanges that hold the publish at hand back, none for almost all, and for how
-// long, in milliseconds.
+// heldBack returns the exchanges that delay the current publish, usually none, and the delay in
+// milliseconds.
 func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 	if v.delaying == 0 {
 		return nil, 0
@@ -244,7 +244,7 @@ func (m *Machine) heldBack(v *vhost) (exchanges []string, wait int64) {
 	return nil, 0
 }
 
-// delay has the publish at hand wait at an exchange.
+// delay stores the current publish at a delayed exchange for wait milliseconds.
 func (m *Machine) delay(
 	s *session, exchange string, x *entry.Publish, loc message.Loc, meta *messageMeta, wait int64, parts []message.Part, t *tracing,
 ) {
@@ -262,8 +262,7 @@ func (m *Machine) delay(
 	m.addDelay(v, row)
 }
 
-// retryAfter is how long a delivery that was given back waits before it returns to the queue; 0 is
-// at once.
+// retryAfter returns how many milliseconds a requeued message waits before it is ready again.
 func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	s := q.set
 	failed := outcome == entry.Modified
@@ -277,7 +276,7 @@ func (q *queue) retryAfter(flags uint32, outcome entry.Outcome) int64 {
 	return min(wait, expiryMax)
 }
 
-// retryLater has a message wait that was given back to its queue.
+// retryLater delays a requeued message by wait milliseconds.
 func (m *Machine) retryLater(q *queue, r ready.Ref, wait int64) {
 	m.addDelay(q.vhost, delayedRow{
 		Until:  m.header.Stamp + wait,

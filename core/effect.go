@@ -5,72 +5,67 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// EffectKind tells what the outside must do.
+// EffectKind identifies the action that an effect requires of the node.
 type EffectKind uint8
 
 // The kinds of effect. Those that name a session are for the node where it is attached.
 const (
 	EffectNone EffectKind = iota
-	// EffectReply: the command Command has been carried out. Name is a declared queue's name or a
-	// consumer's tag; Messages and Consumers are counts where the command's reply has them. Not
-	// emitted for commands with NoWait. The reply of an End is the last effect of its attachment; a
-	// Detach has none. Count is 1 for a VhostPut or a QueueDeclare that made what it names. That of a
-	// Credit says in Tag how many deliveries there were, in Count what is left, and in Messages how
-	// many more are ready.
+	// EffectReply: Command has succeeded. Name is a declared queue's name or a consumer's tag;
+	// Messages and Consumers are set if the command's reply has those counts. It is not emitted for
+	// commands with NoWait, or for a Detach. The reply to an End is the attachment's last effect.
+	// Count is 1 if a VhostPut or QueueDeclare created its object. In the reply to a Credit, Tag is
+	// the number of deliveries so far, Count the remaining credit, and Messages the ready messages.
 	EffectReply
-	// EffectRefused: the command Command was refused with Code and Text (a channel error, or with
-	// Code.Hard() a connection error). The channel (or session) is failed: later commands on it are
-	// dead until it is closed. Command is KindNone where no command was at fault: a delivery was not
-	// settled in time.
+	// EffectRefused: Command was refused with Code and Text. This is a channel error, or a connection
+	// error if Code.Hard(). Later commands on that channel or session are ignored until it is closed.
+	// Command is KindNone for an acknowledgement timeout.
 	EffectRefused
-	// EffectAttached: session Session now belongs to the connection that made attempt Request on node
-	// Node, under Epoch. State says how it came to that; Messages is how many deliveries it has in
-	// flight, Count how many of those that it had were taken from it (as failed once too often), Name
-	// its address (entry.Attach). Where the session was attached elsewhere, an EffectDetached under
-	// the old epoch comes before.
+	// EffectAttached: Session now belongs to the connection that made attempt Request on Node, under
+	// Epoch. State is the kind of attach, Messages the number of deliveries in flight, Count the
+	// number removed for failing too often, and Name the session's address (entry.Attach). If the
+	// session was attached elsewhere, an EffectDetached with the old epoch comes first.
 	EffectAttached
-	// EffectDetached: the attachment Epoch of the session is over. Text is the reason, for the client.
-	// Command is KindAttach where another connection took the session over: the node closes the
-	// connection with CodeConnectionForced at once, and says Answered if that was still alive. It is
-	// KindNone where the node or the session is gone.
+	// EffectDetached: the session's attachment Epoch has ended, and Text is the reason for the client.
+	// Command is KindAttach after a takeover: the node closes the old connection at once with
+	// CodeConnectionForced, and submits Answered if it was still alive. Command is KindNone if the
+	// node or the session is gone.
 	EffectDetached
-	// EffectStatus: the answer of a SessionStatus: Status.
+	// EffectStatus: Status is the reply to a SessionStatus command.
 	EffectStatus
-	// EffectConfirmed: the next Count publishes of a confirming channel, in order, are confirmed.
-	// Messages is how many waited ahead of the first of them in its queue, if that has consumers; a
-	// big one counts for each 4 KiB.
+	// EffectConfirmed: the channel's next Count publishes are confirmed. Messages is the backlog ahead
+	// of the first in its queue, if that queue has consumers; large messages count once per 4 KiB.
 	EffectConfirmed
-	// EffectNacked: the next Count publishes of a confirming channel are refused: queue Name is full,
-	// or with "" they are too old to tell whether they are repeated.
+	// EffectNacked: the channel's next Count publishes are rejected, because the queue Name is full
+	// or, if Name is "", because they are too old to check for duplicates.
 	EffectNacked
 	// EffectReturned: a mandatory publish found no queue; Record is the message. Comes before its
 	// confirm.
 	EffectReturned
 	// EffectDelivered: a delivery Tag to consumer Name of the channel.
 	EffectDelivered
-	// EffectGot: the answer of a Get: delivery Tag, Messages left in the queue.
+	// EffectGot: a Get has returned the delivery Tag. Messages is the number left in the queue.
 	EffectGot
-	// EffectGetEmpty: the other answer of a Get.
+	// EffectGetEmpty: a Get has found the queue empty.
 	EffectGetEmpty
 	// EffectConsumerCancelled: the machine ended consumer Name (its queue was deleted).
 	EffectConsumerCancelled
 	// EffectNode: node Node has a new incarnation Incarnation for nonce Request, or with Incarnation 0
 	// is down.
 	EffectNode
-	// EffectLink: the group's part in the standby link has changed by a command Command, as
-	// Machine.Link tells: it was fenced (its clients are to be closed with Text), promoted, and so on.
-	// For every node.
+	// EffectLink: Command has changed the group's replication state (Machine.Link), for example by a
+	// promotion or a fence. After a fence, clients are closed with Text. Every node gets this effect.
 	EffectLink
-	// EffectActive: the consumer of a channel whose client grants credit is, or is not, Active: its
-	// quorum queue serves one alone. Else it says what the reply of a Credit does.
+	// EffectActive: Active is whether an AMQP 1.0 consumer is now the single active consumer of its
+	// quorum queue. The other fields are as in the reply to a Credit.
 	EffectActive
-	// EffectPublished: a publish whose message is traced has been answered. It comes behind its
-	// confirm, where there is one: Extra.Step.
+	// EffectPublished: a traced publish is complete, and Extra.Step describes it. It follows the
+	// publish's confirm, if there is one.
 	EffectPublished
-	// EffectReading: the reader Name of stream Tag (Kept.Stream) begins with the message at offset
-	// Number, or the first behind it that came at Request (Unix ms) or later, and may have Count
-	// unsettled. Record is the consumer's arguments, Incarnation the stamp, Text the stream's name.
-	// Count is 0 where it is over.
+	// EffectReading: consumer Name starts reading the stream Tag (Kept.Stream) at offset Number, and
+	// skips messages from before Request (Unix ms). Count limits its unsettled deliveries; 0 means
+	// that the consumer has ended. Record is its arguments, Incarnation the current timestamp, and
+	// Text the stream's name.
 	EffectReading
 	// EffectBrowsed: message Number is ready in lane Count of the queue that a Browse names. If it is
 	// not Active it has expired and has no content. The reply of the Browse follows the last one. The
@@ -78,8 +73,8 @@ const (
 	EffectBrowsed
 )
 
-// Effect is one thing that the outside must do because of an entry. One flat type for all kinds:
-// they are made once per message, in order, in one slice.
+// Effect is an action that a node must take because of an entry. All kinds share one flat type,
+// because effects are created for every message and kept in order in one slice.
 type Effect struct {
 	Kind        EffectKind
 	Command     entry.Kind
@@ -94,7 +89,7 @@ type Effect struct {
 	Messages    uint32
 	Consumers   uint32
 	State       SessionState
-	Outcome     entry.Outcome // EffectRefused of a Settle: what the client had said
+	Outcome     entry.Outcome // for a refused Settle, the outcome that the client requested
 	Session     uint64
 	Epoch       uint64
 	Node        uint64
@@ -112,9 +107,9 @@ type Content struct {
 	Number uint64         // vhost-wide message number
 	Loc    message.Loc    // of the record
 	Size   uint32         // of the record, in bytes
-	Record []byte         // the record itself where the entry at hand carries it, else nil: read it by Loc
-	Parts  []message.Part // of a fragmented body, ahead of the record's own body; nil for all others
-	Extra  *Extra         // what the broker adds (Render); nil for nothing
+	Record []byte         // the record, if it is in the current entry; otherwise nil, and read from Loc
+	Parts  []message.Part // the leading parts of a large body, which precede the record's own body; usually nil
+	Extra  *Extra         // the broker's additions, for Render; may be nil
 }
 
 // Effects gathers the effects of a run of entries.
@@ -125,13 +120,13 @@ type Effects struct {
 	// replica. Feeds separates them.
 	Voters []uint64
 	List   []Effect
-	// Linked says that an EffectLink is among them: they are rare, and nobody should have to look for
-	// them. It is also set with a new Summary, and when the store has replaced the machine.
+	// Linked is set if List has an EffectLink, which saves searching for that rare kind. It is also
+	// set with a new Summary, and when the store has replaced the state machine.
 	Linked bool
 	// Unread says that there are dead letters whose records are to be read: Machine.Unread.
 	Unread bool
-	// Steps are those of traced messages that Node is to tell of, and StepsOver how many there were
-	// beyond stepsMax.
+	// Steps are the trace steps that this node must report. StepsOver counts those dropped beyond
+	// stepsMax.
 	Steps     []*Step
 	StepsOver uint64
 
@@ -176,5 +171,5 @@ const (
 	CodeInternalError
 )
 
-// Hard says whether a refusal with this code ends the connection rather than the channel.
+// Hard reports whether a refusal with this code ends the connection rather than the channel.
 func (c Code) Hard() bool { return c >= CodeConnectionForced }

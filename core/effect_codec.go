@@ -16,7 +16,7 @@ const fedBodyBytesMax = 8 << 20
 // The kinds of item. The first four are effects, and say where the effect's record is.
 const (
 	recordNone   uint8 = iota
-	recordInline       // no replica could read it later
+	recordInline       // the record is included, because no replica could read it later
 	recordNext         // the next of the bodies
 	recordSame         // the same body as the last effect that has one
 	itemSummary
@@ -31,7 +31,7 @@ type feedEncoder struct {
 	rowCoder
 	withBodies bool
 	bodies     []byte
-	last       message.Loc // of the last body
+	last       message.Loc // log location of the last body sent
 }
 
 func (c *feedEncoder) item(kind uint8) *rowCoder {

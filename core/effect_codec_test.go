@@ -17,7 +17,7 @@ func leaves(t *testing.T, path string, typ reflect.Type, reach func() reflect.Va
 	case reflect.Struct:
 		for i := range typ.NumField() {
 			if typ == reflect.TypeFor[Event]() && !typ.Field(i).IsExported() {
-				continue // forms of its headers, which coretest.Driver compares
+				continue // the event's encoded headers, which coretest.Driver compares
 			}
 			leaves(t, path+"."+typ.Field(i).Name, typ.Field(i).Type, func() reflect.Value { return reach().Field(i) }, visit)
 		}

@@ -52,8 +52,8 @@ type Feeds struct {
 	index  uint64
 	others Effects
 	grown  []grownFor
-	nodes  []uint64 // that get anything
-	briefs []uint64 // that get the summary
+	nodes  []uint64 // the nodes that receive anything for this entry
+	briefs []uint64 // the nodes that receive the summary
 }
 
 type grownFor struct {
@@ -140,8 +140,8 @@ func (f *Feeds) move(m *Machine, fx *Effects) {
 	divide(&fx.Taps, f.from.taps, &f.others.Taps, func(x *Tap) (bool, bool) { return route(x.Node) })
 }
 
-// divide keeps the elements of a list from a position on that stay, and appends those that go to
-// another list.
+// divide splits the elements of list[from:] by route: those for which it returns stays are kept,
+// and those for which it returns goes are appended to others.
 func divide[T any](list *[]T, from int, others *[]T, route func(*T) (stays, goes bool)) {
 	all, n := *list, from
 	for i := from; i < len(all); i++ {
@@ -251,7 +251,7 @@ func (f *Feeds) Encode(node uint64, withBodies bool) (effects, bodies []byte) {
 		}
 	}
 	for _, x := range o.Steps {
-		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // those are in their effects
+		if x.Node == node && x.Kind != StepPublished && x.Kind != StepDelivered { // these two travel in their effects
 			c.item(itemStep).step(x)
 		}
 	}

@@ -9,7 +9,7 @@ type Summary struct {
 	// Link has Role, Fence, Guard and the three fields of confirms. The others are zero.
 	Link     Link
 	Confirms []Confirm     // Machine.Confirms
-	Vhosts   []VhostTraits // of the vhosts that have any
+	Vhosts   []VhostTraits // only for vhosts with at least one trait
 }
 
 // VhostTraits says which of the rarely used features a vhost has.

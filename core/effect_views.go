@@ -5,7 +5,7 @@ package core
 
 // Attached is the view of an EffectAttached.
 type Attached struct {
-	Node     uint64 // holds the session now
+	Node     uint64 // the node at which the session is now attached
 	Attempt  uint64 // entry.Attach.Request of the connection that has the session
 	Session  uint64
 	Epoch    uint64

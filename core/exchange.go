@@ -17,7 +17,7 @@ type exchangeRow struct {
 	Durable    bool
 	AutoDelete bool
 	Internal   bool
-	Delayed    bool // x-delayed-message, of type Type
+	Delayed    bool // an x-delayed-message exchange, which routes like Type
 	Arguments  []byte
 	chosenRow
 }
@@ -28,8 +28,8 @@ type exchange struct {
 	configured bool
 	chosen
 	counters ExchangeCounters
-	from     []*binding // it is the source; in no order
-	to       []*binding // it is the destination; in no order
+	from     []*binding // bindings with this exchange as source, unordered
+	to       []*binding // bindings with this exchange as destination, unordered
 }
 
 func (x *exchange) key(dst []byte) []byte {
@@ -50,7 +50,7 @@ func (x *exchangeRow) code(c *rowCoder) {
 	}
 }
 
-// Texts are RabbitMQ's: applications match on them.
+// Error texts are the same as RabbitMQ's, because applications match on them.
 
 const textDefaultExchange = "operation not permitted on the default exchange"
 
@@ -90,11 +90,12 @@ func (v *vhost) searchExchange(name string) (at int, ok bool) {
 
 const typeDelayed = "x-delayed-message"
 
-// typeUpstream is what RabbitMQ declares where it federates an exchange from. It looks itself which
-// messages were there before, so that it can get them all.
+// typeUpstream is the type of exchange that RabbitMQ's federation declares on its upstream. It acts
+// as a fanout here, because the downstream broker itself drops messages that have looped.
 const typeUpstream = "x-federation-upstream"
 
-// exchangeType reads the type of a declare: x-delayed-message has another in its arguments.
+// exchangeType parses the type of a declare. For x-delayed-message it returns the type in the
+// x-delayed-type argument.
 func (v *vhost) exchangeType(x *entry.ExchangeDeclare) (kind route.Kind, delayed, ok bool) {
 	name := x.Type
 	if delayed = name == typeDelayed; delayed {
@@ -120,7 +121,7 @@ const (
 	argumentHashProperty = "hash-property"
 )
 
-// checkExchangeArguments refuses arguments of a new exchange.
+// checkExchangeArguments validates the arguments of a new exchange.
 func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) {
 	t, err := message.ParseTable(x.Arguments)
 	if err != nil {
@@ -137,7 +138,7 @@ func (v *vhost) checkExchangeArguments(x *entry.ExchangeDeclare) (Code, string) 
 	return v.checkHashed(x, t)
 }
 
-// checkHashed refuses what a consistent hash exchange cannot hash.
+// checkHashed validates the hash-property argument of a consistent hash exchange.
 func (v *vhost) checkHashed(x *entry.ExchangeDeclare, t message.Table) (Code, string) {
 	property, ok := t.Get(argumentHashProperty)
 	if kind, _, _ := v.exchangeType(x); !ok || kind != route.ConsistentHash {
@@ -202,8 +203,8 @@ func (m *Machine) applyExchangeDeclare(x *entry.ExchangeDeclare) {
 	m.reply(h, entry.KindExchangeDeclare, x.NoWait)
 }
 
-// checkExchangeDeclare judges an active declare; old is the exchange that has the name already, or
-// nil.
+// checkExchangeDeclare validates a non-passive declare. old is the existing exchange of that name,
+// or nil.
 func (v *vhost) checkExchangeDeclare(x *entry.ExchangeDeclare, old *exchange) (Code, string) {
 	kind, delayed, ok := v.exchangeType(x)
 	switch {

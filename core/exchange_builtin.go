@@ -22,7 +22,7 @@ type ExchangeWriter uint8
 
 // The writers. There is no default, so each row of the table names one.
 const (
-	WrittenByClients ExchangeWriter = iota + 1 // with write permission
+	WrittenByClients ExchangeWriter = iota + 1 // any client with write permission may publish
 	// WrittenByBroker is for exchanges that no binding, alternate exchange or dead letter enters.
 	WrittenByBroker
 )
@@ -62,7 +62,8 @@ var builtinExchanges = [...]BuiltinExchange{
 // BuiltinExchanges returns the table of the built-in exchanges.
 func BuiltinExchanges() []BuiltinExchange { return slices.Clone(builtinExchanges[:]) }
 
-// Builtin returns an exchange's row of that table, or the zero value. It does not allocate.
+// Builtin describes the built-in exchange with that name, or returns the zero value. It does not
+// allocate.
 func Builtin[T ~string | ~[]byte](name T) BuiltinExchange {
 	if len(name) > len("amq.") && string(name[:len("amq.")]) == "amq." {
 		for i := range builtinExchanges {
@@ -74,7 +75,8 @@ func Builtin[T ~string | ~[]byte](name T) BuiltinExchange {
 	return BuiltinExchange{}
 }
 
-// Announces reports whether the exchange tells clients of sessions and nodes.
+// Announces reports whether the broker uses the exchange to notify clients about sessions and
+// nodes.
 func (x BuiltinExchange) Announces() bool { return x.Writer == WrittenByBroker && x.Reports == 0 }
 
 func (x BuiltinExchange) row(v *vhost) exchangeRow {

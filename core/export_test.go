@@ -1,7 +1,7 @@
 package core
 
-// NewFrugal makes a Machine whose entries let go of two messages at most, so that small tests see
-// what takes many entries.
+// NewFrugal returns a Machine that frees at most two purged messages per entry, so that small
+// purges take many entries.
 func NewFrugal(group uint64) *Machine {
 	m := New(group)
 	m.bounds.clears = 2
@@ -17,7 +17,7 @@ func NewNarrow(group uint64) *Machine {
 	return m
 }
 
-// Untraced makes machines that follow no message.
+// Untraced wraps a constructor so that its state machines trace no messages.
 func Untraced(make func(group uint64) *Machine) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := make(group)
@@ -26,7 +26,7 @@ func Untraced(make func(group uint64) *Machine) func(group uint64) *Machine {
 	}
 }
 
-// CascadeMost is how many dead letters of dead letters a command makes.
+// CascadeMost is the limit on dead letters that one command makes from its own dead letters.
 var CascadeMost = ourBounds.cascades
 
 // NewThrifty makes a Machine whose slices are tiny, so that small tests see work that takes many

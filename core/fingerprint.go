@@ -26,20 +26,21 @@ func mix(a, b uint64) uint64 {
 	return high ^ low
 }
 
-// readyHash is what a ready message counts; where its record lies does not.
+// readyHash returns a ready message's term of the fingerprint. It ignores the record's log
+// location.
 func readyHash(q *queue, r *ready.Ref) uint64 { return refHash(q.Vhost, q.ID, r) }
 
-// refHash is readyHash by numbers, whether the queue is there or not.
+// refHash is readyHash with ids as arguments, so that it works for a deleted queue.
 func refHash(vhost, queue uint32, r *ready.Ref) uint64 {
 	return mix(mix(r.Number, uint64(r.Size)<<32|uint64(r.Flags)), (uint64(vhost)<<32|uint64(queue))^mixC)
 }
 
-// noteHash is what a queue's note on a message counts.
+// noteHash returns the fingerprint term of a message's expiry and size in a queue.
 func noteHash(q *queue, x *ready.Note) uint64 {
 	return mix(mix(x.Number, uint64(x.Expires)), mix(x.Body, (uint64(q.Vhost)<<32|uint64(q.ID))^mixD))
 }
 
-// flightHash is what a delivery in flight counts.
+// flightHash returns the fingerprint term of a delivery in flight.
 func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 	what := mix(r.Number, uint64(r.Size)<<32|uint64(r.Flags))
 	where := mix(h.Session^mixC, tag)
@@ -47,7 +48,7 @@ func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 	return mix(mix(what, where), whom)
 }
 
-// rowHash is what an object counts.
+// rowHash returns an object's term of the fingerprint, which is 0 for deleted and local objects.
 func (m *Machine) rowHash(o object) uint64 {
 	t := o.state()
 	if t.gone || t.local {
@@ -82,7 +83,7 @@ func (m *Machine) touchFirst(o object, t *meta) {
 	}
 }
 
-// changed notes that the next checkpoint is about an object.
+// changed includes an object in the next checkpoint.
 func (m *Machine) changed(o object) {
 	if t := o.state(); !t.dirty {
 		t.dirty = true

@@ -107,10 +107,10 @@ func populated(t *testing.T) *Machine {
 				BodySize:   1,
 			}), 'x'),
 		})
-		now += 1000 // a small segment ends no sooner
+		now += 1000 // a small stream segment stays open for at least a second
 	}
 	apply(0, 0, 0, &entry.FragmentCreate{VhostCreate: entry.VhostCreate{ID: "f", Name: "f"}, Fragments: entry.FragmentsIn(1, 2)})
-	m.budget.free, m.budget.burst = 0, stepsPerMicro // the last command waits
+	m.budget.free, m.budget.burst = 0, stepsPerMicro // forces the last command into the backlog
 	apply(0, 0, 0, &entry.VhostCreate{ID: "busy", Name: "busy"}, &entry.PolicySet{Vhost: "busy", Name: "p", ApplyTo: "all"},
 		&entry.PolicyDelete{Vhost: "busy", Name: "p"})
 	m.budget = ourBudget
@@ -126,7 +126,7 @@ func delayedRecord() []byte {
 	})
 }
 
-// derived are the fields beside rows that need not be in the fingerprint, each with its reason.
+// derived lists the fields outside rows that need not be in the fingerprint, each with its reason.
 var derived = map[string]string{
 	"Machine.config":  "by field",
 	"Machine.agenda":  "by field",
@@ -386,7 +386,7 @@ var derived = map[string]string{
 	"scratch.fields":               "scratch",
 }
 
-// change makes a field's value another one.
+// change sets a field to a different value.
 func change(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Bool:
@@ -404,14 +404,14 @@ func change(v reflect.Value) {
 	}
 }
 
-// rowField is a replicated field, also one of a struct within the row, or of the first of several.
+// rowField is a replicated field of a row, of a nested struct, or of the first element of a list.
 type rowField struct {
 	name  string
 	value reflect.Value
 }
 
-// fieldsOf lists the fields of a struct. Where it has a list of structs, that has one that says
-// something afterwards.
+// fieldsOf lists a struct's fields recursively. It leaves each list of structs with a non-zero
+// element.
 func fieldsOf(r reflect.Value, name string) []rowField {
 	var list []rowField
 	for i := range r.NumField() {
@@ -438,7 +438,7 @@ func fieldsOf(r reflect.Value, name string) []rowField {
 	return list
 }
 
-// pointedAt follows a pointer, which is given something to point at where it is nil.
+// pointedAt dereferences a pointer, and allocates its target first if it is nil.
 func pointedAt(v reflect.Value) reflect.Value {
 	if v.Kind() == reflect.Pointer && v.IsNil() {
 		reflect.NewAt(v.Type(), v.Addr().UnsafePointer()).Elem().Set(reflect.New(v.Type().Elem()))
@@ -446,7 +446,7 @@ func pointedAt(v reflect.Value) reflect.Value {
 	return reflect.Indirect(v)
 }
 
-// row answers an object's replicated fields.
+// row returns an object's replicated fields.
 func row(o object) reflect.Value {
 	v := reflect.ValueOf(o).Elem()
 	for i := range v.NumField() {
@@ -457,7 +457,7 @@ func row(o object) reflect.Value {
 	panic(fmt.Sprintf("%T has no row", o))
 }
 
-// unused says whether a field does not count as long as its channel was never parked.
+// unused reports whether a field is not encoded because its channel was never parked.
 func unused(o object, name string) bool {
 	h, ok := o.(*channel)
 	field, _, _ := strings.Cut(strings.TrimPrefix(name, "channelRow."), ".")
@@ -604,7 +604,7 @@ func TestEveryFieldOfARowSurvivesTheStore(t *testing.T) {
 	populated(t).each(func(o object) {
 		r := row(o)
 		for _, f := range fieldsOf(r, r.Type().Name()) {
-			if f.value.IsZero() { // what says that more follows becomes true
+			if f.value.IsZero() { // turns on the flags that enable optional fields
 				change(f.value)
 			}
 		}

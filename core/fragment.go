@@ -12,7 +12,7 @@ import (
 // have the same topology, and each has its own sessions and messages. See
 // cmd/internal/cluster/fragments/DESIGN.md.
 
-// FragmentsMax is the most fragments of a vhost.
+// FragmentsMax is the maximum number of fragments of a vhost.
 const FragmentsMax = 64
 
 // fragmentShift is the lowest bit of a message's number that names its fragment.
@@ -152,7 +152,8 @@ func unfragmentableQueue(x *entry.QueueDeclare) (feature, reason string) {
 type FragmentUse struct {
 	Sessions       int
 	MaxConnections int64 // of the whole vhost, -1 for no limit
-	// Connections have the client id that was asked for, and Sole says that one has it to itself.
+	// Connections counts those with the requested client id. Sole is set if one holds that id
+	// exclusively.
 	Connections int
 	Sole        bool
 }

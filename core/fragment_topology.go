@@ -126,7 +126,8 @@ func (m *Machine) applyTopologyProbe(x *entry.TopologyProbe) {
 	m.answerTopology(Effect{Tag: v.Topology.Version, Active: err == nil && v.Topology.Step == 0 && m.satisfied(h, cmd)}, x.Request)
 }
 
-// satisfied reports whether a command declares or binds something that exists as it asks.
+// satisfied reports whether a declare or bind would change nothing, because an equivalent object
+// exists.
 func (m *Machine) satisfied(h *channel, cmd entry.Command) bool {
 	v, code := h.session.vhost, CodeNotFound
 	bound := func(x *entry.Binding, toQueue bool) bool {
@@ -179,7 +180,7 @@ func (m *Machine) nextChange(v *vhost, cmd entry.Command) *entry.TopologyCopy {
 	}
 }
 
-// advance records that a fragment has a change.
+// advance records that a fragment has applied a change of topology.
 func (m *Machine) advance(v *vhost, x *entry.TopologyCopy) {
 	v.Topology = x.To
 	v.journal.add(x)
@@ -264,7 +265,7 @@ func (m *Machine) leaveStandIn() { m.standIn = standIn{} }
 
 // change runs a command of ChangesTopology on the stand-in, and returns the reply or refusal.
 func (m *Machine) change(v *vhost, cmd entry.Command, x *entry.TopologyCopy) Effect {
-	*senderOf(cmd) = entry.Ref{} // no session has it, so channelOf returns the stand-in
+	*senderOf(cmd) = entry.Ref{} // no session has the zero Ref, so channelOf returns the stand-in
 	m.applyOnChannel(cmd)
 	result := m.standIn.result
 	switch q := v.queueByName[result.Name]; {
@@ -303,7 +304,7 @@ func (m *Machine) copyChange(v *vhost, x *entry.TopologyCopy) bool {
 		m.applyVhostLimit(y)
 	case *entry.PolicySet, *entry.PolicyDelete:
 		if m.applyPolicyChange(v.Name, cmd); m.resumed != nil && v.Changing {
-			m.resumed.Command = clone(x.Command) // the further slices are those of any policy
+			m.resumed.Command = clone(x.Command) // later slices run as an ordinary policy change
 			m.touch(m.resumed)
 		}
 	default:
@@ -330,8 +331,8 @@ func (m *Machine) FragmentState(id string) FragmentState {
 	return FragmentState{Topology: v.Topology, Held: true, Changing: v.Changing, Busy: waits || v.tearingDown()}
 }
 
-// TopologyChanges returns the TopologyCopy commands that follow a version, or none if the fragment
-// does not remember them. It stops once it has count commands or so many bytes.
+// TopologyChanges returns the TopologyCopy commands after a version, or none if the fragment no
+// longer has them. It stops at the limits count and bytes.
 func (m *Machine) TopologyChanges(id string, version uint64, count, bytes int) (commands []byte) {
 	v := m.fragmentByID(id)
 	if v == nil {

@@ -83,7 +83,7 @@ func FuzzArguments(f *testing.F) {
 				Type:      "x-consistent-hash",
 				Arguments: arguments,
 			}, &entry.Consume{Ref: ref, Queue: "f", Tag: "ct", Arguments: arguments}} {
-			d.Batch(1, &entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref}, cmd) // the one before may have failed it
+			d.Batch(1, &entry.ChannelClose{Ref: ref}, &entry.ChannelOpen{Ref: ref}, cmd) // reopen: the last command may have failed it
 		}
 		d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.Record("", "f", nil, "x")})
 		d.Restart()

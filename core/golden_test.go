@@ -12,9 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// tails are fields that are in a row only where they say something: rows without them are what
-// older versions write. Their order is that in which they came, so that none has others printed
-// anew.
+// tails are the optional fields at the end of rows. They are written only if set, so other rows
+// keep their older format. Append new ones at the end, so that existing golden lines do not change.
 var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.Waited",
 	".Pending.Annotations.Waited", ".Died", ".Reason", ".From", ".Keyed", ".ToKey",
 	".Lowest", ".Annotations.Lowest", ".Pending.Lowest", ".Pending.Annotations.Lowest",
@@ -29,10 +28,10 @@ var tails = []string{".Granted", ".Given", ".Crashed", ".Waited", ".Annotations.
 	".Copy", ".MoveOf", ".Phase", ".Imported.Section", ".Imported.Object", ".Imported.Part", ".Imported.Item", ".Staged", ".Lenient",
 	".FirstID", ".Record", ".Moving", ".Halted"}
 
-// sessionOwner stands for the field Owner of a session. That of a queue is no tail.
+// sessionOwner names a session's optional field Owner, as opposed to a queue's mandatory one.
 const sessionOwner = ".Session.Owner"
 
-// queueCreated stands for the field Created of a queue. That of a user is no tail.
+// queueCreated names a queue's optional field Created, as opposed to a user's mandatory one.
 const queueCreated = ".Queue.Created"
 
 // taskFields are the fields of a backlog row that TestTasksLookAsTheirFormatSays covers.
@@ -58,8 +57,8 @@ func TestDeliveryCountsLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/counts.golden", fmt.Sprintf("annotations %x\nremarks %x\n", letter.buf, requeued.buf))
 }
 
-// Rows as they lie in the store: of every table one in which each field says something of its own.
-// Their number is the store's.
+// The golden file has one stored row per table, with a distinct value in each field, under the
+// store's format version.
 func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	seen := map[byte]bool{}
@@ -124,7 +123,7 @@ func TestRowsLookAsTheirFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/rows.golden", now.String())
 }
 
-// sample has field i say something of its own.
+// sample sets a field to a value derived from its index i.
 func sample(v reflect.Value, i int, yes bool) {
 	switch v.Kind() {
 	case reflect.Bool:

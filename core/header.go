@@ -8,7 +8,7 @@ type headerRow struct {
 	Sessions uint64 // id of the last session
 
 	Generation uint64 // of the cluster: how often it was promoted
-	Chunks     uint64 // number of the last window
+	Chunks     uint64 // number of the last chunk of deduplication ids
 	Level      uint64 // the feature level that may be needed to read the log
 	Predates   bool   // the group has risen to entry.LevelReports from an earlier level
 }
@@ -33,7 +33,7 @@ func (h *headerRow) code(c *rowCoder) {
 	}
 }
 
-// localRow is what this cluster alone knows.
+// localRow is state of this cluster that is not replicated to a standby.
 type localRow struct {
 	ClusterID string
 	Addresses []NodeAddress // by node

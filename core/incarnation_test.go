@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A node that was silent for a while learns from its nonce's being gone that it has to close its
-// clients and register anew, and a leader that it need not declare the node down again.
+// A nonce of 0 tells a node that it was marked down, and must close its clients and register again.
+// It tells the leader that the node need not be marked down again.
 func TestNonceOfANodeThatIsDownIsNotAnswered(t *testing.T) {
 	d := started(t)
 	if incarnation, nonce, seq := d.Machine.Incarnation(1); incarnation != 1 || nonce != 7 || seq != 2 {
@@ -17,7 +17,7 @@ func TestNonceOfANodeThatIsDownIsNotAnswered(t *testing.T) {
 	if incarnation, nonce, seq := d.Machine.Incarnation(1); incarnation != 1 || nonce != 0 || seq != 2 {
 		t.Errorf("down: incarnation %d, nonce %d, seq %d; want 1, 0, 2", incarnation, nonce, seq)
 	}
-	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}) // the node's own word, said again before it was registered
+	d.Control(&entry.NodeUp{Node: 1, Nonce: 7}) // a late duplicate of the original registration
 	if incarnation, nonce, seq := d.Machine.Incarnation(1); incarnation != 1 || nonce != 0 || seq != 2 {
 		t.Errorf("down, and a word of before comes late: incarnation %d, nonce %d, seq %d; want 1, 0, 2", incarnation, nonce, seq)
 	}

@@ -53,8 +53,8 @@ func TestModifiedDeliveriesAreCounted(t *testing.T) {
 	}
 }
 
-// TestReconnectingDoesNotGrowAChannel: one delivery that is never settled must not keep the times
-// of all that came later.
+// One delivery that is never settled must not make the channel keep the timestamps of all later
+// ones.
 func TestReconnectingDoesNotGrowAChannel(t *testing.T) {
 	m := New(1)
 	seq, fx := uint64(0), &Effects{}
@@ -99,8 +99,7 @@ func TestAnExpirationIsANumberOfMillisecondsOrNothing(t *testing.T) {
 	}
 }
 
-// TestFailuresAreCountedAsFarAsTheirBitsGo: one more must not make them few, nor touch the flags
-// below.
+// The count of failed deliveries saturates: it neither wraps around nor changes the flag bits.
 func TestFailuresAreCountedAsFarAsTheirBitsGo(t *testing.T) {
 	r := ready.Ref{Flags: flagRedelivered | (1<<(32-countShift)-2)<<countShift}
 	for range 3 {
@@ -111,8 +110,7 @@ func TestFailuresAreCountedAsFarAsTheirBitsGo(t *testing.T) {
 	}
 }
 
-// TestAChannelThatIsOpenedHasTagsLeft: below 2^53, from where on some clients cannot tell them
-// apart.
+// A channel opens only if its tags will stay below 2^53, beyond which some clients lose precision.
 func TestAChannelThatIsOpenedHasTagsLeft(t *testing.T) {
 	for _, c := range []struct {
 		tags uint64

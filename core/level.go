@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// ReadLevel has the machine read another feature level than this code does: tests have one made up.
+// ReadLevel overrides the highest feature level that the state machine accepts. It is for tests.
 func (m *Machine) ReadLevel(level uint64) { m.reads = level }
 
-// decode decodes the first command of b. One behind which the log needs more than the machine reads
-// is an error.
+// decode decodes the first command of b. It fails on a LevelRaise beyond the supported feature
+// level.
 func (m *Machine) decode(b []byte) (cmd entry.Command, rest []byte, err error) {
 	cmd, rest, err = entry.Next(b)
 	if x, ok := cmd.(*entry.LevelRaise); ok && err == nil {
@@ -20,9 +20,9 @@ func (m *Machine) decode(b []byte) (cmd entry.Command, rest []byte, err error) {
 	return cmd, rest, err
 }
 
-// applyLevelRaise notes that what follows may need a feature level, and that commands mean from
-// here on what they do at that one. Whoever proposes commands that an older version does not read
-// looks at Level first.
+// applyLevelRaise raises the group's feature level. Later commands may require that level, and
+// follow its rules. A node must check Level before it proposes a command that older versions cannot
+// read.
 func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	if uint64(x.Level) <= m.header.Level {
 		return
@@ -43,7 +43,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	}
 	m.sessions.each(func(s *session) {
 		for _, h := range s.channels {
-			if len(h.Pending)+len(h.Settled) > 0 { // they are hashed in another way
+			if len(h.Pending)+len(h.Settled) > 0 { // the hash of an open transaction depends on the level
 				h.gathered = gathered{}
 				m.touch(h)
 			}
@@ -51,7 +51,7 @@ func (m *Machine) applyLevelRaise(x *entry.LevelRaise) {
 	})
 }
 
-// reinterpret has policies, bindings and queues mean what they do from level 2 on.
+// reinterpret switches a vhost's policies, bindings and queues to the rules of feature level 2.
 func (m *Machine) reinterpret(v *vhost) {
 	m.matchAnew(v)
 	for _, b := range v.bindings {
@@ -59,7 +59,7 @@ func (m *Machine) reinterpret(v *vhost) {
 	}
 	for _, q := range v.queues {
 		if q.set.expires == none {
-			m.use(q) // it may have expired once, and no more
+			m.use(q) // the queue may have had an expiry that no longer applies
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (m *Machine) reinterpret(v *vhost) {
 // Level is the feature level that may be needed to read the group's log from here on.
 func (m *Machine) Level() uint64 { return m.header.Level }
 
-// loadHeader refuses what a newer version has made of the state.
+// loadHeader loads the header row, and fails if the state needs a newer feature level.
 func (m *Machine) loadHeader(c *rowCoder) {
 	if m.header.code(c); c.err == nil && m.header.Level > m.reads {
 		c.fail(fmt.Sprintf("the data needs feature level %d, but this version supports only %d: start a newer one",
@@ -76,20 +76,20 @@ func (m *Machine) loadHeader(c *rowCoder) {
 	m.header.stored = true
 }
 
-// Rise is the feature level that the cluster goes to next, and from when on (Unix ms). Until then
-// every node can go back to a version that reads less.
+// Rise is the cluster's next feature level, and the earliest time (Unix ms) to raise it. Until
+// then, nodes can still be downgraded.
 type Rise struct {
 	Level uint64
 	From  int64
 }
 
-// riser is whose place among the nodes' addresses the Rise has. No node has the id, and 0.1.0,
-// which may lead until the last node is newer, keeps what is there.
+// riser is the unused node id under which the Rise is stored among the nodes' addresses. Version
+// 0.1.0, which may lead during an upgrade, preserves that entry.
 const riser = 0
 
 func isRise(a NodeAddress) bool { return a.Node == riser }
 
-// Command makes r the cluster's; the zero Rise is none.
+// Command returns the command that schedules r. The zero Rise cancels a scheduled one.
 func (r Rise) Command(cluster string) entry.Command {
 	cmd := &entry.NodeAddress{Cluster: cluster, Node: riser, Level: r.Level}
 	if r != (Rise{}) {
@@ -98,8 +98,8 @@ func (r Rise) Command(cluster string) entry.Command {
 	return cmd
 }
 
-// Rise is what was noted last, since which no node has come to read another level. The system group
-// knows.
+// Rise returns the scheduled rise of the feature level, which is cleared when a node's supported
+// level changes. Only the system group has it.
 func (m *Machine) Rise() (r Rise) {
 	if list := m.local.Addresses; len(list) > 0 && isRise(list[0]) {
 		r.Level = list[0].Level

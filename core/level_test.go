@@ -31,8 +31,8 @@ func TestAFeatureLevelOnlyRisesAndStopsWhoeverCannotReadIt(t *testing.T) {
 	}
 }
 
-// Released versions know no look-ahead: what they would refuse does nothing before the group's
-// level says that there are none.
+// Older versions do not support lookahead, so a policy that uses it is ignored until the feature
+// level rules those versions out.
 func TestPatternsOfPCREWaitForTheFeatureLevel(t *testing.T) {
 	for level, want := range map[uint8]int{1: 1, 2: 3} {
 		m := New(0)

@@ -14,21 +14,19 @@ type bounds struct {
 	sessionConsumers int // per named session
 	transacted       int // uncommitted publishes and settled deliveries, per session
 	copies           int // keys in the CC and BCC headers of a message
-	windowIDs        int // that a session remembers at least, if the group has room
-	groupIDs         int // that the group remembers: some 60 bytes each
-	numbering        int // publishers that the group remembers: some 700 bytes each
+	windowIDs        int // deduplication ids that a session keeps at least, if the group has room
+	groupIDs         int // deduplication ids per group; about 60 bytes each
+	numbering        int // numbering publishers per group; about 700 bytes each
 	tombstones       int // of deleted vhosts, in the system group
-	clears           int // messages, and queues of deleted vhosts, that an entry lets go of
-	// things that an entry carries out because their time has come, messages expired and the like;
-	// what is left stays due
+	clears           int // purged messages, and queues of deleted vhosts, that one entry frees
+	// dues limits the timers and expiries that one entry processes. The rest stay due.
 	dues   int
-	unread int // dead letters of a vhost that wait for a reader, until which no more messages expire; they take much more memory
-	trims  int // messages that were there before a command and that it drops from one queue where a limit is new; likewise
-	// Dead letters that a command makes of messages that are dead letters of this very command: queues
-	// that overflow into each other in every order would otherwise never come to an end. Further ones
-	// are dropped.
+	unread int // expiry pauses while this many dead letters of a vhost wait to be read, because they take much memory
+	trims  int // older messages that one command drops from a queue for a new length limit
+	// cascades limits the dead letters that a command makes from its own dead letters; further ones
+	// are dropped. Otherwise queues that all overflow into each other would never finish.
 	cascades int
-	traced   int // messages that the group follows: some 300 bytes each
+	traced   int // traced messages per group; about 300 bytes each
 }
 
 var ourBounds = bounds{
@@ -52,7 +50,7 @@ var ourBounds = bounds{
 	transacted:       100_000,
 }
 
-// The texts are RabbitMQ's where it has such a limit.
+// The error texts match RabbitMQ's for the limits that it also has.
 
 func (m *Machine) checkQueues(v *vhost, name string) (Code, string) {
 	if len(v.queues) < m.bounds.queues {

@@ -22,7 +22,7 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name string
-		in   []entry.Command // all but the last are taken
+		in   []entry.Command // only the last command is refused
 		code Code
 		text string
 	}{
@@ -82,7 +82,7 @@ func TestWhatOneClientMayMakeIsBounded(t *testing.T) {
 	}
 }
 
-// TestTheGroupRemembersABoundedNumberOfPublishes: the oldest ids of any session go first, and
+// At the group's limits, the oldest deduplication ids of any session are evicted, and new
 // publishers are refused.
 func TestTheGroupRemembersABoundedNumberOfPublishes(t *testing.T) {
 	m := New(1)

@@ -59,7 +59,7 @@ type Link struct {
 	Source           string // cluster UUID
 	SourceGeneration entry.Generation
 	Position         entry.Position // the last replayed entry
-	Stamp            int64          // of that entry at the promotion, Unix ms
+	Stamp            int64          // timestamp of the last replayed entry, set by the promotion; Unix ms
 	Print            uint64         // the fingerprint at the promotion
 	Diverged         uint64         // primary's index at which the states differed and replay stopped, or 0
 	Rewound          bool           // the group was rewound, and replays the primary's promotion next

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Drains, fences and the cancel of a switch are proposed by several nodes: the order in which they
-// come is the log's.
+// Different nodes propose a switchover's drain, fence and cancellation, so they can reach the log
+// in any order.
 func TestWhatComesLateOfASwitchThatWasTakenBackDoesNothing(t *testing.T) {
 	drain := &entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "a", Millis: 60_000}
 	fence := &entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"}

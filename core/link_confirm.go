@@ -12,18 +12,18 @@ import (
 // The keys of a vhost's policy that say what its confirms wait for.
 const (
 	policyConfirm = "link-confirm" // "async", "bounded" or "sync"
-	policyMaxLag  = "link-max-lag" // of bounded: "5s", "500ms", or a number of milliseconds
+	policyMaxLag  = "link-max-lag" // for mode bounded: "5s", "500ms", or a number of milliseconds
 	policyOnLoss  = "link-on-loss" // "block", or "degrade(10s)"
 )
 
-// ConfirmMode is what a vhost's confirms say of a standby.
+// ConfirmMode determines how a vhost's confirms wait for the standby.
 type ConfirmMode uint8
 
 // The modes.
 const (
-	ConfirmAsync   ConfirmMode = iota // nothing
-	ConfirmBounded                    // it is not far behind: else they wait until it is not
-	ConfirmSync                       // it has what was confirmed
+	ConfirmAsync   ConfirmMode = iota // confirms never wait for the standby
+	ConfirmBounded                    // confirms wait while the standby lags too far
+	ConfirmSync                       // a confirm waits until the standby has the message
 )
 
 var confirmModes = [...]string{"async", "bounded", "sync"}
@@ -31,15 +31,15 @@ var confirmModes = [...]string{"async", "bounded", "sync"}
 // String is the mode as policies name it.
 func (c ConfirmMode) String() string { return confirmModes[min(c, ConfirmSync)] }
 
-// Confirm is what a vhost's policy says of confirms. Times are in milliseconds.
+// Confirm holds a vhost's policy for confirms under replication. Times are in milliseconds.
 type Confirm struct {
 	Vhost   string
 	Mode    ConfirmMode
-	MaxLag  int64 // of ConfirmBounded
-	Degrade int64 // how long a standby may be absent before confirms wait for it no longer; none for ever
+	MaxLag  int64 // the lag that ConfirmBounded tolerates
+	Degrade int64 // how long confirms wait for an absent standby; -1 means forever
 }
 
-// defaultMaxLag is how far a standby may be behind where a policy does not say.
+// defaultMaxLag is the default of link-max-lag, in milliseconds.
 const defaultMaxLag = 5000
 
 // Confirms lists the vhosts whose confirms wait for a standby in some way. Under automatic failover
@@ -87,7 +87,8 @@ func (m *Machine) StreamVhost(stream uint64) string {
 // since the machine was loaded.
 func (m *Machine) Applying() uint64 { return m.index }
 
-// confirm reads the vhost's policy; an operator's keys come first.
+// confirm returns the vhost's confirm settings. Keys of an operator policy override those of a
+// policy.
 func (v *vhost) confirm() Confirm {
 	c := Confirm{Vhost: v.Name, MaxLag: defaultMaxLag, Degrade: none}
 	own, operator := v.ownPolicies()
@@ -148,7 +149,7 @@ func onLoss(value any) (degrade int64, ok bool) {
 	return degrade, true
 }
 
-// checkConfirm tells what is wrong with a policy's keys for the link.
+// checkConfirm validates a policy's link-confirm, link-max-lag and link-on-loss.
 func checkConfirm(t message.Table) error {
 	for _, c := range []struct {
 		key, want string
@@ -174,8 +175,8 @@ func checkConfirm(t message.Table) error {
 	return nil
 }
 
-// regate follows a change of a policy: one that says what confirms wait for is met by the standby
-// that catches up next.
+// regate resets the confirm gate when a policy with link-confirm changes. The new mode takes effect
+// when a standby next catches up.
 func (m *Machine) regate(p *policy, cmd entry.Kind) {
 	if p != nil && p.ApplyTo == "vhost" && m.regateGuarded(cmd) {
 		return

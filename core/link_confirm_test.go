@@ -74,8 +74,7 @@ func TestAPolicyForConfirmsIsForVhostsThatItMatches(t *testing.T) {
 	}
 }
 
-// TestSettingThePolicyAgainNamesTheNextStandby: the gate belongs to the first that catches up after
-// it was set.
+// After the policy is set, confirms wait for whichever standby catches up first.
 func TestSettingThePolicyAgainNamesTheNextStandby(t *testing.T) {
 	d := started(t)
 	set := confirmPolicy("p", ".*", "link-confirm", "sync")

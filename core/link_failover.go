@@ -75,8 +75,8 @@ func (m *Machine) applyLinkRegister(x *entry.LinkRegister) {
 	m.touch(l)
 }
 
-// applyLinkGuard sets the gate by a guard. A guard that ends failover leaves the gate as it is, for
-// the group's leader to change.
+// applyLinkGuard stores a newer guard of automatic failover, and sets from it whether confirms wait
+// for the standby. A guard that turns failover off leaves that to the group's leader.
 func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 	l := &m.link
 	switch {

@@ -4,15 +4,15 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// gapWide and gapNarrow are how far counters jump at a promotion, so that nothing is minted again
-// that the lost tail of the source's log had minted: numbers of 64 and of 32 bits.
+// gapWide and gapNarrow are how far 64-bit and 32-bit counters jump at a promotion, so that numbers
+// assigned by the primary's unreplicated entries are not reused.
 const (
 	gapWide   = 1 << 40
 	gapNarrow = 1 << 20
 )
 
-// applyLinkPromote cuts a standby's group at its position: from here on it is an ordinary one. What
-// was attached to the source's nodes is not any more, and their registrations mean nothing here.
+// applyLinkPromote promotes a standby's group at its current position. It detaches all sessions
+// from the former primary's nodes, and drops those nodes' registrations.
 func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	l := &m.link
 	if m.replaying {
@@ -27,7 +27,7 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	l.Since = m.index
 	l.Stamp = m.header.Stamp
 	l.Print = m.fingerprint
-	// no standby follows yet: nobody may wait for one
+	// The new primary has no standby yet, so confirms must not wait for one.
 	l.Confirms = entry.GateOff
 	l.ConfirmsFor = ""
 	l.ConfirmsWhy = ""
@@ -42,8 +42,8 @@ func (m *Machine) applyLinkPromote(x *entry.LinkPromote) {
 	m.linked(x.Kind(), "")
 }
 
-// replayPromotion does what the source's promotion did to its state, where this one was wound back
-// to the source's cut. Every other promotion of a source is its local fact.
+// replayPromotion applies the primary's own promotion to a group that was rewound to just before
+// it. Any other replayed promotion is ignored.
 func (m *Machine) replayPromotion(x *entry.LinkPromote) {
 	l := &m.link
 	if !l.Rewound || x.Generation != l.SourceGeneration {
@@ -55,8 +55,8 @@ func (m *Machine) replayPromotion(x *entry.LinkPromote) {
 	m.beginPromoted(x.Generation.Number)
 }
 
-// beginPromoted makes of a source's state at the cut the one with which the promoted cluster
-// begins.
+// beginPromoted turns the replicated state of the former primary into the promoted cluster's
+// initial state.
 func (m *Machine) beginPromoted(generation uint64) {
 	m.disown()
 	m.promoteSessions(generation)
@@ -75,7 +75,8 @@ func (m *Machine) disown() {
 	m.nodes = nil
 }
 
-// jump moves every counter past what the source may have minted after the cut.
+// jump advances every counter past the numbers that the former primary may have assigned in
+// unreplicated entries.
 func (m *Machine) jump() {
 	m.header.Sessions += gapWide
 	m.header.Vhosts += gapNarrow
@@ -86,7 +87,7 @@ func (m *Machine) jump() {
 		v.Queues += gapNarrow
 		v.Consumers += gapNarrow
 		m.touch(v)
-		if p := v.pulls; p != nil && p.Pulled+2*gapWide < v.pulledBelow { // they must stay below the fragment's own
+		if p := v.pulls; p != nil && p.Pulled+2*gapWide < v.pulledBelow { // pulled numbers stay below the fragment's own
 			p.Pulled += gapWide
 			m.touch(p)
 		}

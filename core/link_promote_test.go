@@ -10,8 +10,8 @@ import (
 
 var promotion = &entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: coretest.StandbyCluster}}
 
-// promoted is a standby of a source with a message in flight, one ready and an exclusive queue,
-// after its promotion.
+// promoted returns a primary and its promoted standby, with one message in flight, one ready, and
+// an exclusive queue.
 func promoted(t coretest.TB) (*coretest.Driver, *coretest.Standby) {
 	d := started(t)
 	d.Batch(1, publish("in flight"), publish("ready"), &entry.Get{Ref: ref, Queue: "q"},
@@ -64,7 +64,8 @@ func TestAPromotionForgetsTheSourcesNodes(t *testing.T) {
 	}
 }
 
-// TestCountersJumpAtAPromotion: what the lost tail of the source's log minted is not minted again.
+// The promoted standby does not reuse numbers that the primary's unreplicated entries have
+// assigned.
 func TestCountersJumpAtAPromotion(t *testing.T) {
 	d, s := promoted(t)
 	d.Batch(1, publish("lost"))

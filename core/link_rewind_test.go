@@ -8,19 +8,19 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// own applies control commands as an entry of a cluster that was or is promoted, and has the one
-// that has come back as its standby replay that.
+// own applies control commands on the promoted cluster s, and replays the entry on its rewound
+// standby, back.
 func own(s, back *coretest.Standby, cmds ...entry.Command) {
 	data := control(s.Stamp, cmds...)
 	s.Apply(data)
 	back.Follow(data, s.Machine.Fingerprint())
 }
 
-// changePlaces promotes a driver's standby, wound back at that very place its former source follows
-// it, and both go on alike.
+// changePlaces promotes a driver's standby, makes the rewound former primary replicate from it, and
+// checks that both stay equal.
 func changePlaces(d *coretest.Driver) (s, back *coretest.Standby) {
 	s, back = d.Standby(), d.Rewound(promotion.Generation)
-	s.Stamp = d.Stamp + 1_000_000 // of a clock that is ahead: a standby takes its time from its source
+	s.Stamp = d.Stamp + 1_000_000 // this fast clock must be ignored: a standby uses its primary's time
 	own(s, back, promotion)
 	s.Stamp = d.Stamp
 	own(s, back, promotion)
@@ -60,8 +60,8 @@ func TestASourceThatHadDrainedAndWasFencedIsWoundBackToTheFence(t *testing.T) {
 	}
 }
 
-// What a standby put into its log before and with its promotion did nothing there, nor does it
-// where that is replayed.
+// Other commands that a standby logged before or with its promotion are ignored there, and must
+// also be ignored when they are replayed.
 func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
 	d := started(t)
 	s, back := d.Standby(), d.Rewound(promotion.Generation)
@@ -78,8 +78,8 @@ func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
 	}
 }
 
-// Another generation's promotion, or one that is replayed by a standby that was not wound back, is
-// a local fact.
+// A replayed promotion changes nothing if it is of another generation, or if the standby was not
+// rewound.
 func TestAPromotionIsReplayedOnlyByWhoWasWoundBackToIt(t *testing.T) {
 	d := started(t)
 	back := d.Rewound(promotion.Generation)
@@ -90,7 +90,7 @@ func TestAPromotionIsReplayedOnlyByWhoWasWoundBackToIt(t *testing.T) {
 	}
 }
 
-// A wound-back state outlives a restart between its attach and the promotion's entry.
+// A rewound group still expects the promotion if it restarts between its LinkAttach and that entry.
 func TestThatThePromotionComesNextOutlivesARestart(t *testing.T) {
 	d := started(t)
 	s, back := d.Standby(), d.Rewound(promotion.Generation)

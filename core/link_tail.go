@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// This file has the queries that judge a lost tail. None of them changes the state.
+// This file has the read-only queries for analysing a former primary's unreplicated entries.
 
 // SessionByID describes a session, and reports whether it exists.
 func (m *Machine) SessionByID(id uint64) (SessionInfo, bool) {

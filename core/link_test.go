@@ -11,11 +11,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// That a standby has the same fingerprint as its source after every entry is checked by
-// coretest.Driver, in every test of the machine. Here is what a standby and a fenced source must
-// not do.
+// coretest.Driver checks in every test that a standby has its primary's fingerprint after each
+// entry. This file tests what a standby and a fenced primary must not do.
 
-// control frames control commands as an entry of the source's.
+// control encodes control commands as an entry of the primary.
 func control(stamp int64, cmds ...entry.Command) []byte {
 	var b []byte
 	for _, c := range cmds {
@@ -76,8 +75,8 @@ func TestThePositionAdvancesOverRaftsOwnEntries(t *testing.T) {
 	}
 }
 
-// TestAStandbyOriginatesNothing: what was queued during an election, or comes from a member that
-// does not know yet, has no effect whoever put it into the log.
+// Ordinary commands in a standby's own log have no effect. They can be left over from an election,
+// or come from a member that does not yet know its role.
 func TestAStandbyOriginatesNothing(t *testing.T) {
 	d := started(t)
 	s := d.Standby()
@@ -95,7 +94,7 @@ func TestAStandbyOriginatesNothing(t *testing.T) {
 	if s.Machine.Fingerprint() != before || s.Machine.Stamp() != rows {
 		t.Error("a standby's own entry changed what it has from its source, or its time")
 	}
-	d.Batch(1, publish("the source's next")) // and it follows as before
+	d.Batch(1, publish("the source's next")) // replication still works
 }
 
 func TestLocalFactsOfTheSourceAreNotCarried(t *testing.T) {
@@ -110,7 +109,7 @@ func TestLocalFactsOfTheSourceAreNotCarried(t *testing.T) {
 			&entry.LinkCancel{Cluster: coretest.SourceCluster, Switch: "s"},
 			&entry.LinkGate{Cluster: coretest.SourceCluster, State: entry.GateUp},
 			&entry.LinkPromote{Cluster: coretest.SourceCluster, Generation: entry.Generation{Number: 1}}), s.Machine.Fingerprint())
-		if s.Machine.ClusterID() != own { // of the link the standby sees to it itself
+		if s.Machine.ClusterID() != own { // Standby.Follow checks the replication state
 			t.Errorf("cluster %q, want %q", s.Machine.ClusterID(), own)
 		}
 	}
@@ -146,7 +145,7 @@ func TestACommandOfTheLinkCountsForTheClusterThatItNames(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		command func(cluster string) entry.Command
-		want    core.Fence // what it makes of the fence
+		want    core.Fence // the fence after the command
 	}{
 		{"drain", func(id string) entry.Command {
 			return &entry.LinkDrain{Cluster: id, Switch: "s", Millis: 50}
@@ -231,7 +230,7 @@ func TestTheLinkIsRememberedInRows(t *testing.T) {
 	}
 }
 
-// fenced makes a source that is fenced, with a message and a consumer's delivery in it.
+// fenced returns a fenced primary with one ready message and one in flight.
 func fenced(t coretest.TB) *coretest.Driver {
 	d := started(t)
 	d.Batch(1, publish("in flight"), publish("ready"), &entry.Qos{Ref: ref, Prefetch: 1}, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"})
@@ -303,8 +302,8 @@ func TestADrainHoldsDeliveriesButNotAcknowledgements(t *testing.T) {
 	d := started(t)
 	d.Batch(1, &entry.Consume{Ref: ref, Queue: "q", Tag: "c"}, publish("before"))
 	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 500})
-	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 100}) // the shorter one wins,
-	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 900}) // whenever it comes
+	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 100}) // a shorter drain replaces a longer one
+	d.Control(&entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "s", Millis: 900}) // a longer drain does not extend it
 	fx := d.Batch(1, publish("while"), &entry.Get{Ref: ref, Queue: "q"}, &entry.Settle{Ref: ref, First: 1, Last: 1})
 	if len(only(fx, core.EffectDelivered)) > 0 || len(only(fx, core.EffectGot)) > 0 {
 		t.Errorf("delivered during a drain: %+v", fx)

@@ -6,26 +6,25 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// bucketShift makes the buckets that liveness is counted in: 16 raft indexes each, 4 MiB of log at
-// most.
+// bucketShift sets the size of the buckets in which references to the log are counted: 16 entries,
+// at most 4 MiB.
 const bucketShift = 4
 
-// liveness counts the live references to content in the log, per bucket of entries. It is this
-// node's own knowledge, since Locs are; it is counted anew when rows are loaded. Buckets wholly
-// below the floor are not counted.
+// liveness counts the references to content in the log, per bucket of entries. Like Locs, it is not
+// replicated, and loading rebuilds it. Buckets entirely below the floor are not counted.
 type liveness struct {
-	base    uint64 // the bucket that buckets[0] is
+	base    uint64 // the bucket number of buckets[0]
 	buckets []bucket
-	floor   uint64 // content of entries below was moved out of the log
-	// References to content below the floor that have begun (a dead letter, a message whose delay is
-	// over) and ended.
+	floor   uint64 // the content of entries below this index was moved out of the log
+	// begun and ended list the references to content below the floor that were added and removed. Dead
+	// letters and messages whose delay is over add such references.
 	begun, ended []message.Loc
 }
 
-// bucket is what is live in some entries.
+// bucket counts the references into a range of log entries.
 type bucket struct {
 	references int
-	bytes      int64 // of what they refer to, once per reference
+	bytes      int64 // size of the referenced content, counted once per reference
 }
 
 func bucketOf(loc uint64) uint64 { return message.Loc(loc).Index() >> bucketShift }
@@ -59,7 +58,7 @@ func (l *liveness) add(loc uint64, size uint32) {
 	at.bytes += int64(size)
 }
 
-// trim lets go of leading buckets that are empty, so that the base moves with the log.
+// trim drops leading empty buckets, so that base advances with the log.
 func (l *liveness) trim() {
 	n := 0
 	for n < len(l.buckets) && l.buckets[n].references == 0 {
@@ -96,10 +95,10 @@ func (l *liveness) removeParts(parts []message.Part) {
 	}
 }
 
-// Live counts references to content of entries with from <= index < to, of messages that are ready
-// or in flight and of pieces of big ones, and the bytes of what they refer to: a record that three
-// queues hold counts three times. It is cheap, and counts in buckets of 16 entries: at the edges it
-// may count too much, never too little. Buckets wholly below the floor count nothing.
+// Live returns the number and total size of references to content in the entries from <= index <
+// to. Ready messages, deliveries and parts of large messages count; a record in three queues counts
+// three times. It is cheap because it uses buckets of 16 entries, so it may overcount at both ends,
+// but never undercounts. Buckets entirely below the floor count as zero.
 func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	l := &m.live
 	if from >= to || len(l.buckets) == 0 {
@@ -174,9 +173,9 @@ func (m *Machine) SetFloor(index uint64) {
 	}
 }
 
-// TakeReferences reports the references to content below the floor that have begun and ended since
-// the last call, each once: first all that have begun, so that what a message takes over from
-// another is never without one.
+// TakeReferences reports the references to content below the floor that were added and removed
+// since the last call. Additions come first, so that a content that passes from one message to
+// another never appears unreferenced.
 func (m *Machine) TakeReferences(begun, ended func(message.Loc)) {
 	for _, loc := range m.live.begun {
 		begun(loc)

@@ -65,7 +65,7 @@ func TestContentMovedOutOfTheLogIsReportedOncePerReferenceDropped(t *testing.T) 
 	d.Index = 2000
 	d.Batch(1, publish("y"))
 	d.Machine.SetFloor(1500)
-	d.Machine.SetFloor(3) // never goes down
+	d.Machine.SetFloor(3) // ignored, because the floor never decreases
 	if got, _ := d.Machine.Live(0, 1500); got != 0 {
 		t.Errorf("%d live in the log below the floor, want none", got)
 	}
@@ -171,8 +171,8 @@ func TestCheckpointWritesOnlyWhatChanged(t *testing.T) {
 	d.Loaded()
 }
 
-// A dead letter, and a message whose delay is over, are new messages with the old content: what was
-// moved out of the log must not go with the old one's reference.
+// Dead letters and messages after a delay reuse existing content. If that content was moved out of
+// the log, it must survive the end of the original reference.
 func TestAReferenceThatBeginsToContentMovedOutOfTheLogIsReported(t *testing.T) {
 	d := started(t)
 	d.Batch(1,

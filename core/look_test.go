@@ -14,20 +14,20 @@ type CopyOf struct {
 	Number       uint64
 }
 
-// CopyPlace is where a queue has a message.
+// CopyPlace is the state of a message in a queue.
 type CopyPlace uint8
 
 const (
 	CopyReady CopyPlace = iota
 	CopyInFlight
 	CopyUnwritten // in flight, and needs no acknowledgement
-	CopyWaiting   // to return
+	CopyWaiting   // delayed before it is ready again
 )
 
-// Copy is what is known of one.
+// Copy describes a message in one queue.
 type Copy struct {
 	Place       CopyPlace
-	Session     uint64 // of one in flight
+	Session     uint64 // set for a message in flight
 	Channel     uint16
 	Tag         uint64
 	Loc         message.Loc
@@ -36,14 +36,13 @@ type Copy struct {
 	Failures    uint32
 	Redelivered bool
 	Expires     int64 // stamp, 0 for never
-	Until       int64 // of one that waits
+	Until       int64 // when a delayed message is due
 	Remarks     string
-	Died        int64 // of a dead letter that waits: when, and
+	Died        int64 // when a pending dead letter died
 	Reason      string
 }
 
-// Copies lists every message of every queue. What was purged is none any more, nor what is in
-// flight of a queue that is gone.
+// Copies lists the messages of all queues, except purged ones and deliveries from deleted queues.
 func Copies(m *Machine) map[CopyOf]Copy {
 	all := map[CopyOf]Copy{}
 	note := func(q *queue, r *ready.Ref, x Copy) {
@@ -88,22 +87,22 @@ func Copies(m *Machine) map[CopyOf]Copy {
 	return all
 }
 
-// QueueLook is what a queue does with its messages.
+// QueueLook describes a queue's settings.
 type QueueLook struct {
 	Name             string
-	Limited          bool // in length or bytes
+	Limited          bool // it has a length or size limit
 	DeliveryLimit    int64
 	DeadLetters      bool
-	Exchange, Key    string // of dead letters; Key if KeyGiven
+	Exchange, Key    string // the dead-letter route; Key is valid if KeyGiven
 	KeyGiven         bool
-	KeepsDeadLetters bool // no command that makes one there ends it too
-	ExpiresAtOnce    bool // whatever is not delivered at once
+	KeepsDeadLetters bool // a dead letter that enters it survives the current command
+	ExpiresAtOnce    bool // messages expire unless they are delivered at once
 	TTL              int64
 	MaxPriority      uint8
-	NoPriority       uint8 // what a message has that says none
+	NoPriority       uint8 // the default priority
 }
 
-// QueueLooks answers the queues by vhost and id.
+// QueueLooks returns the queues by vhost and id.
 func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 	all := map[[2]uint32]QueueLook{}
 	for _, v := range m.vhosts {
@@ -120,7 +119,7 @@ func QueueLooks(m *Machine) map[[2]uint32]QueueLook {
 	return all
 }
 
-// DeadLettering answers the queues of a vhost that have messages and dead-letter them.
+// DeadLettering returns the queues of a vhost that have messages and dead-letter them.
 func DeadLettering(m *Machine, vhost string) (names []string) {
 	for _, q := range m.vhost[vhost].queues {
 		if q.set.deadLetters && q.ready.len() > 0 {
@@ -130,10 +129,10 @@ func DeadLettering(m *Machine, vhost string) (names []string) {
 	return names
 }
 
-// Minted is how many messages a vhost has had, and how many of them had to wait.
+// Minted counts the messages that a vhost has created, and those that it has delayed.
 type Minted struct{ Messages, Delayed uint64 }
 
-// MintedBy answers that of each vhost.
+// MintedBy returns the message counts of each vhost.
 func MintedBy(m *Machine) map[uint32]Minted {
 	all := map[uint32]Minted{}
 	for _, v := range m.vhosts {
@@ -142,7 +141,7 @@ func MintedBy(m *Machine) map[uint32]Minted {
 	return all
 }
 
-// ChannelLook is how a channel stands.
+// ChannelLook describes a channel's state.
 type ChannelLook struct {
 	There, Dead, Confirm, Tx bool
 	Tags                     []uint64
@@ -150,7 +149,7 @@ type ChannelLook struct {
 	Consumers                []string
 }
 
-// LookAt tells how a session's channel stands, and whether the session has failed.
+// LookAt returns the state of a session's channel, and whether the session has failed.
 func LookAt(m *Machine, id uint64, number uint16) (x ChannelLook, failed bool) {
 	s := m.session[id]
 	if s == nil {
@@ -177,19 +176,19 @@ func VhostNumber(m *Machine, session uint64) uint32 {
 	return 0
 }
 
-// IsNamed says whether a session outlives its connection.
+// IsNamed reports whether a session outlives its connection.
 func IsNamed(m *Machine, session uint64) bool {
 	s := m.session[session]
 	return s != nil && s.named()
 }
 
-// MessageOf is a message of a vhost.
+// MessageOf identifies a message by vhost and number.
 type MessageOf struct {
 	Vhost  uint32
 	Number uint64
 }
 
-// Annotations are what the broker keeps beside a message.
+// Annotations is the routing data and dead-letter history that the broker stores for a message.
 type Annotations struct {
 	Key         string
 	CC, BCC     []string
@@ -204,7 +203,7 @@ type Annotations struct {
 	Deaths      []Death
 }
 
-// Annotated answers what the broker keeps beside messages.
+// Annotated returns the annotations of all messages that have any.
 func Annotated(m *Machine) map[MessageOf]Annotations {
 	all := map[MessageOf]Annotations{}
 	for _, v := range m.vhosts {
@@ -231,7 +230,7 @@ func Annotated(m *Machine) map[MessageOf]Annotations {
 	return all
 }
 
-// Topology stands for all that routing and the fate of messages depend on.
+// Topology returns a hash of the state that determines how messages are routed and dead-lettered.
 func Topology(m *Machine) (sum uint64) {
 	for _, v := range m.vhosts {
 		for _, x := range v.exchanges {
@@ -250,8 +249,8 @@ func Topology(m *Machine) (sum uint64) {
 	return sum
 }
 
-// RoutesOf finds the queues that an exchange leads to by any of the keys; seed is for exchanges
-// that choose by it.
+// RoutesOf returns the queues that an exchange selects for any of the keys. seed is for random
+// exchanges.
 func RoutesOf(m *Machine, vhost uint32, exchange string, keys []string, headers []byte, seed uint64) (routes []uint32) {
 	v := vhostBy(m, vhost)
 	v.router.Seed(seed)

@@ -52,10 +52,10 @@ type config struct {
 
 // agenda indexes the work of future Ticks. It is derived from the rows.
 type agenda struct {
-	returns    timers   // of sessions and channels, which requeue deliveries
-	timers     timers   // of all other objects
-	draining   []*vhost // deleted, or with pending purges; by number
-	behind     []*vhost // with a backlog; by number
+	returns    timers   // timers of sessions and channels, which requeue deliveries
+	timers     timers   // timers of all other objects
+	draining   []*vhost // vhosts that are deleted or have pending purges, by number
+	behind     []*vhost // vhosts with a backlog, by number
 	busy       int64    // an upper bound of every vhost's Busy
 	timerHolds int      // tasks that the timers wait for
 }

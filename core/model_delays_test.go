@@ -11,26 +11,26 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What the model knows of time beyond TTLs: messages that wait before they are routed or return,
-// deliveries that are settled too late; and of policies, which change what queues do while they are
-// at it.
+// This file adds delayed messages, delayed retries, acknowledgement timeouts and policy changes to
+// the model.
 
 const delayingExchange = "later"
 
-// modelDelays is what waits. What comes due at one moment comes in order: first what is still to be
-// routed, as it began to wait, then what returns, by message; each is served before the next.
+// modelDelays holds the model's delayed messages. Of those due together, unrouted ones come first,
+// in order of arrival, and then retries, by message number. Each is offered to consumers before the
+// next.
 type modelDelays struct {
 	began    int
 	waiting  []modelWait
-	due      []modelWait // of the Tick at hand
+	due      []modelWait // the messages that are due in the current Tick
 	policies map[string]modelPolicy
 }
 
 type modelWait struct {
 	until int64
 	began int
-	queue *modelQueue // where it returns to, nil for one that is still to be routed
-	rank  uint64      // the message that returns
+	queue *modelQueue // the queue of a retry; nil for a message that has yet to be routed
+	rank  uint64      // the number of a retried message
 	come  func()
 }
 
@@ -42,7 +42,7 @@ type retry struct {
 
 var retryKinds = []string{"all", "failed", "returned"}
 
-// wait is how long a message waits that was given back after so many failures, 0 for not at all.
+// wait returns the retry delay of a requeued message with the given number of failures, or 0.
 func (r retry) wait(failed int, outcome entry.Outcome) int {
 	failure := outcome == entry.Modified
 	switch {
@@ -65,7 +65,8 @@ func (m *model) retryLater(q *modelQueue, x modelMessage, wait int) {
 	})
 }
 
-// comeDue gathers what the next Tick brings. Queues' own timers come first.
+// comeDue runs the queues' expiry, and then collects the delayed messages that are due in the next
+// Tick.
 func (m *model) comeDue() {
 	for _, name := range slices.Sorted(maps.Keys(m.queues)) {
 		m.expire(m.queues[name], m.queues[name].priorities)
@@ -82,7 +83,7 @@ func (m *model) comeDue() {
 	})
 }
 
-// comeNext lets the next of what is due come; false if there is none.
+// comeNext releases the next due message, and returns false if there is none.
 func (m *model) comeNext() bool {
 	if len(m.due) == 0 {
 		return false
@@ -120,7 +121,7 @@ func (w *walk) publishLater(h *modelChannel) {
 	w.do(h, &entry.Publish{Ref: h.ref(), Record: coretest.Record(delayingExchange, name, table("x-delay", int32(delay)), "body")})
 }
 
-// limit is how long a delivery may await its settlement.
+// timeLimit returns a delivery's acknowledgement timeout.
 func (h *modelChannel) timeLimit(d *modelDelivery) int64 {
 	switch {
 	case d.consumer != nil && d.consumer.timeout > 0 && slices.Contains(h.consumers, d.consumer):
@@ -131,7 +132,8 @@ func (h *modelChannel) timeLimit(d *modelDelivery) int64 {
 	return 30 * 60 * 1000
 }
 
-// lateRefusal takes a refusal for a delivery that is late, and checks that one may be.
+// lateRefusal reports whether a refusal is an acknowledgement timeout, and checks that a delivery
+// is really overdue.
 func (m *model) lateRefusal(h *modelChannel, e *core.Effect) bool {
 	if !strings.Contains(e.Text, "timed out") {
 		return false
@@ -147,7 +149,7 @@ func (m *model) lateRefusal(h *modelChannel, e *core.Effect) bool {
 	return false
 }
 
-// reviveLate has the clients of refused channels open them anew.
+// reviveLate reopens the channels that an acknowledgement timeout has closed.
 func (w *walk) reviveLate() {
 	for _, id := range slices.SortedFunc(maps.Keys(w.m.channels), compareIDs) {
 		if h := w.m.channels[id]; h.late {
@@ -157,7 +159,7 @@ func (w *walk) reviveLate() {
 	}
 }
 
-// onTime checks that the next Tick comes no later than what is due next.
+// onTime checks that the state machine's next deadline is no later than the model's.
 func (m *model) onTime(next int64) {
 	sooner := func(what string, at int64) {
 		if at != 0 && (next == 0 || next > at) {
@@ -178,8 +180,8 @@ func (m *model) onTime(next int64) {
 	}
 }
 
-// nobodyIsLate checks that deliveries are found late: the machine knows their time to within a
-// second.
+// nobodyIsLate checks that no delivery has exceeded its timeout by more than the state machine's
+// resolution of one second.
 func (m *model) nobodyIsLate() {
 	for id, h := range m.channels {
 		for tag, d := range h.flight {
@@ -196,7 +198,7 @@ type modelPolicy struct {
 	limit, failures int // 0 for none
 }
 
-// limited says whether a policy limits a queue's length.
+// limited reports whether a policy limits a queue's length.
 func (m *model) limited(queue string) bool {
 	for _, p := range m.policies {
 		if p.queue == queue && p.limit > 0 {
@@ -206,8 +208,8 @@ func (m *model) limited(queue string) bool {
 	return false
 }
 
-// configure makes what counts for a queue of its own arguments and the policies: the smaller
-// number. A policy with a delivery limit is not for classic queues.
+// configure merges a queue's arguments with the policies; the smaller number wins. A policy with a
+// delivery limit does not apply to classic queues.
 func (m *model) configure(q *modelQueue) {
 	q.features = q.own
 	smaller := func(a, b int) int {
@@ -223,7 +225,7 @@ func (m *model) configure(q *modelQueue) {
 	}
 }
 
-// mortal says whether messages of a queue may expire.
+// mortal reports whether messages of a queue may expire.
 func (m *model) mortal(q *modelQueue) bool {
 	if q.own.ttl > 0 || slices.ContainsFunc(q.ready, func(x modelMessage) bool { return x.expires != 0 }) {
 		return true
@@ -282,7 +284,7 @@ func (w *walk) setPolicy(*modelChannel) {
 	w.m.check(w.d.Control(cmd))
 }
 
-// inTurn is the order in which deliveries are settled: what goes back to its queue, newest first.
+// inTurn returns tags in the order in which they are settled, which is newest first for requeues.
 func inTurn(tags []uint64, how entry.Outcome) []uint64 {
 	if how == entry.Released || how == entry.Modified {
 		tags = slices.Clone(tags)

@@ -14,9 +14,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// model is the slow and obvious broker beside the machine: slices, maps, and everything counted
-// anew each time. It does not know who is next, only who may be: any consumer with credit, and
-// nobody may wait while there is something to give.
+// model is a simple reference broker that recomputes everything from slices and maps. It does not
+// predict which consumer gets a message. It accepts any with credit, and requires that none waits
+// while a message is ready.
 type model struct {
 	t        *rapid.T
 	now      int64  // stamp
@@ -50,15 +50,16 @@ type modelQueue struct {
 	features
 }
 
-// features of a queue. Where messages of several priorities may expire it has no maximal length:
-// whether an expired one of a higher priority makes room in time is no promise.
+// features are a model queue's settings. A queue with both priorities and expiry has no length
+// limit, because it is unspecified whether an expired message of a higher priority frees its space
+// in time.
 type features struct {
 	ttl, limit, priorities, failures int // 0 for none
 	deadLetters, single, quorum      bool
-	retry                            retry  // of what is given back
-	timeout                          int    // of its consumers, 0 for half an hour
-	overflow                         string // where it has a maximal length of its own
-	inBytes                          bool   // the maximal length of its own is one of bytes, of as many messages
+	retry                            retry  // the delay of requeued messages
+	timeout                          int    // acknowledgement timeout, 0 for half an hour
+	overflow                         string // the overflow mode, if its arguments set a length limit
+	inBytes                          bool   // its own length limit is declared as the equivalent number of bytes
 }
 
 // bodyBytes is how long every message's body is.
@@ -69,7 +70,7 @@ const deadQueue = "dead"
 type modelConsumer struct {
 	tag, queue string
 	age        int
-	timeout    int // its own, 0 for its queue's
+	timeout    int // acknowledgement timeout, 0 to use the queue's
 	priority   int
 	limit      int
 	noAck      bool
@@ -89,17 +90,17 @@ type modelChannel struct {
 	prefetch      int
 	limit         int
 	confirm       bool
-	confirms      int // expected of the command at hand
-	nacks         int // likewise
+	confirms      int // confirms that the current command should produce
+	nacks         int // nacks that the current command should produce
 	consumers     []*modelConsumer
 	flight        map[uint64]modelDelivery
-	refusal       bool // expected of the command at hand
+	refusal       bool // the current command should be refused
 	late          bool // the machine refused it for a delivery that was not settled in time
 	tx            bool
-	published     []func()   // what a commit does
-	settled       [][]uint64 // tags, and
+	published     []func()   // the uncommitted publishes
+	settled       [][]uint64 // the tags of each uncommitted settlement, parallel to outcomes
 	outcomes      []entry.Outcome
-	gets          int // expected answers of the command at hand
+	gets          int // expected returns of the current command
 	getFrom       string
 }
 
@@ -114,7 +115,7 @@ func (m *model) open(id modelID) *modelChannel {
 }
 
 func (m *model) publish(h *modelChannel, priority, expiration int, queues ...string) {
-	var to []*modelQueue // routed now, whatever becomes of the queue until a commit
+	var to []*modelQueue // routed now, even if the queues change before the commit
 	for _, name := range queues {
 		to = append(to, m.queues[name])
 	}
@@ -131,7 +132,7 @@ func (m *model) publish(h *modelChannel, priority, expiration int, queues ...str
 	}
 }
 
-// commit does what a transaction has gathered.
+// commit applies a transaction's publishes and settlements.
 func (m *model) commit(h *modelChannel) {
 	for _, f := range h.published {
 		f()
@@ -150,12 +151,12 @@ func (h *modelChannel) rollback() {
 	h.outcomes = nil
 }
 
-// gathered says whether a transaction has a delivery's settlement.
+// gathered reports whether a delivery has an uncommitted settlement.
 func (h *modelChannel) gathered(tag uint64) bool {
 	return slices.ContainsFunc(h.settled, func(tags []uint64) bool { return slices.Contains(tags, tag) })
 }
 
-// enter enters a message into all its queues; false, and none has it, where one of them refuses it.
+// enter adds a message to all its queues. If one rejects it, none gets it, and enter returns false.
 func (m *model) enter(priority, expiration int, queues []*modelQueue) bool {
 	m.last++
 	if m.refused(queues) {
@@ -182,7 +183,7 @@ func (m *model) enter(priority, expiration int, queues []*modelQueue) bool {
 
 func (m *model) refused(queues []*modelQueue) bool { return slices.ContainsFunc(queues, m.full) }
 
-// full says whether a queue has no room and would rather not have a message than drop another.
+// full reports whether a queue is at its limit and rejects new messages.
 func (m *model) full(q *modelQueue) bool {
 	return m.alive(q) && q.limit > 0 && q.rejects() && len(q.ready) >= q.limit
 }
@@ -224,19 +225,19 @@ func (m *model) end(h *modelChannel, tag uint64, outcome entry.Outcome) {
 	}
 }
 
-// deadLetter is the end of a message that nobody accepted.
+// deadLetter counts a dead letter, if the queue has a dead-letter exchange.
 func (m *model) deadLetter(q *modelQueue, why string) {
 	if !q.deadLetters {
 		return
 	}
-	if q.limit > 0 && (why == "expired" || why == "maxlen") { // which of both comes first is no promise
+	if q.limit > 0 && (why == "expired" || why == "maxlen") { // either cause may apply first
 		why = "expired or maxlen"
 	}
 	m.last++
 	m.queues[deadQueue].dead[why+" of "+q.name]++
 }
 
-// cleanUp drops what there is no room or time for, in the order in which the machine does.
+// cleanUp drops overflowing and expired messages, in the same order as the state machine.
 func (m *model) cleanUp() {
 	for _, name := range slices.Sorted(maps.Keys(m.queues)) {
 		q := m.queues[name]
@@ -250,7 +251,7 @@ func (m *model) cleanUp() {
 	}
 }
 
-// expire drops expired messages from the heads of the priorities from lowest up.
+// expire drops expired messages from the head of each priority, from highest down to 0.
 func (m *model) expire(q *modelQueue, highest int) {
 	for p := highest; p >= 0; p-- {
 		for {
@@ -273,7 +274,7 @@ func (m *model) alive(q *modelQueue) bool {
 	return false
 }
 
-// settle does what a Settle means, and expects a refusal where a tag is not there.
+// settle applies a Settle to the model, and expects a refusal for an unknown tag.
 func (m *model) settle(h *modelChannel, x *entry.Settle) {
 	there := func(tag uint64) bool {
 		d, ok := h.flight[tag]
@@ -335,12 +336,12 @@ func (m *model) deleteQueue(name string) {
 	}
 }
 
-// credit says whether a consumer may have one more.
+// credit reports whether a consumer may get another delivery.
 func (m *model) credit(h *modelChannel, c *modelConsumer) bool {
 	return h.credit(c) && (!m.queues[c.queue].single || m.oldest(c.queue) == c)
 }
 
-// oldest is the active one of a queue's consumers, where only one is.
+// oldest returns a queue's oldest consumer, which is its single active consumer.
 func (m *model) oldest(queue string) *modelConsumer {
 	var first *modelConsumer
 	for _, h := range m.channels {
@@ -353,7 +354,7 @@ func (m *model) oldest(queue string) *modelConsumer {
 	return first
 }
 
-// outranked says whether a consumer of a higher priority could have had c's delivery.
+// outranked reports whether a consumer of a higher priority could have had c's delivery.
 func (m *model) outranked(c *modelConsumer) bool {
 	for _, h := range m.channels {
 		for _, x := range h.consumers {
@@ -365,7 +366,7 @@ func (m *model) outranked(c *modelConsumer) bool {
 	return false
 }
 
-// credit counts what a consumer has out.
+// credit reports whether a consumer's deliveries in flight are below its limits.
 func (h *modelChannel) credit(c *modelConsumer) bool {
 	own := 0
 	all := 0
@@ -426,7 +427,7 @@ func failures(e *core.Effect) int {
 	return int(e.Extra.Failed)
 }
 
-// takeDead checks that a dead letter is one that should be there.
+// takeDead checks that a delivered dead letter is one that the model expects.
 func (m *model) takeDead(e *core.Effect, h *modelChannel, q *modelQueue, noAck bool) {
 	if e.Extra == nil || len(e.Extra.Deaths) != 1 {
 		m.t.Fatalf("a dead letter without its death: %+v", e)
@@ -513,7 +514,7 @@ func (m *model) nobodyWaits() {
 	}
 }
 
-// compare checks the machine's own counts.
+// compare checks the state machine's message counts against the model.
 func (m *model) compare(x *core.Machine) {
 	unacked := map[*modelQueue]int{}
 	for _, h := range m.channels {

@@ -11,9 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// TestWhateverIsMovedIsThereOnce moves messages about at random, between queues that dead-letter,
-// have priorities or little room, or are paused, while a client gets, settles and rejects them.
-// Each stays in one queue until it is accepted, or rejected where nobody wants dead letters.
+// Messages are moved at random between queues with dead-lettering, priorities, length limits or
+// pauses, while a client gets, acknowledges and rejects them. Each must be in exactly one queue
+// until it is acknowledged, or rejected in a queue without dead-lettering.
 func TestWhateverIsMovedIsThereOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := coretest.New(t)
@@ -34,7 +34,7 @@ func TestWhateverIsMovedIsThereOnce(t *testing.T) {
 					p := message.Properties{Set: message.PropPriority, Priority: uint8(rapid.IntRange(0, 6).Draw(t, "priority"))}
 					to := queue.Draw(t, "to")
 					if to == "small" {
-						continue // it refuses
+						continue // the full queue would reject it
 					}
 					d.Batch(1, &entry.Publish{Ref: ref, Record: coretest.RecordWith(&p, "", to, "x")})
 					for _, x := range core.Copies(d.Machine) {
@@ -48,7 +48,7 @@ func TestWhateverIsMovedIsThereOnce(t *testing.T) {
 				}
 				some := d.Moves("/", from, to, func(*core.MessageInfo) bool { return rapid.Bool().Draw(t, "this one") })
 				d.Batch(1, &entry.Move{Ref: ref, Queue: from, To: to, Messages: some})
-				d.Batch(1, &entry.Move{Ref: ref, Queue: from, To: to, Messages: some}) // sent again
+				d.Batch(1, &entry.Move{Ref: ref, Queue: from, To: to, Messages: some}) // a repeated move must change nothing
 			case 4:
 				d.Batch(1, &entry.Get{Ref: ref, Queue: queue.Draw(t, "from")})
 				look, _ := core.LookAt(d.Machine, 1, ref.Channel)

@@ -28,8 +28,8 @@ func mortalPublish(millis int) *entry.Publish {
 	return &entry.Publish{Ref: ref, Record: coretest.RecordWith(&p, "", "q", "x")}
 }
 
-// An entry drops so many expired messages and no more, here 3. Who has to wait for that is served
-// as soon as the others are gone, whoever sees to it.
+// An entry drops a limited number of expired messages, here 3. The live message after them must be
+// delivered as soon as they are gone, whichever command removes them.
 func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 	for name, c := range map[string]struct {
 		expired int
@@ -71,14 +71,14 @@ func TestAConsumerIsServedWhatStandsBehindManyExpiredMessages(t *testing.T) {
 	}
 }
 
-// What passes a fence is a command as any other: what it may do does not depend on the commands
-// before, which a machine that was loaded meanwhile has not seen.
+// A command that passes a fence must reset the per-command state like any other, or it would behave
+// differently on a replica that has restarted.
 func TestWhatPassesAFenceDoesTheSameOnAMachineThatWasLoaded(t *testing.T) {
 	d := narrow(t)
 	for range 9 {
 		d.Batch(1, publish("x"))
 	}
-	// 8 messages are too many, and an entry drops 2 of those that were there before it.
+	// The queue is 8 messages over the new limit, and an entry drops only 2 older messages.
 	d.Control(&entry.PolicySet{Vhost: "/", Name: "p", Pattern: "q", ApplyTo: "queues", Definition: table("max-length", int32(1))},
 		&entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "s"})
 	d.Restart()

@@ -12,7 +12,7 @@ type nodeRow struct {
 	Nonce       uint64
 	Seq         uint64 // of the last batch applied
 	Up          bool
-	Alarms      uint8 // what it is short of; package core does not look into it
+	Alarms      uint8 // resource alarms; opaque to this package
 }
 
 type node struct {
@@ -39,8 +39,8 @@ func (m *Machine) node(id uint64) *node {
 	return nil
 }
 
-// applyNodeUp gives a node that has started its next incarnation, once per nonce. A node that was
-// marked down since must come with a new nonce: its sessions are gone, and it has to notice.
+// applyNodeUp registers a node under its next incarnation, once per nonce. A node that was marked
+// down must use a new nonce, so that it cannot miss that its sessions were detached.
 func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 	n := m.node(x.Node)
 	if n == nil {
@@ -85,7 +85,7 @@ func (m *Machine) applyLeaderUp(x *entry.LeaderUp) {
 }
 
 func (m *Machine) applyClusterInit(x *entry.ClusterInit) {
-	if !m.replaying && m.local.ClusterID == x.Former { // both empty: the first
+	if !m.replaying && m.local.ClusterID == x.Former { // both are empty at the first initialization
 		m.local.ClusterID = x.ID
 		m.touch(&m.local)
 	}

@@ -36,8 +36,8 @@ func (m *Machine) applyNodeAddress(x *entry.NodeAddress) {
 	m.touch(&m.local)
 }
 
-// Addresses lists where the cluster's nodes serve clients, and what they read, by node. The system
-// group knows.
+// Addresses returns each node's client address and supported feature level, sorted by node. Only
+// the system group has them.
 func (m *Machine) Addresses() []NodeAddress {
 	return slices.DeleteFunc(slices.Clone(m.local.Addresses), isRise)
 }

@@ -13,7 +13,7 @@ func TestAddressesAreThisClustersAlone(t *testing.T) {
 	for _, x := range []entry.NodeAddress{
 		{Cluster: "mine", Node: 2, Address: "b:1"},
 		{Cluster: "mine", Node: 1, Address: "a:1"},
-		{Cluster: "another", Node: 3, Address: "c:1"}, // replayed from a source
+		{Cluster: "another", Node: 3, Address: "c:1"}, // replayed from another cluster
 		{Cluster: "mine", Node: 2, Address: "b:2", Level: 3},
 		{Cluster: "mine", Node: 6, Level: 2}, // no clients
 		{Cluster: "mine", Node: 4, Address: "d:1"},
@@ -35,7 +35,8 @@ func TestAStandbyLearnsItsOwnAddresses(t *testing.T) {
 	}
 }
 
-// Who comes to read another level may go back from there: when the cluster's rises is noted anew.
+// A node whose supported level changes may still be downgraded, so the change cancels the scheduled
+// rise of the cluster's level.
 func TestARiseIsOfNoNodeAndEndsWithAnyNodesChange(t *testing.T) {
 	m, rise := New(0), Rise{Level: 2, From: 1_700_000_000_000}
 	m.apply(&entry.ClusterInit{ID: "mine"})
@@ -45,7 +46,7 @@ func TestARiseIsOfNoNodeAndEndsWithAnyNodesChange(t *testing.T) {
 	}{
 		{&entry.NodeAddress{Cluster: "mine", Node: 1, Address: "a:1", Level: 2}, Rise{}},
 		{rise.Command("mine"), rise},
-		{&entry.NodeAddress{Cluster: "mine", Node: 1, Address: "a:2", Level: 2}, rise}, // it has moved
+		{&entry.NodeAddress{Cluster: "mine", Node: 1, Address: "a:2", Level: 2}, rise}, // only the address changes
 		{&entry.NodeAddress{Cluster: "mine", Node: 1, Address: "a:2", Level: 1}, Rise{}},
 		{rise.Command("mine"), rise},
 		{&entry.NodeAddress{Cluster: "mine", Node: 2, Level: 2}, Rise{}},

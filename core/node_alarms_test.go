@@ -13,13 +13,13 @@ func TestANodesAlarmsEndWithItsIncarnation(t *testing.T) {
 	set := func(incarnation uint64, alarms uint8) {
 		d.Control(&entry.NodeAlarm{Node: 1, Incarnation: incarnation, Alarms: alarms})
 	}
-	d.Control(&entry.NodeAlarm{Node: 7, Incarnation: 1, Alarms: 1}) // nobody
+	d.Control(&entry.NodeAlarm{Node: 7, Incarnation: 1, Alarms: 1}) // an unknown node
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 11})
 	set(1, 2)
 	if alarms() != 2 {
 		t.Fatalf("alarms %b, want 10", alarms())
 	}
-	d.Control(&entry.NodeUp{Node: 1, Nonce: 11}) // the same run
+	d.Control(&entry.NodeUp{Node: 1, Nonce: 11}) // the same process registers again
 	if alarms() != 2 {
 		t.Errorf("after a repeated registration: %b, want 10", alarms())
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// A policy gives arguments to the queues and exchanges whose name its pattern matches. Of a vhost's
-// policies the one with the highest priority counts for each, and beside it one operator policy
-// (policy_match.go), so what a queue does is a function of its own arguments and the vhost's
-// policies.
+// A policy supplies arguments to the queues and exchanges whose names match its pattern. Each gets
+// the matching policy with the highest priority, and likewise one operator policy
+// (policy_match.go). A queue's behaviour therefore depends only on its own arguments and its
+// vhost's policies.
 
 // Bounds of a policy, in bytes.
 const (
@@ -38,10 +38,10 @@ type policy struct {
 	policyRow
 	pattern     *pattern.Pattern
 	ofVhost     bool             // it applies to the vhost itself
-	users       *pattern.Pattern // that a session policy is for
+	users       *pattern.Pattern // the users to whom a session policy applies
 	definition  message.Table
-	arguments   message.Table // the part of it that stands for arguments
-	unsupported queueTypes    // that have not all that it sets
+	arguments   message.Table // the keys of definition that correspond to arguments
+	unsupported queueTypes    // the queue types that do not support one of its keys
 }
 
 func (p *policy) key(dst []byte) []byte {
@@ -62,9 +62,9 @@ func (p *policyRow) code(c *rowCoder) {
 	c.bytes(&p.Definition)
 }
 
-// policyKey is a key that RabbitMQ and its plugins know in the definition of a policy: which types
-// of queue lack the feature, the argument that a key stands for where it counts here, and since
-// which feature level it does.
+// policyKey describes a policy key of RabbitMQ or its plugins: the queue types that do not support
+// it, the corresponding argument if it has an effect here, and the feature level that introduced
+// that effect.
 type policyKey struct {
 	key, argument string
 	unsupported   queueTypes
@@ -120,8 +120,8 @@ var policyKeys = []policyKey{
 	{key: "target-group-size", unsupported: classic | stream},
 }
 
-// UnknownPolicyKeys names the keys of a definition that mean nothing to any version of RabbitMQ,
-// its plugins, or here: somebody has mistyped them, or they are of a plugin of others'.
+// UnknownPolicyKeys returns the keys of a definition that neither this broker nor any version of
+// RabbitMQ or its plugins knows. They are probably typos, or belong to a third-party plugin.
 func UnknownPolicyKeys(definition []byte) (unknown []string) {
 	for _, f := range tableOf(definition) {
 		known := slices.Contains([]string{policyConfirm, policyMaxLag, policyOnLoss}, f.Key)
@@ -145,11 +145,11 @@ func checkText(value any, _ message.Table) string {
 	return ""
 }
 
-// policyTargets are what a policy may apply to. Those for connections and the vhost are kept for
-// whoever reads them: they match no queue and no exchange.
+// policyTargets are the valid values of a policy's apply-to. Policies for connections or the vhost
+// match no queue or exchange.
 var policyTargets = []string{"all", "queues", "classic_queues", "quorum_queues", "exchanges", "streams", "connections", "vhost"}
 
-// CheckPolicy tells what is wrong with a policy, nil for nothing.
+// CheckPolicy returns an error if a policy is invalid.
 func CheckPolicy(x *entry.PolicySet) error {
 	_, err := newPolicy(0, x, entry.Level)
 	return err
@@ -177,7 +177,7 @@ func (p *policy) compileSteps() int {
 	return (p.pattern.Size()+p.users.Size())*perInstruction + (len(p.Pattern)+len(text(p.definition, keyUser)))*perByte
 }
 
-// sameAs reports whether two policies of one name say the same; either may be nil.
+// sameAs reports whether two policies with the same name are equal. It is false if either is nil.
 func (p *policy) sameAs(o *policy) bool {
 	return p != nil && o != nil && p.Pattern == o.Pattern && p.ApplyTo == o.ApplyTo &&
 		p.Priority == o.Priority && bytes.Equal(p.Definition, o.Definition)
@@ -194,7 +194,7 @@ func (p *policy) checkSize() error {
 	return nil
 }
 
-// newPolicy makes a policy, unless what counts of its definition at a feature level is wrong.
+// newPolicy creates a policy, and validates the keys that have an effect at the feature level.
 func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) {
 	switch {
 	case x.Name == "" || len(x.Name) > 255:
@@ -243,7 +243,7 @@ func newPolicy(vhost uint32, x *entry.PolicySet, level uint64) (*policy, error) 
 	return p, nil
 }
 
-// read makes what is derived from the row.
+// read compiles the policy's patterns and parses its definition.
 func (p *policy) read() (err error) {
 	if p.pattern, err = pattern.Compile(p.Pattern); err != nil {
 		return fmt.Errorf("pattern of policy '%s': %w", p.Name, err)
@@ -275,8 +275,8 @@ func (v *vhost) searchPolicy(name string, operator bool) (int, bool) {
 	})
 }
 
-// definitionFor is what a policy and an operator policy say together, by the arguments that their
-// keys stand for. of is the type of the queue, 0 for what is none.
+// definitionFor merges a policy and an operator policy, and translates their keys into arguments.
+// of is the queue's type, or 0 for an exchange.
 func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Table {
 	if own == nil && operator == nil {
 		return nil
@@ -292,14 +292,14 @@ func (v *vhost) definitionFor(own, operator *policy, of queueTypes) message.Tabl
 	return t
 }
 
-// counts says whether a key's value has an effect. A policy from before the key meant something may
-// say anything there.
+// counts reports whether a key's value takes effect. A policy stored before the key was supported
+// may have an invalid value, which is ignored.
 func (k *policyKey) counts(value any, all message.Table, of queueTypes, level uint64) bool {
 	return k.since == 0 || k.since <= level && !of.rejects(k.argument) && (k.check == nil || k.check(value, all) == "")
 }
 
-// MergeDefinitions merges the definitions of a policy and an operator policy: of numbers the
-// smaller counts, of all else the operator's. The result may share memory with own.
+// MergeDefinitions merges the definitions of a policy and an operator policy. If both set a key,
+// the smaller number wins, or else the operator's value. The result may share memory with own.
 func MergeDefinitions(own, operator message.Table) message.Table {
 	return mergeDefinitions(own, operator, entry.Level)
 }
@@ -331,8 +331,7 @@ func (p *policy) argumentTable() message.Table {
 	return p.arguments
 }
 
-// tighter says whether a is the smaller number. A negative delivery limit is none, which is more
-// than any.
+// tighter reports whether a is a stricter limit than b. A negative delivery limit means unlimited.
 func tighter(key string, a, b any, level uint64) bool {
 	x, xIsInt := message.Integer(a)
 	y, yIsInt := message.Integer(b)
@@ -342,8 +341,8 @@ func tighter(key string, a, b any, level uint64) bool {
 	return xIsInt && yIsInt && x < y
 }
 
-// withPolicy merges a queue's or exchange's own arguments with what its policies say: of numbers
-// the smaller counts, of all else the own.
+// withPolicy merges a queue's or exchange's own arguments with those from its policies. If both set
+// a key, the smaller number wins, or else the own argument; overrules has the exceptions.
 func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 	if len(definition) == 0 {
 		return own
@@ -358,16 +357,17 @@ func (v *vhost) withPolicy(own, definition message.Table) message.Table {
 	return t
 }
 
-// overrules says whether a policy counts before an argument, as in streams, and in quorum queues
-// for what is no number.
+// overrules reports whether a policy's value overrides the queue's argument. It does for all keys
+// of a stream, and for a quorum queue's overflow and retry type.
 func overrules(key string, own message.Table) bool {
 	of := typeOf(own)
 	return of == stream || (key == "x-overflow" || key == "x-delayed-retry-type") && of == quorum
 }
 
-// configure makes a queue's settings of its arguments and policies; it says whether they changed.
+// configure computes a queue's settings from its arguments and policies, and reports whether they
+// changed.
 func (v *vhost) configure(q *queue) bool {
-	args, _ := message.ParseTable(q.Arguments) // they parsed when the queue was declared
+	args, _ := message.ParseTable(q.Arguments) // the declare has validated the arguments
 	of := typeOf(args)
 	s := settingsOf(v.withPolicy(args, v.definitionFor(q.policy, q.operator, of)))
 	s.maxLength, s.maxBytes = v.share(s.maxLength), v.share(s.maxBytes)
@@ -386,7 +386,7 @@ func (v *vhost) configure(q *queue) bool {
 		v.countQueue(q, -1)
 	}
 	if v.settings == nil || s != *v.settings {
-		next := s // a copy, so that only what is kept is allocated
+		next := s // copied here, so that s does not escape to the heap on every call
 		v.settings = &next
 	}
 	q.set = v.settings
@@ -409,16 +409,16 @@ func (v *vhost) configure(q *queue) bool {
 	return true
 }
 
-// configureExchange tells the router what an exchange's arguments and policies say.
+// configureExchange passes the settings from an exchange's arguments and policies to the router.
 func (v *vhost) configureExchange(x *exchange) {
 	if len(x.Arguments) == 0 && x.chosen == (chosen{}) && !x.configured {
 		return
 	}
 	x.configured = true
-	args, _ := message.ParseTable(x.Arguments) // they parsed when the exchange was declared
+	args, _ := message.ParseTable(x.Arguments) // the declare has validated the arguments
 	t := v.withPolicy(args, v.definitionFor(x.policy, x.operator, 0))
 	v.router.Configure(x.Name, text(t, argumentAlternate), v.hashed(t))
-	if x.Delayed && v.header.Level >= 2 { // before, only one that a message is published to delays it
+	if x.Delayed && v.header.Level >= 2 { // below level 2, only the exchange named in the publish delays
 		v.router.Delay(x.Name)
 	}
 }

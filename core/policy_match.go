@@ -9,11 +9,11 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A name is matched against the policies once, when its queue or exchange is declared. A change of
-// a policy is then compared with what each has, in slices if there are many. From entry.LevelGuards
-// on the rows name their policies, so that a restart matches nothing.
+// A name is matched against all policies once, when its queue or exchange is declared. A changed
+// policy is later compared with each object's current one, in slices if there are many objects.
+// From entry.LevelGuards on, rows name their policies, so a restart matches no patterns.
 
-// chosen is the policy and the operator policy that count for a queue or exchange; either may be
+// chosen is the policy and the operator policy that apply to a queue or exchange; either may be
 // nil.
 type chosen struct{ policy, operator *policy }
 
@@ -24,7 +24,7 @@ func (c *chosen) of(operator bool) **policy {
 	return &c.policy
 }
 
-// chosenRow names them, from entry.LevelGuards on.
+// chosenRow stores the names of an object's policy and operator policy, from entry.LevelGuards on.
 type chosenRow struct{ Policy, OperatorPolicy string }
 
 func (c *chosenRow) code(coder *rowCoder) {
@@ -32,7 +32,7 @@ func (c *chosenRow) code(coder *rowCoder) {
 	coder.str(&c.OperatorPolicy)
 }
 
-// recordChosen writes the names into a row, and reports whether that changed it.
+// recordChosen stores the policies' names in a row, and reports whether that changed it.
 func (v *vhost) recordChosen(row *chosenRow, c chosen) bool {
 	names := chosenRow{c.policy.nameOf(), c.operator.nameOf()}
 	if !v.header.guarded() || *row == names {
@@ -42,7 +42,7 @@ func (v *vhost) recordChosen(row *chosenRow, c chosen) bool {
 	return true
 }
 
-// ranking is the policies, or the operator policies, of a vhost: the one that counts most first.
+// ranking is a vhost's policies, or its operator policies, in descending priority.
 type ranking []*policy
 
 func byRank(a, b *policy) int {
@@ -56,11 +56,11 @@ func (v *vhost) rankingOf(operator bool) *ranking {
 	return &v.ranking
 }
 
-// subject is what policies are matched against.
+// subject is a queue, exchange or vhost that policies are matched against.
 type subject struct {
 	name   string
 	target string     // the ApplyTo that names its kind
-	of     queueTypes // 0 for what is no queue
+	of     queueTypes // 0 if the subject is not a queue
 }
 
 func queueSubject(name string, of queueTypes) subject { return subject{name, of.target(), of} }
@@ -77,8 +77,8 @@ func (q *queue) subject() subject {
 	return queueSubject(q.Name, classic)
 }
 
-// applies reports whether a policy is for a subject, whatever its pattern. One with a key that a
-// queue of the type lacks is passed over.
+// applies reports whether a policy can apply to a subject, ignoring its pattern. It cannot if it
+// has a key that the queue's type does not support.
 func (p *policy) applies(s subject, level uint64) bool {
 	if level >= 2 && (p.unsupported&s.of != 0 || isReplies(s.name)) {
 		return false
@@ -117,7 +117,8 @@ func (c *chosen) chooseFrom(v *vhost, list ranking, s subject, limit int) (steps
 	return steps
 }
 
-// ownPolicies are those that apply to the vhost itself. Nothing is matched: nodes ask often.
+// ownPolicies returns the policies that apply to the vhost itself. It uses cached matches, because
+// nodes call it often.
 func (v *vhost) ownPolicies() (own, operator *policy) {
 	first := func(list ranking) *policy {
 		if at := slices.IndexFunc(list, func(p *policy) bool { return p.ofVhost }); at >= 0 {
@@ -161,13 +162,13 @@ func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, cod
 	return c, CodeOK, ""
 }
 
-// rollout is how far a change of a policy has come that takes more than one entry. Its command is
-// the first in the vhost's policyLine, and the policy is listed once it is through.
+// rollout is the progress of a policy change that spans several entries. Its command stays first in
+// the vhost's policyLine, and the policy is listed only when the change is complete.
 type rollout struct {
 	Changing     bool
 	NextQueue    uint32 // queues with a lower id have the change
 	NextExchange string // once all queues have it, so have exchanges with a lower name
-	NextRank     uint32 // policies ahead of it do not match the next queue or exchange
+	NextRank     uint32 // the policies ranked before this index do not match the next queue or exchange
 }
 
 const allQueues = math.MaxUint32
@@ -186,7 +187,7 @@ func (r *rollout) passedExchange(name string) bool { return name < r.NextExchang
 type policyChange struct {
 	operator  bool
 	old, next *policy // either may be nil
-	ranking   ranking // with the change
+	ranking   ranking // the ranking after the change
 }
 
 // changeOf returns the change that a command asks for; nil if it asks for none, or is invalid.
@@ -255,7 +256,7 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 	m.touch(v)
 }
 
-// finishChange lists the policy as it is now.
+// finishChange updates the vhost's list of policies once a change has reached all objects.
 func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 	c := v.change
 	m.fx.outdated = true
@@ -278,7 +279,8 @@ func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 	}
 }
 
-// rollOut takes the change to queues and exchanges, and reports whether all have it.
+// rollOut applies the pending policy change to further queues and exchanges, and reports whether it
+// has reached all.
 func (m *Machine) rollOut(v *vhost) bool {
 	timeout := int64(consumerTimeout)
 	begun := m.steps
@@ -319,8 +321,8 @@ func (m *Machine) rollOut(v *vhost) bool {
 	return true
 }
 
-// rematch brings the policies of one subject up to the change. It is not done if the slice, which
-// began at so many steps, is spent.
+// rematch updates one subject's policies for the pending change. done is false if the work budget
+// ran out. begun is the step count at the start of the slice.
 func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, done bool) {
 	change := v.change
 	spent := func() bool { return m.steps > begun && m.sliceSpent() }
@@ -330,7 +332,7 @@ func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, d
 		return yes
 	}
 	current := c.of(change.operator)
-	if *current == nil || *current != change.old { // only the new policy can displace it
+	if *current == nil || *current != change.old { // only the new policy can displace the current one
 		if spent() {
 			return false, false
 		}
@@ -353,8 +355,8 @@ func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, d
 	return false, false
 }
 
-// reconfigure has a queue do at once what its policies now ask for. It returns the shortest time
-// that its deliveries in flight may have.
+// reconfigure applies a queue's changed policies at once. It returns the shortest acknowledgement
+// timeout that its deliveries in flight may now have.
 func (m *Machine) reconfigure(q *queue) (timeout int64) {
 	v, counted := q.vhost, q.set.maxBytes != none
 	m.steps += stepsObject + len(q.Arguments)
@@ -387,8 +389,8 @@ func (m *Machine) reconfigureExchange(v *vhost, x *exchange) {
 	v.configureExchange(x)
 }
 
-// matchAnew matches everything in a vhost against its policies, which mean something else at a new
-// feature level.
+// matchAnew matches all objects of a vhost against its policies again, after a new feature level
+// has changed the rules.
 func (m *Machine) matchAnew(v *vhost) {
 	v.matchOwn(v.policies...)
 	timeout := int64(consumerTimeout)
@@ -403,7 +405,7 @@ func (m *Machine) matchAnew(v *vhost) {
 	m.lookAgain(v, timeout)
 }
 
-// recordAllChosen has the rows of a vhost name their policies.
+// recordAllChosen stores the names of their policies in the rows of a vhost's queues and exchanges.
 func (m *Machine) recordAllChosen(v *vhost) {
 	for _, q := range v.queues {
 		if v.recordChosen(&q.chosenRow, q.chosen) {
@@ -417,7 +419,8 @@ func (m *Machine) recordAllChosen(v *vhost) {
 	}
 }
 
-// linkPolicies ends the loading of a vhost's policies: each queue and exchange finds its own.
+// linkPolicies finishes loading a vhost's policies: it ranks them, and assigns them to queues and
+// exchanges.
 func (v *vhost) linkPolicies() error {
 	for _, p := range v.policies {
 		list := v.rankingOf(p.Operator)
@@ -427,7 +430,7 @@ func (v *vhost) linkPolicies() error {
 	slices.SortFunc(v.ranking, byRank)
 	slices.SortFunc(v.operatorRanking, byRank)
 	if at, ok := v.searchLine(policyLine); ok && v.Changing {
-		cmd, _, _ := entry.Next(v.backlog[at][0].Command) // it was decoded when it was loaded
+		cmd, _, _ := entry.Next(v.backlog[at][0].Command) // cannot fail: loading has decoded the command
 		v.change = v.changeOf(cmd)
 	}
 	if v.Changing != (v.change != nil) || !v.Changing && v.rollout != (rollout{}) {

@@ -6,9 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// halts refuses the channel of an ordered publish that would be nacked or returned, so that no
-// publish behind it overtakes it. full is the queue that has no room, if any. The message is not
-// dead-lettered, since its publisher sends it again.
+// halts fails the channel of an ordered publish that would be nacked or returned, so that no later
+// publish overtakes it, and reports whether it did. full is the queue that has no room, if any. The
+// message is not dead-lettered, because its publisher sends it again.
 func (m *Machine) halts(h *channel, x *entry.Publish, full *queue, body uint64, delayed bool) bool {
 	if !x.Ordered() || m.header.Level < entry.LevelGuards {
 		return false

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message that names its queue is not routed: what the router remembers of the publish before,
-// which a replica that has restarted does not know, has no say.
+// A publish that names its queue bypasses the router. It must not depend on the router's result for
+// the previous publish, which a restarted replica does not have.
 func TestAPublishThatNamesItsQueueIsNeitherRoutedNorDelayed(t *testing.T) {
 	late := message.AppendTable(nil, message.Table{{Key: "x-delay", Value: int32(5000)}})
 	for _, tx := range []bool{false, true} {

@@ -36,18 +36,18 @@ type pullsRow struct {
 
 // peerRow is a fragment's state towards another one.
 type peerRow struct {
-	Offers   uint64         // applied for the peer
+	Offers   uint64         // number of PullOffer commands applied for the peer
 	Received uint64         // sequence of the last message from the peer
 	PartsOf  uint64         // sequence of the large message that is arriving
-	Parts    []message.Part // of that message
+	Parts    []message.Part // the parts received so far of the message PartsOf
 }
 
 // pulls is the part of a fragment that concerns the other fragments.
 type pulls struct {
 	meta
 	pullsRow
-	outgoing [][]*delayed // by fragment, in order
-	stocked  []*queue     // those with ready messages, in no order
+	outgoing [][]*delayed // messages in transit, by destination fragment, in order
+	stocked  []*queue     // the queues with ready messages, unordered
 }
 
 func (p *pulls) key(dst []byte) []byte { return keyOf(dst, tablePulls, uint64(p.Vhost)) }
@@ -100,7 +100,8 @@ func (v *vhost) openPulls() {
 	}
 }
 
-// beginPulls completes a new vhost.
+// beginPulls sets up a new fragment's two ranges of message numbers: for pulled messages, and for
+// its own.
 func (m *Machine) beginPulls(v *vhost) {
 	if v.pulls != nil {
 		v.pulls.Pulled = v.Messages
@@ -217,7 +218,7 @@ func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int
 			break
 		}
 	}
-	m.wait(q) // for the messages behind expired ones
+	m.wait(q) // the messages after expired ones may now be deliverable
 	return bytes
 }
 
@@ -241,7 +242,7 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 		return nil, nil
 	}
 	from := &v.pulls.Peers[peer]
-	if m.touch(v.pulls); from.PartsOf != x.Sequence { // the origin has lost the message of any parts
+	if m.touch(v.pulls); from.PartsOf != x.Sequence { // drop the parts of a message that the origin has lost
 		m.live.removeParts(from.Parts)
 		from.PartsOf = x.Sequence
 		from.Parts = nil

@@ -9,7 +9,7 @@ import (
 // number, so that pulls can compare the ages of messages.
 
 const (
-	arrivalMillis = 100 // the length of a new arrival
+	arrivalMillis = 100 // messages that arrive within this period share one record
 	arrivalsKept  = 256
 )
 

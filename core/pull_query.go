@@ -70,7 +70,7 @@ type Stock struct {
 	Reserved      int
 	ReservedSince int64
 	Ready         int
-	Top           int // at least as many as have the head's priority
+	Top           int // an upper bound of the number of messages with the head's priority
 	// Stranded counts those of Top that were pulled for consumers that have left since.
 	Stranded int
 	Head
@@ -139,11 +139,11 @@ type Demand struct {
 	Queue   uint32
 	// Credit is how many further messages would be delivered at once.
 	Credit int
-	// Room is how many may be put ahead of the fragment's own backlog, whose first message is Head:
-	// as many as the consumers take at a time, less those that are ahead already.
+	// Room is how many pulled messages may be put ahead of the fragment's own backlog, which starts
+	// with Head. It is the consumers' capacity, minus the pulled messages that already wait.
 	Room int
 	Head
-	Backlog bool // there is such a message
+	Backlog bool // the fragment has ready messages of its own
 	// Spare is how many urgent messages may wait here beyond the consumers' credit.
 	Spare int
 }
@@ -218,7 +218,7 @@ func (q *queue) demand(credit, capacity int) Demand {
 
 // freeCredit returns how many deliveries the queue's consumers could take now.
 func (q *queue) freeCredit() (sum int) {
-	shared := map[*channel]int{} // of the channel's credit, by earlier consumers
+	shared := map[*channel]int{} // each channel's credit that was counted for earlier consumers
 	visited := 0
 	for c := q.first; c != nil && sum < demandMax; c = c.next {
 		if visited == consumersVisited {
@@ -307,8 +307,8 @@ func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, of
 type Receipt struct {
 	Vhost    uint32 // the vhost's number in the group; 0 if the group does not have it
 	Received uint64 // the last sequence
-	PartsOf  uint64 // sequence of the large message that is arriving, and
-	Parts    int    // the number of its pieces so far
+	PartsOf  uint64 // sequence of the large message that is arriving
+	Parts    int    // number of parts received of the message PartsOf
 }
 
 // Receipt returns the progress of pulls from the fragment in group from.

@@ -146,7 +146,7 @@ func (w *pullWalk) publish(group uint64) {
 		body = body[1:]
 	}
 	p := message.Properties{}
-	if w.r.IntN(2) == 0 { // it needs a note
+	if w.r.IntN(2) == 0 { // a TTL makes the queue keep a note for the message
 		p.Set, p.Expiration = message.PropExpiration, "1000000"
 	}
 	w.apply(group, append(commands, &entry.Publish{

@@ -15,8 +15,8 @@ type VhostInfo struct {
 	Exchanges int // the default one included
 	Consumers int // of its queues
 	Sessions  int
-	Named     int // of the sessions
-	Detached  int // of the named ones
+	Named     int // named sessions
+	Detached  int // named sessions without a connection
 	// Ready and Unacknowledged count messages.
 	Ready, Unacknowledged uint64
 	// MaxQueues and MaxConnections are -1 for no limit.
@@ -58,19 +58,19 @@ type QueueInfo struct {
 	Owner                          uint64 // session of an exclusive queue, 0 for others
 	Ready                          int    // messages
 	Unacknowledged                 int    // messages in flight that await a settlement
-	ReadyBytes                     uint64 // that the ready messages are kept in, properties and all
-	UnacknowledgedBytes            uint64 // likewise of those counted by Unacknowledged
-	Waiting                        int    // messages that are to return later, and dead letters that cannot leave yet
-	MemoryBytes                    uint64 // that the queue takes, about: messages themselves are on disk
+	ReadyBytes                     uint64 // stored size of the ready messages, including properties
+	UnacknowledgedBytes            uint64 // stored size of the unacknowledged messages
+	Waiting                        int    // messages that wait for a retry, and pending dead letters
+	MemoryBytes                    uint64 // approximate; excludes the bodies, which are on disk
 	Consumers                      int
 	Arguments                      []byte // a field table, as declared
-	Policy, OperatorPolicy         string // names of those that count for it, "" for none
+	Policy, OperatorPolicy         string // names of the effective policies, "" for none
 	DeliveryLimit                  int64  // how often a delivery of a message may fail, -1 for any number
 	LetterNext                     bool   // the message that is served next is a dead letter
-	Paused                         bool   // it hands out nothing
-	Active                         string // tag of the consumer that alone is served, of a queue that serves one; "" for none
+	Paused                         bool   // deliveries are suspended
+	Active                         string // tag of the single active consumer, or ""
 	Counters                       QueueCounters
-	Stream                         *StreamInfo // nil for a queue that is none
+	Stream                         *StreamInfo // nil unless the queue is a stream
 	// Created and Purged are the topology versions of those events in a fragmented vhost, else 0.
 	Created, Purged uint64
 	// HeldBack counts the dead letters whose last try was over budget. It is not replicated state: a
@@ -80,12 +80,12 @@ type QueueInfo struct {
 	Share *QueueShare
 }
 
-// StreamInfo is what a stream has beside a queue's, for listings.
+// StreamInfo has the fields of a queue listing that only streams have.
 type StreamInfo struct {
 	First, Next uint64 // offsets of its oldest message, and of the one that comes next
-	Since       int64  // when the oldest came, Unix ms; 0 for none
+	Since       int64  // arrival time of the oldest message, Unix ms; 0 if the stream is empty
 	Segments    int
-	Readers     map[uint64]int // by node
+	Readers     map[uint64]int // number of consumers at each node
 }
 
 func (s *streamState) info() *StreamInfo {
@@ -101,7 +101,7 @@ type ExchangeInfo struct {
 	Vhost, Name, Type             string
 	Durable, AutoDelete, Internal bool
 	Arguments                     []byte // a field table, as declared
-	Policy, OperatorPolicy        string // names of those that count for it, "" for none
+	Policy, OperatorPolicy        string // names of the effective policies, "" for none
 	Counters                      ExchangeCounters
 }
 
@@ -113,7 +113,7 @@ type BindingInfo struct {
 	Arguments                  []byte // a field table, as bound
 }
 
-// Compare orders bindings by source, destination and key, and tells any two of a vhost's apart.
+// Compare orders bindings by source, destination and key. No two bindings of a vhost compare equal.
 func (b BindingInfo) Compare(x BindingInfo) int {
 	kind := func(b BindingInfo) int {
 		if b.ToQueue {
@@ -163,14 +163,14 @@ func (s *session) info() SessionInfo {
 // the state.
 type SessionCounts struct {
 	Attached    uint64 // attachments of any session
-	Resumed     uint64 // sessions that were detached
-	TakenOver   uint64 // sessions that were attached
+	Resumed     uint64 // attaches to a detached session
+	TakenOver   uint64 // attaches to a session that still had a connection
 	Expired     uint64
 	Redelivered uint64 // deliveries sent again after a resume
 	Duplicates  uint64 // publishes that had been enqueued before
 }
 
-// SessionCounts reports them. Every replica counts the same entries.
+// SessionCounts returns the statistics of sessions. Every replica counts the same entries.
 func (m *Machine) SessionCounts() SessionCounts { return m.counts }
 
 // ChannelInfo is an open channel, for listings.
@@ -182,32 +182,32 @@ type ChannelInfo struct {
 	GlobalPrefetch   uint32 // of the whole channel, 0 is no limit
 	Unacknowledged   int    // deliveries that await a settlement
 	Consumers        int
-	PendingPublishes int // of a transaction
-	PendingSettles   int // of a transaction
+	PendingPublishes int // uncommitted publishes
+	PendingSettles   int // uncommitted settlements
 }
 
 // ConsumerInfo is a consumer, for listings.
 type ConsumerInfo struct {
 	Vhost, Queue, Tag string
-	User, Connection  string // its session's
-	Node              uint64 // its session's, 0 for none
+	User, Connection  string // of the consumer's session
+	Node              uint64 // the node of the consumer's session, or 0
 	Session           uint64
 	Channel           uint16
 	NoAck, Exclusive  bool
 	Active            bool // false for one that waits behind a single active consumer
-	SingleActive      bool // its queue serves one consumer alone
+	SingleActive      bool // its queue has x-single-active-consumer
 	Priority          int64
 	Prefetch          uint32       // 0 is no limit
 	InFlight          uint32       // unsettled deliveries
-	TimeoutMillis     int64        // for settling a delivery
-	Arguments         []byte       // a field table, as consumed
-	Reading           *ReadingInfo // nil for a consumer of a queue that is no stream
+	TimeoutMillis     int64        // acknowledgement timeout
+	Arguments         []byte       // the consumer's arguments, as an encoded table
+	Reading           *ReadingInfo // nil unless it consumes from a stream
 }
 
-// ReadingInfo is how far a consumer of a stream has come, as its node told last.
+// ReadingInfo is a stream consumer's position, as its node last reported it.
 type ReadingInfo struct {
 	Offset uint64 // of the first message that it has not settled
-	Lag    uint64 // how many there are from there on
+	Lag    uint64 // number of messages from Offset to the end of the stream
 }
 
 func (c *consumer) reading() *ReadingInfo {
@@ -217,7 +217,7 @@ func (c *consumer) reading() *ReadingInfo {
 	return &ReadingInfo{Offset: c.Offset, Lag: c.queue.stream.from(c.Offset)}
 }
 
-// from is how many messages there are from an offset on.
+// from returns the number of messages at or after offset.
 func (s *streamState) from(offset uint64) uint64 {
 	n := s.Next - min(max(s.First, offset), s.Next)
 	for i := len(s.closed) - 1; i >= 0 && s.closed[i].Next > offset; i-- {
@@ -285,8 +285,8 @@ func (m *Machine) Vhost(name string) (VhostInfo, bool) {
 	return v.info(), true
 }
 
-// Occupant is the session that has a queue for itself, and its node, where the queue comes free
-// with its connection; else 0.
+// Occupant returns the anonymous session that owns an exclusive queue, and its node. It returns
+// zeros if there is no owner, or the owner is a named session, which outlives its connection.
 func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[name] == nil {
@@ -299,7 +299,7 @@ func (m *Machine) Occupant(vhost, name string) (session, node uint64) {
 	return s.ID, s.Node
 }
 
-// Queue answers one queue of a vhost.
+// Queue describes one queue, and reports whether it exists.
 func (m *Machine) Queue(vhost, name string) (QueueInfo, bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[name] == nil {
@@ -308,10 +308,10 @@ func (m *Machine) Queue(vhost, name string) (QueueInfo, bool) {
 	return v.queueByName[name].info(), true
 }
 
-// What a queue takes in memory, and each thing that it has, in bytes.
+// The approximate memory use of a queue and of each of its items, in bytes.
 const (
 	memoryOfQueue    = 800
-	memoryOfReady    = 24 // and of a note
+	memoryOfReady    = 24 // a ready message, or its note of expiry and size
 	memoryOfFlight   = 32
 	memoryOfDelayed  = 288
 	memoryOfConsumer = 200

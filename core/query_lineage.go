@@ -21,8 +21,9 @@ type Lineage struct {
 	present, previous entry.Generation
 }
 
-// Lineage returns that of a stream (Kept.Stream), or with stream 0 that of a vhost's queues. It
-// reports false if there is no such vhost or stream. It is valid until the next promotion.
+// Lineage returns the Lineage of a stream (Kept.Stream), or of the vhost's queues if stream is 0.
+// It returns false if there is no such vhost or stream. The result is valid until the next
+// promotion.
 func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -52,7 +53,7 @@ func (l Lineage) Origin(number uint64) string {
 		next = l.nextPulled
 	}
 	switch age := (next - min(number, next)) / gapWide; age {
-	case l.present.Number: // of the first generation
+	case l.present.Number: // the message predates all promotions
 	case 0:
 		history = l.present.Cluster
 	case 1:

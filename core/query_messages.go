@@ -4,8 +4,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// What queues have and clients hold, for people who look into it: nothing is delivered, marked or
-// counted by that.
+// These queries let operators inspect ready and unacknowledged messages. They deliver nothing, and
+// change no flags or counters.
 
 // MessageInfo is a ready message, for listings.
 type MessageInfo struct {
@@ -14,8 +14,8 @@ type MessageInfo struct {
 	Content     // without its record
 }
 
-// Messages lists up to so many of a queue's ready messages in the order of delivery, from a place
-// on, and counts them all; false for a queue that is not there.
+// Messages returns up to limit ready messages of a queue in delivery order, starting at position
+// from. It also returns their total number, and whether the queue exists.
 func (m *Machine) Messages(vhost, queue string, from, limit int) (list []MessageInfo, all int, there bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil {
@@ -38,7 +38,7 @@ func (m *Machine) LastMessage(vhost string) uint64 {
 	return 0
 }
 
-// leadsWithLetter says whether the message that is served next is a dead letter.
+// leadsWithLetter reports whether the message that is served next is a dead letter.
 func (q *queue) leadsWithLetter() bool {
 	if q.ready.len() == 0 {
 		return false
@@ -54,26 +54,26 @@ func (q *queue) leadsWithLetter() bool {
 // DeliveryInfo is a delivery that awaits its settlement, for listings.
 type DeliveryInfo struct {
 	User, Connection, Session string // the session's key, "" for one without a name
-	Node                      uint64 // where it is attached, or was last
+	Node                      uint64 // the node at which the session is, or was last, attached
 	Channel                   uint16
 	Tag                       uint64
 	Queue, Consumer           string // the consumer's tag, "" for a get and for a consumer that is gone
 	Number                    uint64 // of the message in its vhost
 	Since                     int64  // Unix ms, to the second
-	Size                      uint64 // that the message is kept in, properties and all
+	Size                      uint64 // stored size of the message, including properties
 	Redelivered               bool
 	Owner                     string // as in SessionInfo
 }
 
-// Held says which deliveries are asked for. The zero Held is all.
+// Held is a filter for Deliveries. The zero value selects all.
 type Held struct {
 	Queue   string // "" for any
 	Session uint64 // 0 for any
-	Before  int64  // stamp before which they were made, 0 for any
+	Before  int64  // only deliveries made before this time (Unix ms); 0 for any
 }
 
 // Deliveries lists a vhost's deliveries that await a settlement, by session, channel and tag. It
-// looks at up to so many sessions, channels and deliveries.
+// examines up to limit sessions, channels and deliveries.
 func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list []DeliveryInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -105,7 +105,8 @@ func (m *Machine) Deliveries(vhost string, of Held, at *Place, limit int) (list 
 	return list
 }
 
-// holds adds a session's deliveries to a list; false if there are more than may be looked at.
+// holds appends a session's matching deliveries to list. It returns false if it reached the limit
+// first.
 func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) bool {
 	first, _ := placeIn(s.channels, at.in)
 	for _, h := range s.channels[first:] {
@@ -139,8 +140,8 @@ func (s *session) holds(of *Held, at *Place, limit *int, list *[]DeliveryInfo) b
 	return true
 }
 
-// delivery is one in flight; false for one that needs no settlement, or is not of the queue that is
-// asked for.
+// delivery describes a delivery in flight. It returns false for a no-ack delivery, or one that is
+// not from the requested queue.
 func (h *channel) delivery(tag uint64, queue string) (DeliveryInfo, bool) {
 	s, r := h.session, h.flight.Get(tag)
 	q := s.vhost.queue[r.Queue]

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// numbersOf lists a queue's messages so many at a time.
+// numbersOf lists the numbers of a queue's messages, in pages of limit.
 func numbersOf(t *testing.T, m *core.Machine, queue string, limit int) (list []uint64) {
 	for {
 		part, all, there := m.Messages("/", queue, len(list), limit)
@@ -67,7 +67,7 @@ func TestMessagesAreSeenInTheOrderInWhichTheyAreServed(t *testing.T) {
 	}
 }
 
-// deliveries lists them so many at a time.
+// deliveries lists the matching unsettled deliveries, in pages of limit.
 func deliveries(t *testing.T, m *core.Machine, of core.Held, limit int) (list []core.DeliveryInfo) {
 	for at := (core.Place{}); !at.Ended(); {
 		part := m.Deliveries("/", of, &at, limit)
@@ -82,7 +82,7 @@ func deliveries(t *testing.T, m *core.Machine, of core.Held, limit int) (list []
 func TestDeliveriesAreListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 	d := started(t)
 	const sessions, channels, each = 4, 3, 5
-	const total = sessions*channels*each + 1 // with that of the other queue
+	const total = sessions*channels*each + 1 // plus one delivery from the other queue
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "other"})
 	for s := uint64(2); s < 2+sessions; s++ {
 		d.Batch(1, &entry.Attach{Vhost: "/", User: "u", Connection: fmt.Sprint("c", s)})
@@ -157,7 +157,7 @@ func TestAQueueSaysWhetherADeadLetterIsNext(t *testing.T) {
 		&entry.QueueDeclare{Ref: ref, Name: "from", Arguments: table("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")},
 		&entry.Publish{Ref: ref, Record: coretest.Record("", "from", nil, "x")}, publish("alive"))
 	d.Batch(1, &entry.Get{Ref: ref, Queue: "from"}, &entry.Settle{Ref: ref, Outcome: entry.Rejected, First: 1, Last: 1})
-	for range 2 { // it may have to be read first
+	for range 2 { // the dead letter's record may have to be read first
 		d.Control(d.Letters(10)...)
 	}
 	for name, want := range map[string]bool{"dead": true, "from": false, "q": false} {

@@ -5,26 +5,25 @@ import (
 	"slices"
 )
 
-// What may be very much is listed in portions: whoever reads a machine keeps its group from
-// applying, and with it everybody who waits for a confirm. What a group has few of (vhosts,
-// policies, nodes) query.go lists whole.
+// Large listings are read in pages, because a query blocks the group's apply goroutine, and with it
+// all confirms. query.go lists vhosts, policies and nodes in one call, because there are few.
 
-// Place is where a listing goes on. The zero Place is its beginning.
+// Place is the cursor of a paged listing. The zero Place is the start.
 //
-// What is there all the time is listed once, but a binding perhaps twice; what comes or goes
-// meanwhile may be missing.
+// An object that exists throughout the listing appears once, except that a binding may appear
+// twice. Objects that are created or deleted meanwhile may be missing.
 type Place struct {
-	name   string // of the last exchange
-	id, in uint64 // of what was read last: its number, or its owner's and its own; of bindings how many are left
-	tag    uint64 // of the last delivery on the channel in
+	name   string // the last exchange listed
+	id, in uint64 // the last object's number, or its parent's and its own; for bindings, how many remain
+	tag    uint64 // the last delivery listed
 	begun  bool
 	ended  bool
 }
 
-// Ended says that there is nothing more to list.
+// Ended reports whether the listing is complete.
 func (p *Place) Ended() bool { return p.ended }
 
-// Queues lists up to so many of a vhost's queues, the oldest first; none for a vhost that the group
+// Queues lists up to limit of a vhost's queues, the oldest first; none for a vhost that the group
 // does not have.
 func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
 	part := next(at, m.queuesOf(vhost), limit)
@@ -37,7 +36,7 @@ func (m *Machine) Queues(vhost string, at *Place, limit int) []QueueInfo {
 	return list
 }
 
-// QueueNames lists names as Queues does queues.
+// QueueNames is like Queues, but returns only the names.
 func (m *Machine) QueueNames(vhost string, at *Place, limit int) []string {
 	part := next(at, m.queuesOf(vhost), limit)
 	list := make([]string, 0, len(part))
@@ -56,7 +55,7 @@ func (m *Machine) queuesOf(vhost string) []*queue {
 	return nil
 }
 
-// Exchanges lists up to so many of a vhost's exchanges, by name; the default exchange is "".
+// Exchanges lists up to limit of a vhost's exchanges, by name; the default exchange is "".
 func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []ExchangeInfo) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -80,9 +79,8 @@ func (m *Machine) Exchanges(vhost string, at *Place, limit int) (list []Exchange
 	return list
 }
 
-// Bindings lists up to so many of a vhost's bindings, in no order. They are read from the end of
-// their list: into the place of one that goes the last one comes, which has been read then, or is
-// still ahead.
+// Bindings lists up to limit of a vhost's bindings, in no order. It reads their list backwards, so
+// that none is skipped when an unbind moves the last element into the gap.
 func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -92,7 +90,7 @@ func (m *Machine) Bindings(vhost string, at *Place, limit int) []BindingInfo {
 	return v.infos(v.bindings, at, limit)
 }
 
-// BindingsTo lists those that lead to a queue, or to an exchange, as Bindings does.
+// BindingsTo lists the bindings to a queue or an exchange, in pages like Bindings.
 func (m *Machine) BindingsTo(vhost, destination string, toQueue bool, at *Place, limit int) []BindingInfo {
 	v := m.vhost[vhost]
 	switch {
@@ -116,7 +114,7 @@ func (m *Machine) BindingsOf(vhost, source string, at *Place, limit int) []Bindi
 	return v.infos(v.exchange[source].from, at, limit)
 }
 
-// HasBindings says whether an exchange is the source of any.
+// HasBindings reports whether an exchange is the source of any binding.
 func (m *Machine) HasBindings(vhost, exchange string) bool {
 	v := m.vhost[vhost]
 	return v != nil && v.exchange[exchange] != nil && len(v.exchange[exchange].from) > 0
@@ -138,7 +136,7 @@ func (v *vhost) infos(bindings []*binding, at *Place, limit int) []BindingInfo {
 	return list
 }
 
-// Sessions lists a vhost's sessions by id. It looks at up to so many of the group's.
+// Sessions lists a vhost's sessions by id. It examines up to limit of the group's sessions.
 func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	v := m.vhost[vhost]
 	if v == nil || v.sessions.len() == 0 {
@@ -154,7 +152,7 @@ func (m *Machine) Sessions(vhost string, at *Place, limit int) []SessionInfo {
 	return list
 }
 
-// NamedSession is the session that a user gave a key.
+// NamedSession describes the user's session with that key, and reports whether it exists.
 func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 	v := m.vhost[vhost]
 	if v == nil || v.byKey[sessionKey{user, key}] == nil {
@@ -163,7 +161,7 @@ func (m *Machine) NamedSession(vhost, user, key string) (SessionInfo, bool) {
 	return v.byKey[sessionKey{user, key}].info(), true
 }
 
-// Channels lists a vhost's open channels, by session and number. It looks at up to so many of the
+// Channels lists a vhost's open channels, by session and number. It examines up to limit of the
 // group's sessions and channels.
 func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	v := m.vhost[vhost]
@@ -196,7 +194,8 @@ func (m *Machine) Channels(vhost string, at *Place, limit int) []ChannelInfo {
 	return list
 }
 
-// channelsOf answers the channels of those sessions that are, and none of others.
+// channelsOf returns a function that gives a client session's channels if it matches the predicate,
+// and nil otherwise.
 func channelsOf(are func(*session) bool) func(*session) []*channel {
 	return func(s *session) []*channel {
 		if s.gone || s.reports() || !are(s) {
@@ -206,8 +205,8 @@ func channelsOf(are func(*session) bool) func(*session) []*channel {
 	}
 }
 
-// Consumers lists a vhost's consumers by age of their queue, and then by their own. It looks at up
-// to so many queues and consumers.
+// Consumers lists a vhost's consumers, oldest queue first, then oldest consumer first. It examines
+// up to limit queues and consumers.
 func (m *Machine) Consumers(vhost string, at *Place, limit int) []ConsumerInfo {
 	var list []ConsumerInfo
 	within(at, m.queuesOf(vhost), func(q *queue) []*consumer { return q.consumers }, limit, func(q *queue, c *consumer) {
@@ -256,11 +255,11 @@ func (m *Machine) CountDemand(vhost, queue string, at *Place, limit int) (consum
 	return consumers, waiting
 }
 
-// Clients are what a node's clients have: open channels that have published, and consumers.
+// Clients counts a node's consumers, and its open channels that have published.
 type Clients struct{ Publishers, Consumers int }
 
-// CountClients adds up what the clients of a node have. It looks at up to so many of the group's
-// sessions and channels.
+// CountClients adds a node's publishers and consumers to the totals. It examines up to limit of the
+// group's sessions and channels.
 func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 	within(at, m.sessions.list, channelsOf(func(s *session) bool { return s.Node == node }), limit, func(_ *session, h *channel) {
 		to.Consumers += len(h.consumers)
@@ -270,9 +269,9 @@ func (m *Machine) CountClients(node uint64, to *Clients, at *Place, limit int) {
 	})
 }
 
-// HeldBy counts a user's attached sessions and their open channels in this group, those of one node
-// left out. Detached ones have no connection that could be one too many: a client must not be kept
-// from its own session by it. It looks at up to so many sessions.
+// HeldBy counts a user's attached sessions and their open channels in this group, except those at
+// exceptNode. Detached sessions do not count, or a connection limit could stop a client from
+// resuming its own. It examines up to limit sessions.
 func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
 	for _, s := range next(at, m.sessions.list, limit) {
 		if s.gone || s.User != user || !s.attached() || s.Node == exceptNode {
@@ -288,7 +287,7 @@ func (m *Machine) HeldBy(user string, exceptNode uint64, at *Place, limit int) (
 	return sessions, channels
 }
 
-// listed is what is in a list by its number, which is above 0.
+// listed is an element of a list that is sorted by a positive number.
 type listed interface{ number() uint64 }
 
 func (q *queue) number() uint64    { return uint64(q.ID) }
@@ -296,13 +295,13 @@ func (c *consumer) number() uint64 { return uint64(c.Number) }
 func (s *session) number() uint64  { return s.ID }
 func (h *channel) number() uint64  { return uint64(h.Number) }
 
-// placeIn answers where a number is in a list, or would be.
+// placeIn returns the index at which a number is, or would be, in a sorted list.
 func placeIn[T listed](list []T, number uint64) (at int, there bool) {
 	return slices.BinarySearchFunc(list, number, func(o T, number uint64) int { return cmp.Compare(o.number(), number) })
 }
 
-// behind is what follows a number in a list.
-func behind[T listed](list []T, last uint64) []T {
+// elementsAfter returns the elements of a sorted list whose number is greater than last.
+func elementsAfter[T listed](list []T, last uint64) []T {
 	at, there := placeIn(list, last)
 	if there {
 		at++
@@ -310,9 +309,9 @@ func behind[T listed](list []T, last uint64) []T {
 	return list[at:]
 }
 
-// next takes the part of a list that is to be read now.
+// next returns the next page of a list, and advances the cursor.
 func next[T listed](at *Place, list []T, limit int) []T {
-	rest := behind(list, at.id)
+	rest := elementsAfter(list, at.id)
 	part := rest[:min(limit, len(rest))]
 	if len(part) > 0 {
 		at.id = part[len(part)-1].number()
@@ -321,8 +320,8 @@ func next[T listed](at *Place, list []T, limit int) []T {
 	return part
 }
 
-// within visits what owners have, owner by owner. An owner counts as well: there may be many that
-// have nothing.
+// within visits the next page of a two-level listing, such as the channels of sessions. Owners
+// count towards the limit too, because many may be empty.
 func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visit func(O, T)) {
 	from, _ := placeIn(owners, at.id)
 	for _, o := range owners[from:] {
@@ -333,7 +332,7 @@ func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visi
 			at.id = o.number()
 			at.in = 0
 		}
-		for _, x := range behind(has(o), at.in) {
+		for _, x := range elementsAfter(has(o), at.in) {
 			if limit--; limit < 0 {
 				return
 			}

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// comings makes and undoes things of every kind that is listed in portions, in vhost / and in
-// another one.
+// comings randomly creates and deletes every kind of object that has a paged listing, in two
+// vhosts.
 type comings struct {
 	d      *coretest.Driver
 	random *rand.Rand
@@ -61,10 +61,10 @@ func (c *comings) step() {
 	c.d.Batch(1, cmds...)
 }
 
-// listing is a listing of one kind, as keys.
+// listing returns one page of objects as identifying strings.
 type listing func(at *core.Place, limit int) []string
 
-// keys makes a listing of one of a machine's.
+// keys adapts a paged query of the state machine to a listing.
 func keys[T any](read func(vhost string, at *core.Place, limit int) []T, key func(T) string) listing {
 	return func(at *core.Place, limit int) (list []string) {
 		for _, x := range read("/", at, limit) {
@@ -89,8 +89,8 @@ func (c *comings) listings() map[string]listing {
 	}
 }
 
-// What is there all the time is listed once, whatever comes and goes between two portions, and no
-// portion is bigger than was asked for.
+// An object that exists throughout a listing appears once, whatever changes between pages, and no
+// page exceeds its limit.
 func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 	for seed := range uint64(20) {
 		c := newComings(t, seed)
@@ -135,7 +135,7 @@ func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 	}
 }
 
-// Each look at a group's state is short, also where next to nothing of what is there is asked for.
+// The work for each page is bounded, even if almost no object matches.
 func TestAListingOfNothingTakesManyLooksToo(t *testing.T) {
 	c, at := newComings(t, 1), entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	c.d.Batch(1, &entry.ChannelOpen{Ref: at})

@@ -1,7 +1,7 @@
 package core
 
-// HeldByOwner is HeldBy for one user among those of a name. owner is as in SessionInfo. An external
-// user's sessions count under every name that the user has logged in with.
+// HeldByOwner is like HeldBy, but distinguishes users with the same name by owner, as in
+// SessionInfo. An external user's sessions count whatever name they logged in with.
 func (m *Machine) HeldByOwner(user, owner string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
 	for _, s := range next(at, m.sessions.list, limit) {
 		same := s.Owner == owner && (owner != "" || s.User == user)

@@ -8,9 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Destinations names the queues that a message would enter if it was published in vhost now, none
-// where it routes nowhere. It is for whoever studies a state that no node serves. Errors: no such
-// vhost, or a record that a publish would be refused for.
+// Destinations returns the names of the queues that a message would enter if it were published now.
+// It is for offline analysis of a state. It fails if the vhost does not exist or the publish would
+// be refused.
 func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -29,19 +29,19 @@ func (m *Machine) Destinations(vhost string, record []byte) ([]string, error) {
 	return names, nil
 }
 
-// WayInfo is how a message would go, for people who ask.
+// WayInfo explains to an operator how a message would be routed.
 type WayInfo struct {
 	Queues    []string
-	Exchanges []string // that it comes by, in this order; the default one is not among them
+	Exchanges []string // the exchanges that it passes, in order, without the default exchange
 	Bindings  []BindingInfo
-	// Alternates are exchanges whose alternate exchange gets the message, since they lead it nowhere.
+	// Alternates maps each exchange that has no route for the message to its alternate exchange.
 	Alternates map[string]string
-	Delayed    []string // exchanges that hold it back first
-	ByChance   bool     // another message like it may come to other queues
+	Delayed    []string // the exchanges that would delay it
+	ByChance   bool     // routing is random, so an identical message may reach other queues
 }
 
-// Explain finds the way that a message would go if it was published in vhost now. Nothing is
-// published or counted. Errors: those of Destinations.
+// Explain returns how a message would be routed if it were published now, without publishing or
+// counting it. It fails like Destinations.
 func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -89,7 +89,7 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 // stepsExplained is the cost of testing one binding for an explanation, without its arguments.
 const stepsExplained = 10
 
-// explainable reports whether the bindings of some exchanges can be tested within so many steps.
+// explainable reports whether testing all bindings of the exchanges costs at most steps.
 func (v *vhost) explainable(exchanges []string, steps int) bool {
 	for _, name := range exchanges {
 		for _, b := range v.exchange[name].from {

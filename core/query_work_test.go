@@ -158,7 +158,7 @@ var readStates = map[string]func(t *testing.T, n int) *core.Machine{
 	},
 }
 
-// newFragmentTenant is newTenant for the first of two fragments, with so many queues.
+// newFragmentTenant is newTenant for the first of two fragments, with the given number of queues.
 func newFragmentTenant(t *testing.T, queues int) *tenant {
 	x := &tenant{t: t, m: core.New(1), stamp: 1000, effects: map[core.EffectKind]int{}}
 	x.control(&entry.LevelRaise{Level: entry.Level}, &entry.NodeUp{Node: 1, Nonce: 7},

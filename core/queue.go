@@ -18,15 +18,15 @@ type queueRow struct {
 	Generated  bool
 	Owner      uint64   // session of an exclusive queue, 0 for others
 	Unacked    uint32   // deliveries in flight that await a settlement
-	Active     uint32   // consumer that alone is served, of a queue with a single active one; 0 for none
-	Turns      uint64   // the last turn given to a consumer
-	First      uint64   // number of the first ready message; tells what of the first chunk is consumed
-	Firsts     []uint64 // of the lanes of priorities 1 and up
-	Used       int64    // stamp of the last use, of a queue that expires; of another one, since when it may be abandoned, 0 for not
+	Active     uint32   // number of the single active consumer, 0 for none
+	Turns      uint64   // the last position assigned in the consumers' round-robin order
+	First      uint64   // number of the first ready message; earlier ones in the first chunk are consumed
+	Firsts     []uint64 // like First, for the priority lanes 1 and up
+	Used       int64    // start of the countdown for x-expires or abandonedExpiry; 0 for none
 	Arguments  []byte
 	naming
-	Paused bool // it hands out nothing
-	Behind bool // it has deliveries to make that a command's budget did not suffice for
+	Paused bool // deliveries are suspended
+	Behind bool // a command ran out of budget, so a Tick must continue the deliveries
 	chosenRow
 	milestones
 	listening
@@ -35,33 +35,33 @@ type queueRow struct {
 type queue struct {
 	meta
 	queueRow
-	delayed    []*delayed // that return to it; in no order
+	delayed    []*delayed // the queue's delayed messages, unordered
 	configured bool
 	chosen
 	vhost     *vhost
-	stream    *streamState // nil of a queue that is none
-	set       *settings    // never changed: queues that are alike have the same
-	plain     bool         // messages need no note
+	stream    *streamState // nil unless the queue is a stream
+	set       *settings    // immutable, and shared by queues with equal settings
+	plain     bool         // the settings need no per-message note of expiry or size
 	trims     bool         // it drops messages when it is too full
 	counts    bool         // clients see how many deliveries failed
 	timer     timer
 	ready     lanes
 	notes     ready.Notes
-	bytes     uint64      // of the ready messages, as sizeOf has them
-	flying    uint64      // of those in flight that Unacked counts
-	bodies    uint64      // of their bodies, where the queue has a limit of bytes
-	unread    int         // dead letters that wait for a reader
+	bytes     uint64      // stored size of the ready messages
+	flying    uint64      // stored size of the unacknowledged messages
+	bodies    uint64      // body bytes of the ready messages; only with x-max-length-bytes
+	unread    int         // dead letters that wait for their record to be read
 	pulled    int32       // ready messages that came from another fragment; bodies leaves them out
-	inTransit int32       // of delayed, those that another fragment pulls
-	listens   int32       // of bindings, those from exchanges of reports
+	inTransit int32       // messages in transit to another fragment
+	listens   int32       // bindings from the event, log and trace exchanges
 	stockedAt int32       // in pulls.stocked, from 1; 0 for none
 	consumers []*consumer // by number
-	first     *consumer   // the service ring: who gets the next message
+	first     *consumer   // head of the service ring; it gets the next message
 	last      *consumer
-	exclusive *consumer // the one that asked to be alone
+	exclusive *consumer // the exclusive consumer, or nil
 	bindings  []*binding
 	waiting   bool  // on Machine.waiting
-	heldBack  int32 // of delayed, those with overBudget
+	heldBack  int32 // dead letters whose last try exceeded the work limit
 	counters  QueueCounters
 }
 
@@ -96,7 +96,7 @@ func (q *queueRow) code(c *rowCoder) {
 	fragmented := q.milestones != milestones{}
 	marked := q.listening != listening{}
 	if !c.tail(q.Paused || q.Behind || named || fragmented || marked) {
-		return // as versions of feature level 1 have it
+		return // keeps the row format of feature level 1
 	}
 	if c.booleans(&q.Paused, &q.Behind, &named, &fragmented, &marked); named {
 		q.chosenRow.code(c)
@@ -111,7 +111,7 @@ func (q *queueRow) code(c *rowCoder) {
 	}
 }
 
-// tableOf reads arguments that were checked when they came in.
+// tableOf parses arguments that have already been validated.
 func tableOf(arguments []byte) message.Table {
 	t, _ := message.ParseTable(arguments)
 	return t
@@ -138,7 +138,7 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	q := &queue{queueRow: row, vhost: v, chosen: policies}
 	lanes := settingsOf(tableOf(row.Arguments)).maxPriority
 	if len(row.Firsts) == ranks-1 {
-		lanes = max(lanes, ranks-1) // of a quorum queue that has needed them
+		lanes = max(lanes, ranks-1) // a quorum queue that has used priorities
 	}
 	q.ready.open(lanes)
 	v.configure(q)
@@ -157,12 +157,13 @@ func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
 	return q
 }
 
-// rejects says whether the queue may refuse messages.
+// rejects reports whether the queue may refuse messages.
 func (q *queue) rejects() bool {
 	return q.set.overflow != dropHead && (q.set.maxLength != none || q.set.maxBytes != none)
 }
 
-// countQueue counts a queue in or out among those of its kind.
+// countQueue adds a queue to (n = 1) or removes it from (n = -1) the vhost's counts of queues with
+// each feature.
 func (v *vhost) countQueue(q *queue, n int) {
 	if q.rejects() {
 		v.rejecting += n
@@ -178,7 +179,7 @@ func (v *vhost) countQueue(q *queue, n int) {
 	}
 }
 
-// check answers the refusal for a session that may not use the queue, which belongs to another.
+// check refuses a session if the queue is exclusive to another one.
 func (q *queue) check(s *session) (Code, string) {
 	if q.Owner == 0 || q.Owner == s.ID {
 		return CodeOK, ""
@@ -191,7 +192,7 @@ func (q *queue) locked() (Code, string) {
 		". It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."
 }
 
-// find answers a queue that a channel may use, or the refusal.
+// find returns a queue that a channel may use, or the refusal.
 func (h *channel) find(name string) (*queue, Code, string) {
 	v := h.session.vhost
 	q := v.queueByName[name]
@@ -256,7 +257,7 @@ func (m *Machine) applyQueueDeclare(x *entry.QueueDeclare) {
 		m.claimName(h, q)
 	}
 	m.expire(q)
-	m.wait(q) // for what was behind the expired ones
+	m.wait(q) // the messages after the expired ones may now be deliverable
 	if e := m.replyNamed(h, entry.KindQueueDeclare, x.NoWait, q.Name, q.messages(), len(q.consumers)); e != nil && made {
 		e.Count = 1
 	}
@@ -298,7 +299,7 @@ func (v *vhost) checkNewQueue(x *entry.QueueDeclare) (Code, string) {
 	return v.checkNewStream(x)
 }
 
-// checkDeclare judges a declare of a queue that exists.
+// checkDeclare refuses a declare that does not match the existing queue.
 func (q *queue) checkDeclare(x *entry.QueueDeclare, s *session) (Code, string) {
 	owner := uint64(0)
 	if x.Exclusive {
@@ -329,7 +330,7 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 	x.Name = cleanName(x.Name)
 	q, code, text := h.find(x.Name)
 	switch {
-	case q == nil: // deleting what is not there is fine
+	case q == nil: // deleting a missing queue succeeds
 		code = CodeOK
 	case code != CodeOK:
 	case x.IfEmpty && q.messages() > 0:
@@ -345,16 +346,16 @@ func (m *Machine) applyQueueDelete(x *entry.QueueDelete) {
 		m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, 0, 0)
 		return
 	}
-	// The reply first, as RabbitMQ has it: a client that awaits it may take a cancel before it for
-	// somebody else's doing.
+	// Reply before cancelling the consumers, as RabbitMQ does. A client that saw the cancel first
+	// might conclude that another client had deleted the queue.
 	m.replyNamed(h, entry.KindQueueDelete, x.NoWait, x.Name, q.messages(), 0)
 	if !m.deleteQueueLater(q) {
 		m.deleteQueue(q)
 	}
 }
 
-// deleteQueue removes a queue with its bindings and ready messages. Deliveries in flight stay with
-// their channels and settle as no-ops; consumers are told.
+// deleteQueue removes a queue with its bindings and ready messages, and cancels its consumers.
+// Deliveries in flight stay with their channels and settle as no-ops.
 func (m *Machine) deleteQueue(q *queue) {
 	m.dissolveQueue(q)
 	m.unlistQueues(q.vhost, []*queue{q})
@@ -375,7 +376,7 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 	v.queues = v.queues[:at+len(slices.DeleteFunc(v.queues[at:], func(q *queue) bool { return q.gone }))]
 }
 
-// dissolveQueue is deleteQueue but for unlistQueues.
+// dissolveQueue is deleteQueue without the call of unlistQueues.
 func (m *Machine) dissolveQueue(q *queue) {
 	v := q.vhost
 	if v.fragment == 0 {
@@ -395,7 +396,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	m.dropDelayed(q)
 	m.steps += q.notes.Len() * stepsVisit
-	q.notes.Each(func(x ready.Note) { m.fingerprint -= noteHash(q, &x) }) // of deliveries in flight
+	q.notes.Each(func(x ready.Note) { m.fingerprint -= noteHash(q, &x) }) // the notes of deliveries in flight
 	q.notes.Clear()
 	for len(q.bindings) > 0 {
 		m.removeBinding(v, q.bindings[len(q.bindings)-1])
@@ -414,7 +415,7 @@ func (m *Machine) dissolveQueue(q *queue) {
 	}
 	v.countQueue(q, -1)
 	v.lastQueue = nil
-	if s := m.session[q.Owner]; s != nil && len(s.exclusive) > 0 { // it has none once it is ending
+	if s := m.session[q.Owner]; s != nil && len(s.exclusive) > 0 { // an ending session has already cleared its list
 		at, _ := searchQueue(s.exclusive, q.ID)
 		s.exclusive = slices.Delete(s.exclusive, at, at+1)
 	}
@@ -447,8 +448,8 @@ func (m *Machine) applyQueuePurge(x *entry.QueuePurge) {
 	m.replyNamed(h, entry.KindQueuePurge, x.NoWait, x.Name, n, 0)
 }
 
-// autoDelete deletes those of some queues of one vhost that are auto-delete and have lost their
-// last consumer. It is called when one has gone: a queue that never had any stays.
+// autoDelete deletes those of the queues, all of one vhost, that are auto-delete and have no
+// consumers. It is called only when a consumer ends, so a queue that never had one is kept.
 func (m *Machine) autoDelete(queues ...*queue) {
 	var gone []*queue
 	for _, q := range queues {

@@ -5,21 +5,21 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// messageMeta is what of a message's properties a queue asks for.
+// messageMeta is the priority, TTL and body size that a queue needs to know of a message.
 type messageMeta struct {
 	rank
-	ttl  int64 // none where the message says nothing
+	ttl  int64 // milliseconds, or none if the message has no expiration
 	body uint64
 }
 
-// rank is a message's priority. Quorum queues tell one that asks for 0, the lowest, from one that
-// asks for none.
+// rank is a message's priority. lowest marks an explicit 0, which quorum queues distinguish from a
+// missing priority.
 type rank struct {
 	priority uint8
 	lowest   bool
 }
 
-// messageMetaOf reads the properties of the publish at hand. Most messages have none of them.
+// messageMetaOf returns the priority, TTL and body size of the current publish.
 func (m *Machine) messageMetaOf() messageMeta {
 	x := messageMeta{ttl: none, body: m.record.BodySize}
 	x.read(m.record.Properties, m.header.Level >= 2)
@@ -36,8 +36,8 @@ func (x *messageMeta) read(props []byte, ranked bool) {
 	x.ttl = milliseconds(expiration)
 }
 
-// milliseconds reads an expiration property; the endpoint that took it in has refused what is no
-// number.
+// milliseconds parses an expiration property. The endpoint has already refused values that are not
+// numbers.
 func milliseconds(text []byte) int64 {
 	if len(text) == 0 || len(text) > 15 {
 		return none
@@ -52,7 +52,8 @@ func milliseconds(text []byte) int64 {
 	return min(n, expiryMax)
 }
 
-// enter adds a message that is new to a queue, with the lane and the note that it needs.
+// enter adds a new message to a queue. It selects the priority lane, and records the expiry and
+// body size if they are needed.
 func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	q.counters.Published++
 	if q.stream != nil {
@@ -77,7 +78,7 @@ func (m *Machine) enter(q *queue, r ready.Ref, x *messageMeta) {
 	}
 	m.enqueue(q, r)
 	if ttl == 0 {
-		m.await(q) // to be delivered at once or not at all
+		m.await(q) // with a TTL of 0, the message is delivered now or never
 	}
 }
 
@@ -89,8 +90,8 @@ func (m *Machine) addNote(q *queue, r *ready.Ref, note ready.Note) {
 	m.fingerprint += noteHash(q, &note)
 }
 
-// dispose ends one reference to a message: the queue forgets it, and its content loses a holder. q
-// is nil where the queue is gone.
+// dispose ends one reference to a message: it removes the queue's note and releases the content. q
+// is nil if the queue was deleted.
 func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	if r.Flags&flagNoted != 0 && q != nil {
 		if note, ok := q.notes.Remove(&m.queuePool, r.Number); ok {
@@ -101,8 +102,8 @@ func (m *Machine) dispose(v *vhost, q *queue, r *ready.Ref) {
 	m.dropContent(v, r)
 }
 
-// bodyOf is what a message counts for its queue's limit of bytes: its body, where the queue has
-// noted it.
+// bodyOf returns the size that a message counts towards x-max-length-bytes: that of its body if the
+// queue recorded it, or else that of its record.
 func (q *queue) bodyOf(r *ready.Ref) uint64 {
 	if r.Flags&flagNoted != 0 {
 		if note, ok := q.notes.Get(r.Number); ok {
@@ -121,7 +122,7 @@ func (q *queue) expiresAt(r *ready.Ref) int64 {
 	return note.Expires
 }
 
-// freshen notes that messages which the vhost gets from now on came with the command at hand.
+// freshen records the vhost's last message number before the current command, for isFresh.
 func (m *Machine) freshen(v *vhost) {
 	if v.freshIn != m.commands {
 		v.freshIn = m.commands
@@ -129,21 +130,21 @@ func (m *Machine) freshen(v *vhost) {
 	}
 }
 
-// isFresh says whether a message came with the command at hand.
+// isFresh reports whether a message came with the current command.
 func (m *Machine) isFresh(v *vhost, r *ready.Ref) bool {
 	return v.freshIn == m.commands && r.Number > v.fresh
 }
 
-// isExpired judges a message. Where spare is set, one that came in this very command with a TTL of
-// 0 may still be delivered.
+// isExpired reports whether a message's TTL has passed. With spare, a message with a TTL of 0 that
+// the current command enqueued may still be delivered.
 func (m *Machine) isExpired(q *queue, r *ready.Ref, spare bool) bool {
 	at := q.expiresAt(r)
 	return at != 0 && (at < m.header.Stamp || at == m.header.Stamp && !(spare && m.isFresh(q.vhost, r)))
 }
 
-// expireLane drops expired messages from the head of a lane, as far as the entry's budget goes:
-// false if it did not suffice. Those behind one that lives stay until they are at the head, but are
-// never delivered.
+// expireLane removes expired messages from the head of a lane, and returns false if the work budget
+// ran out. Expired messages after a live one stay until they reach the head, but are never
+// delivered.
 func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 	for q.notes.Len() > 0 && lane.Len() > 0 {
 		r := lane.Head()
@@ -171,18 +172,18 @@ func (m *Machine) expire(q *queue) {
 	}
 }
 
-// ownReady counts the ready messages that did not come from another fragment. Limits apply to these
-// alone, so that a pull never costs a message.
+// ownReady counts the ready messages that did not come from another fragment. Length limits apply
+// only to these, so that a pull never causes a message to be dropped.
 func (q *queue) ownReady() int { return q.ready.len() - int(q.pulled) }
 
-// over says whether the queue holds more than it may.
+// over reports whether the queue exceeds a length limit.
 func (q *queue) over() bool {
 	return q.set.maxLength != none && int64(q.ownReady()) > q.set.maxLength ||
 		q.set.maxBytes != none && q.bodies > uint64(q.set.maxBytes)
 }
 
-// trim drops the oldest messages of the lowest priority until the queue is within its limits. It
-// mostly drops as many as were let in, but a limit may be new.
+// trim drops the oldest messages of the lowest priority until the queue is within its limits. The
+// work is bounded, because a new limit may require dropping very many.
 func (m *Machine) trim(q *queue) {
 	for old := 0; old < m.bounds.trims && q.over() && q.ownReady() > 0 && !m.sliceSpent(); {
 		r := m.takeOldestOwn(q)
@@ -193,23 +194,22 @@ func (m *Machine) trim(q *queue) {
 	}
 }
 
-// refuses says whether a queue has no room for a message and would rather not have it than drop
-// another.
+// refuses reports whether the queue is full and its overflow mode rejects new messages.
 func (q *queue) refuses(body uint64) bool {
 	return q.set.overflow != dropHead && q.full(body)
 }
 
-// full says whether a queue has no room for one more message.
+// full reports whether a queue has no room for one more message.
 func (q *queue) full(body uint64) bool {
 	return q.set.maxLength != none && int64(q.ownReady()) >= q.set.maxLength ||
 		q.set.maxBytes != none && q.bodies+body > uint64(q.set.maxBytes)
 }
 
-// abandonedExpiry is how long a queue that is not durable waits for somebody to use it after a node
-// was started again. RabbitMQ would have deleted it then.
+// abandonedExpiry is how many milliseconds a transient queue may stay unused after a node's
+// restart. RabbitMQ would have deleted it at the restart.
 const abandonedExpiry = 24 * 3600 * 1000
 
-// use notes that somebody uses a queue that would be deleted otherwise.
+// use records that a client has used a queue, which restarts or cancels its expiry.
 func (m *Machine) use(q *queue) {
 	switch {
 	case q.set.expires != none:
@@ -222,7 +222,7 @@ func (m *Machine) use(q *queue) {
 	m.touch(q)
 }
 
-// spare begins anew the time that a queue has until it is deleted.
+// spare restarts the countdown to an unused queue's deletion.
 func (m *Machine) spare(q *queue) {
 	if q.set.expires != none || q.Used != 0 && m.header.Level >= 2 {
 		q.Used = m.header.Stamp
@@ -240,7 +240,7 @@ func (m *Machine) doubt(q *queue) {
 	}
 }
 
-// unusedFor is how long nobody may use the queue before it is deleted, none for ever.
+// unusedFor returns how long the queue may stay unused before it is deleted, or none for no limit.
 func (q *queue) unusedFor() int64 {
 	switch {
 	case len(q.consumers) > 0:
@@ -274,7 +274,8 @@ func (q *queue) deadline() int64 {
 	return at
 }
 
-// due drops what is over or expired, and the queue itself where nobody has used it for long enough.
+// due continues deferred deliveries, deletes the queue if it has expired, or else drops overflowing
+// and expired messages.
 func (q *queue) due(m *Machine) {
 	wait := q.unusedFor()
 	switch {
@@ -307,8 +308,8 @@ const (
 	reasonDeliveryLimit
 )
 
-// expireHead sees to it that the message to hand out next is not expired; false if there is none,
-// or not yet.
+// expireHead removes expired messages until the next one to deliver is live. It returns false if
+// the queue is empty or the work budget ran out.
 func (m *Machine) expireHead(q *queue) bool {
 	for q.ready.len() > 0 {
 		lane := q.ready.top()

@@ -6,18 +6,18 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// A queue has a list of ready messages, or with x-max-priority one per priority: its lanes. What
-// returns goes back to its lane and its place there.
+// A lane is a list of ready messages. A queue has one, or with x-max-priority one per priority. A
+// requeued message returns to its original position in its lane.
 //
-// A quorum queue without x-max-priority has the priorities 0 to 31, and takes a message without one
-// for 4. Almost all are, so that is its lane 0, and the others are made when the first message
-// needs one: 5 is lane 1, 31 is lane 27, 0 to 3 are the last ones.
+// A quorum queue without x-max-priority has the priorities 0 to 31, with a default of 4. Most
+// messages have the default, so it is lane 0, and the other lanes are created on first use.
+// Priority 5 is lane 1, 31 is lane 27, and 0 to 3 are the last lanes.
 const (
 	ranks    = 32
-	unranked = 4 // the rank of a message that asks for none
+	unranked = 4 // a quorum queue's default priority
 )
 
-// laneOf is where a message of a rank belongs.
+// laneOf returns the lane for a message's priority.
 func (q *queue) laneOf(x rank) uint32 {
 	switch {
 	case !q.set.ranked:
@@ -34,12 +34,12 @@ type lanes struct {
 	more   []ready.List // lanes 1 and up
 	used   [4]uint64    // a bit for each lane that has messages; of a queue with one lane it is not kept
 	n      int
-	ranked bool // lanes are ranks, turned by unranked
+	ranked bool // the lanes are a quorum queue's priorities, rotated so that the default is lane 0
 }
 
 func (l *lanes) len() int { return l.n }
 
-// open makes the lanes of priorities up to most.
+// open creates the lanes for the priorities up to limit.
 func (l *lanes) open(limit uint8) {
 	if limit > 0 {
 		l.more = make([]ready.List, limit)
@@ -53,7 +53,7 @@ func (l *lanes) lane(priority int) *ready.List {
 	return &l.more[priority-1]
 }
 
-// has says whether there is a lane for a priority.
+// has reports whether there is a lane for a priority.
 func (l *lanes) has(priority int) bool { return priority <= len(l.more) }
 
 // top is the lane that the next message to hand out is in. There must be one.
@@ -146,7 +146,7 @@ func (l *lanes) each(visit func(ready.Ref)) {
 	}
 }
 
-// part are up to so many messages in the order of delivery, from a place on.
+// part returns up to limit messages in delivery order, starting at position from.
 func (l *lanes) part(from, limit int) (refs []ready.Ref) {
 	if l.more == nil {
 		return l.zero.Part(from, limit)
@@ -160,7 +160,7 @@ func (l *lanes) part(from, limit int) (refs []ready.Ref) {
 	return refs
 }
 
-// detach takes all messages out, a list for each lane that has any.
+// detach removes all messages, and passes each non-empty lane's list to the callback.
 func (l *lanes) detach(to func(lane int, all ready.List, last uint32)) {
 	for i := range len(l.more) + 1 {
 		if from := l.lane(i); from.Len() > 0 {
@@ -181,8 +181,8 @@ func (l *lanes) clear(p *ready.Pool) {
 	l.used = [4]uint64{}
 }
 
-// exact has the next checkpoint report anew the first chunks whose rows may have messages that are
-// gone; it says whether there are any.
+// exact makes the next checkpoint rewrite each lane's first chunk if its row may still list
+// consumed messages. It reports whether there is such a chunk.
 func (l *lanes) exact() bool {
 	some := l.zero.Exact()
 	for i := range l.more {
@@ -191,7 +191,7 @@ func (l *lanes) exact() bool {
 	return some
 }
 
-// firsts puts down the number of the first message of each lane but 0, for the queue's row.
+// firsts returns the number of the first message in each lane except lane 0, for the queue's row.
 func (l *lanes) firsts(dst []uint64) []uint64 {
 	dst = dst[:0]
 	for i := range l.more {
@@ -200,7 +200,8 @@ func (l *lanes) firsts(dst []uint64) []uint64 {
 	return dst
 }
 
-// loaded ends loading. It answers false where the lanes do not begin as the row says.
+// loaded finishes loading. It returns false if the lanes' first messages disagree with the queue's
+// row.
 func (l *lanes) loaded(first uint64, firsts []uint64) bool {
 	if len(firsts) != len(l.more) {
 		return false

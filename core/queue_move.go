@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Messages that somebody moves to another queue leave the one and enter the other in one step, each
-// with a new number and the old content, as dead letters do. So one that is named twice moves once.
+// A move takes messages out of one queue and into another atomically. Like a dead letter, each gets
+// a new number and keeps its content, so a message that is named twice moves only once.
 
 func (m *Machine) applyMove(x *entry.Move) {
 	h := m.channelOf(&x.Ref)
@@ -47,7 +47,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 		rest = next
 		switch r, ok := from.ready.take(&m.queuePool, number); {
 		case !ok:
-		case m.isExpired(from, &r, false): // it dies where it is
+		case m.isExpired(from, &r, false): // it expires in its current queue
 			from.ready.push(&m.queuePool, r)
 		case to.full(from.bodyOf(&r)):
 			from.ready.push(&m.queuePool, r)
@@ -58,11 +58,11 @@ func (m *Machine) applyMove(x *entry.Move) {
 			moved++
 		}
 	}
-	m.wait(from) // a limit may be kept again
+	m.wait(from) // the source may now have deliveries to make or a length limit to enforce
 	m.replyNamed(h, entry.KindMove, false, to.Name, moved, left)
 }
 
-// rehouse enters a message that was taken out of a queue into another one.
+// rehouse enqueues a message that a move has removed from another queue.
 func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 	v := from.vhost
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
@@ -77,7 +77,7 @@ func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 		meta.rank = rank{p.Priority, p.Lowest}
 	}
 	if !to.set.deadLetters && (p == nil || !p.Moved) {
-		p = nil // nobody will ask
+		p = nil // the destination never needs the routing data
 	}
 	m.freshen(v)
 	v.Messages++
@@ -92,8 +92,8 @@ func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
 	m.dispose(v, from, r)
 }
 
-// asPublished is what a message is known by that goes by what it was published with, but for the
-// deaths that it has died: nil without a head.
+// asPublished returns annotations that restore a moved message's original exchange, keys and
+// priority, and keep its dead-letter history. It returns nil if head is empty or malformed.
 func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationData {
 	var r message.Record
 	if len(head) == 0 || message.ParseRecord(head, &r) != nil {
@@ -110,13 +110,13 @@ func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationDa
 		p.FirstQueue = old.FirstQueue
 		p.FirstReason = old.FirstReason
 		p.Deaths = old.Deaths
-		x.ttl = none // it died once, and does not expire again
+		x.ttl = none // a former dead letter has lost its expiration
 	}
 	return p
 }
 
-// HeadOf is what Move needs of a record: where it was published, and what of its properties queues
-// go by. It is empty for what is no record.
+// HeadOf returns the part of a record that a Move needs: exchange, routing keys, priority and
+// expiration. It returns nil for a malformed record.
 func HeadOf(record []byte) []byte {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {
@@ -171,9 +171,9 @@ func (m *Machine) applyQueuePause(x *entry.QueuePause) {
 	m.replyNamed(h, entry.KindQueuePause, false, q.Name, q.messages(), len(q.consumers))
 }
 
-// GoesAsPublished says whether a message is in another queue as it was published, so that Move
-// needs its head: but for a dead letter, which goes on to be one, unless that is the queue that it
-// first died in.
+// GoesAsPublished reports whether a move to a queue gives the message its original exchange and
+// key, so that the Move needs its HeadOf. That is so for ordinary messages, and for a dead letter
+// that returns to the queue where it first died.
 func (x *MessageInfo) GoesAsPublished(to string) bool {
 	return x.Extra == nil || !x.Extra.Moved || x.Extra.FirstQueue == to
 }

@@ -7,16 +7,16 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// What a deleted or purged queue, or a deleted vhost, leaves behind is not let go of at once where
-// it is much: a million messages would stall everybody else. They are set aside, out of sight,
-// which takes no time; Ticks take the remains apart, a bounded amount in each entry.
+// Freeing a million messages at once would stall the group. The messages of a large purged or
+// deleted queue, or of a deleted vhost, are therefore set aside as a pending purge, which is cheap
+// and hides them from clients. Ticks then free a bounded number in each entry.
 
-// pendingPurgeRow is the messages of one lane of a queue that was cleared. They lie in the chunks
-// that they were in before, under the queue's id, whether that queue is still there or not.
+// pendingPurgeRow describes the messages of one lane of a cleared queue. They stay in their chunks,
+// under the queue's id, even if the queue is deleted.
 type pendingPurgeRow struct {
 	Queue uint32
 	Lane  uint32
-	Last  uint32 // newest of the chunks, a local fact; what the queue has got since is in later ones
+	Last  uint32 // id of the purge's newest chunk, which is not replicated; later chunks belong to the queue
 	First uint64 // number of the first message that is left
 }
 
@@ -34,7 +34,8 @@ func (x *pendingPurgeRow) code(c *rowCoder) {
 	c.u64(&x.First)
 }
 
-// code fills in what the row says of the remains.
+// code encodes or decodes the vhost's row. Before encoding, it copies the pending purges into the
+// row.
 func (v *vhost) code(c *rowCoder) {
 	if c.encoding {
 		v.Remains = v.Remains[:0]
@@ -67,7 +68,7 @@ func (m *Machine) clearQueue(q *queue) {
 	m.touch(q)
 }
 
-// setAside makes remains of the ready messages.
+// setAside turns a queue's ready messages into pending purges.
 func (m *Machine) setAside(q *queue) {
 	v := q.vhost
 	q.ready.detach(func(lane int, list ready.List, last uint32) {
@@ -77,7 +78,7 @@ func (m *Machine) setAside(q *queue) {
 	m.drainLater(v)
 }
 
-// drainLater has Ticks take a vhost apart, or what was set aside in it.
+// drainLater schedules Ticks to free a deleted vhost, or a vhost's pending purges.
 func (m *Machine) drainLater(v *vhost) {
 	at, ok := searchVhost(m.draining, v.Vhost)
 	if !ok {
@@ -85,7 +86,7 @@ func (m *Machine) drainLater(v *vhost) {
 	}
 }
 
-// drain goes on with that as far as the entry's budget goes.
+// drain frees pending purges and deleted vhosts until the entry's budget is spent.
 func (m *Machine) drain() {
 	for len(m.draining) > 0 && m.clearLeft > 0 {
 		v := m.draining[0]
@@ -97,7 +98,7 @@ func (m *Machine) drain() {
 	}
 }
 
-// drainPurges lets go of what was set aside; false if the budget did not suffice.
+// drainPurges frees a vhost's pending purges, and returns false if the budget ran out.
 func (m *Machine) drainPurges(v *vhost) bool {
 	for len(v.pendingPurges) > 0 {
 		x := v.pendingPurges[0]
@@ -161,7 +162,8 @@ func (m *Machine) takeApart(v *vhost) bool {
 	return true
 }
 
-// pendingPurgeIn answers the remains that a chunk belongs to, nil if it is the queue's own.
+// pendingPurgeIn returns the pending purge that a chunk belongs to, or nil if it belongs to the
+// queue.
 func (v *vhost) pendingPurgeIn(queue, lane, chunk uint32) *pendingPurge {
 	for _, x := range v.pendingPurges { // the oldest first: their chunks have the lowest ids
 		if x.Queue == queue && x.Lane == lane && chunk <= x.Last {
@@ -171,7 +173,7 @@ func (v *vhost) pendingPurgeIn(queue, lane, chunk uint32) *pendingPurge {
 	return nil
 }
 
-// linkPurges ends the loading of what was set aside.
+// linkPurges finishes loading a vhost's pending purges.
 func (m *Machine) linkPurges(v *vhost) error {
 	for _, x := range v.pendingPurges {
 		if q := v.queue[x.Queue]; q != nil && q.ready.has(int(x.Lane)) {
@@ -188,7 +190,7 @@ func (m *Machine) linkPurges(v *vhost) error {
 	return nil
 }
 
-// pendingPurge reports the chunks of what was set aside.
+// pendingPurge adds the changed chunks of a vhost's pending purges to the checkpoint.
 func (c *checkpoint) pendingPurge(v *vhost) {
 	for _, list := range [][]*pendingPurge{v.drained, v.pendingPurges} {
 		for _, x := range list {

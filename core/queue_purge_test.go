@@ -11,8 +11,8 @@ import (
 
 const letters = 5_000
 
-// withLetters makes a vhost with a queue of dead letters, each with a time to live and so a note,
-// and one beside it.
+// withLetters sets up a vhost with a queue of dead letters that each have a TTL, and a second
+// vhost.
 func withLetters(t *testing.T) *coretest.Driver {
 	t.Helper()
 	d := coretest.New(t)
@@ -36,8 +36,8 @@ func publishMany(d *coretest.Driver, queue string, n int) {
 	d.Batch(1, cmds...)
 }
 
-// drained ticks until nothing is left to do. Each entry lets go of a bounded part, restarts in
-// between change nothing, and the driver compares with a replica that had none.
+// drained applies Ticks until the purge is complete, and checks that each frees a bounded amount.
+// It restarts between Ticks, and the driver compares with a replica that does not.
 func drained(t *testing.T, d *coretest.Driver, from int) {
 	t.Helper()
 	for ticks, left := 0, from; d.Machine.NextDeadline() == 1; ticks++ {
@@ -93,7 +93,7 @@ func TestADeletedQueueIsGoneAtOnceAndLetsGoInPieces(t *testing.T) {
 	if len(fx) != 2 || fx[0].Messages != letters || ready(d, "dead") != -1 {
 		t.Errorf("answered %+v", fx)
 	}
-	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dead"}) // another one of that name
+	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dead"}) // a new queue with the same name
 	drained(t, d, 2*letters)
 	d.Checkpoint()
 	if live := d.Live(); live != 0 || ready(d, "dead") != 0 || d.Rows() > before-letters {
@@ -120,7 +120,7 @@ func TestADeletedVhostGoesInPiecesAndLeavesNothing(t *testing.T) {
 	}
 }
 
-// A batch may delete many queues: together they let go of no more than one entry may.
+// All queue deletions in one entry share that entry's limit on freed messages.
 func TestManyDeletionsInOneEntryShareItsBudget(t *testing.T) {
 	d := started(t)
 	var cmds []entry.Command
@@ -139,7 +139,8 @@ func TestManyDeletionsInOneEntryShareItsBudget(t *testing.T) {
 	drained(t, d, left)
 }
 
-// The driver compares with a replica that was never loaded from rows, and so has had other lists.
+// The driver compares with a replica that never restarted, and whose unordered lists therefore have
+// a different order.
 func TestReplicasAgreeOnWhatOfADeletedVhostAnEntryLetsGoOf(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -167,8 +168,8 @@ func TestReplicasAgreeOnWhatOfADeletedVhostAnEntryLetsGoOf(t *testing.T) {
 			for _, name := range []string{"first", "zzzz", "yyyy", "xxxxxxxx", "a", "bb", "ccccccccc"} {
 				d.Batch(1, c.make(d, name))
 			}
-			d.Batch(1, &entry.ExchangeDelete{Ref: ref, Name: "first"}) // the last one gets its place
-			d.Stamp += 15                                              // as one that is due leaves it
+			d.Batch(1, &entry.ExchangeDelete{Ref: ref, Name: "first"}) // the last exchange takes its place in the list
+			d.Stamp += 15                                              // one delayed message becomes due and leaves its list
 			d.Control(&entry.Tick{})
 			d.Control(&entry.VhostDelete{ID: "v1"})
 			ticks := 0

@@ -6,21 +6,22 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// The queues that direct reply-to is made of are none for clients: they are in no listing, count
-// towards no limit, know no policy and are declared by nobody. What is sent to one counts as
-// routed, whether it is there or not.
+// The queues that implement direct reply-to are hidden from clients. They are not listed, count
+// towards no limit, match no policy, and cannot be created by a declare. A message sent to one
+// counts as routed even if the queue does not exist.
 
-// repliesPrefix begins their names.
+// repliesPrefix starts the names of direct reply-to queues.
 const repliesPrefix = "amq.rabbitmq.reply-to."
 
 func isReplies(name string) bool { return strings.HasPrefix(name, repliesPrefix) }
 
-// toReplies says whether the publish at hand is a direct reply.
+// toReplies reports whether the current publish is a direct reply.
 func (m *Machine) toReplies() bool {
 	return m.header.Level >= 2 && len(m.record.Exchange) == 0 && isReplies(string(m.record.RoutingKey))
 }
 
-// declareReplies tells who is about to reply whether the client that has asked is still there.
+// declareReplies handles a declare of a direct reply-to queue, by which a responder checks that the
+// requester is still connected.
 func (m *Machine) declareReplies(h *channel, x *entry.QueueDeclare) {
 	v := h.session.vhost
 	if v.queueByName[x.Name] == nil {

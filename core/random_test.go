@@ -50,13 +50,13 @@ func (h *modelChannel) ref() entry.Ref {
 // nodeOf is where a session lives: the two nodes take turns.
 func nodeOf(session uint64) uint64 { return 1 + session%2 }
 
-// do applies commands as one batch of the channel's node and has the model judge the effects.
+// do applies commands as one batch of the channel's node, and checks the effects against the model.
 func (w *walk) do(h *modelChannel, cmds ...entry.Command) {
 	w.m.check(w.d.Batch(nodeOf(h.id.session), cmds...))
 	w.ticks()
 }
 
-// ticks plays the leader: a Tick while something is due.
+// ticks applies Ticks while a deadline is due, as the leader would.
 func (w *walk) ticks() {
 	for w.d.Machine.NextDeadline() != 0 && w.d.Machine.NextDeadline() <= w.d.Stamp {
 		if w.d.Machine.NextDeadline() == 1 && w.pick("restart in the middle", 3) == 0 {
@@ -71,7 +71,7 @@ func (w *walk) ticks() {
 // wait lets time pass, with a Tick at every moment at which something is due.
 func (w *walk) wait(*modelChannel) { w.pass(w.pick("time", 60)) }
 
-// waitLong is long enough for deliveries to be late.
+// waitLong advances the time far enough for deliveries to time out.
 func (w *walk) waitLong(*modelChannel) { w.pass(500 + w.pick("long time", 1500)) }
 
 func (w *walk) pass(millis int) {
@@ -229,7 +229,7 @@ func (w *walk) qos(h *modelChannel) {
 	w.do(h, &entry.Qos{Ref: h.ref(), Prefetch: uint32(n), Global: global})
 }
 
-// transact begins a transaction, or ends the one at hand.
+// transact starts a transaction, or ends the current one.
 func (w *walk) transact(h *modelChannel) {
 	switch {
 	case h.confirm:
@@ -272,8 +272,8 @@ func (w *walk) forget(session uint64) {
 	}
 }
 
-// failNode ends what a node holds, by its death or its restart, and has it come back with a new
-// session.
+// failNode ends a node's sessions by marking it down or restarting it, and then attaches a new
+// session there.
 func (w *walk) failNode(h *modelChannel) {
 	node := nodeOf(h.id.session)
 	for id := range maps.Clone(w.m.channels) {
@@ -313,7 +313,7 @@ func (w *walk) declare(h *modelChannel, name string) {
 		&entry.QueueBind{Binding: entry.Binding{Ref: h.ref(), Source: delayingExchange, Destination: name, Key: name}})
 }
 
-// features draws what a queue is like.
+// features returns random settings for a queue.
 func (w *walk) features(name string) features {
 	f := features{deadLetters: w.pick("dead letters", 2) == 0, single: w.pick("single", 5) == 0}
 	if w.pick("ttl", 3) == 0 {
@@ -393,9 +393,8 @@ func (w *walk) restart(*modelChannel) {
 	}
 }
 
-// TestMachineBehavesAsTheModel also holds the promises that coretest.Driver checks after every
-// entry: two replicas agree, the kept-up fingerprint is the recomputed one, and a restart from rows
-// changes nothing.
+// Besides the model's checks, coretest.Driver verifies after every entry that two replicas agree,
+// that the incremental fingerprint is correct, and that a restart changes nothing.
 func TestMachineBehavesAsTheModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		w := &walk{t: rt, d: coretest.NewOf(rt, core.NewFrugal), m: newModel(rt)}

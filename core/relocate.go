@@ -18,7 +18,7 @@ type copyRow struct {
 	Copy     uint64 // entry.CopyKey.Copy
 	MoveOf   uint64 // the move that has set Phase; 0 while the copy serves
 	Phase    entry.CopyPhase
-	Imported entry.CopyCursor // of an arriving copy
+	Imported entry.CopyCursor // how far an arriving copy has imported the state
 	Staged   uint64           // bytes of content that an arriving copy has received
 	Lenient  bool             // headerRow.Predates of the group in which the vhost was created
 }
@@ -44,13 +44,14 @@ func (r *copyRow) hidden() bool { return r.Phase >= entry.CopyRetired }
 // listed reports whether the vhost counts as one of its group's.
 func (v *vhost) listed() bool { return !v.Deleted && !v.hidden() }
 
-// claimsName reports whether v answers to its name instead of holder, which may be nil. Hidden
-// copies do too, so that a query finds the vhost in both groups while the registry changes.
+// claimsName reports whether the vhost's name should resolve to v rather than to holder, which may
+// be nil. Hidden copies qualify too, so that a query finds the vhost in both groups while the
+// registry changes.
 func (v *vhost) claimsName(holder *vhost) bool {
 	return !v.Deleted && v.Phase != entry.CopyArriving && (holder == nil || v.Phase < holder.Phase)
 }
 
-// assignName finds the copy that answers to a name.
+// assignName selects the copy of a vhost that its name resolves to.
 func (m *Machine) assignName(name string) {
 	delete(m.vhost, name)
 	for _, v := range m.vhosts {
@@ -200,7 +201,7 @@ func (m *Machine) applyCopyContent(x *entry.CopyContent, loc message.Loc) {
 type CopyInfo struct {
 	entry.CopyKey
 	Vhost uint32 // its number in the group
-	Move  uint64 // that has set Phase
+	Move  uint64 // the move that set Phase
 	Phase entry.CopyPhase
 	// Still is set once a paused copy has finished its work, and no longer changes.
 	Still          bool

@@ -160,8 +160,8 @@ func (in *importer) delayed() {
 	in.m.touch(in.v.addDelayed(row))
 }
 
-// movedRef is a reference with the rows that lie beside its message. They accompany every
-// reference, because their own lists have no order.
+// movedRef is a message reference with its side-table rows. They are exported with every reference,
+// because the side tables themselves have no order.
 type movedRef struct {
 	ready.Ref
 	parts  []message.Part

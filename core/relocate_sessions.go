@@ -19,7 +19,7 @@ func (e *exporter) sessionKey(s *session) {
 	e.steps += len(k.principal) + len(k.key)
 }
 
-// sessionByKey returns nil for none.
+// sessionByKey decodes a session's key, and returns the session or nil.
 func (in *importer) sessionByKey() *session {
 	var k sessionKey
 	in.str(&k.principal)
@@ -33,7 +33,8 @@ func (e *exporter) owned(s *session, r codable) {
 	e.sessionKey(s)
 }
 
-// owned decodes such an item. It returns nil if the import has failed.
+// owned decodes a row that belongs to a session, and returns the session, or nil if the import has
+// failed.
 func (in *importer) owned(r codable) *session {
 	in.row(r)
 	if s := in.sessionByKey(); in.need(s != nil) {
@@ -117,7 +118,8 @@ func (in *importer) consumer() {
 	in.m.touch(c)
 }
 
-// windows goes by the chunks' numbers, because windows expire in a paused vhost too.
+// windows exports the sessions' deduplication ids. Its cursor is a chunk number, not an index,
+// because chunks expire even in a paused vhost.
 func (e *exporter) windows() bool {
 	return e.eachSession(func(s *session) bool {
 		for _, w := range s.windows {

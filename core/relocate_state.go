@@ -40,7 +40,7 @@ var sections = [...]section{
 
 const (
 	sectionsOfTopology = 6  // the sections that every fragment gets
-	sectionOfContents  = 12 // the first that refers to contents
+	sectionOfContents  = 12 // the first section that refers to message contents
 	sectionBroken      = math.MaxUint8 - 1
 	sectionEnd         = math.MaxUint8
 )
@@ -69,10 +69,10 @@ type ExcerptRequest struct {
 
 // Excerpt is a part of a vhost's state.
 type Excerpt struct {
-	Found    bool   // the copy exists, and is still if the request names a move
+	Found    bool   // the copy exists and, if the request names a move, no longer changes
 	Obstacle string // why the vhost cannot move; nothing else is valid then
 	State    []byte
-	Contents []message.Part // to which State refers, possibly more than once
+	Contents []message.Part // the contents that State refers to, possibly with duplicates
 	Next     entry.CopyCursor
 }
 
@@ -86,7 +86,7 @@ type exporter struct {
 	m     *Machine
 	v     *vhost
 	at    *entry.CopyCursor
-	steps int // that the import will take
+	steps int // estimated work of importing the excerpt
 }
 
 // Excerpt returns as much of a vhost's state as one command may import.

@@ -50,7 +50,8 @@ func (r *relocation) contents(x *core.Excerpt) (commands []entry.Command) {
 	return commands
 }
 
-// next returns the commands of the next excerpt, or none while the origin is not still.
+// next returns the commands that import the next excerpt, or none while the origin is still
+// changing.
 func (r *relocation) next() (commands []entry.Command, obstacle string) {
 	at := r.progress()
 	x := r.from.Machine.Excerpt(core.ExcerptRequest{
@@ -62,7 +63,7 @@ func (r *relocation) next() (commands []entry.Command, obstacle string) {
 	return append(r.contents(&x), &entry.CopyState{CopyKey: r.target(), From: at.Imported, To: x.Next, State: x.State}), ""
 }
 
-// relocate moves the vhost of started to a machine, and returns the obstacle, if any.
+// relocate moves the vhost "/" from one state machine to another, and returns the obstacle, if any.
 func relocate(from, to *coretest.Driver, fragments entry.Fragments) (obstacle string) {
 	r := &relocation{from, to, entry.CopyKey{ID: "v1"}, 7, fragments}
 	to.Audit = core.Audit
@@ -79,8 +80,8 @@ func relocate(from, to *coretest.Driver, fragments entry.Fragments) (obstacle st
 	return ""
 }
 
-// The storm's vhost moves again and again, while the storm runs. Moves are cancelled at any
-// step, and their commands are repeated.
+// The vhost moves repeatedly while the random commands of TestEverythingTogether run. Moves are
+// cancelled at any step, and their commands are repeated.
 func TestAMovedVhostEqualsItsOrigin(t *testing.T) {
 	compared := map[string]int{}
 	relocations.Run(func(seed uint64, operations int) {

@@ -120,12 +120,12 @@ func (in *importer) queue() {
 	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
 		return
 	}
-	// deliveries and consumers restore the last two
+	// Importing the deliveries and consumers restores Unacked and Active.
 	row.Vhost = v.Vhost
 	row.Unacked = 0
 	row.Active = 0
 	if v.fragmented() {
-		row.Used = 0 // a fragment abandons no queue
+		row.Used = 0 // unused transient queues do not expire in a fragment
 	}
 	q := v.addQueue(row, v.chosenBefore(subject{}, row.chosenRow, false))
 	if owner != nil {

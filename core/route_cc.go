@@ -5,20 +5,20 @@ import (
 	"fmt"
 )
 
-// The headers CC and BCC carry more routing keys (RabbitMQ's sender-selected distribution). The
-// content stays as it is; whoever renders a delivery leaves BCC out.
+// The headers CC and BCC carry additional routing keys (RabbitMQ's sender-selected distribution).
+// The stored content keeps both; Render removes BCC from a delivery.
 var copyHeaders = [...]string{"CC", "BCC"}
 
-// mayHaveCopies is a cheap look for the headers' names, so that messages without them are not
-// decoded.
+// mayHaveCopies searches the raw properties for the names CC and BCC, so that messages without them
+// need no decoding.
 func mayHaveCopies(properties []byte) bool {
 	return bytes.IndexByte(properties, 'C') >= 0 &&
 		(bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
 }
 
-// routeCopies finds the routes of the publish at hand by all its keys.
+// routeCopies finds the routes of the current publish by all its keys.
 func (m *Machine) routeCopies(v *vhost) (Code, string) {
-	m.steps += len(m.record.Properties) / 8 // they are parsed
+	m.steps += len(m.record.Properties) / 8 // the cost of parsing the properties
 	keys, code, text := m.allKeys()
 	if code == CodeOK {
 		m.routes = v.router.RouteAll(m.record.Exchange, keys, m.fieldsFor(v), m.routes[:0])
@@ -26,7 +26,7 @@ func (m *Machine) routeCopies(v *vhost) (Code, string) {
 	return code, text
 }
 
-// allKeys are the routing keys of the publish at hand.
+// allKeys are the routing keys of the current publish.
 func (m *Machine) allKeys() (keys [][]byte, code Code, text string) {
 	table, n := m.recordHeaders(), 0
 	keys = [][]byte{m.record.RoutingKey}

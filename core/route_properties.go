@@ -8,11 +8,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// What exchanges go by besides keys is a table: a message's headers and, where somebody asks for
-// them, its properties. These stand ahead of the headers, under names that begin with
-// route.PropertyPrefix.
+// The router sees a message's headers and, if any exchange or binding needs them, its properties as
+// one table. The properties come first, under names that start with route.PropertyPrefix.
 
-// hashedProperties are those that an exchange may go by (hash-property).
+// hashedProperties are the valid values of an exchange's hash-property argument.
 var hashedProperties = []string{"correlation_id", "message_id", "timestamp"}
 
 // hashedProperty is the property that an exchange's arguments name, "" for none.
@@ -23,7 +22,8 @@ func hashedProperty(arguments message.Table) string {
 	return ""
 }
 
-// hashed is the field by which a hashing exchange with such arguments goes, "" for the routing key.
+// hashed returns the field that a hashing exchange with these arguments hashes, or "" for the
+// routing key.
 func (v *vhost) hashed(arguments message.Table) string {
 	if name := hashedProperty(arguments); name != "" && v.header.Level >= 2 {
 		return route.PropertyPrefix + name
@@ -31,8 +31,9 @@ func (v *vhost) hashed(arguments message.Table) string {
 	return text(arguments, argumentHashHeader)
 }
 
-// fieldsFor has the router read of the publish at hand no more than somebody in the vhost goes by.
-// Before feature level 2 that may only be a header which is called as a property is here.
+// fieldsFor returns the router's accessor for the current publish. It includes the properties only
+// if the vhost routes by them. Below feature level 2, a name with the property prefix is an
+// ordinary header.
 func (m *Machine) fieldsFor(v *vhost) func() message.Table {
 	if m.header.Level >= 2 && v.router.ReadsProperties() {
 		return m.fields
@@ -42,11 +43,11 @@ func (m *Machine) fieldsFor(v *vhost) func() message.Table {
 
 func (m *Machine) recordFields() message.Table { return routedBy(&m.record) }
 
-// routedBy are a message's headers behind its properties.
+// routedBy returns the table that the router sees: a message's properties, followed by its headers.
 func routedBy(r *message.Record) message.Table {
 	p, err := message.ParseProperties(r.Properties)
 	if err != nil {
-		return nil // the endpoint that took them in has checked them
+		return nil // cannot happen: the endpoint has validated the properties
 	}
 	if subject, ok := subjectOf(r); ok {
 		p.Type = subject
@@ -76,8 +77,8 @@ func routedBy(r *message.Record) message.Table {
 	return append(t, headers...)
 }
 
-// subjectOf is the subject of a message of AMQP 1.0, which properties of AMQP 0-9-1 have no place
-// for.
+// subjectOf returns the subject of an AMQP 1.0 message, which has no equivalent among the 0-9-1
+// properties.
 func subjectOf(r *message.Record) (string, bool) {
 	var h amqp10.Head
 	if r.Form == message.FormAMQP091 || amqp10.ParseSections(r.Sections, &h) != nil {

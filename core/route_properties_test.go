@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Released versions look for a header, whatever it is called: messages that lack it go one way.
+// Below feature level 2, a hash-header with the property prefix is an ordinary header, so all
+// messages without it go to the same queue.
 func TestAHeaderThatIsCalledAsAPropertyIsOneBeforeTheFeatureLevel(t *testing.T) {
 	m := New(1)
 	apply, ref := applierOf(t, m), entry.Ref{Session: 1, Epoch: 1, Channel: 1}

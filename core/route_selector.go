@@ -30,7 +30,7 @@ func (v *vhost) configureBinding(b *binding) {
 	if !bytes.Contains(b.Arguments, []byte(selector.Argument)) {
 		return
 	}
-	args, _ := message.ParseTable(b.Arguments) // they parsed when it was bound
+	args, _ := message.ParseTable(b.Arguments) // the bind has validated the arguments
 	if s, err := v.selectorOf(b.source, args); s != nil && err == nil {
 		v.router.Select(b.Source, b.dest(), b.Key, args, s)
 	}

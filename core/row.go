@@ -8,11 +8,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ErrRow says that bytes are no row of this package's: the store is damaged or of another version.
+// ErrRow means that a row cannot be decoded: the store is damaged or from another version.
 var ErrRow = errors.New("malformed row")
 
-// table is a row key's first octet. Rows load in key order, so what is referred to comes before
-// what refers to it. Numbers are part of the stored form and never reused.
+// table is the first byte of a row's key. Rows load in key order, so a table comes before those
+// that refer to it. The numbers are stored, and never reused.
 type table byte
 
 const (
@@ -37,7 +37,8 @@ const (
 	tablePublisher
 )
 
-// tableLink is the standby link's; 18 to 25 are for sessions.
+// tableLink holds the state of replication between clusters. Tables 18 to 25 are reserved for
+// sessions.
 const (
 	tableLink table = iota + 26
 	tableRemarks
@@ -46,23 +47,22 @@ const (
 	tableSegment
 )
 
-// object is one thing of the replicated state that is a row: in checkpoints, and in the
-// fingerprint.
+// object is a part of the state that is checkpointed and fingerprinted as one row.
 type object interface {
 	key(dst []byte) []byte
 	code(c *rowCoder)
 	state() *meta
 }
 
-// meta is what the machine notes beside each object. None of it is replicated.
+// meta is the state machine's bookkeeping for an object. It is not replicated.
 type meta struct {
-	hash    uint64 // what the fingerprint counts for the row now
+	hash    uint64 // the row's current term of the fingerprint
 	weight  uint16 // steps that hashing it takes, beyond stepsRow
 	touched bool   // on Machine.touched: changed in this entry
 	dirty   bool   // on Machine.dirty: changed since the last checkpoint
 	stored  bool   // the row is in the last checkpoint
 	gone    bool   // deleted
-	local   bool   // a local fact: outside the fingerprint
+	local   bool   // local to this cluster, and outside the fingerprint
 }
 
 func (t *meta) state() *meta { return t }
@@ -78,10 +78,10 @@ func keyOf(dst []byte, t table, ids ...uint64) []byte {
 // rowCoder walks the fields of a row in one order for both directions, so that a row's form is
 // written down once.
 type rowCoder struct {
-	buf      []byte // encoding: what is written so far; decoding: what is left
+	buf      []byte // the output so far, or when decoding the remaining input
 	encoding bool
-	hashing  bool      // encode for the fingerprint: without Locs, which are local knowledge
-	gathered *gathered // stands for the open transaction of the channel that is hashed
+	hashing  bool      // encode for the fingerprint, which omits log locations
+	gathered *gathered // the digest that replaces a channel's open transaction when hashing
 	err      error
 }
 
@@ -110,7 +110,7 @@ func (c *rowCoder) u64(v *uint64) {
 	*v, c.buf = x, c.buf[n:]
 }
 
-// Encoding writes to no field: a delivery may be reading the particulars of annotations.
+// Encoding must not write to any field, because a delivery may be reading shared annotation data.
 func (c *rowCoder) i64(v *int64) {
 	u := uint64(*v)
 	if c.u64(&u); !c.encoding {
@@ -144,7 +144,8 @@ func (c *rowCoder) boolean(v *bool) {
 	}
 }
 
-// booleans codes several as one number, which is the first where the others are false.
+// booleans codes several flags as one bit set. If only the first is set, the bytes equal those of a
+// single boolean.
 func (c *rowCoder) booleans(all ...*bool) {
 	var u uint64
 	for i, v := range all {
@@ -218,7 +219,7 @@ func (c *rowCoder) u64s(v *[]uint64) {
 	}
 }
 
-// parts codes the pieces of a fragmented body; their Locs only where a store reads them.
+// parts encodes or decodes the parts of a large body. Hashing omits their log locations.
 func (c *rowCoder) parts(v *[]message.Part) {
 	n := uint64(len(*v))
 	c.u64(&n)

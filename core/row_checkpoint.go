@@ -26,8 +26,8 @@ func (o *chunkOwner) code(c *rowCoder, count *uint64) {
 	c.u64(count)
 }
 
-// usualRef decodes a reference that is well formed, or does nothing. A node that starts decodes one
-// for each message that waits.
+// usualRef is the fast path for decoding a message reference, which startup does for every queued
+// message. It consumes nothing and returns false for unusual or malformed input.
 func (c *rowCoder) usualRef(r *ready.Ref) bool {
 	var x [4]uint64
 	b := c.buf
@@ -40,7 +40,7 @@ func (c *rowCoder) usualRef(r *ready.Ref) bool {
 		if ends == 0 {
 			return false
 		}
-		v &= ends ^ (ends - 1) // the bytes of this number, whose sevens of bits are then moved together
+		v &= ends ^ (ends - 1) // keep this varint's bytes; the next lines join their 7-bit groups
 		v = v&0x007f007f007f007f | v&0x7f007f007f007f00>>1
 		v = v&0x00003fff00003fff | v&0x3fff00003fff0000>>2
 		x[i], b = v&0x000000000fffffff|v&0x0fffffff00000000>>4, b[bits.TrailingZeros64(ends)/8+1:]
@@ -95,20 +95,21 @@ type checkpoint struct {
 	key []byte
 }
 
-// Changed is how many objects the next Checkpoint is about: it takes time, and memory until then,
-// for each.
+// Changed returns the number of objects that the next Checkpoint will write. Each takes memory
+// until then.
 func (m *Machine) Changed() int { return len(m.dirty) }
 
-// Checkpoint reports what has changed since the last call, or since the state was loaded or made:
-// rows to put and rows to delete, to be written in this order in one batch. Slices are valid during
-// the call only. Keys begin with a table octet and are meant to be loaded in order; what a row
-// holds is this package's business.
+// Checkpoint reports the changes since its last call, or since the state was loaded or created, as
+// rows to put and delete. The caller must write them in this order in one batch, and later load
+// them in key order. The slices are valid only during the callback. Keys start with a table number;
+// values are opaque.
 func (m *Machine) Checkpoint(put func(key, value []byte), del func(key []byte)) {
 	m.CheckpointSome(len(m.dirty), put, del)
 }
 
-// CheckpointSome is Checkpoint for the n objects that changed first. Its rows are no state by
-// themselves: they must begin the batch of the next Checkpoint. Entries may be applied in between.
+// CheckpointSome is Checkpoint for the n objects that changed first. Its rows alone are not a
+// consistent state: they must start the batch of the next Checkpoint. Entries may be applied in
+// between.
 func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(key []byte)) {
 	c := checkpoint{m: m, put: put, del: del}
 	n = min(n, len(m.dirty))
@@ -127,9 +128,9 @@ func (m *Machine) CheckpointSome(n int, put func(key, value []byte), del func(ke
 	m.dirty = slices.Delete(m.dirty, 0, n)
 }
 
-// Exact has the next Checkpoint leave no row that refers to a message which is gone: consuming the
-// head of a queue changes no chunk, so the row of its first one goes on to name what was consumed.
-// Whoever looks up the content of all that rows refer to needs this.
+// Exact makes the next Checkpoint rewrite the rows that still refer to consumed messages. Normally,
+// consuming from a queue does not rewrite its first chunk. Call it before reading every content
+// that the rows refer to.
 func (m *Machine) Exact() {
 	for _, v := range m.vhosts {
 		for _, q := range v.queues {
@@ -174,7 +175,7 @@ func (c *checkpoint) readyChunks(q *queue) {
 	}
 }
 
-// lane reports the chunks of one list; owner says whose they are, but for the chunk.
+// lane reports the changed chunks of one list. owner has the vhost and the queue.
 func (c *checkpoint) lane(owner chunkOwner, lane uint64, list *ready.List) {
 	list.Changes(func(id uint32, refs []ready.Ref) {
 		owner[2] = lane<<32 | uint64(id)
@@ -295,8 +296,7 @@ func (c *rowCoder) flightChunk() (chunkOwner, []ledger.Record) {
 	return chunkOf(c, ledger.ChunkRecords, "invalid count of deliveries", (*rowCoder).flight)
 }
 
-// chunkOf decodes a chunk's owner and its things, at most so many: the count is checked before
-// memory is taken.
+// chunkOf decodes a chunk's owner and up to limit items. It checks the count before it allocates.
 func chunkOf[T any](c *rowCoder, limit uint64, count string, code func(*rowCoder, *T)) (chunkOwner, []T) {
 	var owner chunkOwner
 	var n uint64

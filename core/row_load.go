@@ -10,9 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Load takes one row that Checkpoint reported, into a Machine fresh from New. Rows come in key
-// order, and Loaded ends them. The slices may be reused afterwards. Errors: ErrRow, wrapped with
-// what is wrong.
+// Load adds a row from Checkpoint to a new Machine. Pass the rows in key order, and then call
+// Loaded. The caller may reuse the slices. Errors wrap ErrRow.
 func (m *Machine) Load(key, value []byte) error {
 	if len(key) == 0 {
 		return fmt.Errorf("%w: empty key", ErrRow)
@@ -116,7 +115,7 @@ func (m *Machine) loadOfVhost(t table, c *rowCoder) {
 	}
 }
 
-// ownerOf answers the session that a row belongs to.
+// ownerOf returns the session that a row belongs to.
 func (m *Machine) ownerOf(c *rowCoder, id uint64) *session {
 	s := m.session[id]
 	if s == nil && c.err == nil {
@@ -137,7 +136,7 @@ func (m *Machine) loadPublisher(c *rowCoder) {
 	}
 }
 
-// vhostOf answers the vhost that a row belongs to.
+// vhostOf returns the vhost that a row belongs to.
 func (m *Machine) vhostOf(c *rowCoder, number uint32) *vhost {
 	if c.err != nil {
 		return nil
@@ -334,7 +333,7 @@ func (m *Machine) loadFlight(c *rowCoder) {
 	h.flight.Load(&m.tagPool, owner[2], records)
 }
 
-// Loaded ends loading: what is derived from rows is made anew. Errors: ErrRow.
+// Loaded finishes loading, and rebuilds the state that is derived from rows. Errors wrap ErrRow.
 func (m *Machine) Loaded() error {
 	for _, v := range m.vhosts {
 		if err := m.linkPurges(v); err != nil {
@@ -396,8 +395,8 @@ func (h *channel) countHoldings() {
 	}
 }
 
-// linkQueue makes what a queue derives: its ring in order of turns, its size, its place with its
-// owner.
+// linkQueue rebuilds a loaded queue's derived state: its service ring, its sizes and its owner's
+// reference to it.
 func (m *Machine) linkQueue(q *queue) error {
 	if !q.ready.loaded(q.First, q.Firsts) {
 		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not",

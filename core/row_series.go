@@ -2,28 +2,28 @@ package core
 
 import "slices"
 
-// series is objects in the order in which they were made. One that goes stays in the list, marked
-// as gone, unless it is at an end of it, until there are many such: so it does not matter where in
-// a million it was, and the order is the same on every replica.
+// series is a list of objects in creation order, which is the same on every replica. To keep
+// deletion cheap, an object in the middle is only marked as gone, and the list is compacted when
+// many are.
 type series[T object] struct {
 	list []T
-	gone int // of the list
+	gone int // number of deleted objects still in list
 }
 
-// goneMax is how many that are gone may stay in any case.
+// goneMax is the number of deleted objects up to which a series is never compacted.
 const goneMax = 64
 
 func (s *series[T]) add(o T) { s.list = append(s.list, o) }
 
 func (s *series[T]) len() int { return len(s.list) - s.gone }
 
-// oldest is the first that is there. There must be one.
+// oldest returns the first object. The series must not be empty.
 func (s *series[T]) oldest() T { return s.list[0] }
 
-// newest is the last that is there. There must be one.
+// newest returns the last object. The series must not be empty.
 func (s *series[T]) newest() T { return s.list[len(s.list)-1] }
 
-// each visits those that are there. None may go meanwhile.
+// each visits the objects that are not deleted. visit must not delete any.
 func (s *series[T]) each(visit func(T)) {
 	for _, o := range s.list {
 		if !o.state().gone {
@@ -32,7 +32,7 @@ func (s *series[T]) each(visit func(T)) {
 	}
 }
 
-// tidy takes note that one more is gone.
+// tidy must be called after an object was marked as gone. It trims or compacts the list.
 func (s *series[T]) tidy() {
 	s.gone++
 	var none T

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// numbered is the least that a series takes.
+// numbered is a minimal element for a series.
 type numbered struct {
 	session
 	number int
@@ -19,7 +19,7 @@ func TestASeriesKeepsItsOrderWhateverGoes(t *testing.T) {
 	var s series[*numbered]
 	var model []*numbered
 	for i := range 20_000 {
-		if n := len(model); n > 0 && r.IntN(2000) < 900+i/10 { // fewer and fewer are left
+		if n := len(model); n > 0 && r.IntN(2000) < 900+i/10 { // deletions become more likely over time
 			at := r.IntN(n)
 			model[at].gone = true
 			model = slices.Delete(model, at, at+1)

@@ -13,8 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The rules of the architecture ("Rules that keep it correct") that concern the machine and are not
-// told in testdata.
+// This file tests the state machine's invariants that the scripts in testdata do not cover.
 
 var ref = entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 
@@ -79,7 +78,7 @@ func TestTimeNeverGoesBack(t *testing.T) {
 }
 
 func TestNothingDerivesFromARaftIndex(t *testing.T) {
-	d := started(t) // the driver's replica lives 1000 entries further on, and must agree
+	d := started(t) // the driver's replica has Raft indexes that are 1000 higher, and must agree
 	d.Batch(1, publish("one"))
 	d.Index += 12345
 	d.Batch(1, publish("two"))
@@ -224,9 +223,8 @@ func TestC18_FailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 	}
 }
 
-// TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother: a node's sessions in two vhosts end in
-// one command. Messages have numbers of their vhost, so what is new in one says nothing about the
-// other.
+// One command ends a node's sessions in two vhosts. Message numbers are per vhost, so the test for
+// messages that this command created must not mix the two.
 func TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother(t *testing.T) {
 	many := core.CascadeMost + 100
 	d := coretest.New(t)
@@ -240,7 +238,7 @@ func TestDeadLettersOfOneVhostAreNotTakenForACascadeInAnother(t *testing.T) {
 		ref := entry.Ref{Session: uint64(i + 1), Epoch: 1, Channel: 1}
 		cmds := []entry.Command{&entry.Attach{Vhost: v.name, User: "u"}, &entry.ChannelOpen{Ref: ref},
 			&entry.QueueDeclare{Ref: ref, Name: "dead"}, &entry.QueueDeclare{Ref: ref, Name: "q", Arguments: limited}}
-		for c := range 10 { // each takes 2,000 at most
+		for c := range 10 { // each consumer's window holds at most 2,000 deliveries
 			cmds = append(cmds, &entry.Consume{Ref: ref, Queue: "q", Tag: fmt.Sprint(c)})
 		}
 		for range v.messages {

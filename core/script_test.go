@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// TestScripts runs testdata/*.txt; each setup begins a case with a machine of its own. -rewrite
-// writes what comes out: read the difference.
+// TestScripts runs testdata/*.txt. Each setup starts a case with a new state machine. The flag
+// -rewrite updates the expected output; review the diff.
 func TestScripts(t *testing.T) {
 	paths, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(paths) == 0 {
@@ -40,10 +40,10 @@ func beginScript(t *testing.T, x *datadriven.TestData) *coretest.Driver {
 	return d
 }
 
-// TestScriptsSayTheSameWhateverHappensBetweenTheirEntries runs the scripts with a restart from
-// rows, a new leader, or both before every single entry: timers of TTLs and of delayed retries,
-// delivery counts, priorities, who is the active consumer, transactions and whatever else a script
-// shows are in the middle of it then. (A snapshot is what a restart loads: rows.)
+// The scripts must print the same output with a restart, a leader change, or both before every
+// entry. That interrupts TTLs, delayed retries, delivery counts, priorities, single active
+// consumers and transactions. It also covers snapshots, which carry the same rows that a restart
+// loads.
 func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 	restart := func(d *coretest.Driver) { d.Restart() }
 	leader := func(d *coretest.Driver) { d.Control(&entry.LeaderUp{Node: 1, Term: d.Index + 1}) }
@@ -58,7 +58,7 @@ func TestScriptsSayTheSameWhateverHappensBetweenTheirEntries(t *testing.T) {
 			"delays", "exchangetypes", "fragments", "limits", "moves",
 			"listeners", "priorities", "pulls", "queues", "routing", "settle", "streams", "timeouts", "ttl", "tx",
 		}
-		if name == "restart" { // a new leader is a use of the queues that expire without one, and gives sessions their time again
+		if name == "restart" { // a leader change would restart the expiry of these scripts' queues and sessions
 			scripts = append(scripts, "expiry", "policies", "adoption", "claims", "crossings", "dedup", "patience", "recover", "redelivery",
 				"resumedrules", "servernames", "sessions", "takeover", "txresume")
 		}

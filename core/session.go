@@ -7,13 +7,13 @@ type sessionRow struct {
 	Node        uint64
 	Incarnation uint64
 	User        string
-	Owner       string // of an external user
+	Owner       string // identifies an external user; "" for a local one
 	Key         string
 	Connection  string
 	Failed      bool      // a command was refused with a hard code
-	Barred      ReportSet // that its user may not read
+	Barred      ReportSet // the broker reports that its user may not read
 	FirstID     uint64    // its id before its vhost first moved; 0 if that has not moved
-	terms                 // of a named one
+	terms                 // only for a named session
 	client
 }
 
@@ -24,7 +24,7 @@ type session struct {
 	timer      timer
 	channels   []*channel // by number
 	exclusive  []*queue   // by id
-	generated  []*queue   // that it had the server name; by id
+	generated  []*queue   // its server-named queues, by id
 	windows    []*window  // by number
 	publishers []*publisher
 	lastUsed   *channel

@@ -8,13 +8,13 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// A claim is a consumer whose connection was lost. A client that consumes from its queue again
-// adopts it, and with it its deliveries: it is the same consumer from then on, in its place among
-// the queue's.
+// A claim is a consumer whose connection was lost. When the client consumes from the queue again,
+// it adopts the claim: it becomes that consumer, with its deliveries and its position among the
+// queue's consumers.
 
-// claimFor finds the claim that a consumer of the channel adopts: of the session's on the queue the
-// one with its tag and channel, else the oldest on its channel, else the oldest. Nil if there is
-// none.
+// claimFor returns the claim that a new consumer adopts, or nil. Among the session's claims on the
+// queue it prefers the one with the same tag and channel, then the oldest on the same channel, then
+// the oldest.
 func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 	if !h.session.named() || h.session.Adopt == 0 && q.stream == nil {
 		return nil
@@ -28,7 +28,7 @@ func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 		is := 1
 		switch {
 		case len(c.channel.Settled) > 0 && (c.channel != h || x.NoAck):
-			continue // a transaction has the settlement of some of its deliveries, and they are neither moved nor given back
+			continue // a transaction has reserved deliveries, which can be neither moved nor requeued
 		case c.channel == h && c.Tag == x.Tag:
 			is = 3
 		case c.channel == h:
@@ -41,7 +41,7 @@ func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 	return best
 }
 
-// revive makes a claim a consumer of the channel, as row says.
+// revive turns a claim into a consumer on the channel, with the settings in row.
 func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	row.Number = c.Number
 	row.InFlight = c.InFlight
@@ -63,7 +63,7 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	if from != h {
 		m.move(c, from, h)
 	}
-	m.allow(h, timeoutOf(c.queue, c)) // for what is not sent again
+	m.allow(h, timeoutOf(c.queue, c)) // the timeout also covers deliveries that are not resent
 	m.touch(c)
 }
 
@@ -99,7 +99,7 @@ func (m *Machine) moveOne(c *consumer, from, to *channel, tag uint64) {
 	at := to.flight.Add(&m.tagPool, r)
 	m.fingerprint += flightHash(to, at, &r)
 	to.LastTag = at
-	to.setRun(at, run{Stamp: m.header.Stamp}) // sent on no attachment so far
+	to.setRun(at, run{Stamp: m.header.Stamp}) // epoch 0: not yet sent on any connection
 	to.Resumed = true
 	to.InFlight++
 	m.owe(to, &r)
@@ -133,8 +133,8 @@ func (m *Machine) adopt(c *consumer) {
 	m.touch(c)
 }
 
-// awaitResend has a consumer sent what it is owed at the end of the command: a settlement must not
-// find among its tags one that was sent again meanwhile.
+// awaitResend defers a consumer's redeliveries to the end of the command, so that a settlement in
+// progress does not cover a delivery that was just resent.
 func (m *Machine) awaitResend(c *consumer) {
 	if !c.owing {
 		c.owing = true
@@ -156,7 +156,7 @@ func (m *Machine) resendAll() {
 	m.owing = m.owing[:0]
 }
 
-// resend sends a consumer what it is owed, as far as it has credit.
+// resend sends a consumer its owed deliveries again, within its credit.
 func (m *Machine) resend(c *consumer) {
 	h := c.channel
 	for c.Owed > 0 && c.credit() {
@@ -170,7 +170,7 @@ func (m *Machine) resend(c *consumer) {
 			tag = h.flight.Next(tag + 1)
 		}
 		if tag == 0 {
-			break // a transaction has the settlement of the rest
+			break // the remaining ones are reserved by a transaction
 		}
 		c.Cursor = tag
 		m.resendOne(c, tag)
@@ -220,8 +220,8 @@ func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.counts.Redelivered++
 }
 
-// askAgain makes what is unsettled on a channel owed, and sends it to the consumers that have it.
-// What a consumer left that was cancelled has nowhere to go, and stays as it is.
+// askAgain resends a channel's unsettled deliveries to their consumers. The deliveries of cancelled
+// consumers are left unchanged.
 func (m *Machine) askAgain(h *channel) {
 	h.Resumed = true
 	m.touch(h)
@@ -245,8 +245,7 @@ func (m *Machine) askAgain(h *channel) {
 	m.regainAll(h)
 }
 
-// reget answers the first delivery of an earlier get of the queue on the channel that is to be sent
-// again, 0 for none.
+// reget returns the tag of the channel's first basic.get delivery from q that must be resent, or 0.
 func (h *channel) reget(q *queue) uint64 {
 	if h.OwedGets == 0 {
 		return 0
@@ -259,7 +258,7 @@ func (h *channel) reget(q *queue) uint64 {
 	return 0
 }
 
-// restartRuns makes all that is in flight look as if it had been made now.
+// restartRuns sets the time of all deliveries in flight to stamp, which restarts their timeouts.
 func (h *channel) restartRuns(stamp int64) {
 	runs := h.Runs[:0]
 	for i, r := range h.Runs {
@@ -268,7 +267,7 @@ func (h *channel) restartRuns(stamp int64) {
 			end = h.Runs[i+1].Tag
 		}
 		if next := h.flight.Next(r.Tag); next == 0 || next >= end {
-			r.Epoch = 0 // all are settled
+			r.Epoch = 0 // all deliveries of the run are settled
 		}
 		r.Stamp = stamp
 		if n := len(runs); r.Tag < end && (n == 0 || runs[n-1].Epoch != r.Epoch) {
@@ -283,8 +282,8 @@ func (h *channel) runOf(tag uint64) int {
 	return max(sort.Search(len(h.Runs), func(i int) bool { return h.Runs[i].Tag > tag })-1, 0)
 }
 
-// sentUnder is the epoch of the attachment that a delivery was last sent on, also of one that is
-// settled; 0 if that is not known any more, or it was on none.
+// sentUnder returns the epoch of the attachment on which a delivery, even a settled one, was last
+// sent. It returns 0 if that is no longer known, or it was never sent.
 func (h *channel) sentUnder(tag uint64) uint64 {
 	if len(h.Runs) == 0 {
 		return 0
@@ -292,7 +291,7 @@ func (h *channel) sentUnder(tag uint64) uint64 {
 	return h.Runs[h.runOf(tag)].Epoch
 }
 
-// setRun takes one tag out of its run into x.
+// setRun gives one delivery the time and epoch of x, and splits its run if necessary.
 func (h *channel) setRun(tag uint64, x run) {
 	x.Tag = tag
 	at := h.runOf(tag)

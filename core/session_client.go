@@ -18,14 +18,14 @@ type client struct {
 	Parent   uint64
 }
 
-// codeClient writes nothing for a session without a client, an owner or a bar, as feature level 2
-// has the row.
+// codeClient codes the optional end of a session's row. It writes nothing if those fields are all
+// zero, which keeps the format of feature level 2.
 func (s *sessionRow) codeClient(c *rowCoder) {
 	if c.encoding && s.client == (client{}) && s.Owner == "" && s.Barred == 0 && s.FirstID == 0 || !c.encoding && len(c.buf) == 0 {
 		return
 	}
 	if c.encoding && s.Key != "" && !s.Crashed {
-		c.boolean(&s.Crashed) // terms has left it out, but reads it when more follows
+		c.boolean(&s.Crashed) // terms omits a false Crashed, but decodes one if more fields follow
 	}
 	c.str(&s.ClientID)
 	c.boolean(&s.Sole)
@@ -47,7 +47,7 @@ func (c *client) isConnection() bool { return c.ClientID != "" && c.Parent == 0 
 // clientUse describes the connections to a vhost that have one client id.
 type clientUse struct {
 	connections int
-	sole        *session // the only one, if it asked for that
+	sole        *session // the session that holds the id exclusively, or nil
 }
 
 // countClient adds (n = 1) or removes (n = -1) a session in its vhost's index of client ids.
@@ -100,7 +100,7 @@ func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 	return s.ID, s.Node
 }
 
-// skipLocal removes from the routes of the publish at hand the queues that skip messages of s.
+// skipLocal removes from the routes of the current publish the queues that skip messages of s.
 func (m *Machine) skipLocal(s *session) {
 	if m.header.Level < entry.LevelGuards {
 		return

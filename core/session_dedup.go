@@ -9,18 +9,18 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What a named session has published with an id is remembered, so that it is known when it is sent
-// again. An id is kept as a digest, in chunks of a row each: the window of a session is its chunks,
-// of which the oldest go when there are newer ids enough, when they are too old, or when the group
-// has too many in all. The record is made in the command that enqueues the message.
+// A named session remembers the ids of its publishes, to detect duplicates. The command that
+// enqueues a message records a digest of its id. Digests are stored in chunks of one row each, and
+// a session's chunks are its window. The oldest chunk is dropped when the session has enough newer
+// ids, when it is too old, or when the group has too many ids.
 
 const (
 	digestBytes = 16
 	chunkIDs    = 256
-	windowAge   = 600_000 // that an id is kept beyond the session's expiry, in milliseconds
+	windowAge   = 600_000 // how long an id is kept in addition to the session's expiry, in milliseconds
 )
 
-// digest stands for an id of one session.
+// digest is the hash of a session's id and a deduplication id.
 type digest [digestBytes]byte
 
 type windowRow struct {
@@ -30,7 +30,7 @@ type windowRow struct {
 	Digests []byte
 }
 
-// window is one chunk of a session's window.
+// window is one chunk of a session's deduplication ids.
 type window struct {
 	meta
 	windowRow
@@ -64,7 +64,7 @@ func (w *window) due(m *Machine) {
 	}
 }
 
-// dedup is all that a machine remembers of publishes. What is here is derived from the rows.
+// dedup indexes the deduplication state of all sessions. It is derived from the rows.
 type dedup struct {
 	seen    map[digest]struct{}
 	windows series[*window]
@@ -86,8 +86,8 @@ func (d *dedup) note(x digest) {
 	d.seen[x] = struct{}{}
 }
 
-// token says how to recognise a publish: by a digest, or by a publisher and its sequence. The zero
-// token does not.
+// token identifies a publish for deduplication, by a digest or by a publisher and a sequence
+// number. The zero token means no deduplication.
 type token struct {
 	Digest    []byte
 	Publisher []byte
@@ -123,13 +123,13 @@ func (s *session) mask(digests []byte) []byte {
 	return digests
 }
 
-// familiarity says what is known of a publish.
+// familiarity is the result of checking a publish for duplication.
 type familiarity uint8
 
 const (
 	isNew familiarity = iota
 	isRepeated
-	isTooOld // to know
+	isTooOld // the sequence number is too old to check
 )
 
 func (m *Machine) recognise(s *session, t *token) familiarity {
@@ -175,7 +175,7 @@ func (m *Machine) rememberDigest(s *session, x digest) {
 	w.Stamp = m.header.Stamp
 	m.dedup.note(x)
 	m.touch(w)
-	if (n-2)*chunkIDs+w.len() >= m.bounds.windowIDs { // without the oldest
+	if (n-2)*chunkIDs+w.len() >= m.bounds.windowIDs { // the session has enough ids without its oldest chunk
 		m.slideWindow(s)
 	}
 	for len(m.dedup.seen) > m.bounds.groupIDs {
@@ -209,8 +209,8 @@ func (m *Machine) forgetPublishes(s *session) {
 	s.publishers = nil
 }
 
-// identify finds out what is known of the publish at hand; true if that is all there is to do about
-// it. In a transaction it is the commit that counts.
+// identify checks the current publish for duplication, and reports whether it has already confirmed
+// or refused it. In a transaction, the check is left to the commit.
 func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 	m.token = m.tokenOf(h.session, x)
 	if code, text := m.checkPublisher(h.session, &m.token); code != CodeOK {
@@ -239,14 +239,14 @@ func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 
 const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"
 
-// rememberAtHand records the publish at hand, which has been enqueued.
+// rememberAtHand records the deduplication token of the current publish, once it is enqueued.
 func (m *Machine) rememberAtHand(s *session) {
 	if m.marked {
 		m.remember(s, &m.token)
 	}
 }
 
-// tooOld says whether a transaction has a publish that nobody can tell to be new.
+// tooOld reports whether a transaction has a publish that is too old to check for duplication.
 func (m *Machine) tooOld(h *channel) bool {
 	for i := range h.Pending {
 		if t := &h.Pending[i].Token; !t.none() && m.recognise(h.session, t) == isTooOld {

@@ -13,8 +13,8 @@ import (
 // holdings counts the deliveries and transactions of all channels of a session.
 type holdings struct {
 	flying    int // deliveries in flight
-	noAck     int // of flying: those that need no settlement
-	reserved  int // of flying: those with flagGathered
+	noAck     int // deliveries in flight that need no settlement
+	reserved  int // deliveries in flight that a transaction or task will settle
 	pending   int // the weight of uncommitted publishes
 	flyingMax int // constant; at this count deliveries start to pause
 }
@@ -47,7 +47,8 @@ func (s *session) pressure() pressure {
 	return reserveUsed
 }
 
-// pauses reports whether the limit denies a new delivery to a holder of so many.
+// pauses reports whether the session's limit denies a new delivery to a consumer or channel that
+// already has held deliveries.
 func (s *session) pauses(held int) bool {
 	p := s.pressure()
 	return p == reserveUsed || p == atLimit && held > 0

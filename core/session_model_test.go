@@ -9,20 +9,19 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// world is the slow and obvious keeper of sessions beside the machine's: every fact is written down
-// where it arises, and counted anew whenever it is asked for. Like model, it knows who may get a
-// message, not who does.
+// world is a simple reference implementation of sessions, which recomputes every count on demand.
+// Like model, it checks that a consumer may get a message, but does not predict which one does.
 type world struct {
 	t        failer
 	now      int64
 	last     uint64 // message number
-	ids      uint64 // of sessions
-	ages     int    // of consumers
+	ids      uint64 // the last session id
+	ages     int    // number of consumers created so far
 	queues   map[string]*wQueue
 	sessions map[uint64]*wSession
 	expect   []string // effects about sessions, in order
 	left     map[*wChannel]*answers
-	asked    string // queue of the get at hand
+	asked    string // queue of the current get
 
 	askedNoAck bool
 }
@@ -32,7 +31,7 @@ type failer interface {
 	Fatalf(format string, args ...any)
 }
 
-// answers are what a channel is owed of the command at hand.
+// answers counts the effects that a channel should get from the current command.
 type answers struct{ confirmed, nacked, refused, got, cancelled int }
 
 type wMessage struct {
@@ -49,14 +48,14 @@ type wQueue struct {
 	madeOn     uint16
 	claimed    uint64
 	autoDelete bool
-	limit      int // of failures, -1 for none
+	limit      int // delivery limit, -1 for none
 	ttl        int64
 	single     bool
 	ready      []wMessage
 	consumers  []*wConsumer // by age
 	active     *wConsumer
 	gone       bool
-	dead       int // of the queue of dead letters: how many
+	dead       int // number of messages, if this is the dead-letter queue
 }
 
 type wConsumer struct {
@@ -170,7 +169,7 @@ func (s *wSession) inFlight() int {
 	return n
 }
 
-// attach does what an attach on a node means.
+// attach applies an Attach from a node to the model.
 func (w *world) attach(node uint64, x *entry.Attach) {
 	s := w.find(x.Key)
 	switch {
@@ -214,7 +213,7 @@ func (w *world) attach(node uint64, x *entry.Attach) {
 	w.say("s%d attached to %d.%d %v %d released %d", s.id, s.node, s.epoch, state, s.inFlight(), released)
 }
 
-// resume makes a session that is there ready for its next attachment.
+// resume prepares an existing session for its next attachment.
 func (w *world) resume(s *wSession, x *entry.Attach) (core.SessionState, int) {
 	state, same := core.StateResumed, s.process == x.Process
 	if s.node != 0 {
@@ -403,7 +402,7 @@ func (q *wQueue) put(x wMessage) {
 	slices.SortFunc(q.ready, func(a, b wMessage) int { return int(a.number) - int(b.number) })
 }
 
-// deadLetter makes a dead letter, where the queue has them.
+// deadLetter counts a dead letter, if the queue dead-letters.
 func (w *world) deadLetter(q *wQueue) {
 	if q.limit >= 0 || q.ttl > 0 {
 		w.last++
@@ -418,7 +417,7 @@ func (w *world) expire(q *wQueue) {
 	}
 }
 
-// pass lets time pass: what is due happens.
+// pass advances the model's time and runs its due timers.
 func (w *world) pass(now int64) {
 	w.now = now
 	for _, s := range w.byID() {
@@ -436,7 +435,7 @@ func (w *world) pass(now int64) {
 	}
 }
 
-// giveUp returns what nobody has adopted.
+// giveUp requeues the deliveries that no consumer has adopted.
 func (w *world) giveUp(s *wSession) {
 	s.adopt = 0
 	for _, n := range s.numbers() {
@@ -459,12 +458,13 @@ func (w *world) giveUp(s *wSession) {
 	}
 }
 
-// held says whether a delivery's consumer is still there.
+// held reports whether a delivery's consumer is still there.
 func (f *wFlight) held(h *wChannel) bool {
 	return f.consumer != nil && !f.consumer.gone && f.consumer.channel == h
 }
 
-// counts of a consumer or a channel: what was sent and is not settled, and what is owed.
+// count returns the unsettled deliveries of a consumer, or of the channel if c is nil. owed selects
+// those that must be resent.
 func (h *wChannel) count(c *wConsumer, owed bool) int {
 	n := 0
 	for _, f := range h.flight {
@@ -483,7 +483,7 @@ func (w *world) credit(c *wConsumer) bool {
 	return c.noAck || h.limit == 0 || h.count(nil, false) < h.limit
 }
 
-// nextOwed is the tag that a consumer is to be sent again first, 0 for none.
+// nextOwed returns the first matching tag that must be resent, or 0.
 func (h *wChannel) nextOwed(of func(*wFlight) bool) uint64 {
 	for _, tag := range h.tags() {
 		if f := h.flight[tag]; f.owed && !f.gathered && of(f) {

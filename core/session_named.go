@@ -11,39 +11,39 @@ import (
 
 // Times of a named session, in milliseconds.
 const (
-	adoptWait      = 30_000 // what nothing has adopted so long after a resume goes back
+	adoptWait      = 30_000 // after a resume, deliveries that no consumer adopts within this time are requeued
 	takeoverWindow = 30_000
-	contendedWait  = 30_000 // a contended session refuses every attach so long
+	contendedWait  = 30_000 // how long a contended session refuses all attaches
 )
 
 // Bounds of a named session.
 const (
 	keyBytesMax    = 1024    // of the key, the process and the address
-	formerMax      = 256     // processes that are refused; an older one is forgotten
-	takeoversMax   = 8       // that are remembered
-	takeoversStorm = 3       // of a connection that still answered, within takeoverWindow: it is contended
-	gapTags        = 1 << 32 // that delivery tags jump by at a promotion
+	formerMax      = 256     // superseded client processes that are remembered and refused
+	takeoversMax   = 8       // recent takeovers that are remembered
+	takeoversStorm = 3       // this many takeovers of a live connection within takeoverWindow make a session contended
+	gapTags        = 1 << 32 // how far delivery tags jump at a promotion
 )
 
-// terms are what a named session has beside an anonymous one.
+// terms holds the fields that only a named session has.
 type terms struct {
 	State        SessionState
 	Process      string
-	Former       []uint64 // digests of processes that another has followed
+	Former       []uint64 // digests of the client processes that a newer one has superseded
 	Expiry       uint32   // seconds
 	KeepInFlight bool
 	KeepOnClose  bool
 	Address      string
 	Left         int64 // stamp from which the expiry runs; 0 while attached, and from a promotion to the first leader
-	Adopt        int64 // stamp until which what was left may be adopted, 0 for nothing left
+	Adopt        int64 // deadline for adopting the previous connection's consumers and deliveries; 0 for none
 	Released     uint32
 	Takeovers    []takeover
-	Contended    int64  // stamp until which no attach is taken
-	Tags         uint64 // delivery tags that a channel never begins with: a cluster that is lost may have minted them
-	Crashed      bool   // it is detached since its node crashed
+	Contended    int64  // attaches are refused until this time
+	Tags         uint64 // new channels start above this tag, because a former primary may have assigned lower ones
+	Crashed      bool   // the session is detached because its node crashed
 }
 
-// takeover is an attachment that another one ended.
+// takeover records an attachment that was ended by a newer connection.
 type takeover struct {
 	Epoch    uint64
 	Stamp    int64
@@ -73,12 +73,12 @@ func (t *terms) code(c *rowCoder) {
 	}
 	c.i64(&t.Contended)
 	c.u64(&t.Tags)
-	if c.encoding && t.Crashed || !c.encoding && len(c.buf) > 0 { // versions of feature level 1 know no such
+	if c.encoding && t.Crashed || !c.encoding && len(c.buf) > 0 { // the field does not exist at feature level 1
 		c.boolean(&t.Crashed)
 	}
 }
 
-// ending is how a detached session ends if nobody comes.
+// ending returns how a detached session ends if it expires.
 func (t *terms) ending() ending {
 	if t.Crashed {
 		return crashed
@@ -95,7 +95,7 @@ func (s *session) attached() bool { return s.Node != 0 }
 
 func processDigest(process string) uint64 { return xxhash.Sum64String(process) }
 
-// agree takes over what an attach says of the session.
+// agree copies the session options from an attach.
 func (m *Machine) agree(s *session, x *entry.Attach) {
 	renewed := s.Expiry != x.Expiry
 	s.Connection = x.Connection
@@ -112,7 +112,8 @@ func (m *Machine) agree(s *session, x *entry.Attach) {
 
 func (s *session) timing() *timer { return &s.timer }
 
-// deadline is when a detached session expires, or what an attached one has not adopted goes back.
+// deadline returns when a detached session expires, or when an attached one's unadopted deliveries
+// are requeued.
 func (s *session) deadline() int64 {
 	if s.vhost.suspended() {
 		return 0
@@ -123,7 +124,7 @@ func (s *session) deadline() int64 {
 	return s.expires()
 }
 
-// expires is when a detached session does, 0 for not yet known.
+// expires returns when a detached session expires, or 0 if its timer has not started.
 func (s *session) expires() int64 {
 	if s.Left == 0 {
 		return 0

@@ -7,14 +7,14 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// argumentSessionName names a server-named queue for its session: the client that declares one with
-// that name again has it back for certain.
+// argumentSessionName labels a server-named queue within its session. A later declare with the same
+// label always returns that queue.
 const argumentSessionName = "x-session-name"
 
-// naming is what a queue that a named session had the server name has beside others.
+// naming links a server-named queue to the named session that declared it.
 type naming struct {
-	Maker   uint64 // the session
-	MadeOn  uint16 // channel
+	Maker   uint64 // the declaring session
+	MadeOn  uint16 // the declaring channel
 	Claimed uint64 // epoch in which it was last declared
 }
 
@@ -40,7 +40,7 @@ func (m *Machine) claimName(h *channel, q *queue) {
 	m.touch(q)
 }
 
-// unnamed forgets who had a queue named.
+// unnamed unlinks a server-named queue from the session that declared it.
 func (m *Machine) unnamed(q *queue) {
 	if s := m.session[q.Maker]; s != nil {
 		at, _ := searchQueue(s.generated, q.ID)
@@ -50,9 +50,9 @@ func (m *Machine) unnamed(q *queue) {
 	m.touch(q)
 }
 
-// declaredBefore finds the queue that a client means by declaring one without a name: of its
-// session's the one with the same x-session-name, or else the only one that it has not declared on
-// this attachment and that is the same in all. Nil if there is none.
+// declaredBefore returns the session's server-named queue that a new declare repeats, or nil. That
+// is the one with the same x-session-name, or else the only equivalent one that this connection has
+// not yet declared.
 func (m *Machine) declaredBefore(h *channel, x *entry.QueueDeclare) *queue {
 	if h.session.vhost.queueByName[x.Name] != nil {
 		return nil

@@ -5,18 +5,19 @@ import (
 	"github.com/understudy-mq/understudy/core/pattern"
 )
 
-// Session policies are policies that apply to connections: they give sessions to clients that ask
-// for none, and terms to those that do. The pattern is over the connection's name (or an AMQP 1.0
-// client's container-id).
+// Session policies apply to connections. They give a named session to clients that request none,
+// and set the options of those that do. The pattern is matched against the connection's name, or an
+// AMQP 1.0 client's container-id.
 
-// SessionPolicy is what a vhost's policies say for one connection. The zero value says nothing.
+// SessionPolicy holds the session settings that a vhost's policies give one connection. The zero
+// value sets none.
 type SessionPolicy struct {
-	Policy   string   // name of the one that counts, "" for none
-	Session  string   // what names the session of a client that names none: "connection-name" or "client-id"; "" for nothing
-	Expiry   int64    // seconds, -1 where it says nothing
+	Policy   string   // name of the effective policy, "" for none
+	Session  string   // source of the session key if the client gives none: "connection-name", "client-id" or ""
+	Expiry   int64    // seconds, -1 if not set
 	Dedup    string   // "off", "header", "message-id" or ""
 	InFlight string   // "redeliver", "keep" or ""
-	Headers  []string // that carry a dedup id, beside the broker's own
+	Headers  []string // additional headers that carry a deduplication id
 	// Undecided names a policy that was skipped because its pattern reached the limit of backtracking.
 	Undecided string
 }
@@ -25,7 +26,7 @@ type SessionPolicy struct {
 // connection's name reached the work limit at that Policy. The connection is to be refused.
 const SessionOverBudget = "over-budget"
 
-// The keys of a session policy. KeyUser narrows it to users whose name matches its pattern.
+// The keys of a session policy. keyUser restricts it to users whose name matches a pattern.
 const (
 	keySession      = "session"
 	keyUser         = "session-user"
@@ -58,7 +59,7 @@ func checkPattern(value any, t message.Table) string {
 	return ""
 }
 
-// checkTexts takes a text, or a list of them.
+// checkTexts accepts a string or an array of strings.
 func checkTexts(value any, t message.Table) string {
 	list, isList := value.([]any)
 	if !isList {
@@ -72,8 +73,8 @@ func checkTexts(value any, t message.Table) string {
 	return ""
 }
 
-// SessionPolicy finds the policy for a connection of a user's: of those that match both the one
-// with the highest priority, an operator policy before all others.
+// SessionPolicy returns the highest-priority policy that matches both the user and the connection's
+// name. Operator policies take precedence.
 func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	v := m.vhost[vhost]
 	if v == nil {
@@ -81,7 +82,7 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	}
 	var best *policy
 	undecided, gaveUp := "", false
-	left := m.budget.message // the group applies nothing meanwhile
+	left := m.budget.message // bounded, because the query blocks the group
 	matches := func(p *pattern.Pattern, name string) bool {
 		yes, steps := p.Evaluate(name, left)
 		left, gaveUp = left-steps, p.GaveUp(steps)
@@ -117,8 +118,8 @@ func (m *Machine) SessionPolicy(vhost, user, connection string) SessionPolicy {
 	return x
 }
 
-// patternOf is the pattern that a checked definition has for a key; where there is none, one that
-// matches everything.
+// patternOf compiles the pattern under a key of a validated definition. A missing pattern matches
+// everything.
 func patternOf(t message.Table, key string) *pattern.Pattern {
 	p, err := pattern.Compile(text(t, key))
 	if err != nil {

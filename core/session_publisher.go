@@ -8,12 +8,12 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A publisher that numbers its messages is remembered in constant space: its highest sequence, and
-// a bit for each of those below it that are not too far behind.
+// A publisher that numbers its messages is deduplicated in constant space: its highest sequence
+// number, and a bitmap of the last sequenceBits numbers.
 
 const (
 	sequenceBits  = 4096
-	publishersMax = 64 // of a session
+	publishersMax = 64 // per session
 )
 
 type publisherRow struct {
@@ -93,7 +93,7 @@ func (m *Machine) rememberSequence(s *session, t *token) {
 		m.dedup.publishers++
 	}
 	p := s.publishers[at]
-	if p.recognise(t.Sequence) == isNew { // of a transaction the later ones may be too old by now
+	if p.recognise(t.Sequence) == isNew { // earlier publishes of the same commit may have made it too old
 		p.record(t.Sequence)
 		m.touch(p)
 	}

@@ -7,25 +7,25 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// A channel of a named session is parked when its connection is lost: its transaction and pieces
-// go, what it held without acknowledgement too, and its deliveries, consumers and prefetch wait. At
-// the next attachment deliveries are owed: they are to be sent again under their tags, to the
-// consumer that adopts them (session_adopt.go), before anything new. With KeepInFlight they are not
-// owed, the client still has them.
+// A named session's channel is parked when its connection is lost. It drops its transaction,
+// message fragments and no-ack deliveries, and keeps its other deliveries, consumers and prefetch.
+// After the next attach the deliveries are owed: they are resent under their old tags, before any
+// new ones, to the consumer that adopts them (session_adopt.go). With KeepInFlight the client still
+// has them, and they are not resent.
 
-// again is what a channel of a named session has beside one of an anonymous session.
+// again is the resume and redelivery state of a named session's channel.
 type again struct {
-	Resumed  bool   // it was parked at least once: what follows counts
+	Resumed  bool   // the channel has been parked at least once, so the fields below are valid
 	Parked   bool   // no client has it open
 	Owed     uint32 // deliveries to consumers that are to be sent again; InFlight counts them
 	OwedGets uint32
-	Resent   []resent // what was sent again to consumers without prefetch and is not known to be written
+	Resent   []resent // redeliveries to consumers without a prefetch that may not have reached the socket
 }
 
 // resent is a delivery that was sent again.
 type resent struct {
 	Tag   uint64
-	After uint64 // the highest tag when it was
+	After uint64 // the channel's highest tag at the time of the redelivery
 }
 
 func (a *again) code(c *rowCoder) {
@@ -60,12 +60,12 @@ func (m *Machine) parkAll(s *session) {
 	s.lastUsed = nil
 }
 
-// empty says whether nothing of a parked channel needs to be remembered.
+// empty reports whether a parked channel has no state worth keeping.
 func (h *channel) empty() bool {
 	return h.LastTag <= h.session.Tags && len(h.consumers) == 0 && h.Prefetch == 0 && h.Limit == 0
 }
 
-// park has a channel wait for its client.
+// park suspends a channel until its client resumes the session.
 func (m *Machine) park(h *channel) {
 	m.reportChannelClosed(h)
 	m.rollback(h)
@@ -93,7 +93,7 @@ func (m *Machine) park(h *channel) {
 	m.touch(h)
 }
 
-// resume attaches a session that is there.
+// resume attaches a connection to an existing session.
 func (m *Machine) resume(s *session, x *entry.AttachOwned) {
 	s.State = StateResumed
 	changed := s.Process != x.Process
@@ -196,7 +196,7 @@ func (m *Machine) owe(h *channel, r *ledger.Record) {
 	}
 }
 
-// owedOne counts one of them as sent or settled.
+// owedOne decrements the counts of owed deliveries, after one was resent or settled.
 func (m *Machine) owedOne(h *channel, r *ledger.Record) {
 	m.touch(h)
 	if r.Consumer == 0 {
@@ -210,8 +210,7 @@ func (m *Machine) owedOne(h *channel, r *ledger.Record) {
 	}
 }
 
-// holder is the consumer of the channel that a delivery was made to; nil if it is not there any
-// more.
+// holder returns the consumer that received a delivery, or nil if it is no longer on the channel.
 func (m *Machine) holder(h *channel, r *ledger.Record) *consumer {
 	if c := h.session.vhost.consumerByNumber(r.Consumer); c != nil && c.channel == h {
 		return c
@@ -241,7 +240,7 @@ func (h *channel) timesResent(tag uint64) int {
 	return h.resentTimes[tag]
 }
 
-// unwritten gives back window for a delivery that was sent again.
+// unwritten frees a resent delivery's space in its consumer's window.
 func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 	if c := m.holder(h, r); c != nil && c.Unwritten > 0 {
 		c.Unwritten--
@@ -250,8 +249,8 @@ func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 	}
 }
 
-// writtenAgain renews windows for what was sent again and has reached the socket with delivery tag.
-// It answers the highest of the new tags that have.
+// writtenAgain frees the window space of the redeliveries that reached the socket up to delivery
+// tag. It returns the highest tag of a first delivery that was written by then.
 func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	m.steps += len(h.Resent) * 2 * stepsVisit
 	h.resentTimes = nil
@@ -304,7 +303,7 @@ func (m *Machine) giveUpChannel(h *channel) (done bool) {
 	var claims []*consumer
 	m.steps += len(h.consumers)
 	for _, c := range h.consumers {
-		if c.Claim && c.queue.stream == nil { // a claim on a stream keeps nothing from others
+		if c.Claim && c.queue.stream == nil { // a claim on a stream withholds no messages from other consumers
 			claims = append(claims, c)
 		}
 	}

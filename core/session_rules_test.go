@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What the commands of a channel mean to the world.
+// This file applies a channel's commands to the model of sessions.
 
 func (w *world) open(s *wSession, n uint16) *wChannel {
 	h := s.channels[n]
@@ -26,7 +26,7 @@ func (w *world) closeChannel(h *wChannel) {
 	h.open, h.failed = false, false
 }
 
-// fail is what a refusal does.
+// fail models a channel error.
 func (w *world) fail(h *wChannel) { w.failAs(h, entry.Modified) }
 
 func (w *world) failAs(h *wChannel, how entry.Outcome) {
@@ -49,7 +49,7 @@ func (w *world) failAll(h *wChannel) {
 	}
 }
 
-// usable answers a queue that a channel may use; nil, and the refusal is expected, if it may not.
+// usable returns a queue that the channel may use. Otherwise it expects a refusal and returns nil.
 func (w *world) usable(h *wChannel, name string) *wQueue {
 	q := w.queues[name]
 	if q == nil || q.owner != nil && q.owner != h.session {
@@ -110,7 +110,7 @@ func (h *wChannel) tagged(w *world, tag string) *wConsumer {
 	return nil
 }
 
-// claim finds the consumer that a client means by consuming again.
+// claim returns the former consumer that a new consume adopts, or nil.
 func (w *world) claim(h *wChannel, q *wQueue, tag string, noAck bool) *wConsumer {
 	var best *wConsumer
 	rank := 0
@@ -205,7 +205,7 @@ func (w *world) known(s *wSession, p *wPublish) string {
 	return ""
 }
 
-// enter enqueues a publish, and remembers it if it was.
+// enter enqueues a publish, and on success records it for deduplication.
 func (w *world) enter(s *wSession, p *wPublish) {
 	w.last++
 	q := p.queue
@@ -246,7 +246,7 @@ func (w *world) commit(h *wChannel) {
 	}
 }
 
-// settleAll does what a Settle means.
+// settleAll applies a Settle to the model.
 func (w *world) settleAll(h *wChannel, x *entry.Settle) {
 	tags, good := h.meant(x)
 	if !good {
@@ -267,7 +267,7 @@ func (w *world) settleAll(h *wChannel, x *entry.Settle) {
 	}
 }
 
-// meant is the tags that a settlement means; false if one of them is an error.
+// meant returns the tags that a settlement covers, or false if one is invalid.
 func (h *wChannel) meant(x *entry.Settle) (tags []uint64, good bool) {
 	first, last := x.First, max(x.First, x.Last)
 	epoch := h.session.epoch
@@ -319,7 +319,7 @@ func (w *world) recover(h *wChannel, requeue bool) {
 	}
 }
 
-// written settles what needed no acknowledgement and was sent before a delivery, or is it.
+// written settles the no-ack deliveries that were sent up to and including tag.
 func (w *world) written(h *wChannel, tag uint64) {
 	for i := len(h.order) - 1; i >= 0; i-- {
 		if h.order[i] != tag {
@@ -335,7 +335,7 @@ func (w *world) written(h *wChannel, tag uint64) {
 	}
 }
 
-// generate declares a queue without a name, and answers the name that it should get.
+// generate declares a queue without a name, and returns the name that it should get.
 func (w *world) generate(h *wChannel, fresh string, autoDelete bool) string {
 	s := h.session
 	var same []*wQueue
@@ -379,7 +379,7 @@ func (w *world) answered(s *wSession, epoch uint64) {
 	}
 }
 
-// check judges the effects of a command.
+// check compares a command's effects with the model.
 func (w *world) check(effects []core.Effect) {
 	for _, e := range effects {
 		switch e.Kind {
@@ -421,18 +421,18 @@ func (w *world) check(effects []core.Effect) {
 	w.nobodyWaits()
 }
 
-// late judges a refusal for want of a settlement.
+// late checks that an acknowledgement timeout is justified, and fails the channel.
 func (w *world) late(h *wChannel) {
 	if !h.waits(w.now - timeout) {
 		w.t.Fatalf("s%d.%d has no delivery that is late", h.session.id, h.number)
 	}
-	w.failAs(h, entry.Released) // who took too long
+	w.failAs(h, entry.Released) // a timeout does not count as a failed delivery
 }
 
 // timeout is how long a delivery may await its settlement, in milliseconds.
 const timeout = 30 * 60 * 1000
 
-// waits says whether the client holds a delivery that was sent before a time, or then.
+// waits reports whether the client holds an unsettled delivery that was sent at or before then.
 func (h *wChannel) waits(then int64) bool {
 	for _, f := range h.flight {
 		if h.open && !f.noAck && !f.owed && f.sentAt <= then {
@@ -450,7 +450,7 @@ func (w *world) expected(format string, args ...any) {
 	w.expect = w.expect[1:]
 }
 
-// deliver judges one delivery to a consumer.
+// deliver checks a delivery to a consumer against the model.
 func (w *world) deliver(e *core.Effect) {
 	s := w.sessions[e.Session]
 	if s == nil || s.node != e.Node || s.epoch != e.Epoch {
@@ -477,7 +477,7 @@ func (w *world) deliver(e *core.Effect) {
 	w.take(e, h, c.queue, c)
 }
 
-// again judges a delivery that is sent again.
+// again checks a redelivery against the model.
 func (w *world) again(e *core.Effect, h *wChannel, of func(*wFlight) bool) {
 	f := h.flight[e.Tag]
 	if tag := h.nextOwed(of); tag != e.Tag || f.number != e.Number || !e.Redelivered {
@@ -494,7 +494,7 @@ func (w *world) validateFailures(e *core.Effect, q *wQueue, x *wMessage) {
 	}
 }
 
-// take judges a delivery that is new to the channel.
+// take checks a delivery with a new tag against the model.
 func (w *world) take(e *core.Effect, h *wChannel, q *wQueue, c *wConsumer) {
 	w.expire(q)
 	if len(q.ready) == 0 || q.ready[0].number != e.Number || q.ready[0].redelivered != e.Redelivered || e.Tag != h.last+1 {
@@ -548,7 +548,7 @@ func (w *world) nobodyWaits() {
 	}
 }
 
-// compare judges the machine's own account.
+// compare checks the state machine's listings against the model.
 func (w *world) compare(m *core.Machine) {
 	unacked := map[*wQueue]int{}
 	var got, want []string

@@ -2,29 +2,29 @@ package core
 
 import "github.com/understudy-mq/understudy/core/entry"
 
-// SessionState is how a session came to its attachment.
+// SessionState is whether an attach created, resumed or took over its session.
 type SessionState uint8
 
 // The states.
 const (
 	StateNew       SessionState = iota // made by this attachment
-	StateResumed                       // it was detached
+	StateResumed                       // the session had no connection
 	StateTakenOver                     // it was attached to another connection, which has lost it
 )
 
 func (s SessionState) String() string { return [...]string{"new", "resumed", "taken-over"}[s] }
 
-// An epoch is a generation (of the cluster: each promotion of a standby raises it) and the count of
-// the session's attachments in it, in one number that orders them.
+// An epoch packs the cluster's generation, which each promotion increments, above a count of the
+// session's attachments. Later attachments therefore have higher epochs.
 const epochCounterBits = 40
 
-// EpochParts takes an epoch apart.
+// EpochParts splits an epoch into the cluster's generation and the count of attachments.
 func EpochParts(epoch uint64) (generation, counter uint64) {
 	return epoch >> epochCounterBits, epoch & (1<<epochCounterBits - 1)
 }
 
-// SessionStatus is what a client may know of its session. Apply makes it, so that it is right after
-// a failover too.
+// SessionStatus describes a session to its client. Apply produces it, so that it is current even
+// after a failover.
 type SessionStatus struct {
 	State        SessionState
 	Expiry       uint32 // seconds
@@ -38,8 +38,8 @@ type SessionStatus struct {
 // ChannelStatus is a channel that has been used since the session was made.
 type ChannelStatus struct {
 	Number   uint16
-	Highest  uint64   // delivery tag
-	InFlight []uint64 // tags, the first statusTagsMax of the session
+	Highest  uint64   // the highest delivery tag so far
+	InFlight []uint64 // tags of unsettled deliveries; at most statusTagsMax per session
 }
 
 // PublisherStatus is a publisher that numbers its messages.

@@ -33,8 +33,8 @@ func (s *session) follow(process string) {
 	s.Former = append(slices.Clip(s.Former), digest)
 }
 
-// noteTakeover remembers that the present attachment is ended by one of the same process, in case
-// it still answers.
+// noteTakeover records that the same client process has taken the session over, in case the old
+// connection turns out to be alive.
 func (s *session) noteTakeover(stamp int64) {
 	if len(s.Takeovers) >= takeoversMax {
 		s.Takeovers = slices.Delete(s.Takeovers, 0, 1)
@@ -42,8 +42,8 @@ func (s *session) noteTakeover(stamp int64) {
 	s.Takeovers = append(s.Takeovers, takeover{Epoch: s.Epoch, Stamp: stamp})
 }
 
-// applyAnswered counts a takeover of a connection that was alive. Two that fight over a session
-// would do so for ever.
+// applyAnswered counts a takeover of a live connection. Too many make the session contended,
+// because two connections would otherwise compete for it forever.
 func (m *Machine) applyAnswered(x *entry.Answered) {
 	s := m.session[x.Session]
 	if s == nil {
@@ -65,7 +65,8 @@ func (m *Machine) applyAnswered(x *entry.Answered) {
 	}
 }
 
-// contend detaches a session that is fought over, and has it refuse everybody for a while.
+// contend detaches a session that two connections compete for, and refuses all attaches for
+// contendedWait.
 func (m *Machine) contend(s *session) {
 	s.Contended = m.header.Stamp + contendedWait
 	s.Takeovers = nil

@@ -20,7 +20,7 @@ func named(t coretest.TB) *coretest.Driver {
 	return d
 }
 
-// attached attaches the session of named again and answers its channel 1, which is open.
+// attached attaches the named session "k", and opens and returns its channel 1.
 func attached(d *coretest.Driver) entry.Ref {
 	fx := d.Batch(1, &entry.Attach{Vhost: "/", Key: "k", Expiry: 60})
 	e := only(fx, core.EffectAttached)[0]
@@ -50,7 +50,7 @@ func TestWhatIsSentAgainHasTheWindowOfAConsumerWithoutPrefetch(t *testing.T) {
 	if n := delivered(d.Batch(1, &entry.Written{Ref: ref, Tag: windowMessages + 5})); n != windowMessages {
 		t.Errorf("%d deliveries after all that were sent were written, want %d", n, windowMessages)
 	}
-	// Five of those were new: what is left of them comes once the last one that was sent again is
+	// Five of those deliveries were new. The remaining new ones follow once the last redelivery is
 	// written.
 	fx = only(d.Batch(1, &entry.Written{Ref: ref, Tag: 2 * windowMessages}), core.EffectDelivered)
 	if len(fx) != 5 || fx[0].Tag != 2*windowMessages+6 {
@@ -69,7 +69,7 @@ func TestNewDeliveriesFollowOnceAllIsSentAgain(t *testing.T) {
 	if len(fx) != 4 || fx[0].Tag != windowMessages+1 || fx[0].Redelivered {
 		t.Fatalf("after 4 of what was sent again are written come %+v", fx)
 	}
-	// The new delivery was sent behind everything that was sent again.
+	// The new delivery was sent after all redeliveries, so its Written covers them.
 	if n := delivered(d.Batch(1, &entry.Written{Ref: ref, Tag: windowMessages + 1})); n != 6 {
 		t.Errorf("%d deliveries once the first new one is written, want the 6 that are left", n)
 	}
@@ -104,8 +104,8 @@ func heap() int64 {
 	return int64(s.HeapAlloc)
 }
 
-// idle makes a machine with detached sessions, each with a channel that has a prefetch, and with
-// queues an exclusive queue and a consumer of it.
+// idle returns a state machine with detached sessions, each with a channel that has a prefetch. If
+// queues is set, each also consumes from an exclusive queue.
 func idle(t testing.TB, sessions int, queues bool) *core.Machine {
 	m := core.New(1)
 	index, seq := uint64(1), uint64(0)
@@ -144,7 +144,7 @@ func encode(cmds []entry.Command) []byte {
 	return b
 }
 
-// identified publishes ids from first to last as one entry, and answers how many were new.
+// identified publishes ids from first to last as one entry, and returns how many were new.
 func identified(d *coretest.Driver, ref entry.Ref, first, last int) int {
 	before := coretest.Queues(d.Machine, "/")[0].Ready
 	var cmds []entry.Command
@@ -219,7 +219,7 @@ func TestAttachesOfAbsurdSizeAreRefused(t *testing.T) {
 	}
 }
 
-// TestManyProcessesDoNotGrowASession: of those that it refuses the newest are kept.
+// A session remembers only a bounded number of superseded client processes: the newest.
 func TestManyProcessesDoNotGrowASession(t *testing.T) {
 	d := named(t)
 	attach := func(process int) bool {
@@ -284,8 +284,8 @@ func TestSessionPoliciesAreFoundByConnectionAndUser(t *testing.T) {
 	}
 }
 
-// TestAPromotionKeepsNamedSessions: with what they have in flight, under a generation of its own.
-// Their time begins with the first leader, however long the promotion was in coming.
+// Named sessions keep their deliveries through a promotion, and get a new generation. Their expiry
+// starts with the first leader, however late the promotion was.
 func TestAPromotionKeepsNamedSessions(t *testing.T) {
 	d := named(t)
 	d.Batch(1, publish("x"), &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"}, &entry.QueueDeclare{Ref: ref, Name: "x", Exclusive: true})
@@ -350,7 +350,7 @@ func TestAskingAgainGivesBackTheWindowOfWhatWasNotWritten(t *testing.T) {
 	}
 }
 
-// TestNothingIsSentAgainWhileAClusterDrains: but once the hand-over is taken back.
+// Redeliveries wait during a drain, and are sent once the switchover is cancelled.
 func TestNothingIsSentAgainWhileAClusterDrains(t *testing.T) {
 	d := named(t)
 	d.Batch(1, publish("x"), publish("y"), &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"})
@@ -365,8 +365,7 @@ func TestNothingIsSentAgainWhileAClusterDrains(t *testing.T) {
 	}
 }
 
-// TestARefusalReachesASessionWhoseChannelIsParked: what the node did not let through may be what
-// would have opened it.
+// The command that the node rejected may be the one that would have opened the parked channel.
 func TestARefusalReachesASessionWhoseChannelIsParked(t *testing.T) {
 	d := named(t)
 	fill(d, 1, "x")
@@ -388,8 +387,8 @@ func marked(ref entry.Ref, id string) *entry.Publish {
 	return &entry.Publish{Ref: ref, DedupID: []byte(id), Record: coretest.Record("", "q", nil, "x")}
 }
 
-// TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays: an entry has the batches of nodes and the
-// leader's tick.
+// One entry can hold both a publish that renews a deduplication window and the Tick that would
+// expire it.
 func TestAWindowThatIsUsedInTheVeryEntryOfItsEndStays(t *testing.T) {
 	d := named(t)
 	d.Batch(1, marked(ref, "a"))

@@ -15,12 +15,13 @@ import (
 
 var sessionWalks = coretest.NewWalks("session", "./core -run TestSessionsAgainstTheModel", 20_000, 200)
 
-// TestSessionsAgainstTheModel drives the machine and the world with the same random commands.
+// TestSessionsAgainstTheModel sends the same random commands to the state machine and to the model
+// of sessions.
 func TestSessionsAgainstTheModel(t *testing.T) {
 	sessionWalks.Run(func(seed uint64, operations int) { newRamble(t, seed).run(operations) })
 }
 
-// ramble is one random run.
+// ramble is one random run of the session test.
 type ramble struct {
 	*testing.T
 	seed  uint64
@@ -39,7 +40,7 @@ func newRamble(t *testing.T, seed uint64) *ramble {
 	return x
 }
 
-// Fatalf tells what was done, and how to do it again.
+// Fatalf fails the test with the last steps and the command line that repeats the run.
 func (x *ramble) Fatalf(format string, args ...any) {
 	x.Helper()
 	x.T.Fatalf("%s\n%s\n%s", strings.Join(x.log[max(0, len(x.log)-60):], "\n"), fmt.Sprintf(format, args...), sessionWalks.Again(x.seed))
@@ -91,8 +92,8 @@ func (x *ramble) note(format string, args ...any) {
 	x.log = append(x.log, fmt.Sprintf("%d: ", x.d.Stamp)+fmt.Sprintf(format, args...))
 }
 
-// validate has the world look at the effects of a command, and at those of the ticks that are due
-// then.
+// validate checks against the model the effects of a command, and of the Ticks that are due
+// afterwards.
 func (x *ramble) validate(effects []core.Effect) {
 	for i := range effects {
 		x.log = append(x.log, "    "+coretest.Format(&effects[i]))
@@ -293,8 +294,8 @@ func (x *ramble) down(node uint64) {
 	x.validate(x.d.Control(&entry.NodeUp{Node: node, Nonce: x.r.Uint64() | 1}))
 }
 
-// crash has two sessions on one node take turns at a queue's messages and lose their connections at
-// once, while a third waits for what they leave.
+// crash makes two sessions on one node consume alternate messages of a queue and then lose their
+// connections together, while a third waits for the requeued messages.
 func (x *ramble) crash() {
 	crashed := uint64(1 + x.one(2))
 	x.attachOn(3-crashed, entry.Attach{})
@@ -325,9 +326,9 @@ func (x *ramble) crash() {
 	x.waitFor(pick(x, int64(60_000), 61_000))
 }
 
-// comeBack has a session with several consumers of one queue lose its connection with deliveries in
-// flight, and its client come back to some of them on other channels or under other tags, some in a
-// transaction, and wait until what it has not adopted goes back.
+// comeBack disconnects a session that has several consumers of one queue and deliveries in flight.
+// Its client resumes some of them, on other channels, under other tags or in a transaction, and
+// waits until the rest is requeued.
 func (x *ramble) comeBack() {
 	a := entry.Attach{Key: pick(x, "k", "l"), Expiry: 60, KeepInFlight: x.coin(4)}
 	queue, tags := pick(x, "a", "a", "limited", "single"), []string{"t", "u", "v"}
@@ -353,7 +354,7 @@ func (x *ramble) comeBack() {
 	}
 	x.lose(s)
 	x.attach(a)
-	if x.coin(2) { // not all that is owed is sent at once
+	if x.coin(2) { // a small prefetch makes some redeliveries wait
 		x.onOne(a.Key, func(h *wChannel) {
 			h.prefetch, h.limit = 1, 0
 			x.do(h, &entry.Qos{Ref: h.ref(), Prefetch: 1})
@@ -372,7 +373,8 @@ func (x *ramble) comeBack() {
 	x.waitFor(pick(x, int64(20), 30_000, 31_000))
 }
 
-// fight has connections take a session from one another, of which most still answer.
+// fight makes connections take a session over from each other, mostly while the previous one is
+// alive.
 func (x *ramble) fight() {
 	a := entry.Attach{Key: pick(x, "k", "l", "m"), Process: pick(x, "", "A"), Expiry: pick(x, uint32(60), 0)}
 	for range 4 + x.one(3) {
@@ -386,8 +388,8 @@ func (x *ramble) fight() {
 	}
 }
 
-// onOne does something on a channel of the session with a key, one of two; nothing where that has
-// failed.
+// onOne calls do with one of the named session's two channels, unless the session is detached or
+// has failed.
 func (x *ramble) onOne(key string, do func(*wChannel)) {
 	s := x.w.find(key)
 	if s == nil || s.node == 0 || s.failed {
@@ -462,7 +464,7 @@ func (x *ramble) stale() {
 	if s == nil || s.epoch < 2 {
 		return
 	}
-	if s.node != 0 { // nor does another node speak for it
+	if s.node != 0 { // commands from another node must be ignored too
 		x.validate(x.d.Batch(3-s.node, &entry.Publish{
 			Ref:    entry.Ref{Session: s.id, Epoch: s.epoch, Channel: 1},
 			Record: coretest.Record("", "a", nil, "of another node"),
@@ -543,7 +545,8 @@ func (x *ramble) publish(h *wChannel) {
 		Record: coretest.Record("", queue, nil, "x")})
 }
 
-// near is a sequence about the edge of a publisher's window, or far ahead.
+// near returns a sequence number near the edge of a publisher's deduplication window, or far ahead
+// of it.
 func (w *world) near(s *wSession, name string, r *rand.Rand) uint64 {
 	highest := s.highest[name]
 	if highest > 5000 && r.IntN(2) == 0 {
@@ -568,11 +571,11 @@ func (x *ramble) settle(h *wChannel) {
 			s.First -= uint64(x.one(int(min(s.First, 3))))
 		}
 	case s.Last != 0 && h.flight[s.Last] == nil && h.sent[s.Last] != h.session.epoch && s.Last <= h.last:
-		return // what was sent with a delivery of long ago, the machine need not know
+		return // the state machine may have forgotten which connection an old delivery was sent on
 	}
 	x.w.settleAll(h, s)
 	x.do(h, s)
-	if h.tx && x.coin(5) { // a commit may be long in coming
+	if h.tx && x.coin(5) { // sometimes delay the commit for a long time
 		x.waitFor(2_000_000)
 	}
 }

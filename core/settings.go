@@ -15,7 +15,7 @@ const none = -1
 // in milliseconds.
 const expiryMax = 10 * 365 * 24 * 3600 * 1000
 
-// priorityMax is the highest priority of a message, and the most that x-max-priority may say.
+// priorityMax is the highest message priority, and the limit of x-max-priority.
 const priorityMax = 255
 
 // overflow is what a queue does with a message that it has no room for.
@@ -24,17 +24,17 @@ type overflow uint8
 const (
 	dropHead overflow = iota
 	rejectPublish
-	rejectPublishDLX // and the refused message is dead-lettered
+	rejectPublishDLX // like rejectPublish, but also dead-letters the message
 )
 
 var overflowNames = []string{dropHead: "drop-head", rejectPublish: "reject-publish", rejectPublishDLX: "reject-publish-dlx"}
 
-// settings is what a queue's arguments mean. Times are milliseconds.
+// settings holds a queue's parsed arguments. Times are in milliseconds.
 type settings struct {
 	streamSettings
 	quorum         bool
-	ttl            int64 // of messages
-	expires        int64 // of the queue while nobody uses it
+	ttl            int64 // x-message-ttl
+	expires        int64 // x-expires: how long the queue may stay unused
 	maxLength      int64 // ready messages
 	maxBytes       int64 // of the ready messages' bodies
 	overflow       overflow
@@ -42,21 +42,21 @@ type settings struct {
 	deadExchange   string
 	hasDeadKey     bool
 	deadKey        string
-	deadOwn        bool // no policy has a say in the route of its dead letters
-	deadAlways     bool // it was declared to dead-letter, so that annotations have what that needs
-	deadNoLoss     bool // a queue that is full takes a dead letter all the same
+	deadOwn        bool // the dead-letter route comes from the queue's arguments, not from a policy
+	deadAlways     bool // declared with a dead-letter exchange, so its messages have their routing data annotated
+	deadNoLoss     bool // the dead-letter strategy is at-least-once
 	maxPriority    uint8
-	ranked         bool // it has a quorum queue's priorities: lanes.go
+	ranked         bool // it has a quorum queue's priorities: see queue_lanes.go
 	singleActive   bool
 	deliveryLimit  int64
-	consumerExpiry int64 // of an unsettled delivery
+	consumerExpiry int64 // acknowledgement timeout
 	retry          retry
 	retryMin       int64
 	retryMax       int64
 	noLocal        string // ArgumentNoLocal
 }
 
-// retry is which deliveries that are given back return late.
+// retry selects which requeued messages are delayed: x-delayed-retry-type.
 type retry uint8
 
 const (
@@ -68,7 +68,7 @@ const (
 
 var retryNames = []string{retryNone: "disabled", retryAll: "all", retryFailed: "failed", retryReturned: "returned"}
 
-// deliveryLimitQuorum is the delivery limit of a quorum queue that does not say another.
+// deliveryLimitQuorum is a quorum queue's default delivery limit.
 const deliveryLimitQuorum = 20
 
 // settingsOf reads arguments that checkQueueArguments has passed.
@@ -113,8 +113,8 @@ func settingsOf(t message.Table) settings {
 	return s
 }
 
-// argumentCheck judges the value of an argument; "" is good, anything else what RabbitMQ says is
-// wrong.
+// argumentCheck validates an argument's value. It returns RabbitMQ's error text, or "" if the value
+// is valid.
 type argumentCheck func(value any, t message.Table) string
 
 var (
@@ -122,8 +122,8 @@ var (
 	checkRetry    = oneOf("invalid_delayed_retry_type", retryNames...)
 )
 
-// queueChecks are the arguments that RabbitMQ knows for queues, with the types that have each, in
-// the order of judgement. Those without a check mean nothing here.
+// queueChecks lists RabbitMQ's queue arguments in the order of validation, with the queue types
+// that support each. Those without a check are validated elsewhere or ignored.
 var queueChecks = []struct {
 	key   string
 	of    queueTypes
@@ -131,21 +131,21 @@ var queueChecks = []struct {
 }{
 	{"x-expires", classic | quorum, checkExpires},
 	{"x-message-ttl", classic | quorum, checkTime},
-	{argumentDeadExchange, classic | quorum, nil}, // judged before all others
+	{argumentDeadExchange, classic | quorum, nil}, // validated separately, before all others
 	{"x-dead-letter-routing-key", classic | quorum, checkDeadKey},
 	{argumentStrategy, quorum, checkStrategy},
 	{"x-max-length", classic | quorum, checkNotNegative},
 	{"x-max-length-bytes", classic | quorum | stream, checkNotNegative},
 	{"x-max-in-memory-length", quorum, checkNotNegative},
 	{"x-max-in-memory-bytes", quorum, checkNotNegative},
-	{"x-max-priority", classic | quorum, checkMaxPriority}, // RabbitMQ's quorum queues take no notice of it
+	{"x-max-priority", classic | quorum, checkMaxPriority}, // RabbitMQ's quorum queues ignore it
 	{"x-overflow", classic | quorum, oneOf("invalid_overflow", overflowNames...)},
 	{"x-queue-mode", classic, checkMode},
 	{"x-queue-version", classic, checkVersion},
 	{"x-single-active-consumer", classic | quorum, checkBool},
 	{"x-quorum-initial-group-size", quorum, checkNotNegative},
 	{argumentDeliveryLimit, quorum, checkInteger},
-	{"x-consumer-timeout", classic | quorum, checkExpires}, // of classic ones before RabbitMQ 4.3
+	{"x-consumer-timeout", classic | quorum, checkExpires}, // classic queues had it before RabbitMQ 4.3
 	{"x-delayed-retry-type", quorum, checkRetry},
 	{"x-delayed-retry-min", quorum, checkTime},
 	{"x-delayed-retry-max", quorum, checkTime},
@@ -157,8 +157,8 @@ var queueChecks = []struct {
 	{"x-stream-max-segment-size-bytes", stream, nil},
 }
 
-// rejects says whether queues of the types have no such argument, while others have it. What no
-// type has is nobody's business.
+// rejects reports whether an argument is supported only by other queue types. Unknown arguments are
+// not rejected.
 func (of queueTypes) rejects(argument string) bool {
 	for i := range queueChecks {
 		if x := &queueChecks[i]; x.key == argument {
@@ -168,9 +168,9 @@ func (of queueTypes) rejects(argument string) bool {
 	return false
 }
 
-// SplitArguments parts a queue's arguments: the names of those that its type lacks, for which a
-// client that declares it is refused, and a table of all others. Definitions of other versions may
-// have some.
+// SplitArguments returns a queue's arguments without those that its type does not support, and the
+// names of the removed ones. A declare with them is refused, but definitions from other versions
+// may contain them.
 func SplitArguments(arguments []byte) (known []byte, unsupported []string) {
 	t := tableOf(arguments)
 	of := typeOf(t)
@@ -221,8 +221,8 @@ func (v *vhost) checkQueueArguments(name string, arguments []byte) (Code, string
 	return CodeOK, ""
 }
 
-// checkQueueType accepts classic and quorum, which mean the same replicated queue here, and streams
-// where the log may have them.
+// checkQueueType accepts classic and quorum, which are both replicated here, and stream if the
+// feature level allows it.
 func (v *vhost) checkQueueType(name string, t message.Table) (Code, string) {
 	value, ok := t.Get(argumentQueueType)
 	if !ok || value == "classic" || value == queueTypeQuorum || value == queueTypeStream && v.header.Level >= entry.LevelStreams {
@@ -329,7 +329,7 @@ const (
 	argumentTimeout  = "x-consumer-timeout"
 )
 
-// checkConsumer refuses arguments of a new consumer.
+// checkConsumer validates the arguments of a new consumer.
 func checkConsumer(q *queue, arguments []byte) (Code, string) {
 	t, err := message.ParseTable(arguments)
 	if err != nil {
@@ -358,7 +358,7 @@ func argumentInteger(arguments []byte, key string) (int64, bool) {
 	return message.Integer(value)
 }
 
-// oneOf accepts some texts only.
+// oneOf returns a check that accepts only the given strings.
 func oneOf(wrong string, texts ...string) argumentCheck {
 	return func(value any, _ message.Table) string {
 		text, ok := value.(string)

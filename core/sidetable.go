@@ -5,35 +5,34 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Some messages have more than a record: the pieces of a big body, annotations. Each such thing
-// lies beside the message: in a row of a side table, under the message's number, for as long as
-// queues and deliveries refer to the message. The flags of a reference say whether there is
-// anything: flagFragmented for pieces, flagSideData for all else. So side tables cost a plain
-// message one test of its flags.
+// Data that only some messages have, such as the parts of a large body or annotations, is a row of
+// a side table. The row is keyed by the message's number, and lives while queues or deliveries
+// refer to the message. A reference's flags show that such rows exist: flagFragmented for parts,
+// flagSideData for the rest. A plain message therefore costs one test of its flags.
 //
-// Side rows come and go by this file alone. A new table is a type that implements sideTable, a line
-// in sideTables, and a field in beside for what its rows are made of.
+// Only this file creates and deletes side rows. A new table needs a type that implements sideTable,
+// a line in sideTables, and a field in sideData.
 
-// sideData is what is to lie beside a message that is about to enter queues; the zero value is
-// nothing.
+// sideData is the input for a new message's side-table rows. The zero value creates none.
 type sideData struct {
-	of          uint64         // the message that this one is made of: what lies beside it is passed on; 0 for none
-	parts       []message.Part // of a big body
+	of          uint64         // the original message, whose side rows this one inherits; 0 for none
+	parts       []message.Part // the parts of a large body
 	annotations *annotationData
-	queue       uint32   // that has the message, or had the one that it is made of; 0 for none
-	remarked    bool     // there will be remarks
-	tracing     *tracing // of a message that begins to be traced
+	queue       uint32   // the queue of the message, or of its original; 0 for none
+	remarked    bool     // create an empty row for consumer annotations
+	tracing     *tracing // starts tracing the message
 }
 
 func (x *sideData) nothing() bool {
 	return x.of == 0 && len(x.parts) == 0 && x.annotations == nil && x.tracing == nil
 }
 
-// sideTable is a table of rows that lie beside messages.
+// sideTable is a table of optional per-message rows.
 type sideTable interface {
-	// lay makes the row of a message that gets refs references; false if the table has none for it.
+	// lay creates a message's row with refs references. It returns false if x has no data for this
+	// table.
 	lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool
-	// find answers the row of a message, nil for none.
+	// find returns the row of a message, nil for none.
 	find(v *vhost, number uint64) sideObject
 	// drop ends one reference to a message.
 	drop(m *Machine, v *vhost, number uint64)
@@ -42,7 +41,7 @@ type sideTable interface {
 	load(m *Machine, t table, c *rowCoder) bool
 }
 
-// flagged is a side table with the flag that references have to messages with a row in it.
+// flagged pairs a side table with the flag that marks references to messages with a row in it.
 type flagged struct {
 	flag uint32
 	sideTable
@@ -50,7 +49,7 @@ type flagged struct {
 
 var sideTables = []flagged{{flagFragmented, contentTable{}}, {flagSideData, annotationTable{}}, {flagSideData, remarkTable{}}}
 
-// putSideData has x lie beside r, a new message that refs queues are about to get.
+// putSideData creates the side rows of a new message r that is about to enter refs queues.
 func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	if x.nothing() {
 		return
@@ -65,8 +64,8 @@ func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	}
 }
 
-// layMore has x lie beside r, one reference to a message that is in its queues already. All rows
-// count the references with the flag.
+// layMore adds side rows to an already enqueued message, and flags its reference r. Each of its
+// rows counts the flagged references.
 func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	refs := uint32(1)
 	for i := range m.sides {
@@ -87,7 +86,7 @@ func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	r.Flags |= flagSideData
 }
 
-// dropSideData ends one reference to what lies beside a message.
+// dropSideData releases one reference to each of a message's side rows.
 func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	for i := range m.sides {
 		if s := &m.sides[i]; r.Flags&s.flag != 0 {
@@ -96,10 +95,10 @@ func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	}
 }
 
-// sideRow is how every row of a side table begins.
+// sideRow has the fields that every row of a side table starts with.
 type sideRow struct {
 	Vhost  uint32
-	Number uint64 // the message's
+	Number uint64 // the message's number
 	Refs   uint32 // queues and deliveries that refer to the message
 }
 
@@ -109,7 +108,8 @@ func (t *sideRow) codeSide(c *rowCoder) {
 	c.u32(&t.Refs)
 }
 
-// sideObject is a row of a side table; side answers its beginning and its place in sideRows.list.
+// sideObject is a row of a side table. side returns its common fields and its index in
+// sideRows.list.
 type sideObject interface {
 	object
 	side() (row *sideRow, at *int)
@@ -139,7 +139,8 @@ func (s *sideRows[T]) find(number uint64) sideObject {
 	return nil
 }
 
-// drop ends one reference to a message; true if it was the last, with which the row goes.
+// drop releases one reference to a message's row. If that was the last, it deletes the row and
+// returns true.
 func (s *sideRows[T]) drop(m *Machine, number uint64) (o T, last bool) {
 	o, ok := s.of[number]
 	if !ok {

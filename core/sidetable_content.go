@@ -31,8 +31,8 @@ func (t *contentRow) code(c *rowCoder) {
 // contentTable is the side table of big messages.
 type contentTable struct{}
 
-// lay implements sideTable. A message that is made of another one shares its pieces, and has
-// references of its own to them.
+// lay implements sideTable. A message derived from another shares the original's parts, and adds
+// its own references to them.
 func (contentTable) lay(m *Machine, v *vhost, number uint64, refs uint32, x sideData) bool {
 	parts := x.parts
 	if from := v.contents.of[x.of]; from != nil {
@@ -70,14 +70,14 @@ func (contentTable) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// contentOf says where a message's content is. The record itself comes along where the entry at
-// hand carries it.
+// contentOf returns the location of a message's content, with the record itself if it is in the
+// current entry.
 func (m *Machine) contentOf(v *vhost, r *ready.Ref) (c Content) {
 	m.locate(&c, v, r)
 	return c
 }
 
-// locate is contentOf in place, for what is done for each message.
+// locate is contentOf without a copy, for the hot path.
 func (m *Machine) locate(c *Content, v *vhost, r *ready.Ref) {
 	c.Number, c.Loc, c.Size = r.Number, message.Loc(r.Loc), r.Size
 	if c.Loc.Index() == m.index {
@@ -87,7 +87,7 @@ func (m *Machine) locate(c *Content, v *vhost, r *ready.Ref) {
 	c.Parts = v.partsOf(r)
 }
 
-// partsOf are the pieces of a big message's body, nil of another one's.
+// partsOf returns the parts of a large message's body, or nil for any other message.
 func (v *vhost) partsOf(r *ready.Ref) []message.Part {
 	if r.Flags&flagFragmented == 0 || v.contents.of[r.Number] == nil {
 		return nil
@@ -95,7 +95,7 @@ func (v *vhost) partsOf(r *ready.Ref) []message.Part {
 	return v.contents.of[r.Number].Parts
 }
 
-// sizeOf is the bytes that a message is kept in: its record's, and of a big one its pieces'.
+// sizeOf returns a message's stored size in bytes: its record plus any parts.
 func (v *vhost) sizeOf(r *ready.Ref) uint64 {
 	if r.Flags&flagFragmented == 0 {
 		return uint64(r.Size)

@@ -11,9 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// Witnessed has machines keep one more side table. Its rows lie beside every message that has
-// anything beside it, and say which message was published at first: so a test can tell whether side
-// rows go where their message goes.
+// Witnessed adds a test side table to a constructor's state machines. Every message with side data
+// gets a row that names the originally published message, so a test can check that side rows follow
+// their messages.
 func Witnessed(make func(group uint64) *Machine) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := make(group)
@@ -43,7 +43,7 @@ func (t *witnessRow) code(c *rowCoder) {
 	c.u64(&t.Origin)
 }
 
-// witnesses is the table, by vhost.
+// witnesses is the test side table, by vhost.
 type witnesses map[*vhost]*sideRows[*witness]
 
 func (w witnesses) rows(v *vhost) *sideRows[*witness] {
@@ -80,8 +80,8 @@ func (w witnesses) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// AuditWitnesses checks that of all messages with the same record, which is where the published
-// one's was written, the witnesses name the same origin, and of others another one.
+// AuditWitnesses checks that two messages' witness rows name the same origin exactly if the
+// messages share a record.
 func AuditWitnesses(m *Machine) (messages int, err error) {
 	w := m.sides[len(m.sides)-1].sideTable.(witnesses)
 	var wrong []error
@@ -106,7 +106,7 @@ func AuditWitnesses(m *Machine) (messages int, err error) {
 	return messages, errors.Join(wrong...)
 }
 
-// eachReference visits all that refers to messages of a vhost.
+// eachReference visits every reference to a message of the vhost.
 func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
 	for _, q := range v.queues {
 		q.ready.each(func(r ready.Ref) { visit(&r) })

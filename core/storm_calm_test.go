@@ -9,32 +9,31 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// published is a publish that its session identifies.
+// published identifies a publish by its session and deduplication id.
 type published struct {
 	session uint64
 	id      string
 }
 
-// calm looks at what an entry does to each message: none may vanish but for a reason that the entry
-// gives, none comes back, what is known of it stays, nothing overtakes, and what was taken in is
-// not taken in again.
+// calm checks each entry's effect on every message. No message may vanish without a cause in the
+// entry, reappear, lose its metadata, overtake another, or be enqueued twice.
 type calm struct {
-	off   bool // its rules assume that a command takes effect in its own entry
+	off   bool // disables the checks, which assume that a command takes effect in its own entry
 	t     coretest.TB
 	d     *coretest.Driver
-	taken map[published]int64 // when a session's publish was taken in
+	taken map[published]int64 // when each publish with an id was accepted
 
 	node    uint64
 	cmds    []entry.Command
 	had     map[core.CopyOf]core.Copy
 	queues  map[[2]uint32]core.QueueLook
 	last    map[uint32]core.Minted
-	refused bool // a command of the entry was
-	// remarked says that a client has something to say of messages.
+	refused bool // a command of the entry was refused
+	// remarked is set if the entry has a settlement with annotations.
 	remarked bool
 
-	records map[message.Loc]taken     // what was published, whatever became of it
-	entered map[published]message.Loc // what a queue has had
+	records map[message.Loc]taken     // all publishes so far, by log location
+	entered map[published]message.Loc // the publishes that have entered a queue
 
 	kept     map[core.MessageOf]core.Annotations
 	topology uint64
@@ -78,7 +77,7 @@ func (c *calm) after(effects []core.Effect) {
 			c.t.Fatalf("message %d of queue %d has come back, the last was %d", at.Number, at.Queue, c.last[at.Vhost].Messages)
 		}
 	}
-	if len(c.cmds) == 1 { // else it may have been out meanwhile
+	if len(c.cmds) == 1 { // in a longer batch, a message may have been delivered and requeued
 		c.inOrder(has)
 	}
 	c.note()
@@ -88,7 +87,8 @@ func (c *calm) after(effects []core.Effect) {
 	c.once(has, len(only(effects, core.EffectConfirmed)) > 0)
 }
 
-// same checks what must not change of a message, or only grow.
+// same checks that a message's fixed fields are unchanged, and that its failure count and
+// redelivered flag were not reset.
 func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
 	if old.Loc != x.Loc || old.Size != x.Size || old.Priority != x.Priority || old.Expires != x.Expires ||
 		old.Redelivered && !x.Redelivered || x.Failures < old.Failures {
@@ -105,7 +105,7 @@ func (c *calm) same(at core.CopyOf, old, x *core.Copy) {
 	}
 }
 
-// mayEnd says whether an entry may end a message of a queue that is still there.
+// mayEnd reports whether the entry explains a message's removal from a queue that still exists.
 func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool {
 	if old.Expires != 0 && old.Expires <= c.d.Machine.Stamp() || look.Limited || c.queues[[2]uint32{at.Vhost, at.Queue}].Limited {
 		return true
@@ -114,7 +114,7 @@ func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool
 		entry.KindGet, entry.KindWritten, entry.KindSettle) {
 		return true
 	}
-	if c.refused && (old.Place == core.CopyUnwritten || len(c.cmds) > 1) { // it may have been taken in this very batch
+	if c.refused && (old.Place == core.CopyUnwritten || len(c.cmds) > 1) { // it may have been delivered in this batch
 		return true
 	}
 	limited := look.DeliveryLimit >= 0 && int64(old.Failures) >= look.DeliveryLimit
@@ -140,7 +140,7 @@ func (c *calm) mayEnd(at core.CopyOf, old *core.Copy, look *core.QueueLook) bool
 			if c.holds(&x.Ref, old) && (old.Place == core.CopyUnwritten || len(c.cmds) > 1) {
 				return true
 			}
-			// what is given away without acknowledgement is still there, unwritten
+			// These commands remove no message: a no-ack delivery stays until it is written.
 		case *entry.Get, *entry.Consume, *entry.Publish, *entry.Fragment:
 		default:
 			if old.Place == core.CopyUnwritten || len(c.cmds) > 1 {
@@ -164,13 +164,12 @@ func (c *calm) only(kinds ...entry.Kind) bool {
 	return true
 }
 
-// holds says whether a channel has, or within this batch may have got, a message.
+// holds reports whether a channel has, or within this batch may have got, a message.
 func (c *calm) holds(r *entry.Ref, old *core.Copy) bool {
 	return old.Session == r.Session && old.Channel == r.Channel || len(c.cmds) > 1
 }
 
-// inOrder checks that nothing that has waited all along was overtaken by what is in flight now and
-// was not.
+// inOrder checks that no newly delivered message has overtaken one that stayed ready.
 func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 	type first struct {
 		number   uint64
@@ -202,8 +201,8 @@ func (c *calm) inOrder(has map[core.CopyOf]core.Copy) {
 	}
 }
 
-// answered checks that a lone publish on a channel that confirms is confirmed, nacked or refused,
-// once.
+// answered checks that an entry's only publish, on a channel in confirm mode, gets exactly one
+// confirm, nack or refusal.
 func (c *calm) answered(effects []core.Effect) {
 	if len(c.cmds) != 1 {
 		return
@@ -228,11 +227,11 @@ func (c *calm) answered(effects []core.Effect) {
 	}
 }
 
-// remembered is for how long what a session has published is known at least, in milliseconds.
+// remembered is the minimum lifetime of a deduplication id, in milliseconds.
 const remembered = 600_000
 
-// once checks that a lone publish which its session has identified does nothing where it was taken
-// in before, and confirmed: else it may have been refused and made a dead letter.
+// once checks that a duplicate of a confirmed publish enqueues nothing. Unconfirmed ones are
+// exempt, because they may have been rejected and dead-lettered.
 func (c *calm) once(has map[core.CopyOf]core.Copy, confirmed bool) {
 	p, ok := c.cmds[0].(*entry.Publish)
 	if !ok || len(c.cmds) != 1 || len(p.DedupID) == 0 {

@@ -10,19 +10,18 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// inquest asks, after an entry of one command, of each dead letter that the entry has made: which
-// message was it, why did that die, does the letter say so, and has it gone where that message's
-// queue sends it; and of each message that can only have died: where is its letter. What a letter
-// has to say and where it goes is worked out here anew; only finding the queues that an exchange
-// leads to is the machine's own.
+// inquest checks the dead letters of an entry with one command. Each new dead letter must match a
+// message that died, record the right cause, and reach the right queues. Each message that must
+// have died needs a dead letter. The expectations are computed independently, except that they use
+// the state machine's router.
 type inquest struct {
 	*calm
 	has     map[core.CopyOf]core.Copy
 	looks   map[[2]uint32]core.QueueLook
 	letters map[core.MessageOf]core.Annotations
-	victims map[message.Loc][]*victim // messages that have left their queues, by what they say
+	victims map[message.Loc][]*victim // messages that have left their queues, by content location
 	placed  map[core.MessageOf][]uint32
-	still   bool // nothing of exchanges, bindings and policies has changed
+	still   bool // the entry changed no exchange, binding or policy
 }
 
 // victim is a message that has left its queue.
@@ -31,26 +30,26 @@ type victim struct {
 	look        core.QueueLook
 	annotations *core.Annotations // nil for none
 	reasons     []string          // why it may have died
-	certain     bool              // it has died
+	certain     bool              // dead-lettering is the only explanation for its removal
 	died        int64             // stamp, 0 for now
-	number      uint64            // of its letter, 0 for none
-	reason      string            // that the letter gives
-	tag         uint64            // of one in flight, and
+	number      uint64            // number of its dead letter, 0 for none
+	reason      string            // the reason that its dead letter records
+	tag         uint64            // its delivery tag, if it was in flight
 	session     uint64
 	channel     uint16
 	lane        int
 }
 
-// inFlight says whether it died while it was in flight.
+// inFlight reports whether the message died while it was delivered to a client.
 func (v *victim) inFlight() bool { return v.reason == "rejected" || v.reason == "delivery_limit" }
 
-// inquests is how much the inquests of a run have looked at.
+// inquests counts the cases that a run's dead-letter checks have covered.
 type inquests struct {
-	letters      int // that were made
-	unknown      int // of which, nobody can tell what they were: of what was delayed, or came in a transaction
-	destinations int // letters for whose destination only one answer was right
-	deaths       int // messages that had died of something
-	ordered      int // pairs of letters whose order was promised
+	letters      int // dead letters created
+	unknown      int // dead letters whose original is unknown, because it was delayed or in a transaction
+	destinations int // dead letters whose destinations could be predicted
+	deaths       int // messages that certainly died
+	ordered      int // pairs of dead letters with a guaranteed order
 }
 
 func (c *calm) inquire(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
@@ -91,7 +90,7 @@ func (q *inquest) findVictims() {
 			continue
 		}
 		look, there := q.looks[[2]uint32{at.Vhost, at.Queue}]
-		if !there { // it may have died before its queue went
+		if !there { // the message may have died before its queue was deleted
 			look = q.queues[[2]uint32{at.Vhost, at.Queue}]
 		}
 		v := &victim{at: at, look: look, died: old.Died, tag: old.Tag, session: old.Session, channel: old.Channel, lane: old.Priority}
@@ -107,8 +106,8 @@ func (q *inquest) findVictims() {
 	}
 }
 
-// outcomes are the deaths that a message may have died, and whether something else may have become
-// of it.
+// outcomes returns the reasons for which a message may have died, and whether it may have left its
+// queue in another way.
 func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []string, other bool) {
 	if old.Place == core.CopyUnwritten {
 		return nil, true
@@ -146,8 +145,7 @@ func (q *inquest) outcomes(old *core.Copy, look *core.QueueLook) (reasons []stri
 	return reasons, false
 }
 
-// die is what the letter of a message says that has died in a queue, and the keys by which it is
-// sent on.
+// die returns the expected annotations and routing keys of a message's dead letter.
 func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string, died int64) (x core.Annotations, keys []string) {
 	if died == 0 {
 		died = q.d.Machine.Stamp()
@@ -183,8 +181,8 @@ func (q *inquest) die(old *core.Annotations, look *core.QueueLook, reason string
 	return x, keys
 }
 
-// leads answers the queues that a letter goes to, where none of them is too full; seed is the
-// vhost's last message before it.
+// leads returns a dead letter's destinations, assuming that none is full. seed is the vhost's
+// previous message number.
 func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, headers []byte, seed uint64) []uint32 {
 	routes := core.RoutesOf(q.d.Machine, vhost, x.Exchange, keys, headers, seed)
 	return slices.DeleteFunc(routes, func(id uint32) bool {
@@ -194,14 +192,14 @@ func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, header
 				return false
 			}
 			if d.Queue == name {
-				return true // it has come back by itself
+				return true // a cycle without a client's reject
 			}
 		}
 		return false
 	})
 }
 
-// explain finds the message that a letter was.
+// explain finds the original message of a dead letter.
 func (q *inquest) explain(at core.MessageOf) {
 	letter := q.letters[at]
 	loc := q.has[core.CopyOf{Vhost: at.Vhost, Queue: q.placed[at][0], Number: at.Number}].Loc
@@ -216,7 +214,7 @@ func (q *inquest) explain(at core.MessageOf) {
 			}
 		}
 	}
-	if len(q.victims[loc]) == 0 && !q.publishedNow(loc) { // a delay that is over, or a commit
+	if len(q.victims[loc]) == 0 && !q.publishedNow(loc) { // it came from a delay or a commit
 		q.seen.unknown++
 		return
 	}
@@ -252,11 +250,12 @@ type corpse struct {
 	died        int64
 }
 
-// corpsesMax is how many messages that may have died in passing are looked at.
+// corpsesMax limits the candidates that inPassing examines.
 const corpsesMax = 400
 
-// inPassing looks for a message that was made and died in this very entry, and whose letter this
-// is; the keys are those that sent it on. It may not have looked at all.
+// inPassing searches for a dead letter's original among the messages that were both created and
+// dead-lettered in this entry. It returns the routing keys used; all is false if the search was cut
+// short.
 func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc message.Loc) (keys []string, found, all bool) {
 	var list []corpse
 	for _, v := range q.victims[loc] {
@@ -289,7 +288,7 @@ func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc mes
 	return nil, false, len(list) <= corpsesMax
 }
 
-// corpse is a message as it may die at once in a queue that it has come to.
+// corpse returns a candidate for a message that enters a queue and dies there at once.
 func (q *inquest) corpse(vhost, id uint32, x *core.Annotations) corpse {
 	c := corpse{annotations: x, queue: id}
 	look := q.looks[[2]uint32{vhost, id}]
@@ -305,7 +304,7 @@ func (q *inquest) corpse(vhost, id uint32, x *core.Annotations) corpse {
 	return c
 }
 
-// published are the messages that the entry's publish has become.
+// published returns a candidate for each queue that the entry's publish has entered.
 func (q *inquest) published(vhost uint32) (list []corpse) {
 	r, properties := read(q.cmds[0].(*entry.Publish))
 	x := annotationsOf(&r, &properties)
@@ -317,7 +316,7 @@ func (q *inquest) published(vhost uint32) (list []corpse) {
 		}
 		list = append(list, c)
 		if c.annotations = nil; len(r.Exchange) == 0 {
-			list = append(list, c) // one that needs no annotations
+			list = append(list, c) // the same message without annotations
 		}
 	}
 	return list
@@ -326,7 +325,7 @@ func (q *inquest) published(vhost uint32) (list []corpse) {
 // headersOf are the headers that a message was published with.
 func (q *inquest) headersOf(loc message.Loc) []byte { return q.records[loc].headers }
 
-// arrived checks where a letter is.
+// arrived checks that a dead letter is in the expected queues.
 func (q *inquest) arrived(at core.MessageOf, x *core.Annotations, keys []string, loc message.Loc) {
 	if !q.still {
 		return
@@ -345,7 +344,8 @@ func (q *inquest) arrived(at core.MessageOf, x *core.Annotations, keys []string,
 	}
 }
 
-// deaths checks that what can only have died has a letter, where a queue would keep that.
+// deaths checks that each message that certainly died has a dead letter, if a destination would
+// have kept it.
 func (q *inquest) deaths() {
 	for loc, list := range q.victims {
 		for _, v := range list {
@@ -377,20 +377,20 @@ func (q *inquest) deaths() {
 	}
 }
 
-// order checks that what died of one thing in one queue is in the order that it had there, or was
-// settled in.
+// order checks that dead letters with the same queue and reason keep their order in the queue, or
+// their order of settlement.
 func (q *inquest) order() {
 	type cause struct {
 		vhost, queue uint32
 		reason       string
 		lane         int
-		session      uint64 // of what was in flight when it died: that dies by channels
+		session      uint64 // deliveries in flight are ordered only within a channel
 		channel      uint16
 	}
 	all := map[cause][]*victim{}
 	for _, list := range q.victims {
 		for _, v := range list {
-			_, commit := q.cmds[0].(*entry.TxCommit) // which settles in the order of its settlements
+			_, commit := q.cmds[0].(*entry.TxCommit) // a commit follows the order of its settlements
 			if v.number != 0 && !commit {
 				at := cause{vhost: v.at.Vhost, queue: v.at.Queue, reason: v.reason, lane: v.lane}
 				if v.inFlight() {

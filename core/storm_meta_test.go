@@ -12,19 +12,18 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// taken is a publish as it was taken in, be it to wait for a commit or for its delay to end.
+// taken records an accepted publish, including one that waits for a commit or a delay.
 type taken struct {
-	special     bool             // more than a queue's name may be needed to route it again
-	annotations core.Annotations // all that may be needed, but for
+	special     bool             // routing it again may need more than its queue's name
+	annotations core.Annotations // its routing data, without the headers
 	headers     []byte
 	ttl         int64     // -1 for none
-	deadly      []uint32  // queues that dead-lettered then
-	as          published // zero where its session does not identify it
+	deadly      []uint32  // the queues that had a dead-letter exchange at publish time
+	as          published // zero if it has no deduplication id
 	stamp       int64
 }
 
-// note remembers the entry's publishes by where their records lie, unless the entry has changed
-// what becomes of them.
+// note records the entry's publishes by log location, unless the entry also changed the topology.
 func (c *calm) note() {
 	if core.Topology(c.d.Machine) != c.topology {
 		return
@@ -61,8 +60,8 @@ func read(p *entry.Publish) (r message.Record, properties message.Properties) {
 	return r, properties
 }
 
-// annotationsOf is what the broker may have to know of a message to route it again; its headers it
-// reads when it has died.
+// annotationsOf returns the routing data that the broker may have to keep for a message. That
+// excludes its headers, which are read after it dies.
 func annotationsOf(r *message.Record, properties *message.Properties) core.Annotations {
 	headers, _ := message.ParseTable(properties.Headers)
 	return core.Annotations{Key: string(r.RoutingKey), CC: texts(headers, "CC"), BCC: texts(headers, "BCC"), Priority: properties.Priority,
@@ -80,9 +79,9 @@ func texts(t message.Table, key string) (list []string) {
 	return list
 }
 
-// marked checks that a message which is new to a queue has there the priority and the time that its
-// publisher and the queue say, and beside it what its death will need: whether it came at once, by
-// a transaction, or after a delay.
+// marked checks that a newly enqueued message has the right priority and expiry, and the
+// annotations that dead-lettering will need. It may have come directly, from a transaction, or
+// after a delay.
 func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.QueueLook) {
 	if core.Topology(c.d.Machine) != c.topology {
 		return
@@ -125,8 +124,8 @@ func (c *calm) marked(has map[core.CopyOf]core.Copy, looks map[[2]uint32]core.Qu
 	}
 }
 
-// again says whether another publish under the same name has been taken in, as far as its session
-// remembers.
+// again reports whether the session still remembers an earlier publish with the same deduplication
+// id.
 func (c *calm) again(loc message.Loc, p *taken) bool {
 	if p.as == (published{}) {
 		return false

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// What the storm does. Names and numbers are few, so that things meet.
+// This file has the random steps of TestEverythingTogether. They use few names and numbers, so that
+// features interact.
 
 // random is a source of random numbers.
 type random interface{ source() *rand.Rand }
@@ -54,7 +55,7 @@ func (x *storm) attach() {
 	x.entry(uint64(1+x.one(2)), a)
 }
 
-// leave is any end of an attachment or a session.
+// leave ends a random attachment or session, in a random way.
 func (x *storm) leave() {
 	all := x.sessions(false)
 	if len(all) == 0 {
@@ -78,8 +79,8 @@ func (x *storm) leave() {
 	}
 }
 
-// resume has a named session lose its connection and come back, and its client go on where it was,
-// some in a transaction.
+// resume disconnects a named session and resumes it. Its client continues consuming, sometimes in a
+// transaction.
 func (x *storm) resume() {
 	for _, s := range x.sessions(true) {
 		if s.Key == "" || s.InFlight == 0 && !x.coin(6) {
@@ -106,7 +107,7 @@ func (x *storm) resume() {
 	}
 }
 
-// stale sends a command of an attachment that is over, or of a node that has not the session.
+// stale sends a command from an ended attachment, or from a node that does not hold the session.
 func (x *storm) stale() {
 	if all := x.sessions(false); len(all) > 0 {
 		s := pick(x, all...)
@@ -167,7 +168,7 @@ func (x *storm) fence() {
 	x.control(&entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: id})
 }
 
-// fields draws some of many arguments.
+// fields encodes a random subset of the given arguments.
 func (x *storm) fields(n int, all ...func() (string, any)) []byte {
 	var list []any
 	for _, f := range all {
@@ -275,8 +276,8 @@ func (x *storm) declareExchange(ref entry.Ref) entry.Command {
 	return d
 }
 
-// declareQueue declares a queue with a few of the things that a queue can do, and leaves out mostly
-// what would be its end soon.
+// declareQueue declares a queue with a few random features. It rarely picks those that would delete
+// the queue soon.
 func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	d := &entry.QueueDeclare{Ref: ref, Name: x.queue(), Durable: true, Exclusive: x.coin(8), AutoDelete: x.coin(12), Passive: x.coin(12)}
 	if x.coin(6) {
@@ -309,7 +310,7 @@ func (x *storm) declareQueue(ref entry.Ref) entry.Command {
 	return d
 }
 
-// deadLettering declares a queue whose messages die of many things, and go on.
+// deadLettering declares a queue that dead-letters its messages for a random cause.
 func (x *storm) deadLettering(ref entry.Ref, name string) entry.Command {
 	d := &entry.QueueDeclare{Ref: ref, Name: name, Durable: true}
 	d.Arguments = x.fields(1,
@@ -346,12 +347,12 @@ func (x *storm) reject() {
 	}
 }
 
-// sink binds a queue where dead letters go.
+// sink binds a queue to one of the dead-letter exchanges.
 func (x *storm) sink(ref entry.Ref) entry.Command {
 	return &entry.QueueBind{Binding: entry.Binding{Ref: ref, Source: pick(x, "amq.fanout", "amq.topic"), Destination: x.queue(), Key: "#"}}
 }
 
-// command is what a client does on a channel.
+// command returns random client commands for a channel.
 func (x *storm) command(ref entry.Ref, look *core.ChannelLook) []entry.Command {
 	switch n := x.one(60); {
 	case n < 20:
@@ -417,7 +418,7 @@ func (x *storm) settle(ref entry.Ref, look *core.ChannelLook) entry.Command {
 	return s
 }
 
-// publish is one publish, or a burst, or a big one in pieces.
+// publish returns one publish or a burst, some of them fragmented.
 func (x *storm) publish(ref entry.Ref) []entry.Command {
 	var cmds []entry.Command
 	for range pick(x, 1, 1, 1, 2, 6) {

@@ -21,12 +21,11 @@ var (
 	stormPairs = flag.Bool("storm-pairs", false, "print how often what was at work together in one queue")
 )
 
-// TestEverythingTogether drives the machine with random commands about everything that it knows,
-// all in one life. No model tells what must come; what must never come is judged: core.Audit
-// recounts each machine after each entry, coretest.Driver compares the machine, which restarts,
-// with a replica, which does not, and with a standby, calm looks at what became of each message,
-// and an inquest at what died. In some lives the machines have one more side table, whose rows have
-// to go where their messages go, and change nothing for clients.
+// TestEverythingTogether sends random commands for all features to one state machine. It has no
+// model, and checks invariants instead. core.Audit recounts the state after each entry.
+// coretest.Driver compares the state machine, which restarts, with a replica that does not, and
+// with a standby. The types calm and inquest check every message and dead letter. Some runs add a
+// side table, whose rows must follow their messages and stay invisible to clients.
 func TestEverythingTogether(t *testing.T) {
 	together, seen := &core.Together{}, inquests{}
 	witnesses := 0
@@ -51,7 +50,7 @@ func TestEverythingTogether(t *testing.T) {
 	}
 }
 
-// storm is one random run.
+// storm is one random run of TestEverythingTogether.
 type storm struct {
 	*testing.T
 	walks *coretest.Walks
@@ -60,10 +59,10 @@ type storm struct {
 	d     *coretest.Driver
 	calm  calm
 	log   []string
-	made  int // names, ids and bodies so far
+	made  int // counter for unique names, ids and bodies
 
-	plain     *core.Machine // one that keeps no further side table where the others do, or follows no traced messages
-	witnesses int           // of messages that were looked at
+	plain     *core.Machine // a state machine for comparison, without the extra side table or without tracing
+	witnesses int           // number of messages whose witness rows were checked
 }
 
 func newStorm(t *testing.T, seed uint64) *storm {
@@ -101,8 +100,8 @@ func (x *storm) witnessed(make func(uint64) *core.Machine) {
 	}
 }
 
-// alike checks that the plain machine has answered the entry at hand with the same effects, but for
-// what clients do not see.
+// alike checks that the comparison state machine produces the same client-visible effects for the
+// current entry.
 func (x *storm) alike(effects []core.Effect) []core.Effect {
 	if x.plain == nil {
 		return effects
@@ -117,7 +116,7 @@ func (x *storm) alike(effects []core.Effect) []core.Effect {
 	return effects
 }
 
-// seenByClients are effects without what is told of traced messages.
+// seenByClients returns the effects without their trace steps.
 func seenByClients(effects []core.Effect) (seen []core.Effect) {
 	for _, e := range effects {
 		if e.Kind == core.EffectPublished {
@@ -136,7 +135,7 @@ func seenByClients(effects []core.Effect) (seen []core.Effect) {
 
 func (x *storm) source() *rand.Rand { return x.r }
 
-// Fatalf tells what was done, and how to do it again.
+// Fatalf fails the test with the last steps and the command line that repeats the run.
 func (x *storm) Fatalf(format string, args ...any) {
 	x.Helper()
 	x.T.Fatalf("%s\n%s\n%s", strings.Join(x.log[max(0, len(x.log)-60):], "\n"), fmt.Sprintf(format, args...), x.walks.Again(x.seed))
@@ -180,11 +179,12 @@ func (x *storm) fresh(prefix string) string {
 
 func (x *storm) control(cmds ...entry.Command) { x.entry(0, cmds...) }
 
-// entry applies commands of a node as one entry, 0 for control commands, and what is due then.
+// entry applies a node's commands as one entry, followed by any due work. Node 0 means control
+// commands.
 func (x *storm) entry(node uint64, cmds ...entry.Command) {
 	for _, c := range cmds {
 		if a, ok := c.(*entry.Attach); ok {
-			a.Connection = "client -> node" // has channel events
+			a.Connection = "client -> node" // a name of this form enables channel events
 		}
 		x.log = append(x.log, fmt.Sprintf("%d: node %d %T %+v", x.d.Stamp, node, c, c))
 	}
@@ -212,7 +212,7 @@ func (x *storm) letters() {
 	}
 }
 
-// ticks plays the leader: mostly it is there.
+// ticks applies the due Ticks, but sometimes stops early, like a slow leader.
 func (x *storm) ticks() {
 	for due := x.d.Machine.NextDeadline(); due != 0 && due <= x.d.Stamp && !x.coin(8); due = x.d.Machine.NextDeadline() {
 		if x.coin(20) {
@@ -228,7 +228,7 @@ func (x *storm) wait() {
 	end := x.d.Stamp + pick(x, int64(1), 10, 20, 50, 300, 1000, 6000, 31_000, 61_000, 700_000)
 	for x.d.Stamp < end {
 		at := end
-		if due := x.d.Machine.NextDeadline(); due != 0 && !x.coin(10) { // else the leader is late
+		if due := x.d.Machine.NextDeadline(); due != 0 && !x.coin(10) { // otherwise simulate a late Tick
 			at = max(x.d.Stamp, min(end, due))
 		}
 		if at == x.d.Stamp {
@@ -248,7 +248,7 @@ func (x *storm) restart() {
 	x.d.Restart()
 }
 
-// step does one thing.
+// step performs one random action.
 func (x *storm) step() {
 	type step struct {
 		weight int
@@ -283,7 +283,7 @@ func (x *storm) step() {
 	}
 }
 
-// sessions are those that are attached, or all.
+// sessions returns all sessions, or only the attached ones.
 func (x *storm) sessions(attached bool) []core.SessionInfo {
 	var all []core.SessionInfo
 	for _, v := range x.d.Machine.Vhosts() {

@@ -6,23 +6,22 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// A stream is a queue that keeps what is read. The machine counts its messages and knows how they
-// lie in segments; the messages themselves lie in files of each node, which core/store writes
-// (Kept). So they take no memory here, however many there are.
+// A stream is a queue that keeps its messages after they are read. The state machine only counts
+// them and divides them into segments, so they take no memory here. core/store writes them to files
+// on each node (see Kept).
 
-// Bounds of a segment, in bytes.
+// The default and the maximum size of a stream's segment, in bytes.
 const (
 	segmentBytes    = 500_000_000
 	segmentBytesMax = 3_000_000_000
 )
 
-// segmentParts is how many segments a limit of age or bytes is made of at least: the oldest goes
-// whole.
+// segmentParts is the minimum number of segments into which a stream's age or size limit is
+// divided, because retention deletes only entire segments.
 const segmentParts = 8
 
-// A segment is a file on every node. However small its limits are, it does not end for its size
-// before it has so many bytes or is so many milliseconds old: a file for each message would hold up
-// the whole group.
+// A segment is not closed for its size until it reaches one of these minimums, however small the
+// limits. Each is a file on every node, and a file per message would stall the group.
 const (
 	segmentBytesMin  = 128 << 10
 	segmentMillisMin = 1000
@@ -31,7 +30,7 @@ const (
 // segment is a run of a stream's messages.
 type segment struct {
 	First        uint64 // offset of its first message
-	Bytes        uint64 // that its messages are kept in
+	Bytes        uint64 // stored size of its messages
 	Since, Until int64  // stamps of its first and last message, 0 where it has none
 }
 
@@ -42,10 +41,10 @@ func (x *segment) code(c *rowCoder) {
 	c.i64(&x.Until)
 }
 
-// segmentRow is a segment that gets nothing more.
+// segmentRow is a closed segment of a stream.
 type segmentRow struct {
 	Vhost, Queue uint32
-	Next         uint64 // offset behind its last message; the next segment may begin later
+	Next         uint64 // offset after its last message; the next segment may start later
 	segment
 }
 
@@ -68,8 +67,8 @@ func (x *segmentRow) code(c *rowCoder) {
 type streamRow struct {
 	Vhost, Queue uint32
 	Next         uint64 // offset of the message that comes next
-	Block        uint64 // offset of the first message that the newest entry with any has brought
-	segment             // the newest
+	Block        uint64 // offset of the first message that the most recent appending entry added
+	segment             // the open segment
 }
 
 type streamState struct {
@@ -79,8 +78,8 @@ type streamState struct {
 	timer  timer
 	closed []*closedSegment // by offset
 	bytes  uint64           // of all segments
-	count  uint64           // of their messages
-	entry  uint64           // index of the entry that has brought Block
+	count  uint64           // messages in all segments
+	entry  uint64           // index of the entry that appended the message at Block
 
 	readers []nodeReaders // in no order
 }
@@ -97,14 +96,14 @@ func (s *streamRow) code(c *rowCoder) {
 	s.segment.code(c)
 }
 
-// openStream gives a queue what it needs to be a stream.
+// openStream creates the stream state of a queue.
 func (q *queue) openStream() {
 	s := &streamState{streamRow: streamRow{Vhost: q.Vhost, Queue: q.ID}, queue: q}
 	s.timer = timer{table: tableStream, vhost: q.Vhost, id: uint64(q.ID), owner: s}
 	q.stream = s
 }
 
-// streamOf answers the stream that a row belongs to.
+// streamOf returns the stream that a row belongs to.
 func (m *Machine) streamOf(c *rowCoder, vhost, queue uint32) *streamState {
 	v := m.vhostOf(c, vhost)
 	if v == nil {
@@ -146,10 +145,10 @@ func (q *queue) eachOfStream(visit func(object)) {
 	}
 }
 
-// number tells the stream from all others of its group.
+// number returns the stream's id, which is unique in its group.
 func (s *streamState) number() uint64 { return uint64(s.Vhost)<<32 | uint64(s.Queue) }
 
-// oldest is the segment that goes first.
+// oldest returns the stream's oldest segment.
 func (s *streamState) oldest() *segment {
 	if len(s.closed) > 0 {
 		return &s.closed[0].segment
@@ -157,7 +156,7 @@ func (s *streamState) oldest() *segment {
 	return &s.segment
 }
 
-// messages is how many a queue has that are ready: of a stream all.
+// messages returns the number of ready messages, or of all messages in a stream.
 func (q *queue) messages() int {
 	if q.stream != nil {
 		return int(q.stream.count)
@@ -165,21 +164,20 @@ func (q *queue) messages() int {
 	return q.ready.len()
 }
 
-// Kept is what an entry has meant for the messages of a stream. Who keeps them has to write it
-// down.
+// Kept is a change to a stream, which the store must apply to the stream's files.
 type Kept struct {
 	Stream uint64 // number of the stream in its group
-	// Kind says what: of a message, Offset is its own; of KeptFrom that of the first message which is
-	// left.
+	// Kind determines the meaning of Offset: the new message's for KeptMessage, the first remaining
+	// message's for KeptFrom.
 	Kind    KeptKind
 	Offset  uint64
 	Begins  bool  // a segment begins with the message
-	Stamp   int64 // when it came, Unix ms
+	Stamp   int64 // arrival time, Unix ms
 	Content       // of the message
 }
 
-// Streams visits the streams that there are: which messages each has, in runs from an offset up to
-// another one, in order. There is one at least, which may be empty.
+// Streams visits each stream with the half-open ranges of its offsets, in order. There is at least
+// one range, which may be empty.
 func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 	for _, v := range m.vhosts {
 		for _, q := range v.queues {
@@ -190,7 +188,8 @@ func (m *Machine) Streams(visit func(stream uint64, runs [][2]uint64)) {
 	}
 }
 
-// StreamName names the stream of a number and its vhost, for people; "" if there is none.
+// StreamName returns the names of a stream and its vhost for display, or "" if the stream does not
+// exist.
 func (m *Machine) StreamName(stream uint64) string {
 	for _, v := range m.vhosts {
 		if q := v.queue[uint32(stream)]; q != nil && q.stream != nil && q.stream.number() == stream {
@@ -215,21 +214,21 @@ func (s *streamState) runs() (list [][2]uint64) {
 	return append(list, [2]uint64{s.First, s.Next})
 }
 
-// KeptKind is what became of a stream.
+// KeptKind is the kind of a change to a stream.
 type KeptKind uint8
 
 // The kinds.
 const (
-	KeptMessage KeptKind = iota // it has one more
-	KeptFrom                    // older ones are gone
-	KeptNone                    // it is deleted
+	KeptMessage KeptKind = iota // a message was appended
+	KeptFrom                    // the messages before Offset were deleted
+	KeptNone                    // the stream was deleted
 )
 
-// Kept is what the last entry has meant for streams, in order. It is valid until the next one is
-// applied.
+// Kept returns the last entry's changes to streams, in order. The result is valid until the next
+// Apply.
 func (m *Machine) Kept() []Kept { return m.kept }
 
-// keptMax bounds what is kept of the list for the next entry.
+// keptMax limits the capacity of the list of stream changes that is reused between entries.
 const keptMax = 4096
 
 func (m *Machine) forgetKept() {
@@ -267,7 +266,8 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	m.retain(s)
 }
 
-// jumpStream moves the stream's next offset on, and leaves none of its messages.
+// jumpStream advances a stream's next offset by gapWide at a promotion. Existing messages keep
+// their offsets.
 func (m *Machine) jumpStream(s *streamState) {
 	if s.Next > s.First {
 		m.closeSegment(s)
@@ -277,7 +277,7 @@ func (m *Machine) jumpStream(s *streamState) {
 	m.touch(s)
 }
 
-// full says whether the newest segment is to get nothing more.
+// full reports whether the open segment should be closed.
 func (s *streamState) full(stamp int64) bool {
 	set, age := s.queue.set, stamp-s.Since
 	big := int64(s.Bytes) >= set.segmentBytes || set.streamBytes != none && int64(s.Bytes) >= set.streamBytes/segmentParts
@@ -292,8 +292,8 @@ func (m *Machine) closeSegment(s *streamState) {
 	m.touch(x)
 }
 
-// spent says whether the oldest segment is to go: all of it is too old, or the stream is too big.
-// The newest one stays for its size.
+// spent reports whether the oldest segment should be deleted, because all its messages are too old
+// or the stream is too large. The open segment is never deleted for size.
 func (s *streamState) spent(stamp int64) bool {
 	set, x := s.queue.set, s.oldest()
 	return set.maxAge != none && x.Until != 0 && x.Until+set.maxAge <= stamp || s.overfull()
@@ -303,7 +303,7 @@ func (s *streamState) overfull() bool {
 	return s.queue.set.streamBytes != none && int64(s.bytes) > s.queue.set.streamBytes && len(s.closed) > 0
 }
 
-// retain lets go of what the stream is not to keep any longer.
+// retain deletes the segments that exceed the stream's age or size limit.
 func (m *Machine) retain(s *streamState) {
 	for s.spent(m.header.Stamp) {
 		s.bytes -= s.oldest().Bytes

@@ -12,7 +12,7 @@ const (
 	argumentMaxAge  = "x-max-age"
 	argumentSegment = "x-stream-max-segment-size-bytes"
 	argumentFilter  = "x-stream-filter-size-bytes"
-	argumentInitial = "x-stream-initial-offset" // of the first message: a stream that moves keeps its offsets
+	argumentInitial = "x-stream-initial-offset" // the first message's offset, so that a migrated stream keeps its offsets
 )
 
 // initialOffsetMax bounds argumentInitial. Clients read offsets as signed 64-bit numbers.
@@ -21,7 +21,7 @@ const initialOffsetMax = 1 << 62
 // streamArguments is queueArguments for streams.
 var streamArguments = []string{argumentQueueType, "x-max-length-bytes", argumentMaxAge, argumentSegment}
 
-// target is what a policy says that it applies to where it is for queues of one type.
+// target returns the apply-to value of a policy for this queue type.
 func (of queueTypes) target() string {
 	if of == stream {
 		return "streams"
@@ -33,11 +33,11 @@ func (of queueTypes) target() string {
 type streamSettings struct {
 	stream       bool
 	maxAge       int64 // of messages, in milliseconds
-	streamBytes  int64 // that its messages are kept in
+	streamBytes  int64 // limit on the stored size of the messages
 	segmentBytes int64
 }
 
-// ofStream makes settings those of a stream.
+// ofStream fills in the settings of a stream from its arguments.
 func (s *settings) ofStream(t message.Table) {
 	s.stream = true
 	s.maxAge = none
@@ -65,7 +65,7 @@ func checkAge(value any, _ message.Table) string {
 	return ""
 }
 
-// streamChecks are what RabbitMQ asks of arguments that streams alone have.
+// streamChecks validate the stream-only arguments as RabbitMQ does.
 var streamChecks = []struct {
 	key   string
 	check argumentCheck
@@ -77,8 +77,8 @@ var streamChecks = []struct {
 	{argumentInitial, checkNotNegative},
 }
 
-// checkNewStream refuses what a new queue cannot be if it is to be a stream. Its arguments are
-// those of one.
+// checkNewStream refuses the declare of a new stream whose flags or arguments are invalid for a
+// stream. It accepts other queue types.
 func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 	t := tableOf(x.Arguments)
 	if typeOf(t) != stream {
@@ -112,12 +112,12 @@ func (v *vhost) checkNewStream(x *entry.QueueDeclare) (Code, string) {
 				argumentInitial, what, n, int64(initialOffsetMax))
 	}
 	if n, ok := argumentInteger(x.Arguments, argumentFilter); ok && (n < 16 || n > 255) {
-		return CodePreconditionFailed, "Invalid value for  " + argumentFilter // with two spaces, as RabbitMQ says it
+		return CodePreconditionFailed, "Invalid value for  " + argumentFilter // RabbitMQ's text has the two spaces
 	}
 	return CodeOK, ""
 }
 
-// beginStream begins a new stream where its arguments say.
+// beginStream sets a new stream's first offset from x-stream-initial-offset.
 func (m *Machine) beginStream(q *queue) {
 	if n, ok := argumentInteger(q.Arguments, argumentInitial); ok {
 		s := q.stream

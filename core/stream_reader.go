@@ -10,9 +10,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A reader is a consumer of a stream. The machine says where it begins; from there on its node
-// reads the files by itself, as far as the client's credit goes. What comes into the log of that is
-// now and then how far it has come: a named session's reader goes on from there.
+// A reader is a consumer of a stream. The state machine fixes its start, and its node then reads
+// the files directly, within the client's credit. Only its position is logged, periodically, so
+// that a named session's reader can resume there.
 
 // argumentOffset says where a reader begins.
 const argumentOffset = "x-stream-offset"
@@ -21,11 +21,11 @@ const argumentOffset = "x-stream-offset"
 // keeps a note of each.
 const unsettledMax = 1<<16 - 1
 
-// checkReader refuses what a reader cannot have.
+// checkReader refuses consumer options that a stream does not support.
 func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 	what := q.vhost.named("queue", q.Name)
 	switch {
-	case h.Granted > 0: // its client grants credit, which bounds what it is sent
+	case h.Granted > 0: // AMQP 1.0 credit limits the deliveries instead of a prefetch
 	case h.Prefetch == 0:
 		return CodePreconditionFailed, "consumer prefetch count is not set for stream " + what
 	case x.NoAck:
@@ -43,14 +43,14 @@ func (q *queue) checkReader(h *channel, x *entry.Consume) (Code, string) {
 	return CodeOK, ""
 }
 
-// place is where a reader begins: with the message of an offset, or the first behind it that came
-// in time.
+// place is a stream consumer's start: the first message at or after Offset that did not arrive
+// before NotBefore.
 type place struct {
 	Offset    uint64
 	NotBefore int64 // Unix ms, 0 for any
 }
 
-// place says where a reader with such arguments begins, or what is wrong with them.
+// place returns the start that a consumer's x-stream-offset selects, or an error text.
 func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string) {
 	first := s.oldest().First
 	value, ok := t.Get(argumentOffset)
@@ -85,7 +85,7 @@ func (s *streamState) place(t message.Table, stamp int64) (p place, wrong string
 	return place{Offset: min(uint64(max(n, int64(first))), s.Next)}, ""
 }
 
-// fromEnd is the offset of the message behind which there are n-1 more, or of the first.
+// fromEnd returns the offset of the nth message from the end, or of the first if there are fewer.
 func (s *streamState) fromEnd(n uint64) uint64 {
 	x, next := s.segment, s.Next
 	for i := len(s.closed) - 1; next-x.First < n && i >= 0; i-- {
@@ -95,7 +95,7 @@ func (s *streamState) fromEnd(n uint64) uint64 {
 	return next - min(n, next-x.First)
 }
 
-// placeAt is the place of the first message that came at a time or later.
+// placeAt returns the start for reading the messages that arrived at or after stamp.
 func (s *streamState) placeAt(stamp int64) place {
 	at, _ := slices.BinarySearchFunc(s.closed, stamp, func(x *closedSegment, stamp int64) int { return cmp.Compare(x.Until, stamp) })
 	switch {
@@ -110,7 +110,7 @@ func (s *streamState) placeAt(stamp int64) place {
 // ageUnits are the units of an age, in milliseconds.
 var ageUnits = map[string]int64{"Y": 365 * 24 * 3600e3, "M": 30 * 24 * 3600e3, "D": 24 * 3600e3, "h": 3600e3, "m": 60e3, "s": 1e3}
 
-// parseAge reads an age such as 7D, in milliseconds. None is longer than a hundred years.
+// parseAge converts an age such as 7D to milliseconds, capped at a hundred years.
 func parseAge(text string) (int64, bool) {
 	if text == "" {
 		return 0, false
@@ -124,13 +124,13 @@ func parseAge(text string) (int64, bool) {
 	return int64(min(n, uint64(limit/unit))) * unit, true
 }
 
-// progress is how far a reader has come.
+// progress is a stream consumer's stored position.
 type progress struct {
 	Reads bool
-	place // with which it goes on
+	place // where the consumer resumes
 }
 
-// code writes nothing for other consumers.
+// code writes nothing unless the consumer reads a stream.
 func (p *progress) code(c *rowCoder) {
 	if c.encoding && *p == (progress{}) || !c.encoding && len(c.buf) == 0 {
 		return
@@ -140,15 +140,16 @@ func (p *progress) code(c *rowCoder) {
 	c.i64(&p.NotBefore)
 }
 
-// sameOffset says whether a consumer asks for the place that an earlier one has asked for: a client
-// that comes back repeats itself, and wants to go on.
+// sameOffset reports whether two consumes have the same x-stream-offset. A reconnecting client
+// repeats its original request, but means to continue where it stopped.
 func sameOffset(earlier, now []byte) bool {
 	a, _ := tableOf(earlier).Get(argumentOffset)
 	b, _ := tableOf(now).Get(argumentOffset)
 	return a == b
 }
 
-// beginReading tells a reader's node where it begins: where it had come to, if it was there before.
+// beginReading sends a stream consumer's start to its node. A resumed consumer starts at its stored
+// position.
 func (m *Machine) beginReading(c *consumer) {
 	s := c.queue.stream
 	if !c.Reads {
@@ -164,7 +165,7 @@ func (m *Machine) beginReading(c *consumer) {
 	}
 }
 
-// applyProgress notes how far a reader has come. It never goes back.
+// applyProgress records a stream consumer's position, which never decreases.
 func (m *Machine) applyProgress(x *entry.Progress) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {
@@ -176,15 +177,15 @@ func (m *Machine) applyProgress(x *entry.Progress) {
 	}
 }
 
-// endReading tells it that the reader is no more.
+// endReading notifies a stream consumer's node that the consumer has ended.
 func (m *Machine) endReading(c *consumer) {
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
 		e.Name = c.Tag
 	}
 }
 
-// StreamPlace answers the number of a stream (Kept.Stream), and the offset of the message that has
-// so many before it; zeros for what is no stream.
+// StreamPlace returns a stream's number (Kept.Stream), and the offset of its message at the
+// zero-based position before. It returns zeros if the queue is not a stream.
 func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {

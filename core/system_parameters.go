@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Parameters are what the system group keeps for people and their tools: of the cluster, and of
-// vhosts. It looks into none but ParameterProtected.
+// The system group stores parameters of the cluster and of vhosts for operators and their tools. It
+// interprets only ParameterProtected.
 
 const tableParameter table = 36
 
@@ -33,7 +33,7 @@ func (p *parameter) compare(q *parameter) int {
 	return cmp.Or(cmp.Compare(p.Vhost, q.Vhost), cmp.Compare(p.Name, q.Name))
 }
 
-// Parameter answers a parameter's value, "" where it is not set. vhost is an ID, "" for the
+// Parameter returns a parameter's value, "" where it is not set. vhost is an ID, "" for the
 // cluster's own.
 func (m *Machine) Parameter(vhost, name string) string {
 	at, ok := slices.BinarySearchFunc(m.parameters, &parameter{parameterRow: parameterRow{Vhost: vhost, Name: name}}, (*parameter).compare)
@@ -46,7 +46,7 @@ func (m *Machine) Parameter(vhost, name string) string {
 // ParameterInfo is a parameter.
 type ParameterInfo struct{ Name, Value string }
 
-// Parameters lists the cluster's own by name.
+// Parameters lists the cluster-wide parameters by name.
 func (m *Machine) Parameters() (list []ParameterInfo) {
 	for _, p := range m.parameters {
 		if p.Vhost == "" {
@@ -62,7 +62,7 @@ func (m *Machine) applyParameter(x *entry.Parameter) {
 			m.answerAccess(entry.KindParameter, x.Request, CodeNotFound, "no vhost with id '"+x.Vhost+"'")
 			return
 		}
-		m.changedVhosts() // what is known of the vhost is to be read anew
+		m.changedVhosts() // nodes must reload their information about the vhost
 	}
 	p := &parameter{parameterRow: parameterRow{x.Vhost, x.Name, x.Value}}
 	at, there := slices.BinarySearchFunc(m.parameters, p, (*parameter).compare)

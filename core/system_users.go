@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Who may do what, in the system group. The tables' numbers begin at 64.
+// The system group's tables of users and permissions, numbered from 64.
 const (
 	tableAccess table = iota + 64
 	tableUser
@@ -22,8 +22,8 @@ type access struct {
 	topicPermissions []*topicPermission
 }
 
-// accessVersionRow counts changes: whoever made something of the lists sees by it whether that is
-// still good.
+// accessVersionRow counts changes of users and permissions, so that caches can detect that they are
+// stale.
 type accessVersionRow struct{ Version uint64 }
 
 type accessVersion struct {
@@ -36,8 +36,8 @@ func (r *accessVersionRow) code(c *rowCoder) { c.u64(&r.Version) }
 
 type userRow struct {
 	Name, Hash, Algorithm, Tags string
-	MaxConnections, MaxChannels uint32 // one more than what is allowed; 0 for no limit
-	Created                     uint64 // access version: a user deleted and made anew is another one
+	MaxConnections, MaxChannels uint32 // the limit plus one; 0 for no limit
+	Created                     uint64 // access version at its creation; distinguishes a re-created user
 }
 
 type user struct {
@@ -91,7 +91,7 @@ func (p *topicPermissionRow) code(c *rowCoder) {
 	c.str(&p.Read)
 }
 
-// keyOfNames makes a key that tells names apart whatever octets they hold.
+// keyOfNames builds a key from length-prefixed names, which is unambiguous for any bytes.
 func keyOfNames(dst []byte, t table, names ...string) []byte {
 	dst = append(dst, byte(t))
 	for _, name := range names {
@@ -124,7 +124,7 @@ func (a *access) each(visit func(object)) {
 	visitAll(a.topicPermissions, visit)
 }
 
-// load takes a row of this part; false if it is none.
+// load loads a row about users or permissions, and returns false for any other table.
 func (a *access) load(t table, c *rowCoder) bool {
 	switch t {
 	case tableAccess:
@@ -148,14 +148,14 @@ func (a *access) load(t table, c *rowCoder) bool {
 	return true
 }
 
-// insert puts an item into its place; keys of the store are in another order than names.
+// insert adds an item to a list that is sorted by names, which is not the order in which rows load.
 func insert[T named](list []T, item T) []T {
 	n := item.names()
 	at, _ := search(list, n[0], n[1], n[2])
 	return slices.Insert(list, at, item)
 }
 
-// UserInfo is a user, for listings and for those who judge logins.
+// UserInfo describes a user, for listings and authentication.
 type UserInfo struct {
 	Name, Hash, Algorithm       string
 	Tags                        []string

@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// applyAccess carries out a command about who may do what; false if it is another one.
+// applyAccess applies a command about users or permissions, and returns false for any other.
 func (m *Machine) applyAccess(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.UserPut:
@@ -31,8 +31,8 @@ func (m *Machine) applyAccess(cmd entry.Command) bool {
 	return true
 }
 
-// answerAccess tells the node that sent a command what became of it. Every node hears of it: each
-// has made something of the lists that may no longer be good.
+// answerAccess emits a command's result for the node that sent it. Every node receives the effect,
+// so that it can invalidate its caches.
 func (m *Machine) answerAccess(kind entry.Kind, request uint64, code Code, text string) {
 	e := Effect{Kind: EffectReply, Command: kind, Request: request, Node: m.batch.Node, Code: code, Text: text}
 	if code != CodeOK {
@@ -41,15 +41,14 @@ func (m *Machine) answerAccess(kind entry.Kind, request uint64, code Code, text 
 	m.fx.List = append(m.fx.List, e)
 }
 
-// changedAccess counts a change and answers the new version.
+// changedAccess counts a change and returns the new version.
 func (m *Machine) changedAccess() uint64 {
 	m.access.version.Version++
 	m.touch(&m.access.version)
 	return m.access.version.Version
 }
 
-// user answers the user of a name; where there is none the command is refused and the answer is
-// nil.
+// user returns the named user. If there is none, it refuses the command and returns nil.
 func (m *Machine) user(kind entry.Kind, request uint64, name string) *user {
 	at, ok := search(m.access.users, name, "", "")
 	if !ok {
@@ -96,7 +95,7 @@ func (m *Machine) applyUserDelete(x *entry.UserDelete) {
 	m.answerAccess(entry.KindUserDelete, x.Request, CodeOK, "")
 }
 
-// withdraw deletes the items of a list that are meant.
+// withdraw deletes the objects of a list that match the predicate.
 func withdraw[T object](m *Machine, list []T, is func(T) bool) []T {
 	return slices.DeleteFunc(list, func(item T) bool {
 		if !is(item) {
@@ -139,8 +138,8 @@ func (m *Machine) permit(row permissionRow) {
 	m.touch(p)
 }
 
-// applyPermissionClear leaves topic permissions as they are, as RabbitMQ does: without the
-// permission they give nothing.
+// applyPermissionClear keeps the user's topic permissions, as RabbitMQ does. They grant nothing
+// without the vhost permission.
 func (m *Machine) applyPermissionClear(x *entry.PermissionClear) {
 	if m.user(entry.KindPermissionClear, x.Request, x.User) == nil {
 		return
@@ -178,9 +177,9 @@ func (m *Machine) applyTopicPermissionClear(x *entry.TopicPermissionClear) {
 	m.answerAccess(entry.KindTopicPermissionClear, x.Request, CodeOK, "")
 }
 
-// applyRefuse fails a channel, or with a hard code its session, in the place of a command that the
-// node did not let through. The session's channel need not be open for that: the command may have
-// been the one to open it.
+// applyRefuse fails a channel, or with a hard code its session, for a command that the node
+// rejected before logging it. The channel need not be open, because that command may have been its
+// open.
 func (m *Machine) applyRefuse(x *entry.Refuse) {
 	code := Code(x.Code)
 	if code == CodeOK || code > CodeInternalError {

@@ -15,7 +15,7 @@ func accessOf(m *core.Machine) string {
 	return fmt.Sprint(m.Users(), m.Permissions(), m.TopicPermissions(), m.AccessVersion())
 }
 
-// filled makes a system group with two users, one of them permitted something.
+// filled returns a system group with two users, one of whom has permissions.
 func filled(t *testing.T) *coretest.Driver {
 	d := coretest.New(t)
 	d.Control(&entry.NodeUp{Node: 1, Nonce: 7})

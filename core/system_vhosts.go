@@ -7,19 +7,17 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Which vhosts there are and which data group holds each, in the system group. The tables' numbers
-// begin at 34.
+// The system group's registry of vhosts and their data groups. Its tables are numbered from 34.
 const (
 	tableVhosts table = iota + 34
 	tableRegistered
 )
 
-// tombstonesMax bounds the tombstones that are kept; the oldest goes first. A data group that has
-// not heard of a deletion while so many others came after it brings its vhost back.
+// tombstonesMax limits the tombstones of deleted vhosts; the oldest is dropped first. A vhost
+// reappears if its data group has not applied the deletion by then.
 const tombstonesMax = 1 << 14
 
-// vhostRegistryRow counts changes: whoever made something of the list sees by it whether that is
-// still good.
+// vhostRegistryRow counts changes of the registry, so that caches can detect that they are stale.
 type vhostRegistryRow struct{ Version uint64 }
 
 // vhostRegistry is what the system group knows of the vhosts of the whole cluster.
@@ -29,7 +27,7 @@ type vhostRegistry struct {
 	list       []*registered // in no order
 	byID       map[string]*registered
 	byName     map[string]*registered // without tombstones
-	inGroup    map[uint64]int         // how many each data group has, without tombstones
+	inGroup    map[uint64]int         // number of vhosts in each data group, without tombstones
 	tombstones int
 }
 
@@ -41,7 +39,7 @@ type registeredRow struct {
 	ID, Name                     string
 	Group                        uint64
 	Description, Tags, QueueType string
-	Buried                       uint64 // version of the deletion; 0 for a vhost that is there
+	Buried                       uint64 // registry version of the deletion; 0 for a live vhost
 	Fragments                    entry.Fragments
 	entry.Relocation
 }
@@ -113,7 +111,7 @@ func (s *vhostRegistry) idlest(n uint64) uint64 {
 	return best
 }
 
-// oldestTombstone is the one that goes first.
+// oldestTombstone returns the tombstone of the earliest deletion.
 func (s *vhostRegistry) oldestTombstone() *registered {
 	var oldest *registered
 	for _, r := range s.list {
@@ -131,7 +129,7 @@ func (s *vhostRegistry) each(visit func(object)) {
 	visitAll(s.list, visit)
 }
 
-// load takes a row of this part; false if it is none.
+// load loads a row of the vhost registry, and returns false for any other table.
 func (s *vhostRegistry) load(t table, c *rowCoder) bool {
 	switch t {
 	case tableVhosts:
@@ -154,11 +152,11 @@ func (s *vhostRegistry) load(t table, c *rowCoder) bool {
 // RegisteredVhost is a vhost as the system group knows it.
 type RegisteredVhost struct {
 	ID, Name               string
-	Group                  uint64 // the data group that holds it, or is to
+	Group                  uint64 // the data group that the vhost is assigned to
 	Description, QueueType string
 	Tags                   []string
 	Buried                 bool // a tombstone: it was deleted
-	Protected              bool // from deletion
+	Protected              bool // the vhost cannot be deleted
 	Tracing                bool // its firehose is on
 	// Fragments is set for a fragmented vhost. Group has the first fragment.
 	Fragments entry.Fragments
@@ -183,7 +181,7 @@ func (m *Machine) RegisteredVhosts() []RegisteredVhost {
 	return list
 }
 
-// RegisteredVhost answers the vhost of a name; a tombstone is none.
+// RegisteredVhost returns the named vhost, or false if it is unknown or deleted.
 func (m *Machine) RegisteredVhost(name string) (RegisteredVhost, bool) {
 	r := m.vhostRegistry.byName[name]
 	if r == nil {
@@ -222,8 +220,7 @@ type HeldVhost struct {
 	Fragments           entry.Fragments
 }
 
-// HeldVhosts lists the vhosts that this group holds, but for those that are being deleted, in no
-// order.
+// HeldVhosts lists this group's vhosts in no order, except those being deleted.
 func (m *Machine) HeldVhosts() []HeldVhost {
 	list := make([]HeldVhost, 0, len(m.vhosts))
 	for _, v := range m.vhosts {
@@ -234,7 +231,7 @@ func (m *Machine) HeldVhosts() []HeldVhost {
 	return list
 }
 
-// HeldVhost answers the vhost of an id; one that is being deleted is none.
+// HeldVhost returns the vhost with that id, or false if it is unknown or being deleted.
 func (m *Machine) HeldVhost(id string) (HeldVhost, bool) {
 	v := m.vhostByID(id)
 	if v == nil || v.Deleted {

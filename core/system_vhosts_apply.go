@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// applyVhosts carries out a command about which vhosts there are; false if it is another one.
+// applyVhosts applies a command that registers, deletes or moves a vhost, and returns false for any
+// other.
 func (m *Machine) applyVhosts(cmd entry.Command) bool {
 	switch x := cmd.(type) {
 	case *entry.VhostPut:
@@ -33,7 +34,7 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 	return true
 }
 
-// changedVhosts counts a change and answers the new version.
+// changedVhosts counts a change and returns the new version.
 func (m *Machine) changedVhosts() uint64 {
 	m.vhostRegistry.Version++
 	m.touch(&m.vhostRegistry)
@@ -124,8 +125,8 @@ func (m *Machine) forgetTombstone(r *registered) {
 	m.touch(r)
 }
 
-// applyVhostFound registers what a data group holds. The name may be another vhost's by now: both
-// were made while their groups did not know of each other, as can be after a promotion.
+// applyVhostFound registers a vhost that a data group holds but the registry does not list, as can
+// happen after a promotion. If another vhost has taken its name meanwhile, it is renamed.
 func (m *Machine) applyVhostFound(x *entry.VhostFound, fragments entry.Fragments) {
 	s := &m.vhostRegistry
 	if s.byID[x.ID] == nil {
@@ -138,13 +139,13 @@ func (m *Machine) applyVhostFound(x *entry.VhostFound, fragments entry.Fragments
 	m.answerAccess(entry.KindVhostFound, x.Request, CodeOK, "")
 }
 
-// foundName tells a vhost from another of its name, in at most 255 octets.
+// foundName makes a vhost's name unique by appending its id, within 255 bytes.
 func foundName(name, id string) string {
 	suffix := " (" + id + ")"
 	return strings.ToValidUTF8(name[:min(len(name), 255-len(suffix))], "") + suffix
 }
 
-// needVhost refuses a command that names a vhost which is not registered; true if it has.
+// needVhost refuses a command that names an unregistered vhost, and reports whether it did.
 func (m *Machine) needVhost(kind entry.Kind, request uint64, name string) bool {
 	if m.vhostRegistry.byName[name] != nil {
 		return false

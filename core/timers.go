@@ -1,9 +1,8 @@
 package core
 
-// What is due at some time waits in a heap. It is derived: each object says itself when it is next
-// due, and is asked again whenever it has changed. Apply carries out nothing by itself; a Tick
-// does, a bounded amount of it at once, so that a million messages that expire together do not
-// stall the group: what is left stays due, and another Tick comes.
+// Deadlines are kept in heaps, and recomputed from an object whenever it changes. Only a Tick runs
+// timers, and only a bounded number, so that a mass expiry does not stall the group. The rest stay
+// due for the next Tick.
 
 // timed is an object with a deadline.
 type timed interface {
@@ -11,7 +10,7 @@ type timed interface {
 	timing() *timer
 	// deadline is the stamp at which something is next due, 0 for never.
 	deadline() int64
-	// due carries out what is due, as far as m.dueLeft allows.
+	// due does the object's due work, within the limit m.dueLeft.
 	due(m *Machine)
 }
 
@@ -20,13 +19,13 @@ type timer struct {
 	at    int64
 	place int // in the heap, from 1; 0 for none
 	table table
-	vhost uint32 // of the order
-	rank  uint64 // of things that are due in an order of their own
+	vhost uint32 // breaks ties between equal deadlines
+	rank  uint64 // orders messages with equal deadlines
 	id    uint64
 	owner timed
 }
 
-// before orders by time, and what is due at one time in the same order on every replica.
+// before orders timers by deadline, and breaks ties identically on every replica.
 func (t *timer) before(o *timer) bool {
 	switch {
 	case t.at != o.at:
@@ -49,7 +48,7 @@ func (h *timers) put(i int, t *timer) {
 	t.place = i + 1
 }
 
-// set moves a timer to a time; 0 takes it out.
+// set schedules a timer for the time at, or removes it if at is 0.
 func (h *timers) set(t *timer, at int64) {
 	if t.at == at && (t.place != 0) == (at != 0) {
 		return
@@ -79,7 +78,7 @@ func (h *timers) remove(t *timer) {
 	}
 }
 
-// settle moves the timer at place i to where it belongs.
+// settle restores the heap order for the timer at index i.
 func (h *timers) settle(i int) {
 	t := h.heap[i]
 	for i > 0 && t.before(h.heap[(i-1)/2]) {
@@ -103,7 +102,7 @@ func (h *timers) settle(i int) {
 	h.put(i, t)
 }
 
-// schedule asks an object anew when it is due.
+// schedule recomputes an object's deadline and updates its timer.
 func (m *Machine) schedule(o timed) {
 	at := int64(0)
 	if !o.state().gone {
@@ -112,8 +111,8 @@ func (m *Machine) schedule(o timed) {
 	m.timersOf(o).set(o.timing(), at)
 }
 
-// timersOf is the heap in which an object waits. Sessions and channels give deliveries back when
-// they are due.
+// timersOf returns the heap for an object's timer. Sessions and channels have their own, because
+// their timers requeue deliveries.
 func (m *Machine) timersOf(o timed) *timers {
 	if t := o.timing().table; t == tableSession || t == tableChannel {
 		return &m.returns
@@ -121,8 +120,8 @@ func (m *Machine) timersOf(o timed) *timers {
 	return &m.timers
 }
 
-// NextDeadline is the stamp (Unix ms) at which a Tick is due, 0 for none. Nothing is due behind
-// a fence, where a Tick does nothing.
+// NextDeadline returns the time (Unix ms) at which a Tick is due, or 0. A fenced group has no
+// deadline, because it ignores Ticks.
 func (m *Machine) NextDeadline() int64 {
 	if m.link.Fence.Fenced {
 		return 0
@@ -149,9 +148,8 @@ func (m *Machine) nextDue(h *timers) timed {
 	return h.heap[0].owner
 }
 
-// applyTick carries out what is due. All that comes back to its queues is there before any of it
-// goes out again: otherwise what came back second would be delivered behind what came back first,
-// whatever their order in the queue.
+// applyTick runs the due timers. It requeues all due deliveries before it delivers any, so that
+// they are redelivered in queue order.
 func (m *Machine) applyTick() {
 	m.drained()
 	m.begin()

@@ -7,26 +7,26 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// Of a message that is traced the machine keeps what its publish said of the trace, and how often
-// each queue has given it out, and says step by step what becomes of it. So whoever tells of a step
-// can name the ones before, after a failover too.
+// For a traced message, the state machine stores its trace context and its delivery attempts per
+// queue, and reports each event in its life as a Step. A node can therefore link a span to the
+// earlier ones, even after a failover.
 //
-// The row is found by the message's number and not by a flag: references to a traced message are as
-// those to any other, nothing goes another way because of it, and the row may go first.
+// The row is found by the message's number, not by a flag in its references. Tracing therefore
+// changes no behaviour, and the row can be dropped before the message.
 
-// Step is one step in the way of a traced message: what the node has to tell that it happened on.
+// Step is one event in the life of a traced message, for one node to report.
 type Step struct {
 	Kind    StepKind
-	Node    uint64 // that tells of it: its client's, or the leader
+	Node    uint64 // the reporting node: the client's, or the leader
 	Trace   string // entry.Publish.Trace
 	Vhost   string
-	Queue   string // "" where there is none, or none any more
+	Queue   string // "" if no queue is involved, or it was deleted
 	QueueID uint32
-	Number  uint64 // the message's
-	Origin  uint64 // what its publish is known by, or the dead-lettering that made it
-	Attempt uint32 // the newest delivery that the queue has made of it, 0 for none
+	Number  uint64 // the message's number
+	Origin  uint64 // identifies the publish or dead-lettering that created the message
+	Attempt uint32 // number of the queue's latest delivery of the message, 0 for none
 	Tag     uint64 // of the delivery that was settled
-	Queues  uint32 // of StepPublished and StepDeadLettered: how many have it
+	Queues  uint32 // for StepPublished and StepDeadLettered: the number of destination queues
 	Letter  uint64 // of StepDeadLettered: Origin of the new message
 	Trouble Trouble
 	// Multiple says that a command settled all up to a tag.
@@ -34,10 +34,10 @@ type Step struct {
 	// Generation is the cluster's: how often it was promoted.
 	Generation uint64
 	Stamp      int64 // of the entry, Unix ms
-	Applied    int64 // Unix ns; whoever takes the effects notes it, before anybody else sees the step
+	Applied    int64 // Unix ns; the receiver of the effects sets it before sharing the step
 }
 
-// StepKind says what has happened.
+// StepKind is the kind of event in a traced message's life.
 type StepKind uint8
 
 // The kinds of step.
@@ -46,18 +46,17 @@ const (
 	StepDelivered
 	StepAccepted
 	StepRejected
-	StepReturned // to its queue
+	StepReturned // requeued
 	StepExpired
 	StepDropped
 	StepDeadLettered
-	StepReplicated // a publish has come to a standby; Node is 0, for its leader
+	StepReplicated // a standby has applied the publish; Node is 0, meaning the standby's leader
 )
 
-// Trouble is what was in the way, in the words of OpenTelemetry's error.type; "" where all went as
-// somebody had asked for.
+// Trouble is the cause of a failed step, as OpenTelemetry's error.type. It is "" on success.
 type Trouble string
 
-// The troubles.
+// The causes of failure.
 const (
 	TroubleNoRoute       Trouble = "no-route" // of a mandatory message
 	TroubleQueueFull     Trouble = "queue-full"
@@ -67,17 +66,17 @@ const (
 	TroubleNode          Trouble = "node-down"
 )
 
-// causes are those of deliveries that go back when a channel or session ends.
+// causes maps the way a channel or session ends to the traced cause of its requeues.
 var causes = [...]Trouble{closed: "", late: TroubleLate, lost: TroubleConnection, crashed: TroubleNode, relocated: TroubleConnection}
 
-// stepsMax bounds the steps that are told at once: one command may settle a hundred thousand
+// stepsMax limits the trace steps in one Effects, because one command may settle a hundred thousand
 // deliveries.
 const stepsMax = 1000
 
-// tracing is what a message brings along that begins to be traced.
+// tracing is the trace context with which a message enters its queues.
 type tracing struct {
 	Trace  string // entry.Publish.Trace, "" for one that is not traced
-	Origin uint64 // 0 for its number
+	Origin uint64 // as in Step; 0 means the message's own number
 }
 
 func (x *tracing) code(c *rowCoder) {
@@ -85,14 +84,15 @@ func (x *tracing) code(c *rowCoder) {
 	c.u64(&x.Origin)
 }
 
-// heldBack is in what messages are known by that exchanges hold back: they have no number yet.
+// heldBack is a bit in the Origin of messages at a delayed exchange, which have no message number
+// yet.
 const heldBack = 1 << 63
 
-// nextDelay is what the next message is known by that has to wait.
+// nextDelay returns the trace Origin for the next delayed message.
 func (v *vhost) nextDelay() uint64 { return heldBack | v.Delayed + 1 }
 
-// tracingOf is what a publish brings along that says something of its trace, nil for nothing or too
-// much. Those before feature level 2 cannot have any.
+// tracingOf returns a publish's trace context, or nil if it is too long or the feature level is
+// below 2.
 func (m *Machine) tracingOf(v *vhost, x *entry.Publish, held bool) *tracing {
 	if m.header.Level < 2 || len(x.Trace) > entry.TraceBytesMax {
 		return nil
@@ -105,20 +105,20 @@ func (m *Machine) tracingOf(v *vhost, x *entry.Publish, held bool) *tracing {
 }
 
 type tracedRow struct {
-	Order    uint64 // in which they came: the oldest is followed no further where there are too many
+	Order    uint64 // order of arrival; the oldest trace is dropped when there are too many
 	Vhost    uint32
-	Number   uint64 // the message's
+	Number   uint64 // the message's number
 	Refs     uint32 // queues and deliveries that refer to it
 	Origin   uint64
 	Trace    string
 	Attempts []attempts
 }
 
-// attemptsMax is for how many queues of a message that is counted: one may go to all that there
-// are. Deliveries of the others have no number.
+// attemptsMax limits the queues for which a traced message's delivery attempts are counted, because
+// it may enter every queue. Deliveries from further queues are not numbered.
 const attemptsMax = 64
 
-// attempts is how often a queue has given a message out.
+// attempts counts a queue's deliveries of a traced message.
 type attempts struct{ Queue, Count uint32 }
 
 type traced struct {
@@ -155,10 +155,10 @@ func (t *tracedRow) attempt(queue uint32) uint32 {
 	return 0
 }
 
-// follows says whether there are any traced messages: all that is asked where there are none.
+// follows reports whether any message is traced. Without tracing, this check is the only cost.
 func (m *Machine) follows() bool { return len(m.traced.list) > 0 }
 
-// tracedBy answers the row of a message, nil for almost all.
+// tracedBy returns a message's trace row, or nil if it is not traced.
 func (v *vhost) tracedBy(number uint64) *traced {
 	if v.sieve == nil || v.sieve[number%sieveSize] == 0 {
 		return nil
@@ -166,15 +166,15 @@ func (v *vhost) tracedBy(number uint64) *traced {
 	return v.traced[number]
 }
 
-// sieve counts a vhost's traced messages by the remainders of their numbers. It spares the others a
-// look into the map, at each delivery and each settlement; its size is a prime, since samplers take
-// every n-th message.
+// sieve counts a vhost's traced messages by their number modulo sieveSize. It saves untraced
+// messages a map lookup at each delivery and settlement. Its size is prime because samplers take
+// every nth message.
 type sieve [sieveSize]uint32
 
 const sieveSize = 1021
 
-// follow begins to follow a message that refs queues are about to get, where x says that it is
-// traced, or is made of one that is.
+// follow starts tracing a message that is about to enter refs queues, if x has a trace context or
+// names a traced original.
 func (m *Machine) follow(v *vhost, number uint64, refs uint32, x *sideData) {
 	of := tracing{}
 	if from := v.tracedBy(x.of); from != nil {
@@ -218,7 +218,7 @@ func (m *Machine) unfollow(t *traced) {
 	m.traced.tidy()
 }
 
-// lose ends one reference to a traced message; t is nil for any other.
+// lose ends one reference to a traced message. t is nil for an untraced one.
 func (m *Machine) lose(t *traced) {
 	if t == nil {
 		return
@@ -238,7 +238,8 @@ func (m *Machine) loadTraced(c *rowCoder) {
 	}
 }
 
-// tell has a node tell of a step; nil if nobody asked for that node's.
+// tell adds a trace step for a node to report. It returns nil if that node's effects are not
+// collected, or there are too many steps.
 func (m *Machine) tell(node uint64, x Step) *Step {
 	if !m.fx.collects(node) {
 		return nil
@@ -247,7 +248,7 @@ func (m *Machine) tell(node uint64, x Step) *Step {
 	return m.addStep(m.fx, x)
 }
 
-// addStep adds a step to those that are told; nil if there are too many.
+// addStep appends a trace step to fx, or returns nil if there are too many.
 func (m *Machine) addStep(fx *Effects, x Step) *Step {
 	if len(fx.Steps) >= stepsMax {
 		if own := fx.Node == 0 || x.Node == 0 || x.Node == fx.Node; own || fx.Node == m.header.Leader { // the leader counts for fed nodes
@@ -261,7 +262,7 @@ func (m *Machine) addStep(fx *Effects, x Step) *Step {
 	return &x
 }
 
-// step is one of a message in a queue, which may be gone.
+// step returns a trace step for the message in a queue, which may have been deleted.
 func (t *traced) step(kind StepKind, queue uint32) Step {
 	x := Step{
 		Kind:    kind,
@@ -278,7 +279,7 @@ func (t *traced) step(kind StepKind, queue uint32) Step {
 	return x
 }
 
-// published tells what became of a publish, which the queues in m.routes have got.
+// published reports the outcome of a traced publish to the queues in m.routes.
 func (m *Machine) published(h *channel, x *entry.Publish, number uint64, t *tracing, cause Trouble) {
 	if m.replaying {
 		m.replicated(h.session.vhost, number, t)
@@ -319,7 +320,7 @@ func (m *Machine) countAttempt(q *queue, number uint64) {
 	}
 }
 
-// delivers has an effect tell of the delivery that it is.
+// delivers attaches a trace step to the delivery effect of a traced message.
 func (m *Machine) delivers(e *Effect, q *queue, number uint64) {
 	t := q.vhost.tracedBy(number)
 	if t == nil {
@@ -335,8 +336,8 @@ func (m *Machine) delivers(e *Effect, q *queue, number uint64) {
 	e.Extra.Step = step
 }
 
-// settled tells how a delivery has ended. One that goes back without its client's doing is the
-// leader's to tell where the client's node is gone.
+// settled reports how a traced delivery ended. The leader reports it if the broker requeued the
+// delivery and the client's node is gone.
 func (m *Machine) settled(kind StepKind, h *channel, tag uint64, r *ready.Ref, queue uint32) {
 	if m.follows() {
 		m.tellSettled(kind, h, tag, r, queue)
@@ -358,7 +359,7 @@ func (m *Machine) tellSettled(kind StepKind, h *channel, tag uint64, r *ready.Re
 	m.tell(node, x)
 }
 
-// ends tells how a message has left a queue.
+// ends reports that a traced message has expired or was dropped from a queue.
 func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, cause Trouble) {
 	if t := v.tracedBy(r.Number); t != nil && !v.hidden() {
 		x := t.step(kind, queue)
@@ -367,7 +368,7 @@ func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, caus
 	}
 }
 
-// dies tells that another message is made of t, a dead letter, and what that one is known by.
+// dies reports that a traced message was dead-lettered. letter is the new message's Origin.
 func (m *Machine) dies(t *traced, queue uint32, queues int, letter uint64) {
 	x := t.step(StepDeadLettered, queue)
 	x.Queues = uint32(queues)
@@ -375,14 +376,14 @@ func (m *Machine) dies(t *traced, queue uint32, queues int, letter uint64) {
 	m.tell(m.header.Leader, x)
 }
 
-// strays tells that a message which an exchange has held back comes to no queue.
+// strays reports that a traced message was unroutable after its delay.
 func (m *Machine) strays(x *delayed) {
 	if x.Trace != "" {
 		m.tell(m.header.Leader, Step{Kind: StepDropped, Trace: x.Trace, Vhost: x.vhost.Name, Origin: x.Origin})
 	}
 }
 
-// replicated tells that a standby has a publish.
+// replicated reports that a standby has applied a traced publish.
 func (m *Machine) replicated(v *vhost, number uint64, t *tracing) {
 	m.addStep(m.replayed, Step{Kind: StepReplicated, Trace: t.Trace, Vhost: v.Name, Number: number, Origin: cmp.Or(t.Origin, number)})
 }

@@ -6,18 +6,17 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// policyTrace is the key of a policy that says which messages are traced of those that are
-// published to an exchange, to a queue by its name, or in a vhost. It goes before what the nodes
-// are set to.
+// policyTrace is the policy key that sets the trace sampling for publishes to an exchange, directly
+// to a queue, or in a vhost. It overrides the nodes' setting.
 const policyTrace = "trace"
 
 // Sampling says which messages are traced.
 type Sampling struct {
 	Off   bool
-	Share float64 // of the messages whose publishers say nothing; the others are traced if their publisher has sampled them
+	Share float64 // fraction to trace of the messages without a trace context; others follow their sampled flag
 }
 
-// ParseSampling reads follow, off, or a share such as 0.01.
+// ParseSampling parses "follow", "off", or a fraction such as 0.01.
 func ParseSampling(text string) (s Sampling, ok bool) {
 	switch text {
 	case "follow":
@@ -47,7 +46,7 @@ func checkTrace(value any, _ message.Table) string {
 	return ""
 }
 
-// TracePolicies are the vhosts in which a policy may say what is traced.
+// TracePolicies returns the vhosts that have a policy with the key "trace".
 func (m *Machine) TracePolicies() (vhosts []string) {
 	for _, v := range m.vhosts {
 		for _, p := range v.policies {
@@ -60,8 +59,8 @@ func (m *Machine) TracePolicies() (vhosts []string) {
 	return vhosts
 }
 
-// TracePolicy is what policies say of the messages that are published to an exchange with a key;
-// false for nothing.
+// TracePolicy returns the sampling that policies set for publishes with this exchange and routing
+// key, or false if they set none.
 func (m *Machine) TracePolicy(vhost, exchange, key string) (s Sampling, ok bool) {
 	v := m.vhost[vhost]
 	if v == nil {

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// applierOf applies commands of a node, or of nobody: 0.
+// applierOf returns a function that applies commands as a node's batch, or as control commands for
+// node 0.
 func applierOf(t *testing.T, m *Machine) func(node uint64, commands ...entry.Command) {
 	index, seq := uint64(0), uint64(0)
 	return func(node uint64, commands ...entry.Command) {
@@ -29,8 +30,8 @@ func applierOf(t *testing.T, m *Machine) func(node uint64, commands ...entry.Com
 	}
 }
 
-// Case 18 of tracing's design: what nobody consumes is followed up to a bound, the newest first,
-// and leaves nothing once it is gone.
+// Only a bounded number of unconsumed messages is traced: the newest. Their trace rows are deleted
+// with them.
 func TestTracingCase18_NoMoreMessagesAreFollowedThanTheBound(t *testing.T) {
 	m := New(1)
 	apply := applierOf(t, m)

@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// traits are what may be used together in one queue. What is counted is that it is at work there,
-// not that it could be.
+// traits are the features that can be combined in one queue. A feature counts only while it is in
+// use, not merely configured.
 var traits = []struct {
 	name string
 	has  func(*queueView) bool
@@ -40,10 +40,10 @@ var traits = []struct {
 	{"vhost waits to route", func(v *queueView) bool { return v.routing }},
 }
 
-// queueView is a queue with what is gathered of its messages and consumers.
+// queueView is a queue with a summary of its messages and consumers.
 type queueView struct {
 	*queue
-	flags                                                         uint32 // of any of its messages
+	flags                                                         uint32 // the union of its messages' flags
 	expiring, gets, claims, ranks, global, pendingPurges, routing bool
 	lanes                                                         int
 }
@@ -52,13 +52,14 @@ func (v *queueView) full() bool {
 	return v.set.maxLength != none && int64(v.ready.len()) >= v.set.maxLength || v.set.maxBytes != none && v.bodies > 0
 }
 
-// Together counts how often two traits were at work in one queue, after how many entries.
+// Together counts, for each pair of features, how often both were in use in one queue after an
+// entry.
 type Together struct {
 	pairs   [32][32]int
 	entries int
 }
 
-// Audit is Audit, counted.
+// Audit counts the feature pairs in m, and then runs the package's Audit.
 func (t *Together) Audit(m *Machine) error {
 	t.entries++
 	for _, v := range m.vhosts {
@@ -118,8 +119,7 @@ func viewOf(m *Machine, q *queue) *queueView {
 	return v
 }
 
-// String is a table: a row and a column for each trait, numbered; and the pairs that were never
-// seen.
+// String returns a matrix of the counts of feature pairs, and lists the pairs that never occurred.
 func (t *Together) String() string {
 	var out, never strings.Builder
 	fmt.Fprintf(&out, "%d entries\n", t.entries)

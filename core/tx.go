@@ -9,11 +9,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A transactional channel gathers publishes and settlements until they are committed. A publish is
-// routed when it comes, as RabbitMQ does, and what is refused is refused then. A commit is one
-// command, so that the whole vhost sees all of it or nothing.
+// A transactional channel collects publishes and settlements until the commit. As in RabbitMQ, a
+// publish is routed, or refused, when it arrives. A commit is one command, and therefore atomic.
 
-// txMax bounds what one transaction gathers.
+// txMax limits the publishes of one transaction, and separately its settlements.
 const txMax = 1 << 16
 
 // pending is a publish that waits for its commit.
@@ -27,8 +26,8 @@ type pending struct {
 	Priority    uint8
 	TTL         int64
 	Body        uint64
-	Wait        int64  // milliseconds to be held back, and
-	Exchange    string // the exchanges that do it, a line each; without a line's end it is one that keeps the message from its Routes, too
+	Wait        int64  // the delay at the exchanges in Exchange, in milliseconds
+	Exchange    string // the delaying exchanges, one per line; without a final newline, Routes is ignored
 	Token       token
 	Annotated   bool
 	Annotations annotationsRow
@@ -64,13 +63,14 @@ type settled struct {
 	First, Last uint64
 }
 
-// settlement is one of which not all that is in the range is meant.
+// settlement is a range of delivery tags to settle, optionally restricted to one connection's
+// deliveries.
 type settlement struct {
 	settled
-	Epoch uint64 // attachment on which the deliveries that are meant were last sent, 0 for any
+	Epoch uint64 // covers only deliveries last sent on this attachment; 0 for any
 }
 
-// noAttachment is the Epoch of a settlement that means no delivery.
+// noAttachment is the Epoch of a settlement that covers no delivery.
 const noAttachment = ^uint64(0)
 
 func (x *settled) code(c *rowCoder) {
@@ -121,8 +121,8 @@ func (m *Machine) applyTxSelect(x *entry.TxSelect) {
 	m.reply(h, entry.KindTxSelect, false)
 }
 
-// transaction answers the channel of a commit or rollback; nil if there is none, which the client
-// has been told.
+// transaction returns the channel of a commit or rollback, or nil. It refuses a channel that is not
+// transactional.
 func (m *Machine) transaction(r *entry.Ref, kind entry.Kind) *channel {
 	h := m.channelOf(r)
 	if h != nil && !h.Tx {
@@ -213,7 +213,8 @@ func (m *Machine) mark(h *channel, tag uint64, set, clear uint32) {
 	m.touch(h)
 }
 
-// unmark makes the deliveries of a settlement the client's again.
+// unmark releases the deliveries that a transaction has reserved, so that the client can settle
+// them again.
 func (m *Machine) unmark(h *channel, x *settled) {
 	for tag := h.flight.Next(x.First); tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		if h.flight.Get(tag).Flags&flagGathered != 0 {
@@ -259,7 +260,7 @@ func (m *Machine) commit(h *channel) {
 	m.commitSettlements(h, settlements)
 }
 
-// commitPublish enters a gathered message into those of its queues that are still there.
+// commitPublish enqueues a transaction's message in those of its queues that still exist.
 func (m *Machine) commitPublish(h *channel, p *pending) {
 	v := h.session.vhost
 	if !p.Token.none() && m.recognise(h.session, &p.Token) == isRepeated {
@@ -307,7 +308,7 @@ func (m *Machine) commitPublish(h *channel, p *pending) {
 	m.live.remove(r.Loc, r.Size)
 }
 
-// commitDelays has a gathered message wait at exchanges.
+// commitDelays stores a committed message at each of its delayed exchanges.
 func (m *Machine) commitDelays(s *session, p *pending, exchanges []string) {
 	for _, exchange := range exchanges {
 		m.live.add(uint64(p.Loc), p.Size)
@@ -335,7 +336,7 @@ func (m *Machine) applyTxRollback(x *entry.TxRollback) {
 	m.reply(h, entry.KindTxRollback, false)
 }
 
-// rollback forgets what a channel has gathered: its settlements are the client's to make again.
+// rollback discards a channel's transaction. The client may settle its deliveries again.
 func (m *Machine) rollback(h *channel) {
 	published, settlements := m.takeTransaction(h)
 	for i := range published {
@@ -345,7 +346,7 @@ func (m *Machine) rollback(h *channel) {
 	for i := range settlements {
 		m.unmark(h, &settlements[i])
 	}
-	if h.Owed > 0 { // some of what they had may be sent now
+	if h.Owed > 0 { // owed deliveries that the transaction had reserved can now be resent
 		for _, c := range h.consumers {
 			c.Cursor = 0
 			m.touch(c)

@@ -7,19 +7,20 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// gathered sums up a channel's open transaction, so that an entry pays only for what it adds.
+// gathered is an incremental digest of a channel's open transaction, so that an entry hashes only
+// the items that it adds.
 type gathered struct {
 	publishes, settlements digestOf
 	summed                 bool // from entry.LevelGuards on: the row's hash is made of sums
-	copies                 int  // that the commit enters into queues
-	steps                  int  // that it takes besides
+	copies                 int  // message copies that the commit will enqueue
+	steps                  int  // the commit's work in addition to the copies
 }
 
-// digestOf stands for the first items of a list when their row is hashed.
+// digestOf replaces the first count items of a list when their row is hashed.
 type digestOf struct {
 	count   uint64
 	bytes   int
-	sum     uint64 // a chain of their hashes, or
+	sum     uint64 // a chain of the items' hashes, from entry.LevelGuards on
 	encoded []byte // the items themselves, at older feature levels
 }
 

@@ -24,7 +24,7 @@ func (m *Machine) applyDischarge(x *entry.Discharge) {
 	m.reply(h, entry.KindDischarge, false)
 }
 
-// settledOn is a settlement of another channel than the transaction's.
+// settledOn is a settlement in an AMQP 1.0 transaction, with the channel that has its deliveries.
 type settledOn struct {
 	on *channel
 	settled
@@ -68,8 +68,7 @@ func (m *Machine) settles(of *session, b []byte) (list []settledOn, text string)
 	return list, ""
 }
 
-// obstacle says why a message of a channel's transaction would be lost by its commit, "" where none
-// is.
+// obstacle returns why a commit would lose one of the transaction's messages, or "".
 func (m *Machine) obstacle(h *channel) string {
 	if m.tooOld(h) {
 		return tooOldText

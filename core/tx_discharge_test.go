@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Two deliveries on a channel of their own, and two messages to r on a transactional one: all of it
-// happens, or nothing.
+// A discharge settles two deliveries on one channel and publishes two messages on another,
+// atomically.
 func TestADischargeIsAllOrNothing(t *testing.T) {
 	limit := message.AppendTable(nil, message.Table{{Key: "x-max-length", Value: int64(1)}, {Key: "x-overflow", Value: "reject-publish"}})
 	on := func(channel uint16) entry.Ref {

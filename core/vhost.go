@@ -15,8 +15,8 @@ type vhostRow struct {
 	Queues                    uint32 // id of the last queue
 	Consumers                 uint32 // number of the last consumer
 	Delayed                   uint64 // id of the last delayed message
-	Deleted                   bool   // it goes in pieces
-	QueueType                 string // of queues that do not name theirs, "" for classic
+	Deleted                   bool   // the vhost is deleted, and Ticks are freeing its objects
+	QueueType                 string // the default queue type, "" for classic
 	MaxQueues, MaxConnections int64  // none for no limit
 	Remains                   []pendingPurgeRow
 	Busy                      int64 // Unix microseconds until which it has used its share of the group's time
@@ -28,17 +28,17 @@ type vhostRow struct {
 type vhost struct {
 	meta
 	vhostRow
-	header                   *header // of the machine, which says the feature level
-	reached                  *Limits // of the machine
+	header                   *header // the group's header, for the feature level and the time
+	reached                  *Limits // the group's counts of reached limits
 	delayed                  series[*delayed]
-	pendingPurges            []*pendingPurge // messages of purged and deleted queues that Ticks let go of in pieces, the oldest first
-	drained                  []*pendingPurge // remains without messages, whose rows the next checkpoint deletes
-	unread                   []*delayed      // dead letters that wait for a reader, and some that did:
-	toRead                   int             // how many do
+	pendingPurges            []*pendingPurge // messages of purged and deleted queues that Ticks free, oldest first
+	drained                  []*pendingPurge // finished purges, whose rows the next checkpoint deletes
+	unread                   []*delayed      // dead letters that wait for their record to be read; may have stale elements
+	toRead                   int             // number of dead letters that still wait to be read
 	delaying                 int             // number of exchanges that delay
-	policies                 []*policy       // operator policies behind the others, each by name
+	policies                 []*policy       // policies, then operator policies, each by name
 	ranking, operatorRanking ranking
-	change                   *policyChange     // that is under way
+	change                   *policyChange     // the policy change in progress, or nil
 	backlog                  []line            // by session
 	unbinding                *unbinding        // of the teardown that is under way
 	parameters               []*vhostParameter // by component and name
@@ -56,7 +56,7 @@ type vhost struct {
 	remarks                  sideRows[*remarks]
 	traced                   map[uint64]*traced // by message
 	sieve                    *sieve
-	sharing                  sharing   // of particulars
+	sharing                  sharing   // cache of recent annotation data
 	settings                 *settings // of the queue configured last
 	rejecting                int       // queues that refuse messages when they are full
 	deadLettering            int       // queues that dead-letter
@@ -68,16 +68,16 @@ type vhost struct {
 	lastExchange             *exchange
 	counted                  []*Counters // by node, in no order
 	deadLettered             [len(reasonNames)]uint64
-	arrived                  uint64 // dead letters that came to a queue
-	fresh                    uint64 // number of the newest message from before the command that freshIn tells
+	arrived                  uint64 // dead letters that reached a queue
+	fresh                    uint64 // the last message number before the command freshIn
 	freshIn                  uint64 // Machine.commands when fresh was set
 	pulls                    *pulls // nil unless it is a fragment
 	pulledBelow              uint64 // messages with lower numbers came from another fragment
 	ready                    uint64 // messages in the queues
 	unacked                  uint64 // deliveries in flight that await a settlement
 	sessions                 series[*session]
-	detached                 int                     // of the named ones
-	byKey                    map[sessionKey]*session // the named ones
+	detached                 int                     // named sessions without a connection
+	byKey                    map[sessionKey]*session // the named sessions
 	namedOf                  map[string]uint32       // named sessions per user
 	clients                  map[string]clientUse    // by client id
 	taps                     int                     // bindings of the firehose's exchange
@@ -167,7 +167,7 @@ func (m *Machine) vhostByID(id string) *vhost {
 	return nil
 }
 
-// changeVhost makes a vhost what the system group says of it.
+// changeVhost updates a vhost's name and default queue type from the registry.
 func (m *Machine) changeVhost(v *vhost, x *entry.VhostCreate) {
 	defer m.assignName(v.Name)
 	renamed := v.Name != x.Name
@@ -226,8 +226,8 @@ func (m *Machine) deleteVhost(v *vhost) {
 	m.passOver(v, passVhostDeleted, 0)
 }
 
-// giveType gives a queue that does not name its type the vhost's, where it can have it: a quorum
-// queue or a stream is durable and is no single connection's.
+// giveType adds the vhost's default queue type to a declare without one. It skips transient,
+// exclusive and auto-delete queues, which cannot be quorum queues or streams.
 func (v *vhost) giveType(x *entry.QueueDeclare) {
 	if v.QueueType != queueTypeQuorum && (v.QueueType != queueTypeStream || v.header.Level < entry.LevelStreams) ||
 		!x.Durable || x.Exclusive || x.AutoDelete {
@@ -264,7 +264,7 @@ func (v *vhost) checkQueueLimit(name string) (Code, string) {
 		name, v.Name, v.MaxQueues)
 }
 
-// checkConnectionLimit refuses one more session than the vhost may have; "" is good.
+// checkConnectionLimit returns an error text if the vhost has reached its connection limit, or "".
 func (v *vhost) checkConnectionLimit(user string) string {
 	if v.MaxConnections == none || int64(v.sessions.len()-v.reporting) < v.MaxConnections {
 		return ""

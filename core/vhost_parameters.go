@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Parameters of a vhost say which bridges it has: what the node does that leads its group. The
-// machine keeps them, and looks into none.
+// A vhost's parameters define its shovels and federation upstreams, which its group's leader runs.
+// The state machine stores them without interpreting them.
 
 const tableVhostParameter table = 40
 
@@ -47,7 +47,7 @@ func (p *vhostParameter) compare(q *vhostParameter) int {
 // VhostParameterInfo is a parameter of a vhost.
 type VhostParameterInfo struct{ Vhost, Component, Name, Value, User string }
 
-// VhostParameters lists a vhost's by component and name.
+// VhostParameters lists a vhost's parameters by component and name.
 func (m *Machine) VhostParameters(vhost string) (list []VhostParameterInfo) {
 	if v := m.vhost[vhost]; v != nil {
 		list = v.parametersOf(nil)
@@ -55,7 +55,7 @@ func (m *Machine) VhostParameters(vhost string) (list []VhostParameterInfo) {
 	return list
 }
 
-// AllVhostParameters lists those of all vhosts of the group.
+// AllVhostParameters lists the parameters of all vhosts in the group.
 func (m *Machine) AllVhostParameters() (list []VhostParameterInfo) {
 	for _, v := range m.vhosts {
 		if v.listed() {

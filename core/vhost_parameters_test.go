@@ -34,7 +34,7 @@ func TestAVhostsParametersAreKeptAndGoWithIt(t *testing.T) {
 	}
 }
 
-// Released versions do not read the command: before the feature level it does nothing.
+// Older versions cannot decode VhostParameter, so it is ignored below its feature level.
 func TestAVhostsParametersWaitForTheFeatureLevel(t *testing.T) {
 	m := core.New(1)
 	for i, cmd := range []entry.Command{

@@ -36,7 +36,7 @@ type Watcher interface {
 // Tap is a publish or a delivery for the firehose. The node of the client's session reports it.
 type Tap struct {
 	Index                   uint64 // of the entry
-	Node                    uint64 // reports it
+	Node                    uint64 // the reporting node
 	Vhost, User, Connection string
 	Channel                 uint16
 	Queue                   string   // of a delivery; "" for a publish

@@ -14,7 +14,7 @@ import (
 // Event is a change for the event exchange, with RabbitMQ's routing key and header names.
 type Event struct {
 	Index   uint64 // of the entry
-	Node    uint64 // reports it
+	Node    uint64 // the reporting node
 	Stamp   int64  // Unix ms
 	Key     string
 	Headers message.Table // without those of the two fields below; see AllHeaders

@@ -14,8 +14,8 @@ import (
 
 // listening is a queue's relation to reports. No kind of report is in both sets.
 type listening struct {
-	Holds ReportSet // that it may contain
-	Shuns ReportSet // from which one of its users is barred
+	Holds ReportSet // the kinds of report that the queue may contain
+	Shuns ReportSet // the kinds of report that one of the queue's users may not read
 }
 
 // Listener is a channel that consumes from a queue with reports.
@@ -205,7 +205,8 @@ func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	}
 }
 
-// countListens counts a binding in or out among those from an exchange of reports to its queue.
+// countListens adds n to a queue's count of bindings from the event, log and trace exchanges, if b
+// is one.
 func (b *binding) countListens(n int32) {
 	if b.queue != nil && Builtin(b.Source).Reports != 0 {
 		b.queue.listens += n

@@ -15,7 +15,8 @@ func (v *vhost) guardsBindings() bool { return v.header.protectsReports() && !v.
 // lenient reports whether the vhost was created in an upgraded group.
 func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
 
-// carried returns the bar that a message keeps while it waits to be routed.
+// carried returns the publisher's restrictions on reports that a delayed message keeps until it is
+// routed.
 func (v *vhost) carried(barred ReportSet) ReportSet {
 	if !v.guardsBindings() {
 		return 0
@@ -79,8 +80,8 @@ func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
 	return m.admitReports(q, reports)
 }
 
-// reportsOfLetter returns the reports that a dead letter may be, and whether the arguments of its
-// queue name its route.
+// reportsOfLetter returns the kinds of broker report that a dead letter may contain, and whether
+// its route comes from its queue's arguments rather than a policy.
 func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool) {
 	if q := v.queue[x.Queue]; q != nil {
 		return x.Reports | q.Holds, q.set.deadOwn

@@ -54,7 +54,7 @@ func TestTheLeaderReportsTheEventsOfANodeThatIsDown(t *testing.T) {
 		apply(1, 0, &entry.LeaderUp{Node: 1, Term: 1}, &entry.NodeUp{Node: 2, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})
 		fx.Watcher = everything{}
 		apply(2, 1, &entry.Attach{Vhost: "/"}, &entry.ChannelOpen{Ref: ref}, &entry.QueueDeclare{Ref: ref, Name: "q", Exclusive: true})
-		apply(2, 0, &entry.NodeDown{Node: 2, Incarnation: 1}) // as a task that the node has left behind
+		apply(2, 0, &entry.NodeDown{Node: 2, Incarnation: 1}) // stands for a task of a node that has gone down
 		got := ""
 		for _, e := range fx.Events {
 			got += e.Key

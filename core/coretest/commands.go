@@ -26,7 +26,7 @@ func RecordWith(p *message.Properties, exchange, key, body string) []byte {
 	return append(message.AppendRecord(nil, &r), body...)
 }
 
-// record makes the message that a publish line says: its arguments are the headers.
+// record encodes the message of a script's publish line. The line's arguments become its headers.
 func (l *line) record() []byte {
 	p := message.Properties{}
 	if headers := l.arguments(); headers != nil {
@@ -48,7 +48,7 @@ func (l *line) record() []byte {
 	return RecordWith(&p, l.values["exchange"], l.values["key"], l.values["body"])
 }
 
-// command makes the command that a line says, for a session under an epoch.
+// command returns the command of a script line, with the given session epoch.
 func (l *line) command(epoch uint64) (entry.Command, error) {
 	ref := entry.Ref{Session: l.session, Epoch: epoch, Channel: l.channel}
 	if cmd := l.control(); cmd != nil {
@@ -171,7 +171,7 @@ func (l *line) channelCommand(ref entry.Ref) entry.Command {
 		return &entry.TxCommit{Ref: ref}
 	case "tx-rollback":
 		return &entry.TxRollback{Ref: ref}
-	case "refuse": // what the guard makes of a publish that it does not let through
+	case "refuse": // the command that a node submits in place of a forbidden publish
 		return &entry.Refuse{Ref: ref, Command: entry.KindPublish, Code: uint8(core.CodeAccessRefused), Text: l.values["text"]}
 	case "credit":
 		return &entry.Credit{Ref: ref, Count: l.tag(), Drain: l.flag("drain"), Echo: l.flag("echo")}
@@ -246,8 +246,8 @@ func (l *line) delivery(ref entry.Ref) entry.Command {
 	return l.settlement(ref)
 }
 
-// settlement reads "ack 3", "ack 2..4", "ack 3 multiple" and the like. With until=1000 or a remark,
-// arg:x-said=no, it is a Modify.
+// settlement parses "ack 3", "ack 2..4", "ack 3 multiple" and the like. A delay (until=1000) or an
+// annotation (arg:x-said=no) makes it a Modify.
 func (l *line) settlement(ref entry.Ref) entry.Command {
 	outcomes := map[string]entry.Outcome{
 		"ack":     entry.Accepted,

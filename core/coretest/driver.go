@@ -29,20 +29,20 @@ type Driver struct {
 	entries map[uint64][]byte // the log
 
 	Index uint64 // of the last entry
-	Data  []byte // of it
+	Data  []byte // the last entry
 	Stamp int64  // of the next entry, Unix ms
 
 	LastSession uint64 // id of the newest session
 
-	Steps []*core.Step // of traced messages, of the last entry
+	Steps []*core.Step // the trace steps of the last entry
 
-	shared uint64 // index up to which the replica's log is the driver's own
+	shared uint64 // up to this index, the replica and the driver have the same Raft indexes
 
-	// Audit, if it is set, judges every machine after every entry.
+	// Audit, if set, checks each state machine's invariants after every entry.
 	Audit func(*core.Machine) error
 
-	// Watch, if it is set, is called before every entry with the effects that Machine will fill,
-	// and its result after the entry.
+	// Watch, if set, is called before every entry with the effects that Machine will fill. The
+	// function that it returns is called after the entry.
 	Watch func(*core.Effects) (applied func())
 
 	// Interrupt, if it is set, is called before every entry of a script.
@@ -51,26 +51,26 @@ type Driver struct {
 	// RequestsTopology makes Batch change the topology of a fragment as a node would.
 	RequestsTopology bool
 
-	carried []entry.Command // by the last pull-accept of a script
+	carried []entry.Command // the commands of the script's last pull-accept
 
-	homes map[uint64]home // of sessions
+	homes map[uint64]home // where each session is attached
 	make  func(group uint64) *core.Machine
 }
 
 type home struct{ node, epoch uint64 }
 
-// New makes a Driver of an empty machine of the newest feature level, as a new cluster has it.
-// Whatever it is fed with, a replica and a standby get too, and must agree.
+// New returns a Driver with an empty state machine at the newest feature level. Every entry is also
+// applied to a replica and a standby, which must agree with it.
 func New(t TB) *Driver { return NewOf(t, core.New) }
 
-// NewOf makes a Driver of an empty machine of another making.
+// NewOf is New with a custom constructor for the state machines.
 func NewOf(t TB, make func(group uint64) *core.Machine) *Driver {
 	d := begin(t, make)
 	d.Control(&entry.LevelRaise{Level: entry.Level})
 	return d
 }
 
-// NewReleased makes a Driver whose machine does what the first release's does, until its feature
+// NewReleased returns a Driver whose state machine behaves like the first release until its feature
 // level is raised.
 func NewReleased(t TB) *Driver { return begin(t, core.New) }
 
@@ -116,7 +116,7 @@ func encode(cmds []entry.Command) []byte {
 	return b
 }
 
-// Apply applies an entry, checks the machine's promises and answers all effects.
+// Apply applies an entry, checks the state machine's guarantees, and returns all effects.
 func (d *Driver) Apply(data []byte) []core.Effect {
 	d.t.Helper()
 	d.Index++
@@ -155,11 +155,11 @@ func (d *Driver) Apply(data []byte) []core.Effect {
 	return fx.List
 }
 
-// replicaAhead is how many entries more the replica's log has had.
+// replicaAhead is the offset of the replica's Raft indexes from the driver's.
 const replicaAhead = 1000
 
-// compare checks that the replica has answered the same, in the same order, and knows when it is
-// due next: also where this machine was loaded from rows meanwhile, and that one was not.
+// compare checks that the replica produced the same effects in the same order, and has the same
+// next deadline, even if only the driver's state machine was restarted.
 func (d *Driver) compare(effects, others []core.Effect) {
 	d.t.Helper()
 	if len(effects) != len(others) {
@@ -178,7 +178,7 @@ func (d *Driver) compare(effects, others []core.Effect) {
 	d.audit("replica", d.replica)
 }
 
-// sameKept checks that streams get the same from another machine.
+// sameKept checks that another state machine reported the same changes to streams.
 func (d *Driver) sameKept(which string, other *core.Machine) {
 	d.t.Helper()
 	got, want := other.Kept(), d.Machine.Kept()
@@ -192,8 +192,8 @@ func (d *Driver) sameKept(which string, other *core.Machine) {
 	}
 }
 
-// gatheredBy is what a node gathers of all effects: those of its own sessions, the refusals of its
-// own attaches, and what is for every node.
+// gatheredBy returns the effects that a node collects: those of its sessions, the refusals of its
+// attaches, and those for all nodes.
 func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	return slices.DeleteFunc(slices.Clone(all), func(e core.Effect) bool {
 		ones := e.Session != 0 || e.Command == entry.KindAttach || e.Kind == core.EffectTopology
@@ -201,7 +201,7 @@ func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	})
 }
 
-// toldBy are the steps of traced messages that a node tells of.
+// toldBy returns the trace steps that a node reports.
 func toldBy(node uint64, all []*core.Step) []*core.Step {
 	return slices.DeleteFunc(slices.Clone(all), func(x *core.Step) bool { return node != 0 && x.Node != node })
 }
@@ -215,7 +215,7 @@ func (d *Driver) movedContent(c core.Content) core.Content {
 	return c
 }
 
-// moved is where a record of the replica's log lies in the driver's.
+// moved translates a location in the replica's log to the driver's log.
 func (d *Driver) moved(loc message.Loc) message.Loc {
 	if loc.Index() <= d.shared {
 		return loc
@@ -233,8 +233,8 @@ func (d *Driver) audit(which string, m *core.Machine) {
 	}
 }
 
-// note learns where sessions are from effects, and checks that a node that has registered begins
-// with its first batch.
+// note tracks from the effects where sessions are attached, and checks that a new registration
+// restarts its node's batch sequence.
 func (d *Driver) note(effects []core.Effect) {
 	d.t.Helper()
 	for i := range effects {
@@ -268,7 +268,8 @@ func (d *Driver) Checkpoint() (puts, dels int) {
 	return d.CheckpointSome(d.Machine.Changed())
 }
 
-// CheckpointSome writes the rows of n changed objects. They are a state only after a Checkpoint.
+// CheckpointSome writes the rows of n changed objects. The rows are consistent only after the next
+// Checkpoint.
 func (d *Driver) CheckpointSome(n int) (puts, dels int) {
 	d.Machine.CheckpointSome(n,
 		func(k, v []byte) {
@@ -282,7 +283,7 @@ func (d *Driver) CheckpointSome(n int) (puts, dels int) {
 	return puts, dels
 }
 
-// Loaded answers a machine made from the rows of all checkpoints so far.
+// Loaded returns a machine made from the rows of all checkpoints so far.
 func (d *Driver) Loaded() *core.Machine {
 	d.t.Helper()
 	m := d.make(1)
@@ -303,7 +304,7 @@ func (d *Driver) Loaded() *core.Machine {
 	return m
 }
 
-// sizes is what a machine counts of its queues' messages, which is in no row.
+// sizes prints each queue's message counts and bytes, which loading must rebuild.
 func sizes(m *core.Machine) string {
 	var out strings.Builder
 	for _, v := range m.Vhosts() {
@@ -315,7 +316,7 @@ func sizes(m *core.Machine) string {
 	return out.String()
 }
 
-// Restart replaces the machine by one loaded from its rows. The replica goes on as it is.
+// Restart replaces the state machine by one loaded from its rows. The replica is not restarted.
 func (d *Driver) Restart() {
 	d.t.Helper()
 	d.Checkpoint()
@@ -327,11 +328,10 @@ func (d *Driver) Restart() {
 	}
 }
 
-// Standby is a standby that has replayed every entry so far, and goes on to until it is promoted.
+// Standby returns the standby that replays every entry of the driver until it is promoted.
 func (d *Driver) Standby() *Standby { return d.standby }
 
-// Promote promotes the standby, which has replayed every entry so far, and goes on with it in the
-// source's place.
+// Promote promotes the standby, and makes it the driver's state machine.
 func (d *Driver) Promote() {
 	d.t.Helper()
 	d.standby.Own(&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: StandbyCluster}})
@@ -344,9 +344,9 @@ func (d *Driver) Promote() {
 	d.audit("promoted machine", d.Machine)
 }
 
-// Rewound is a group of d's cluster that has come back as a standby of the one that is d's standby
-// now and is about to be promoted with generation g: its state is d's, as a snapshot carries it,
-// and the promotion's entry comes next.
+// Rewound returns d's group as it would be after a rewind: a standby of d's current standby, which
+// is about to be promoted to generation g. It has d's state without the local rows, and expects the
+// promotion as its next entry.
 func (d *Driver) Rewound(g entry.Generation) *Standby {
 	d.t.Helper()
 	d.Checkpoint()
@@ -373,5 +373,5 @@ func (d *Driver) Live() int {
 	return n
 }
 
-// Rows is how many rows the checkpoints so far have left.
+// Rows returns the number of stored rows.
 func (d *Driver) Rows() int { return len(d.rows) }

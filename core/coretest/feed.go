@@ -11,13 +11,13 @@ import (
 )
 
 // applyFeeding applies an entry to the replica, as node 1, 2 or 3 in turn, and returns that node's
-// effects. The replica feeds the other nodes, and each must get its part of all.
+// effects. It checks that the replica's feed gives each other node exactly its own effects.
 func (d *Driver) applyFeeding(data []byte, all *core.Effects) *core.Effects {
 	d.t.Helper()
 	self, index := d.Index%3+1, d.Index+replicaAhead
 	own := &core.Effects{Node: self, Voters: []uint64{self}}
 	feeds := core.Feeds{Self: self}
-	if d.Index%2 == 0 { // otherwise the comparison of the machines shows that reports change no state
+	if d.Index%2 == 0 { // the unwatched entries verify that watching changes no state
 		own.Watcher = all.Watcher
 	}
 	before := d.replica.Summary()

@@ -23,9 +23,9 @@ type line struct {
 	verb    string
 	session uint64
 	channel uint16
-	words   []string          // without =
-	values  map[string]string // with =
-	args    [][2]string       // of these, the names that begin with arg:
+	words   []string          // the words without "="
+	values  map[string]string // the name=value words
+	args    [][2]string       // the name=value words whose name starts with "arg:"
 }
 
 func parseLine(text string) (line, error) {
@@ -79,7 +79,7 @@ func (l *line) signed(name string) int64 {
 	return n
 }
 
-// tag is the number among the words.
+// tag returns the line's first numeric word, or 0.
 func (l *line) tag() uint64 {
 	for _, w := range l.words {
 		if n, err := strconv.ParseUint(w, 10, 64); err == nil {

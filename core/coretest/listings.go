@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// whole reads a listing in portions of three, so that what goes wrong between two of them shows.
+// whole reads a complete listing in pages of three, to expose bugs at page boundaries.
 func whole[T any](vhost string, read func(vhost string, at *core.Place, limit int) []T) (all []T) {
 	for at := (core.Place{}); !at.Ended(); {
 		all = append(all, read(vhost, &at, 3)...)

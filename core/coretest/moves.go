@@ -7,8 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// movesOf names the messages of a line "move queue=a to=b 3 4": whoever moves them has read their
-// records.
+// movesOf encodes the messages of a script line such as "move queue=a to=b 3 4".
 func (d *Driver) movesOf(l line) (run []byte) {
 	wanted := map[uint64]bool{}
 	for _, w := range l.words {
@@ -18,7 +17,7 @@ func (d *Driver) movesOf(l line) (run []byte) {
 	return d.Moves("/", l.values["queue"], l.values["to"], func(x *core.MessageInfo) bool { return wanted[x.Number] })
 }
 
-// Moves names the messages of a queue that are chosen to go to another one.
+// Moves returns entry.Move.Messages for those messages of a queue that choose selects.
 func (d *Driver) Moves(vhost, from, to string, choose func(*core.MessageInfo) bool) (run []byte) {
 	list, all, _ := d.Machine.Messages(vhost, from, 0, 1)
 	if all > 0 {

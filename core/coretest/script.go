@@ -12,19 +12,19 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Script carries out one directive of a datadriven script and answers what to print:
+// Script carries out one directive of a datadriven script and returns what to print:
 //
-//	run         each line is an entry of its own; dead letters that wait for a reader are read after each
+//	run         each line is an entry of its own; the records of waiting dead letters are read after each
 //	batch       all lines are one batch of one entry (of the node that holds the first one's session)
 //	setup       node 1, vhost / and a session per argument: setup 2 attaches s1 and s2, with channel 1 open; setup 2 released
 //	            begins with the first release's feature level, setup 2 streams with the one that has streams; setup 2 fragmented
 //	            makes / the first of two fragments
 //	state       queues, consumers and sessions
-//	topology    exchanges (but for the predeclared ones) and bindings
+//	topology    exchanges (except the predeclared ones) and bindings
 //	registry    vhosts and permissions as the system group knows them
 //	restart     a checkpoint, and a machine loaded from the rows
-//	promote     the standby that has followed so far is promoted, and is the machine from now on
-//	wait        time passes, wait 100 is 100 ms of it, with a Tick whenever one is due, as the leader proposes them
+//	promote     promotes the standby, and continues the script there
+//	wait        advances the time (wait 100 is 100 ms), with a Tick whenever one is due
 //	live        how many references to log content there are
 func (d *Driver) Script(x *datadriven.TestData) string {
 	switch x.Cmd {
@@ -100,9 +100,8 @@ func (d *Driver) setup(x *datadriven.TestData) string {
 	return ""
 }
 
-// entryOf makes one entry of lines. The word on=N names another node than the session's, epoch=N
-// another epoch, and seq=N and incarnation=N another place in the node's sequence, for what must be
-// ignored.
+// entryOf applies script lines as one entry. To produce commands that must be ignored, on=N,
+// epoch=N, seq=N and incarnation=N override the node, the session's epoch and the batch's position.
 func (d *Driver) entryOf(lines []string) []core.Effect {
 	d.t.Helper()
 	d.interrupt()
@@ -157,7 +156,7 @@ func (d *Driver) entryOf(lines []string) []core.Effect {
 func (d *Driver) print(effects []core.Effect) string {
 	var out strings.Builder
 	for i := range effects {
-		if effects[i].Kind == core.EffectPublished { // it is among the steps
+		if effects[i].Kind == core.EffectPublished { // printed with the trace steps
 			continue
 		}
 		if effects[i].Kind == core.EffectTopology && effects[i].Code == core.CodeOK && d.RequestsTopology {
@@ -175,7 +174,7 @@ func (d *Driver) print(effects []core.Effect) string {
 	return out.String()
 }
 
-// keptText prints what becomes of a stream.
+// keptText formats a change to a stream.
 func keptText(x *core.Kept) string {
 	name := fmt.Sprintf("stream %d", uint32(x.Stream))
 	switch x.Kind {
@@ -296,7 +295,7 @@ var stepNames = map[core.StepKind]string{
 	core.StepDeadLettered: "dead-lettered",
 }
 
-// stepText is a step of a traced message, as the node tells of it that is named.
+// stepText formats a trace step, with the node that reports it.
 func stepText(x *core.Step) string {
 	text := fmt.Sprintf("trace %s on node %d: #%d %s", x.Trace, x.Node, x.Number, stepNames[x.Kind])
 	if x.Queue != "" {
@@ -394,7 +393,7 @@ func contentText(e *core.Effect) string {
 	return text
 }
 
-// extraText is what the broker added, as a client sees it where the effect carries the record.
+// extraText formats the data that the broker added to a delivery.
 func extraText(e *core.Effect) string {
 	x := e.Extra
 	text := ""

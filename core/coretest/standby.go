@@ -9,15 +9,14 @@ import (
 const (
 	SourceCluster  = "source"
 	StandbyCluster = "standby"
-	RewoundCluster = "rewound" // of the source's nodes once they have come back
+	RewoundCluster = "rewound" // the former primary, after it has rejoined as a standby
 )
 
-// Standby is a group of a standby cluster: a machine that is fed with a source's entries, and with
-// entries of its own.
+// Standby is a group of a standby cluster. It applies its primary's entries and its own.
 type Standby struct {
 	t       TB
 	Machine *core.Machine
-	Index   uint64 // of its own log
+	Index   uint64 // the last index of its own log
 	Stamp   int64  // of the next entry of its own, Unix ms
 	*ownLog
 }
@@ -25,7 +24,7 @@ type Standby struct {
 // ownLog is behind a pointer so that a Standby is comparable, as it was in 0.1.0.
 type ownLog struct{ entries map[uint64][]byte }
 
-// NewStandby makes the standby of an empty source.
+// NewStandby returns the standby of an empty primary.
 func NewStandby(t TB) *Standby { return newStandby(t, core.New) }
 
 func newStandby(t TB, make func(group uint64) *core.Machine) *Standby {
@@ -52,17 +51,15 @@ func (s *Standby) Apply(data []byte) []core.Effect {
 	return fx.List
 }
 
-// Envelope wraps the source's next entry, with the fingerprint that the source has after it (0 for
-// none).
+// Envelope wraps the primary's next entry, with the primary's fingerprint after it (0 for none).
 func (s *Standby) Envelope(inner []byte, fingerprint uint64) *entry.Replay {
 	l := s.Machine.Link()
 	return &entry.Replay{Source: l.Source, Generation: l.SourceGeneration, Group: s.Machine.Group(),
 		Position: l.Position.Next(1, inner), Fingerprint: fingerprint, Inner: inner}
 }
 
-// Follow replays the source's next entry, which has left it with this fingerprint, and checks that
-// nothing is told to clients, that the states agree, and that the standby's own facts are as
-// before.
+// Follow replays the primary's next entry. It checks that there are no effects, that the standby
+// reaches the given fingerprint, and that its local state is unchanged.
 func (s *Standby) Follow(inner []byte, fingerprint uint64) {
 	s.t.Helper()
 	own := s.Machine.Link()

@@ -15,18 +15,19 @@ type Walks struct {
 	seed       *uint64
 }
 
-// NewWalks makes the flags -NAME-operations and -NAME-seed, of a test as `go test` runs it ("./core
-// -run TestIt"). A walk is of `each` operations at most. It belongs into a package variable.
+// NewWalks registers the flags -NAME-operations and -NAME-seed, so call it to initialize a package
+// variable. test is the arguments for `go test`, such as "./core -run TestIt". A walk has at most
+// `each` operations.
 func NewWalks(name, test string, operations, each int) *Walks {
 	return &Walks{name: name, test: test, each: each,
 		operations: flag.Int(name+"-operations", operations, "operations of "+test),
 		seed:       flag.Uint64(name+"-seed", 1, "seed of "+test+", 0 for a new one")}
 }
 
-// Operations is how many there are in all.
+// Operations returns the total number of operations in all walks.
 func (w *Walks) Operations() int { return *w.operations }
 
-// Run goes through the walks.
+// Run calls walk with consecutive seeds until all operations are done.
 func (w *Walks) Run(walk func(seed uint64, operations int)) {
 	seed := *w.seed
 	if seed == 0 {
@@ -38,7 +39,7 @@ func (w *Walks) Run(walk func(seed uint64, operations int)) {
 	}
 }
 
-// Again tells how to do a walk again.
+// Again returns the command line that repeats the walk with this seed.
 func (w *Walks) Again(seed uint64) string {
 	return fmt.Sprintf("again: go test %s -%s-seed=%d -%s-operations=%d", w.test, w.name, seed, w.name, w.each)
 }

@@ -1,11 +1,11 @@
 package entry
 
-// KindNodeAddress is the last of those for sessions.
+// KindNodeAddress is the last kind in the range reserved for sessions.
 const KindNodeAddress Kind = 95
 
-// NodeAddress says at which address, host:port, a node serves clients, "" for nowhere, and which
-// feature level it reads. With neither the node is forgotten. It is a fact of cluster Cluster
-// alone: replayed in another one it does nothing.
+// NodeAddress records a node's client address (host:port, or "") and the highest feature level that
+// it supports. If both are zero, the record is deleted. It applies only in the cluster named by
+// Cluster, not on a standby.
 type NodeAddress struct {
 	Cluster string
 	Node    uint64

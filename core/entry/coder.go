@@ -6,17 +6,17 @@ import (
 	"fmt"
 )
 
-// ErrMalformed says that bytes are no entry, batch or command: damage, since they were checked by
-// the log's CRC.
+// ErrMalformed means that an entry, batch or command cannot be decoded, although it passed the
+// log's checksum.
 var ErrMalformed = errors.New("malformed entry")
 
-// ErrUnknown says that a newer version wrote this entry. The group that meets it stops.
+// ErrUnknown means that a newer version wrote this entry. The group that meets it stops.
 var ErrUnknown = errors.New("entry of an unknown version or kind")
 
 // coder walks the fields of a command in one order for both directions, so that a command's format
 // is written down once.
 type coder struct {
-	buf      []byte // encoding: what is written so far; decoding: what is left to read
+	buf      []byte // the output so far, or when decoding the remaining input
 	encoding bool
 	err      error
 }
@@ -33,7 +33,7 @@ func (c *coder) u64(v *uint64) {
 		c.buf = binary.AppendUvarint(c.buf, *v)
 		return
 	}
-	if b := c.buf; len(b) > 0 && b[0] < 0x80 { // most are
+	if b := c.buf; len(b) > 0 && b[0] < 0x80 { // fast path for one-byte values
 		*v, c.buf = uint64(b[0]), b[1:]
 		return
 	}

@@ -67,7 +67,7 @@ type Ref struct {
 	Channel uint16
 }
 
-// Address fills in whose command it is; the channel stays.
+// Address sets the command's session and epoch, and leaves its channel unchanged.
 func (r *Ref) Address(session, epoch uint64) {
 	r.Session = session
 	r.Epoch = epoch
@@ -89,26 +89,26 @@ type (
 	// NodeUp registers a node that has started. The machine assigns the next incarnation once per
 	// nonce, and detaches what older incarnations held.
 	NodeUp struct{ Node, Nonce uint64 }
-	// NodeDown is the leader's word that a node was silent too long. It names the incarnation that it
-	// saw, so that a late one does nothing to a newer.
+	// NodeDown is proposed by the leader when a node has been unreachable for too long. It names the
+	// incarnation, so that a late one cannot affect a newer registration.
 	NodeDown struct{ Node, Incarnation uint64 }
-	// LeaderUp is a new leader's first entry: timers of detached sessions start anew.
+	// LeaderUp is a new leader's first entry. It restarts the timers of detached sessions.
 	LeaderUp struct{ Node, Term uint64 }
-	// Tick says only that time has passed: what is due happens.
+	// Tick runs the timers that are due, and continues unfinished work.
 	Tick struct{}
-	// ClusterInit gives the cluster its UUID; the first one counts. One that names the present UUID as
-	// Former replaces it: a cluster that was made anew from one survivor must not take its former
-	// members for its own. A local fact of group 0.
+	// ClusterInit sets the cluster's UUID, which is local state of group 0. Only the first takes
+	// effect, unless Former names the current UUID: a cluster that is rebuilt from one survivor needs
+	// a new UUID to reject its former members.
 	ClusterInit struct{ ID, Former string }
-	// VhostCreate makes a virtual host in this group, with the type of queues that do not name theirs
-	// ("" for classic). Repeated for an ID that is there it changes name and queue type to what it
-	// says; it does nothing while another vhost has the name.
+	// VhostCreate creates a virtual host in this group, with a default queue type ("" for classic). If
+	// the ID exists, it updates the name and queue type. It does nothing while another vhost has the
+	// name.
 	VhostCreate struct{ ID, Name, QueueType string }
 
 	// ChannelOpen opens a channel of the session.
 	ChannelOpen struct{ Ref }
-	// ChannelClose closes one: deliveries return to their queues. Reply is false when it acknowledges
-	// the machine's own refusal (the client's close-ok).
+	// ChannelClose closes a channel and requeues its deliveries. Reply is false for the client's
+	// close-ok after a channel error.
 	ChannelClose struct {
 		Ref
 		Reply bool
@@ -118,8 +118,8 @@ type (
 		Ref
 		NoWait bool
 	}
-	// Qos sets how many unsettled deliveries: per new consumer, or with Global for the channel. 0 is
-	// no limit.
+	// Qos sets the prefetch count for new consumers, or with Global for the whole channel. 0 is no
+	// limit.
 	Qos struct {
 		Ref
 		Prefetch uint32
@@ -132,7 +132,7 @@ type (
 		Passive, Durable, AutoDelete, Internal, NoWait bool
 		Arguments                                      []byte
 	}
-	// ExchangeDelete deletes one.
+	// ExchangeDelete deletes an exchange.
 	ExchangeDelete struct {
 		Ref
 		Name             string
@@ -142,20 +142,21 @@ type (
 	ExchangeBind struct{ Binding }
 	// ExchangeUnbind undoes ExchangeBind.
 	ExchangeUnbind struct{ Binding }
-	// QueueDeclare declares a queue. For a server-named queue the node made the name: Generated.
+	// QueueDeclare declares a queue. Generated marks a server-named queue, whose Name the node has
+	// generated.
 	QueueDeclare struct {
 		Ref
 		Name                                                       string
 		Passive, Durable, Exclusive, AutoDelete, NoWait, Generated bool
 		Arguments                                                  []byte
 	}
-	// QueueDelete deletes one.
+	// QueueDelete deletes a queue.
 	QueueDelete struct {
 		Ref
 		Name                      string
 		IfUnused, IfEmpty, NoWait bool
 	}
-	// QueuePurge drops the ready messages of one.
+	// QueuePurge drops a queue's ready messages.
 	QueuePurge struct {
 		Ref
 		Name   string
@@ -194,26 +195,24 @@ type (
 	// Publish routes one message. Record is the content (package message), kept as it is. With
 	// Fragmented the body begins with what the channel's Fragment commands carried.
 	//
-	// A named session's publish may say how to recognise it if it is sent again: by DedupID, or by
-	// Publisher (at most PublisherBytesMax) and Sequence (from 1). A repetition is confirmed and does
-	// nothing else. A Sequence that is too far behind the publisher's highest to tell is nacked. What
-	// was nacked or routed nowhere may be sent again. An anonymous session's are ignored. Whoever
-	// encodes the command takes the headers that it found them in out of Record: they were for the
-	// broker, and no consumer must publish them again by accident.
+	// A named session's publish can be deduplicated by DedupID, or by Publisher (at most
+	// PublisherBytesMax) and Sequence (from 1); anonymous sessions ignore these. A duplicate is
+	// confirmed and dropped. A Sequence too far below the publisher's highest to check is nacked. A
+	// nacked or unroutable message may be sent again. The encoder removes the corresponding headers
+	// from Record, so that a consumer cannot republish them by accident.
 	Publish struct {
 		Ref
 		Mandatory, Fragmented bool
-		DedupID               []byte // its digest counts, any length will do
+		DedupID               []byte // of any length; only its digest is stored
 		Publisher             []byte
 		Sequence              uint64
 		Record                []byte
-		First                 bool // it was not sent before, though its DedupID may be known: that is for those that are sent again
-		// Trace is what the nodes need to tell of the message in its publisher's trace, TraceBytesMax at
-		// most; empty for one that is not traced. The machine keeps it beside the message and does not
-		// look into it.
+		First                 bool // not a retransmission: record DedupID, but skip the duplicate check
+		// Trace is the message's trace context, at most TraceBytesMax bytes, or empty if it is not
+		// traced. The state machine stores it without interpreting it.
 		Trace []byte
-		// Queue names the one queue that gets the message, wherever its exchange and key would have it
-		// go: it comes from another broker, and keeps what it says of them.
+		// Queue, if set, bypasses routing and names the only destination. It lets a message from another
+		// broker keep its original exchange and routing key.
 		Queue []byte
 	}
 	// Fragment carries a piece (at most 1 MiB) of a big message's body, ahead of its Publish.
@@ -221,13 +220,13 @@ type (
 		Ref
 		Piece []byte
 	}
-	// Settle gives the fate of deliveries. Without Multiple every tag from First to Last must be
-	// unsettled; with it, all unsettled tags up to Last are meant (Last 0: all).
+	// Settle settles deliveries with an outcome. Without Multiple, every tag from First to Last must
+	// be unsettled. With Multiple, it covers all unsettled tags up to Last, or all if Last is 0.
 	//
-	// In a named session a tag that is settled already is no error, only one above the channel's
-	// highest. With Multiple only those tags are meant whose last sending was on the same attachment
-	// as Last's; the node replaces a client's 0 by the highest tag that it has written to the socket
-	// on this attachment, and sends nothing where it has written none.
+	// In a named session, an already settled tag is no error; only one above the channel's highest is.
+	// Multiple covers only the deliveries that were last sent on the same attachment as Last. The node
+	// replaces a client's tag 0 by the highest that it has written on this attachment, and submits
+	// nothing if it has written none.
 	Settle struct {
 		Ref
 		Outcome     Outcome
@@ -251,41 +250,42 @@ type (
 	// TxSelect makes the channel transactional: publishes are routed and settlements checked as they
 	// come, and take effect together with TxCommit, or never after TxRollback.
 	TxSelect struct{ Ref }
-	// TxCommit carries out what the channel has gathered, in one step.
+	// TxCommit applies the channel's transaction atomically.
 	TxCommit struct{ Ref }
-	// TxRollback forgets it.
+	// TxRollback discards the channel's transaction.
 	TxRollback struct{ Ref }
 
-	// VhostDelete ends the virtual host of that id: its sessions end at once, its queues go in pieces.
-	// One that is not there is no error.
+	// VhostDelete deletes the virtual host with that id, if it exists. Its sessions end at once, and
+	// its queues are freed incrementally.
 	VhostDelete struct{ ID string }
 	// VhostLimit sets how many queues and connections a virtual host may have; -1 is no limit.
 	VhostLimit struct {
 		Vhost                  string
 		MaxQueues, Connections int64
 	}
-	// PolicySet makes or replaces a policy, or with Operator an operator policy. Definition is a field
-	// table with RabbitMQ's keys; ApplyTo is "all", "queues", "classic_queues", "quorum_queues",
-	// "exchanges" or another that core.CheckPolicy knows. It tells what is wrong with a policy; the
-	// machine ignores those.
+	// PolicySet creates or replaces a policy, or with Operator an operator policy. Definition is a
+	// field table with RabbitMQ's keys. ApplyTo is "all", "queues", "classic_queues", "quorum_queues",
+	// "exchanges" or another value that core.CheckPolicy accepts. The state machine ignores an invalid
+	// policy; core.CheckPolicy explains the error.
 	PolicySet struct {
 		Vhost, Name, Pattern, ApplyTo string
 		Priority                      int64
 		Operator                      bool
 		Definition                    []byte
 	}
-	// PolicyDelete removes one. One that is not there is no error.
+	// PolicyDelete removes a policy, if it exists.
 	PolicyDelete struct {
 		Vhost, Name string
 		Operator    bool
 	}
 )
 
-// Outcome is what became of a delivery, in the words of AMQP 1.0.
+// Outcome is how a delivery was settled, in the terms of AMQP 1.0.
 type Outcome uint8
 
-// The outcomes. 0-9-1: ack is accepted, reject and nack without requeue rejected, nack with requeue
-// released, reject with requeue modified (a failed delivery).
+// The outcomes. In AMQP 0-9-1, an ack is Accepted, and a reject or nack without requeue is
+// Rejected. With requeue, a nack is Released and a reject is Modified, which counts as a failed
+// delivery.
 const (
 	Accepted Outcome = iota
 	Rejected
@@ -293,15 +293,15 @@ const (
 	Modified
 	// Declined is Rejected without a failed delivery. It needs LevelGuards.
 	Declined
-	// ByNack beside Rejected says that it was 0-9-1's nack and not its reject. The machine tells them
-	// apart only where it refuses the command.
+	// ByNack is a flag on Rejected: the client sent basic.nack, not basic.reject. It matters only for
+	// reporting a refusal.
 	ByNack Outcome = 1 << 7
-	// Settled beside any outcome, of what Multiple means, says that the last delivery may be settled
-	// already. Of LevelStreams.
+	// Settled is a flag on any outcome of a Multiple settlement: the last tag may already be settled.
+	// It needs LevelStreams.
 	Settled Outcome = 1 << 6
 )
 
-// Fate is the outcome without what says how it was put.
+// Fate returns the outcome without the flags ByNack and Settled.
 func (o Outcome) Fate() Outcome { return o &^ (ByNack | Settled) }
 
 func (o *Outcome) code(c *coder) { c.u8((*uint8)(o)) }
@@ -346,7 +346,7 @@ var makers = [kindEnd]func() Command{
 	KindPolicyDelete:    func() Command { return new(PolicyDelete) },
 }
 
-// maker answers what makes commands of a kind, nil for a kind that is not known.
+// maker returns the constructor for a kind of command, or nil for an unknown kind.
 func maker(k Kind) func() Command {
 	switch {
 	case k < kindEnd:
@@ -399,14 +399,14 @@ func maker(k Kind) func() Command {
 	return nil
 }
 
-// Append encodes a command behind dst.
+// Append appends an encoded command to dst.
 func Append(dst []byte, cmd Command) []byte {
 	c := coder{buf: append(dst, byte(cmd.Kind())), encoding: true}
 	cmd.code(&c)
 	return c.buf
 }
 
-// Next decodes the first command of b and answers what follows it. Byte fields are views into b.
+// Next decodes the first command of b and returns what follows it. Byte fields are views into b.
 // The machine reads the hot kinds (Publish, Settle, Written) with their own decoders instead, which
 // allocate nothing.
 func Next(b []byte) (cmd Command, rest []byte, err error) {
@@ -423,7 +423,7 @@ func Next(b []byte) (cmd Command, rest []byte, err error) {
 	return cmd, rest, err
 }
 
-// Decode decodes the first command of b, whose kind the caller has seen to be cmd's, into cmd.
+// Decode decodes the first command of b into cmd, which must be of the same kind.
 func Decode(b []byte, cmd Command) (rest []byte, err error) {
 	if len(b) == 0 || Kind(b[0]) != cmd.Kind() {
 		return nil, fmt.Errorf("%w: not a command of kind %d", ErrMalformed, cmd.Kind())

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 )
 
-// known are the kinds that there are; the numbers between the ranges are for kinds to come.
+// known returns all defined command kinds. The gaps between the ranges are reserved.
 func known() []Kind {
 	var all []Kind
 	for _, r := range [][2]Kind{
@@ -38,7 +38,7 @@ func known() []Kind {
 	return all
 }
 
-// commands answers a new command of each kind.
+// commands returns a new command of each kind.
 func commands(t testing.TB) []Command {
 	var all []Command
 	for _, k := range known() {
@@ -78,8 +78,8 @@ func leaves(cmd Command) []leaf {
 	return all
 }
 
-// fill sets a field to a value that is not zero and takes more than one byte where it can; n makes
-// it unlike others.
+// fill sets a field to a non-zero value that depends on n, and that takes several bytes if the type
+// allows.
 func fill(t testing.TB, l leaf, n int) {
 	switch v := l.value; v.Kind() {
 	case reflect.Bool:
@@ -124,7 +124,7 @@ func TestEveryFieldOfEveryCommandComesBack(t *testing.T) {
 	for _, cmd := range commands(t) {
 		wantRoundTrip(t, full(t, cmd))
 	}
-	for _, cmd := range commands(t) { // each field alone tells those apart that stand in one another's place
+	for _, cmd := range commands(t) { // setting one field at a time detects swapped fields
 		for n, l := range leaves(cmd) {
 			fill(t, l, n)
 			wantRoundTrip(t, cmd)
@@ -176,11 +176,11 @@ func TestNumbersTooLargeForTheirFieldAreMalformed(t *testing.T) {
 	}
 }
 
-// hot are the decoders and encoders of their own.
+// hot lists the commands that have specialized decoders and encoders.
 var hot = []struct {
 	make   func() Command
 	decode func([]byte, Command) ([]byte, error)
-	append func([]byte, Command) []byte // nil where there is none
+	append func([]byte, Command) []byte // nil if the command has no specialized encoder
 }{
 	{func() Command { return new(Publish) },
 		func(b []byte, c Command) ([]byte, error) { return DecodePublish(b, c.(*Publish)) },
@@ -231,8 +231,8 @@ func TestByteFieldsAreViewsThatCannotGrowIntoTheEntry(t *testing.T) {
 	}
 }
 
-// A difference means that this code cannot read the logs that are out there, or is not read by who
-// wrote them.
+// A difference means that this code cannot read existing logs, or that released versions cannot
+// read its logs.
 func TestEncodedBytesNeverChange(t *testing.T) {
 	var got strings.Builder
 	for _, cmd := range commands(t) {

@@ -3,16 +3,15 @@ package entry
 // KindCredit is the first kind of feature level 2.
 const KindCredit Kind = 128
 
-// Credit says how many deliveries the consumers of a channel may have been given in all, counted
-// from its opening: as AMQP 1.0's receivers grant them. A count, unlike a sum, may come twice. A
-// channel that was never sent one has no such limit.
+// Credit carries an AMQP 1.0 receiver's credit, as the total number of deliveries allowed since the
+// channel opened. Unlike an increment, a total is safe to repeat. A channel that never gets a
+// Credit has no such limit.
 type Credit struct {
 	Ref
 	Count uint64
-	// Drain gives up what of the credit is left once nothing is ready for it.
+	// Drain discards the remaining credit once no message is ready.
 	Drain bool
-	// Echo asks for the reply, as Drain does: it comes behind the deliveries that the credit has
-	// caused.
+	// Echo requests a reply, as Drain does. The reply follows the deliveries that the credit allowed.
 	Echo bool
 }
 

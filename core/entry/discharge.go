@@ -3,13 +3,12 @@ package entry
 // KindDischarge is of feature level 2.
 const KindDischarge = KindCredit + 1
 
-// Discharge commits a transaction of AMQP 1.0: what a transactional channel has gathered, and
-// settlements of deliveries that any channels of the session have, or of other sessions that are
-// attached to the same node. It is all or nothing: where one delivery is not there any more, or a
-// message would reach no queue or be refused by one, it is refused.
+// Discharge commits an AMQP 1.0 transaction: the pending work of a transactional channel, and
+// settlements on any channel of this session or of others at the same node. It is refused as a
+// whole if a delivery no longer exists, or a message is unroutable or rejected by a queue.
 type Discharge struct {
 	Ref
-	Settled []byte // Modify commands, each with its own channel, and its own session where that is another one
+	Settled []byte // encoded Modify commands; each names its channel, and its session if that differs
 }
 
 // Kind implements Command.

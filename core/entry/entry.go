@@ -21,7 +21,7 @@ func AppendBatch(dst []byte, node, incarnation, seq uint64, commands []byte) []b
 	return append(AppendBatchHead(dst, node, incarnation, seq, len(commands)), commands...)
 }
 
-// AppendBatchHead appends a batch up to its commands, of which so many bytes are to follow.
+// AppendBatchHead appends a batch's header. The caller appends the commands, whose length is bytes.
 func AppendBatchHead(dst []byte, node, incarnation, seq uint64, bytes int) []byte {
 	dst = binary.AppendUvarint(dst, node)
 	dst = binary.AppendUvarint(dst, incarnation)
@@ -45,12 +45,12 @@ type Reader struct {
 	err   error
 }
 
-// Read opens an entry. Errors: ErrUnknown for a newer version, ErrMalformed for bytes that are no
-// entry.
+// Read opens an entry. It returns ErrUnknown for a newer version, and ErrMalformed for invalid
+// bytes.
 func Read(data []byte) (Reader, error) { return ReadAt(data, 0) }
 
-// ReadAt is Read for an entry that begins at from in data, and ends with it: offsets of its batches
-// count from data's beginning. It is how the inner entry of a Replay is read.
+// ReadAt is Read for the entry in data[from:], such as the inner entry of a Replay. Batch offsets
+// are relative to the start of data.
 func ReadAt(data []byte, from int) (Reader, error) {
 	if len(data)-from < headerBytes {
 		return Reader{}, ErrMalformed
@@ -61,7 +61,7 @@ func ReadAt(data []byte, from int) (Reader, error) {
 	return Reader{Stamp: int64(binary.BigEndian.Uint64(data[from+1:])), data: data, at: from + headerBytes}, nil
 }
 
-// Next answers the next batch; false at the end or on damage (Err tells which).
+// Next returns the next batch; false at the end or on damage (Err tells which).
 func (r *Reader) Next() (Batch, bool) {
 	if r.at >= len(r.data) || r.err != nil {
 		return Batch{}, false

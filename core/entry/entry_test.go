@@ -83,7 +83,7 @@ func TestAnEntryCutInsideABatchIsMalformed(t *testing.T) {
 func TestDamageStopsTheReaderForGood(t *testing.T) {
 	for _, batch := range []string{
 		"\xff",
-		"\x01\x00\x00\x09" + "\x01\x00\x00\x00", // 9 bytes of commands, and in their place a batch
+		"\x01\x00\x00\x09" + "\x01\x00\x00\x00", // announces 9 bytes of commands, but only 4 follow
 	} {
 		r, err := Read(append(AppendHeader(nil, 1), batch...))
 		if err != nil {
@@ -134,7 +134,7 @@ func FuzzRead(f *testing.F) {
 		}
 		for _, w := range want {
 			g, ok := second.Next()
-			w.Offset = g.Offset // numbers may have been written longer than need be
+			w.Offset = g.Offset // the input may use non-minimal varints
 			if !ok || !reflect.DeepEqual(g, w) {
 				t.Fatalf("%+v came back as %+v, %v", w, g, ok)
 			}
@@ -147,8 +147,7 @@ func FuzzNext(f *testing.F) {
 		f.Add(Append(nil, full(f, cmd)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		// Structs of commands and copies of their strings, and room for what the test's own goroutines
-		// allocate meanwhile.
+		// The limit allows for the command structs, their strings, and allocations by other goroutines.
 		if used := allocated(func() { walkCommands(data) }); used > 32*uint64(len(data))+64<<10 {
 			t.Fatalf("%d bytes allocated for %d", used, len(data))
 		}
@@ -185,7 +184,7 @@ func walkCommands(b []byte) {
 }
 
 func TestDecodingAllocatesInProportionToItsInput(t *testing.T) {
-	var small []byte // the smallest bytes for the largest structs
+	var small []byte // minimal encodings, which allocate the most per input byte
 	for range 10000 {
 		for _, cmd := range commands(t) {
 			small = Append(small, cmd)
@@ -194,7 +193,7 @@ func TestDecodingAllocatesInProportionToItsInput(t *testing.T) {
 	if used := allocated(func() { walkCommands(small) }); used > 32*uint64(len(small)) {
 		t.Errorf("%d bytes allocated for %d", used, len(small))
 	}
-	huge := append([]byte{byte(KindFragment), 1, 1, 1}, 0xff, 0xff, 0xff, 0xff, 0x0f) // a piece of 4 GiB that is not there
+	huge := append([]byte{byte(KindFragment), 1, 1, 1}, 0xff, 0xff, 0xff, 0xff, 0x0f) // announces 4 GiB, but has no data
 	if used := allocated(func() { walkCommands(huge) }); used > 64<<10 {
 		t.Errorf("%d bytes allocated for %d", used, len(huge))
 	}

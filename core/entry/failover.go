@@ -24,9 +24,9 @@ func (g Guard) Over(o Guard) bool {
 }
 
 type (
-	// LinkGuard sets a group's guard if it is over the present one. Reader is the name under which
-	// the guard's standby reads the log. A standby that replays the command keeps the guard as its
-	// primary's.
+	// LinkGuard sets a group's guard if it supersedes the current one (Guard.Over). Reader is the name
+	// under which the guard's standby reads the log. A standby that replays the command records the
+	// guard as its primary's.
 	LinkGuard struct {
 		Cluster string
 		Guard   Guard

@@ -8,13 +8,13 @@ import (
 // PublisherBytesMax is the longest name of a publisher.
 const PublisherBytesMax = 128
 
-// What a Publish's flags say; most have none.
+// The flags of an encoded Publish. Most publishes have none.
 const (
 	publishMandatory = 1 << iota
 	publishFragmented
 	publishDedupID
 	publishSequence
-	publishFirst // this and what follows is of feature level 2
+	publishFirst // this flag and the following need feature level 2
 	publishTrace
 	publishQueue
 )
@@ -55,8 +55,8 @@ func (x *Publish) head(c *coder) {
 	}
 }
 
-// PublisherOrdered is the Publisher of an ordered publish. Beside a DedupID a Publisher has no
-// other meaning, so versions before LevelGuards ignore it.
+// PublisherOrdered, as the Publisher of a publish with a DedupID, marks it as ordered. Versions
+// before LevelGuards ignore the Publisher of such a publish.
 const PublisherOrdered = "\x00"
 
 // Ordered reports whether the channel is to be refused instead of nacking or returning the publish.
@@ -64,7 +64,7 @@ func (x *Publish) Ordered() bool {
 	return len(x.DedupID) > 0 && string(x.Publisher) == PublisherOrdered
 }
 
-// Marked says whether the publish tells how to recognise it.
+// Marked reports whether the publish has a deduplication id, publisher or sequence number.
 func (x *Publish) Marked() bool { return len(x.DedupID) > 0 || len(x.Publisher) > 0 || x.Sequence > 0 }
 
 func (x *Publish) flags() (flags uint8) {
@@ -105,8 +105,8 @@ func DecodePublish(b []byte, x *Publish) ([]byte, error) {
 	return c.buf, c.err
 }
 
-// decodePlain decodes a well-formed Publish with nothing beside its record, as most are; false for
-// any other.
+// decodePlain is the fast path for a well-formed Publish without optional fields. It returns false
+// for any other.
 func (x *Publish) decodePlain(b []byte) (rest []byte, ok bool) {
 	var n [5]uint64 // session, epoch, channel, flags, length
 	at := 1
@@ -162,8 +162,8 @@ func AppendPublish(dst []byte, x *Publish) []byte {
 	return c.buf
 }
 
-// AppendPublishHead encodes a Publish up to its record, of which recordBytes bytes are to follow:
-// so that a record is built in place. x.Record is not looked at.
+// AppendPublishHead encodes a Publish without its record, so that the caller can append the
+// recordBytes bytes in place. It ignores x.Record.
 func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
 	if flags := x.flags(); flags&^publishMandatory == 0 {
 		dst = binary.AppendUvarint(binary.AppendUvarint(append(dst, byte(KindPublish)), x.Session), x.Epoch)

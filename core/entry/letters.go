@@ -3,8 +3,8 @@ package entry
 // KindLetterRead is of feature level 2.
 const KindLetterRead = KindModify + 1
 
-// LetterRead says what the machine has asked for (core.Machine.Unread): the record of a dead
-// letter, without its body. It is empty where the record cannot be read.
+// LetterRead supplies the record, without its body, of a dead letter that core.Machine.Unread has
+// listed. Record is empty if it could not be read.
 type LetterRead struct {
 	Vhost  uint32
 	Letter uint64

@@ -2,11 +2,11 @@ package entry
 
 import "fmt"
 
-// Level is the newest feature level that this code reads. A level stands for what a group's log may
-// hold behind the LevelRaise that names it; 0 for what it may hold before the first.
+// Level is the newest feature level that this code supports. A group's level determines which
+// commands its log may contain. It starts at 0, and LevelRaise raises it.
 const Level = 4
 
-// LevelStreams is the one from which on there are streams.
+// LevelStreams is the feature level that introduced streams.
 const LevelStreams = 2
 
 // LevelGuards is the level from which commands have a work budget.
@@ -17,9 +17,9 @@ const LevelGuards = 3
 // depends on this level.
 const LevelReports = 4
 
-// LevelRaise says that what follows in the group's log may need a feature level to be read. It is a
-// control command, proposed once every member of the cluster, and of its standbys, reads that
-// level. The present level or a lower one does nothing.
+// LevelRaise raises a group's feature level, which later entries may then require. This control
+// command is proposed once all members of the cluster and of its standbys support the level. It
+// never lowers the level.
 type LevelRaise struct{ Level uint8 }
 
 // Kind implements Command.
@@ -27,7 +27,7 @@ func (*LevelRaise) Kind() Kind { return KindLevelRaise }
 
 func (x *LevelRaise) code(c *coder) { c.u8(&x.Level) }
 
-// Readable says whether who reads level can go on behind x.
+// Readable returns an error if a node that supports only level cannot apply the log after x.
 func (x *LevelRaise) Readable(level uint64) error {
 	if uint64(x.Level) <= level {
 		return nil

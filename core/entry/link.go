@@ -7,11 +7,10 @@ import (
 	"math/bits"
 )
 
-// castagnoli is a table, built once; hash/crc32 uses the processor's instruction for it.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// The kinds of command of the standby link. All of them are about one cluster, which they name:
-// replayed elsewhere they change nothing of that cluster's own.
+// The kinds of command for replication between clusters. Each names one cluster, and leaves the own
+// state of any other that replays it unchanged.
 const (
 	KindLinkAttach Kind = iota + 96
 	KindLinkAccept
@@ -37,8 +36,8 @@ func (p *Position) code(c *coder) {
 	c.u64(&p.Hash)
 }
 
-// Origin is where every group's log begins: the first membership, which all first members write
-// alike.
+// Origin returns the position of every group's first entry: the initial membership, which is the
+// same on all founding members.
 func Origin() Position { return Position{1, 1, Hash(1, 1, nil)} }
 
 // Next is the position after one more entry; data is nil for raft's own entries (empty ones,
@@ -47,11 +46,12 @@ func (p Position) Next(term uint64, data []byte) Position {
 	return Position{p.Index + 1, term, p.Hash + Hash(p.Index+1, term, data)}
 }
 
-// Hash is what one entry counts in a log's rolling hash, which is the wrapping sum over all entries
-// up to a place: so it can be followed in both directions. data is nil for raft's own entries.
+// Hash returns an entry's term of the log's rolling hash. That hash is the wrapping sum over all
+// entries up to a position, so it can be computed forwards and backwards. data is nil for Raft's
+// own entries.
 func Hash(index, term uint64, data []byte) uint64 {
-	// Every node does this for every entry, link or not, so it is the cheapest sum that sees every
-	// byte.
+	// Every node hashes every entry, even without a standby, so this uses the cheapest checksum that
+	// covers all bytes.
 	return HashOf(index, term, crc32.Checksum(data, castagnoli), len(data))
 }
 
@@ -64,8 +64,8 @@ func HashOf(index, term uint64, crc uint32, bytes int) uint64 {
 	return high ^ low
 }
 
-// Generation tells promotions apart: Number counts them (0: none yet) and Cluster, the UUID of the
-// promoted cluster, breaks the tie of two that counted alike.
+// Generation identifies a promotion. Number counts the promotions so far. Cluster, the UUID of the
+// promoted cluster, breaks ties between equal numbers.
 type Generation struct {
 	Number  uint64
 	Cluster string
@@ -76,36 +76,35 @@ func (g *Generation) code(c *coder) {
 	c.str(&g.Cluster)
 }
 
-// Over says whether g supersedes o.
+// Over reports whether g supersedes o.
 func (g Generation) Over(o Generation) bool {
 	return g.Number > o.Number || g.Number == o.Number && g.Cluster > o.Cluster
 }
 
 type (
-	// LinkAttach makes a cluster the standby of a source, from a position of the source's log on. It
-	// takes effect only on a group that is neither standby nor promoted and whose state is the one
-	// that the source had there: Fingerprint is the state's (of an empty machine, or of the seed's
-	// snapshot).
+	// LinkAttach makes a cluster the standby of the primary Source, from a position in the primary's
+	// log. It takes effect only if the group is neither a standby nor promoted, and its state has the
+	// given Fingerprint: that of an empty group, or of the initial snapshot.
 	LinkAttach struct {
 		Cluster, Source string
-		Generation      Generation // the source's
+		Generation      Generation // the primary's generation
 		Position        Position
 		Fingerprint     uint64
-		// Rewound: the state is the one at which the source was cut when it was promoted, and Position
-		// the place before that promotion's entry in its log. It comes next, and counts.
+		// Rewound means that the state is the one from which the primary was promoted. The promotion is
+		// the next entry after Position, and must be applied.
 		Rewound bool
 	}
-	// LinkAccept records that the standby will promote itself once it has all fences of the switch (a
-	// UUID).
+	// LinkAccept records that the standby will promote itself once it has received all fences of the
+	// switchover with the UUID Switch.
 	LinkAccept struct{ Cluster, Switch string }
-	// LinkCancel records that the standby will not promote itself for this switch, whatever comes.
-	// Then the source may take its fences back.
+	// LinkCancel records that the standby will never promote itself for this switchover, so the
+	// primary may lift its fences.
 	LinkCancel struct{ Cluster, Switch string }
-	// LinkPromote makes a standby's group an ordinary one, cut at its position. With a Switch it does
-	// nothing if that one was cancelled. Repeating it does nothing.
+	// LinkPromote promotes a standby's group at its current position. It does nothing if it is
+	// repeated, or if its switchover was cancelled.
 	LinkPromote struct {
 		Cluster    string
-		Generation Generation // the new one
+		Generation Generation // the new generation
 		Switch     string     // "" for a promotion that is forced
 	}
 	// LinkDrain stops deliveries for Millis (from its entry's stamp) at most; a second one can only
@@ -114,12 +113,14 @@ type (
 		Cluster, Switch string
 		Millis          int64
 	}
-	// LinkFence stops a group of the source: nothing after it counts but registrations and the cancel.
-	// Hosts, separated by commas, are where clients are to go.
+	// LinkFence stops a group of the primary: later commands are ignored, except for node
+	// registrations and replication commands such as LinkFenceCancel. Hosts lists the addresses that
+	// clients should use instead, separated by commas.
 	LinkFence struct{ Cluster, Switch, Hosts string }
-	// LinkFenceCancel takes the drain and the fence of the switch back.
+	// LinkFenceCancel lifts the drain and the fence of a switchover.
 	LinkFenceCancel struct{ Cluster, Switch string }
-	// LinkFenced is LinkFence for good: another cluster was promoted at Cut of this group's log.
+	// LinkFenced is a permanent LinkFence: another cluster was promoted at position Cut of this
+	// group's log.
 	LinkFenced struct {
 		Cluster    string
 		Generation Generation
@@ -130,19 +131,19 @@ type (
 	LinkGate struct {
 		Cluster, Standby string
 		State            GateState
-		Text             string // why
+		Text             string // the reason for the change
 	}
 )
 
 // GateState says whether confirms wait for a standby.
 type GateState uint8
 
-// The states of a gate. GateOff is what no record means: the policy was never met by a standby that
-// had caught up.
+// The states of the confirm gate. GateOff is the default, until a standby has caught up under the
+// current policy.
 const (
 	GateOff      GateState = iota
-	GateUp                 // the standby holds the gate: confirms wait for it as the policies say
-	GateDegraded           // it was absent for too long: confirms wait no longer, until it has caught up
+	GateUp                 // confirms wait for the standby as the policies require
+	GateDegraded           // the standby was absent too long; confirms do not wait until it has caught up
 )
 
 func (*LinkAttach) Kind() Kind      { return KindLinkAttach }
@@ -218,19 +219,19 @@ var linkMakers = [kindLinkEnd - KindLinkAttach]func() Command{
 	func() Command { return new(LinkRegister) },
 }
 
-// replayVersion begins an entry that wraps a source's: the second form of an entry.
+// replayVersion is the first byte of a standby's entry that wraps an entry of the primary.
 const replayVersion = Version | 1<<7
 
-// Replay is an entry of a standby that carries one of its source, unchanged.
+// Replay is a standby's entry that carries an unchanged entry of its primary.
 type Replay struct {
 	Source     string     // cluster UUID
-	Generation Generation // the source's
+	Generation Generation // the primary's generation
 	Group      uint64
-	Position   Position // of the inner entry, itself included
-	// Fingerprint is what the source's state has after the inner entry, 0 if it is not told.
+	Position   Position // the position in the primary's log after the inner entry
+	// Fingerprint is the primary's fingerprint after the inner entry, or 0 if it was not sent.
 	Fingerprint uint64
-	// Inner is the source's entry as it stands there; empty for raft's own entries, over which the
-	// position advances.
+	// Inner is the primary's entry, verbatim. It is empty for Raft's own entries, which only advance
+	// the position.
 	Inner []byte
 }
 
@@ -249,7 +250,7 @@ func AppendReplay(dst []byte, x *Replay) []byte {
 	return append(c.buf, x.Inner...)
 }
 
-// IsReplay says whether an entry is of the form that AppendReplay writes.
+// IsReplay reports whether an entry is of the form that AppendReplay writes.
 func IsReplay(data []byte) bool { return len(data) > 0 && data[0] == replayVersion }
 
 // ReadReplay reads what AppendReplay wrote. Inner is a view of data's end: it begins at
@@ -264,7 +265,8 @@ func ReadReplay(data []byte) (x Replay, err error) {
 	return x, c.err
 }
 
-// Stamp is the stamp of an entry (Unix ms), of a replay the inner one's; 0 for one that has none.
+// Stamp returns an entry's timestamp (Unix ms), or 0 if it has none. For a Replay it returns that
+// of the inner entry.
 func Stamp(data []byte) int64 {
 	if IsReplay(data) {
 		x, err := ReadReplay(data)

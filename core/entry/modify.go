@@ -3,12 +3,12 @@ package entry
 // KindModify is of feature level 2.
 const KindModify = KindDischarge + 1
 
-// Modify is a Settle by a client that has something to say of the message, as AMQP 1.0's outcome
-// modified can.
+// Modify is a Settle that can also annotate or delay the messages, for the modified outcome of AMQP
+// 1.0.
 type Modify struct {
 	Settle
-	Until   int64  // stamp before which what returns to its queue is not there for anybody
-	Remarks []byte // a table (package message) that the message has from now on in its queue, and where it goes as a dead letter
+	Until   int64  // requeued messages are not delivered before this time, Unix ms
+	Remarks []byte // an encoded table of annotations, which the message keeps in its queue and as a dead letter
 }
 
 // Kind implements Command.

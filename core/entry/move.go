@@ -12,17 +12,15 @@ const (
 )
 
 type (
-	// Move has ready messages of a queue enter another one of its vhost, each in one step and with a
-	// new number. Those that the queue has no more are passed over, so that the same command may come
-	// twice. Its reply says how many have moved, and by Consumers how many the other queue has no room
-	// for.
+	// Move transfers ready messages to another queue of the vhost, each atomically and with a new
+	// number. Messages that have left the queue are skipped, so the command is safe to repeat. In the
+	// reply, Messages counts those moved, and Consumers those for which the destination had no room.
 	Move struct {
 		Ref
 		Queue, To string
-		Messages  []byte // a run of AppendMoved
+		Messages  []byte // built with AppendMoved
 	}
-	// QueuePause has a queue hand out nothing, or go on. All else goes on: it takes messages, they
-	// expire, deliveries are settled.
+	// QueuePause suspends or resumes a queue's deliveries. Publishing, expiry and settlement continue.
 	QueuePause struct {
 		Ref
 		Name   string
@@ -47,16 +45,16 @@ func (x *QueuePause) code(c *coder) {
 	c.boolean(&x.Paused)
 }
 
-// AppendMoved adds a message to Move.Messages. head is its record without a body, as far as routing
-// and queues go by it: the message is from then on as it was published, but for its deaths. Empty,
-// it stays as it is; that is for dead letters alone.
+// AppendMoved adds a message to Move.Messages. head is the routing part of its record
+// (core.HeadOf), which restores the message as it was published, apart from its dead-letter
+// history. Only a dead letter may have an empty head, which leaves it unchanged.
 func AppendMoved(dst []byte, number uint64, head []byte) []byte {
 	dst = binary.AppendUvarint(dst, number)
 	dst = binary.AppendUvarint(dst, uint64(len(head)))
 	return append(dst, head...)
 }
 
-// NextMoved reads the first message of a run.
+// NextMoved decodes the first message of Move.Messages.
 func NextMoved(b []byte) (number uint64, head, rest []byte, err error) {
 	number, n := binary.Uvarint(b)
 	if n > 0 {

@@ -8,9 +8,9 @@ const (
 	kindNodesEnd
 )
 
-// NodeAlarm says what a node is short of, a set of bits that package core does not look into; 0 is
-// nothing. It names the node's incarnation, so that a late one does nothing to a newer, and a
-// node's alarms end with its incarnation.
+// NodeAlarm sets a node's resource alarms, a bit set that package core does not interpret; 0 clears
+// them. It names the node's incarnation, so that a late one cannot affect a newer registration.
+// Alarms end with their incarnation.
 type NodeAlarm struct {
 	Node, Incarnation uint64
 	Alarms            uint8

@@ -3,8 +3,8 @@ package entry
 // KindParameter is of feature level 2.
 const KindParameter = kindVhostsEnd
 
-// Parameter sets a parameter of the cluster, or with the ID of a vhost one of the vhost's; without
-// a Value it removes it. It is for the system group. Request is as in the commands about vhosts.
+// Parameter sets a parameter of the cluster, or of the vhost whose ID is Vhost. An empty Value
+// removes it. The system group applies it, and returns Request in the effect.
 type Parameter struct {
 	Request            uint64
 	Vhost, Name, Value string

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// Replicas that read the same bytes otherwise would drift apart, so damaged ones count too.
+// The fast path must decode even damaged bytes exactly like the general coder, or replicas could
+// diverge.
 func TestThePlainFormOfAPublishIsTheCodersOwn(t *testing.T) {
 	rng, plain := rand.New(rand.NewPCG(1, 2)), 0
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }

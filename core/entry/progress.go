@@ -3,9 +3,8 @@ package entry
 // KindProgress is of feature level 2.
 const KindProgress = KindLetterRead + 1
 
-// Progress says how far the consumer Tag of a stream has come: all messages before Offset are
-// settled. The node that serves it says so now and then, so that the consumer of a named session
-// goes on from there wherever it comes back.
+// Progress records that the stream consumer Tag has settled all messages before Offset. Its node
+// submits it periodically, so that a named session's consumer can resume there on any node.
 type Progress struct {
 	Ref
 	Tag    string

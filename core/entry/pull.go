@@ -21,7 +21,7 @@ type (
 		To       uint64
 		Received uint64
 		Offers   uint64
-		Wants    []byte // a run of AppendWant
+		Wants    []byte // built with AppendWant
 	}
 	// Pulled identifies a message in transit. The destination ignores it unless After is the last
 	// sequence that it has received from fragment From.
@@ -112,7 +112,7 @@ const WantBytes = 13
 
 // AppendWant adds a Want to PullOffer.Wants.
 func AppendWant(dst []byte, w Want) []byte {
-	dst, _ = binary.Append(dst, binary.BigEndian, w) // it has a fixed size
+	dst, _ = binary.Append(dst, binary.BigEndian, w) // cannot fail: a Want has a fixed size
 	return dst
 }
 

@@ -2,10 +2,10 @@ package entry
 
 import "fmt"
 
-// Readable says whether this code can read an entry, whole, and all that reads level can: nil, or
-// an error that wraps ErrUnknown where a newer version wrote it, or ErrMalformed. No data is raft's
-// own entry, and of a Replay only the head counts: what it carries is not applied where it is
-// replayed again.
+// Readable checks that a node that supports the feature level can decode the whole entry. Errors
+// wrap ErrUnknown if a newer version wrote it, or ErrMalformed. Empty data is one of Raft's own
+// entries, and readable. Only the header of a Replay is checked, because nested replays are not
+// applied.
 func Readable(data []byte, level uint64) error {
 	if len(data) == 0 {
 		return nil

@@ -54,8 +54,8 @@ type (
 		Fragments Fragments
 		Relocation
 	}
-	// CopyStep takes a copy to a phase on behalf of the move with a number. CopyArriving creates
-	// the copy, with Name and Fragments.
+	// CopyStep changes the phase of a vhost's copy, as part of the move numbered Move. The phase
+	// CopyArriving creates the copy, with Name and Fragments.
 	CopyStep struct {
 		CopyKey
 		Move      uint64

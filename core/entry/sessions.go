@@ -8,14 +8,14 @@ const (
 	kindSessionsEnd
 )
 
-// Expect is what an Attach wants to find under its key.
+// Expect selects how an Attach treats an existing or missing session with its key.
 type Expect uint8
 
 // The expectations.
 const (
 	ExpectAny    Expect = iota // resume the session, or make it
-	ExpectResume               // refuse if there is none
-	ExpectNew                  // end the one that is there, if any, and make a new one
+	ExpectResume               // refuse if the session does not exist
+	ExpectNew                  // end any existing session, and create a new one
 )
 
 func (x *Expect) code(c *coder) { c.u8((*uint8)(x)) }
@@ -30,7 +30,7 @@ type (
 		Request    uint64 // the node's own number for the attempt; it comes back in the effect
 		Vhost      string
 		User       string // authenticated
-		Key        string // names the session among the user's in the vhost; "" for an anonymous one, which needs none of what follows
+		Key        string // names the session within its user and vhost; "" for an anonymous session
 		Connection string // the connection's display name
 		// Process is a random value per start of the client's process (x-session-incarnation), "" if the
 		// client gives none. Once another process has attached, an earlier one is refused for ever; the
@@ -43,24 +43,24 @@ type (
 		// KeepInFlight says that the client still has the deliveries of its lost connection and will
 		// settle them: they are not sent again. It counts only while Process stays the same.
 		KeepInFlight bool
-		// KeepOnClose makes of an End a Detach.
+		// KeepOnClose makes an End act as a Detach, so that the session survives a clean close.
 		KeepOnClose bool
-		// SessionsMax bounds the user's named sessions in the vhost, attached or not; 0 is no limit. It
-		// judges new ones only.
+		// SessionsMax limits the user's named sessions in the vhost, attached or not; 0 is no limit. It
+		// is checked only when a session is created.
 		SessionsMax uint32
-		// Address is a random text that nobody can guess. The session keeps the first one, and every
-		// EffectAttached names it: of it the node makes names that outlive the connection, such as that
-		// of a direct reply-to queue.
+		// Address is an unguessable random string. The session keeps its first one, and every
+		// EffectAttached returns that. The node derives names from it that outlive the connection, such
+		// as that of a direct reply-to queue.
 		Address string
-		// VhostID is the vhost's id, so that nobody gets into a later vhost of the same name; "" for
-		// whichever has the name.
+		// VhostID prevents attaching to a later vhost with the same name. "" accepts any vhost with the
+		// name.
 		VhostID string
 	}
 	// Detach says that the connection is lost, for whatever reason but an orderly close: an anonymous
 	// session ends with it, a named one lives on until its expiry.
 	Detach struct{ Ref }
-	// End closes a session in good order. A named one with KeepOnClose is detached instead. Both are
-	// answered.
+	// End closes a session cleanly, or detaches a named one with KeepOnClose. It gets a reply in both
+	// cases.
 	End struct{ Ref }
 
 	// Answered reports that the connection whose attachment Ref names was still alive when another
@@ -68,11 +68,12 @@ type (
 	// After three such takeovers in 30 s between connections with the same Process the session is
 	// contended: it is detached, and refuses every Attach for 30 s.
 	Answered struct{ Ref }
-	// SessionStatus asks for an EffectStatus, in the channel's order: what basic.get and a passive
-	// queue.declare of amq.session answer.
+	// SessionStatus requests an EffectStatus, in order with the channel's commands. It serves
+	// basic.get and a passive queue.declare on amq.session.
 	SessionStatus struct{ Ref }
-	// SessionClose ends a session by its id, attached or not: its deliveries return, its queues go,
-	// and its connection hears Text. It is the operator's, and no error if there is none.
+	// SessionClose is an operator's command to end a session, attached or not. Its deliveries are
+	// requeued, its exclusive queues are deleted, and its connection is closed with Text. An unknown
+	// id is no error.
 	SessionClose struct {
 		Session uint64
 		Text    string

@@ -1,6 +1,6 @@
 package entry
 
-// The kinds of command about who may do what. All but the last are for the system group.
+// The kinds of command about users and permissions. All but the last are for the system group.
 const (
 	KindUserPut Kind = iota + 64
 	KindUserDelete
@@ -17,9 +17,9 @@ const (
 // Each command of the system group carries Request, the sending node's own number for it, which
 // comes back in the effect.
 type (
-	// UserPut makes a user, or changes one: its limits stay. With KeepHash its password stays too.
-	// Tags are separated by commas. With FirstIn it is the cluster's first user: it does nothing where
-	// there is one already, and gives all permissions in the vhost that FirstIn names.
+	// UserPut creates or updates a user. An update keeps the limits, and with KeepHash the password.
+	// Tags are separated by commas. FirstIn creates the cluster's first user, with all permissions in
+	// that vhost, and does nothing if a user exists.
 	UserPut struct {
 		Request               uint64
 		Name, Hash, Algorithm string
@@ -27,13 +27,13 @@ type (
 		KeepHash              bool
 		FirstIn               string
 	}
-	// UserDelete deletes a user and all that it was permitted.
+	// UserDelete deletes a user with all its permissions.
 	UserDelete struct {
 		Request uint64
 		Name    string
 	}
-	// UserLimits bounds what a user's clients hold. Each limit is one more than what is allowed, and 0
-	// is none.
+	// UserLimits limits a user's connections and channels. Each field is the limit plus one, or 0 for
+	// no limit.
 	UserLimits struct {
 		Request                     uint64
 		Name                        string
@@ -46,7 +46,7 @@ type (
 		User, Vhost            string
 		Configure, Write, Read string
 	}
-	// PermissionClear takes a user out of a vhost.
+	// PermissionClear removes a user's permissions in a vhost.
 	PermissionClear struct {
 		Request     uint64
 		User, Vhost string
@@ -57,13 +57,14 @@ type (
 		User, Vhost, Exchange string
 		Write, Read           string
 	}
-	// TopicPermissionClear undoes TopicPermissionSet: for one exchange, or with none named for all.
+	// TopicPermissionClear removes a user's topic permissions for one exchange, or for all if Exchange
+	// is "".
 	TopicPermissionClear struct {
 		Request               uint64
 		User, Vhost, Exchange string
 	}
-	// Refuse stands in the place of a command of kind Command that the node did not let through: the
-	// channel fails here, as if the machine itself had refused it. Code is one of package core's.
+	// Refuse replaces a command of kind Command that the node has rejected. The channel fails at this
+	// point, as if the state machine had refused the command. Code is a core.Code.
 	Refuse struct {
 		Ref
 		Command Kind
@@ -156,7 +157,7 @@ var accessMakers = [kindAccessEnd - KindUserPut]func() Command{
 // ChannelNumber is the channel that a command is for.
 func (r *Ref) ChannelNumber() uint16 { return r.Channel }
 
-// SetChannelNumber has a command be for another channel.
+// SetChannelNumber changes the command's channel.
 func (r *Ref) SetChannelNumber(channel uint16) { r.Channel = channel }
 
 // OnChannel is a command for a channel.
@@ -165,5 +166,5 @@ type OnChannel interface {
 	SetChannelNumber(uint16)
 }
 
-// Sender returns the attachment and channel that a command speaks for.
+// Sender returns the session, epoch and channel on whose behalf a command was sent.
 func (r *Ref) Sender() *Ref { return r }

@@ -3,9 +3,9 @@ package entry
 // KindVhostParameter is of feature level 2.
 const KindVhostParameter Kind = 140
 
-// VhostParameter sets a parameter of a virtual host, as a shovel is one, or without a Value removes
-// it. Value is JSON that the machine does not look into, User who has set it. With Was it counts
-// only while that is the parameter's value.
+// VhostParameter sets a parameter of a virtual host, such as a shovel; an empty Value removes it.
+// Value is JSON that the state machine does not interpret, and User is its author. If Was is set,
+// the command applies only if that is the current value.
 type VhostParameter struct{ Vhost, Component, Name, Value, User, Was string }
 
 // Kind implements Command.

@@ -1,6 +1,6 @@
 package entry
 
-// The kinds of command about which vhosts there are. All are for the system group.
+// The kinds of command for the system group's registry of vhosts.
 const (
 	KindVhostPut Kind = iota + 112
 	KindVhostBury
@@ -11,11 +11,10 @@ const (
 // Each command carries Request, the sending node's own number for it, which comes back in the
 // effect.
 type (
-	// VhostPut registers a vhost, or where one of that name is registered changes what is said of it
-	// and leaves ID and group as they are. Group is the data group that is to hold it; 0 leaves that
-	// to the machine, which takes the one of the groups 1 to Groups that has the fewest. Owner gets
-	// all permissions in a vhost that is new. With First it does nothing once any vhost was ever
-	// registered. Tags are separated by commas.
+	// VhostPut registers a vhost, or updates the one with that name and keeps its ID and group. Group
+	// is its data group; 0 selects the one with the fewest vhosts among 1 to Groups. Owner gets all
+	// permissions in a new vhost. With First, it does nothing if any vhost was ever registered. Tags
+	// are separated by commas.
 	VhostPut struct {
 		Request                             uint64
 		ID, Name                            string
@@ -23,13 +22,13 @@ type (
 		Description, Tags, QueueType, Owner string
 		First                               bool
 	}
-	// VhostBury ends the vhost of that ID: its permissions go and a tombstone stays.
+	// VhostBury deletes a vhost and its permissions from the registry, and leaves a tombstone.
 	VhostBury struct {
 		Request uint64
 		ID      string
 	}
-	// VhostFound registers a vhost that data group Group holds, unless its ID is registered or buried.
-	// Where another vhost has its name by now it gets a longer one.
+	// VhostFound registers a vhost that the data group Group holds, unless its ID is registered or has
+	// a tombstone. If its name is taken, it gets a suffix.
 	VhostFound struct {
 		Request   uint64
 		ID, Name  string

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A message's content, under the number of its form.
+// The golden file has an encoded record for each form, under the form's number.
 func TestARecordLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	headers := message.AppendTable(nil, message.Table{{Key: "text", Value: "value"}, {Key: "number", Value: int64(1)}})

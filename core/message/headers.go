@@ -2,10 +2,9 @@ package message
 
 import "encoding/binary"
 
-// CutHeaders answers a property list without those headers that take wants, and props itself where
-// it wants none. Take is asked about each in turn: its key and its value's bytes (Value reads
-// them), which are views. The new list is built behind scratch[:0]. props must have passed
-// CheckProperties.
+// CutHeaders returns the property list without the headers for which take returns true, or props
+// itself if there are none. take receives each key and encoded value (see Value) as slices of
+// props. The new list is appended to scratch[:0]. props must have passed CheckProperties.
 func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte {
 	start, table := headersAt(props)
 	if table == nil {
@@ -34,8 +33,8 @@ func CutHeaders(props, scratch []byte, take func(key, value []byte) bool) []byte
 	return append(out, props[start+len(table):]...)
 }
 
-// Header answers the bytes of a header's value (Value reads them), which are a view; nil where
-// there is none. props must have passed CheckProperties.
+// Header returns a header's encoded value (see Value) as a slice of props, or nil if it is absent.
+// props must have passed CheckProperties.
 func Header(props []byte, name string) []byte {
 	_, table := headersAt(props)
 	for len(table) > 0 {
@@ -57,7 +56,7 @@ func headersAt(props []byte) (start int, table []byte) {
 	}
 	flags := Property(binary.BigEndian.Uint16(props))
 	at := 2
-	for p := PropContentType; p > PropHeaders && at < len(props); p >>= 1 { // two short strings may stand before it
+	for p := PropContentType; p > PropHeaders && at < len(props); p >>= 1 { // skip content type and encoding
 		if flags&p != 0 {
 			at += 1 + int(props[at])
 		}
@@ -73,7 +72,7 @@ func headersAt(props []byte) (start int, table []byte) {
 
 // valueBytes is the length of the table's value that b begins with.
 func valueBytes(b []byte) (n int, ok bool) {
-	if len(b) >= 5 && b[0] == 'S' { // most are texts
+	if len(b) >= 5 && b[0] == 'S' { // fast path for strings
 		if n := binary.BigEndian.Uint32(b[1:]); uint64(n) <= uint64(len(b)-5) {
 			return 5 + int(n), true
 		}
@@ -90,7 +89,7 @@ func Value(b []byte) any {
 	return d.value()
 }
 
-// AddHeader answers a property list with one more header, at the end of its headers. props must
+// AddHeader returns a property list with one more header, at the end of its headers. props must
 // have passed CheckProperties.
 func AddHeader(props []byte, key string, value any) []byte {
 	p, err := ParseProperties(props)
@@ -106,7 +105,7 @@ func AddHeader(props []byte, key string, value any) []byte {
 // a number. props must have passed CheckProperties. It allocates nothing beyond dst's growth.
 func AppendWithNumber(dst, props []byte, key string, n int64) []byte {
 	w, err := walkProperties(props)
-	at := w.at // behind the headers, or where they would be
+	at := w.at // the end of the headers, or where they would be
 	var table []byte
 	for err == nil && w.flags >= PropHeaders && w.next(&err) {
 		if at = w.at; w.property == PropHeaders {

@@ -60,7 +60,7 @@ func TestAddHeaderComesLast(t *testing.T) {
 	}
 }
 
-// FuzzCutHeaders: whatever is cut, what is left is a property list, with that many headers less.
+// FuzzCutHeaders checks that removing headers leaves a valid property list with that many fewer.
 func FuzzCutHeaders(f *testing.F) {
 	f.Add(propertiesOf(Table{{Key: "a", Value: "b"}, {Key: "c", Value: Table{}}}), byte(1))
 	f.Fuzz(func(t *testing.T, props []byte, pick byte) {

@@ -8,8 +8,8 @@ import (
 	"math/bits"
 )
 
-// ErrProperties says that bytes are no property list of a 0-9-1 content header; it is wrapped with
-// what is wrong and where.
+// ErrProperties means that the property list of a 0-9-1 content header is invalid. The wrapping
+// error has the fault and its position.
 var ErrProperties = errors.New("malformed properties")
 
 // Property is a presence flag of Properties: the property's bit in the content header's flags.
@@ -55,10 +55,10 @@ type Properties struct {
 	ClusterID       string
 }
 
-// Has says whether all of p are present.
+// Has reports whether all of p are present.
 func (x *Properties) Has(p Property) bool { return x.Set&p == p }
 
-// text is where the property's short string is kept; nil for the properties that are none.
+// text returns the field for a short-string property, or nil for a property of another type.
 func (x *Properties) text(p Property) *string {
 	switch p {
 	case PropContentType:
@@ -96,7 +96,7 @@ func CheckProperties(b []byte) error {
 	return faultOf(b)
 }
 
-// wellFormed is CheckProperties without saying why. Every publish comes by here.
+// wellFormed is the fast path of CheckProperties, without an error text. It runs for every publish.
 func wellFormed(b []byte) bool {
 	if len(b) < 2 {
 		return false
@@ -172,15 +172,16 @@ func ParseProperties(b []byte) (Properties, error) {
 	return x, nil
 }
 
-// Handling is what properties say of how their message is to be handled, and its headers. Byte
-// fields are views.
+// Handling holds the properties that affect how the broker handles a message, and its headers. Byte
+// fields are slices of the input.
 type Handling struct {
 	Set                    Property
 	DeliveryMode, Priority uint8
 	Expiration, Headers    []byte
 }
 
-// ParseHandling reads no more of a property list than that. Errors: ErrProperties.
+// ParseHandling decodes only the fields of Handling from a property list. Errors wrap
+// ErrProperties.
 func ParseHandling(b []byte) (x Handling, err error) {
 	w, err := walkProperties(b)
 	x.Set = w.flags
@@ -199,8 +200,8 @@ func ParseHandling(b []byte) (x Handling, err error) {
 	return x, err
 }
 
-// AppendProperties encodes what x.Set names behind dst. It panics on a string longer than 255
-// bytes: the caller bounds them.
+// AppendProperties appends the properties in x.Set to dst. It panics on a string longer than 255
+// bytes, which the caller must rule out.
 func AppendProperties(dst []byte, x *Properties) []byte {
 	dst = binary.BigEndian.AppendUint16(dst, uint16(x.Set))
 	for p := PropContentType; p >= propLast; p >>= 1 {
@@ -236,9 +237,9 @@ func appendShort(dst []byte, s string) []byte {
 type propertyWalk struct {
 	b        []byte
 	at       int
-	flags    Property // still to come
-	property Property // the one at hand, and
-	value    []byte   // its bytes, without their length
+	flags    Property // the properties not yet read
+	property Property // the current property
+	value    []byte   // the current property's bytes, without the length prefix
 }
 
 func walkProperties(b []byte) (propertyWalk, error) {
@@ -272,7 +273,7 @@ func (w *propertyWalk) next(err *error) bool {
 	return true
 }
 
-// width is how many bytes the length and the value of the property at hand take.
+// width is how many bytes the length and the value of the current property take.
 func (w *propertyWalk) width() (prefix, n int) {
 	rest := w.b[w.at:]
 	switch w.property {
@@ -292,7 +293,7 @@ func (w *propertyWalk) width() (prefix, n int) {
 	return 1, int(rest[0])
 }
 
-// HasAny says whether a property list has any of p, without looking further than its flags.
+// HasAny reports whether a property list has any of p, without looking further than its flags.
 func HasAny(props []byte, p Property) bool {
 	return len(props) >= 2 && Property(binary.BigEndian.Uint16(props))&p != 0
 }
@@ -300,7 +301,7 @@ func HasAny(props []byte, p Property) bool {
 // Marks reads the priority (0 where there is none) and the expiration (a view; empty where there is
 // none) of a property list, without allocating.
 func Marks(props []byte) (priority uint8, expiration []byte) {
-	if len(props) == 4 && Property(binary.BigEndian.Uint16(props)) == PropDeliveryMode|PropPriority { // all that a header of AMQP 1.0 gives
+	if len(props) == 4 && Property(binary.BigEndian.Uint16(props)) == PropDeliveryMode|PropPriority { // all that an AMQP 1.0 header sets
 		return props[3], nil
 	}
 	w, err := walkProperties(props)

@@ -6,9 +6,8 @@ import (
 	"math/bits"
 )
 
-// Loc is where a record lies in this node's copy of the log: the raft index of its entry (40 bits)
-// and the offset in the entry's data (24 bits). It is local knowledge beside the machine's state,
-// never part of it.
+// Loc is a record's location in this node's log: the Raft index of its entry (40 bits) and the
+// offset in the entry's data (24 bits). It is never part of the replicated state.
 type Loc uint64
 
 // NewLoc makes a Loc.
@@ -23,22 +22,20 @@ func (l Loc) Offset() int { return int(l & (1<<24 - 1)) }
 // Form tells the protocol that a record's properties and body are written in.
 type Form uint8
 
-// The forms. All have the properties of AMQP 0-9-1 as on the wire: the property flags and the
-// property list of a content header frame. What was published over AMQP 1.0 has them too, made from
-// its sections, so that everybody who routes or lists a message reads one form; and it has those
-// sections, for clients that speak 1.0 themselves.
+// The forms. Every form has AMQP 0-9-1 properties in wire format: the flags and property list of a
+// content header. For an AMQP 1.0 message they are derived from its sections, so that routing and
+// listings read one format. The original sections are kept for 1.0 consumers.
 const (
 	FormAMQP091 Form = 1
-	// FormData is a message of AMQP 1.0 whose body is one section of data with nothing behind it: Body
-	// is the data, and Sections all octets before it. One behind the other they are the message as it
-	// was sent.
+	// FormData is an AMQP 1.0 message whose body is a single data section, without a footer. Body is
+	// the data, and Sections all bytes before it. Concatenated, they are the original message.
 	FormData Form = 2
-	// FormSections is any other message of AMQP 1.0. One behind the other, Sections and Body are the
-	// message as it was sent too; where one ends and the other begins, only Sections tell.
+	// FormSections is any other AMQP 1.0 message. Sections and Body concatenated are the original
+	// message; only parsing Sections shows which part each has.
 	FormSections Form = 3
 )
 
-// ErrRecord says that bytes are no record.
+// ErrRecord means that a record cannot be decoded.
 var ErrRecord = errors.New("malformed message record")
 
 // Record is a message's content. Byte fields are views.
@@ -47,13 +44,13 @@ type Record struct {
 	Exchange   []byte // at most 255 bytes
 	RoutingKey []byte // at most 255 bytes
 	Properties []byte
-	Sections   []byte // of AMQP 1.0, ahead of the body; none in FormAMQP091
+	Sections   []byte // the AMQP 1.0 sections before the body; empty in FormAMQP091
 	BodySize   uint64 // of the whole body, fragments included
-	Body       []byte // what of the body is in the record itself: all of it, or the last part of a fragmented one
+	Body       []byte // the whole body, or the last part of a fragmented one
 }
 
-// AppendRecord encodes all but the body, which the caller appends behind it (BodySize bytes, or the
-// tail).
+// AppendRecord encodes a record without its body. The caller appends the body, or the last part of
+// a fragmented one.
 func AppendRecord(dst []byte, r *Record) []byte {
 	dst = append(dst, byte(r.Form), byte(len(r.Exchange)))
 	dst = append(dst, r.Exchange...)
@@ -68,7 +65,7 @@ func AppendRecord(dst []byte, r *Record) []byte {
 	return binary.AppendUvarint(dst, r.BodySize)
 }
 
-// RecordBytes is the length of what AppendRecord and the body behind it take.
+// RecordBytes returns the length of the encoded record, including r.Body.
 func RecordBytes(r *Record) int {
 	sections := 0
 	if r.Form > FormAMQP091 {
@@ -136,14 +133,14 @@ type Part struct {
 	Size uint32 // bytes
 }
 
-// Numbered is a record with the place that its message has in a stream.
+// Numbered is a record with its offset in a stream.
 type Numbered struct {
 	Offset uint64
 	Record []byte
 }
 
-// HeaderOffset says where in its stream a message is.
+// HeaderOffset is the header that carries a message's offset in its stream.
 const HeaderOffset = "x-stream-offset"
 
-// ErrStreamOver tells who reads a stream that it was deleted.
+// ErrStreamOver is returned to the readers of a deleted stream.
 var ErrStreamOver = errors.New("the stream was deleted")

@@ -7,8 +7,8 @@ import (
 	"math"
 )
 
-// ErrTable says that bytes are no field table, or one beyond the limits; it is wrapped with what is
-// wrong and where.
+// ErrTable means that a field table is malformed or exceeds the limits. The wrapping error has the
+// fault and its position.
 var ErrTable = errors.New("malformed field table")
 
 // Limits of a field table. Depth counts the outermost table as 1; elements are the fields of all
@@ -40,7 +40,7 @@ type Decimal struct {
 	Value int32
 }
 
-// Get answers the value of the first field named key.
+// Get returns the value of the first field named key.
 func (t Table) Get(key string) (value any, ok bool) {
 	for i := range t {
 		if t[i].Key == key {
@@ -51,9 +51,9 @@ func (t Table) Get(key string) (value any, ok bool) {
 }
 
 // ParseTable decodes a table's content (AMQP 0-9-1 section 4.2.5.5 with RabbitMQ's types), WITHOUT
-// the 4-byte length that precedes it on the wire; no bytes are the empty table. The result shares
-// no memory with b and takes at most about 32 bytes for each of b's (64 while it grows). Errors: as
-// Check.
+// the 4-byte length that precedes it on the wire. Empty input is the empty table. The result shares
+// no memory with b, and takes at most about 32 bytes per byte of b (64 while it grows). It fails
+// like Check.
 func ParseTable(b []byte) (Table, error) {
 	if err := Check(b); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func Check(b []byte) error {
 	return s.failure()
 }
 
-// scanner walks a table's bytes and only judges them.
+// scanner validates a table's bytes without decoding them.
 type scanner struct {
 	b    []byte
 	at   int
@@ -90,7 +90,7 @@ func (s *scanner) fail(what string) bool {
 	return false
 }
 
-// table takes the fields up to end.
+// table validates the fields up to position end.
 func (s *scanner) table(end, depth int) bool {
 	if depth > TableDepthMax {
 		return s.fail("nested too deep")
@@ -120,7 +120,7 @@ func (s *scanner) array(end, depth int) bool {
 	return true
 }
 
-// value takes a type octet and its value, which must end by end.
+// value validates a type byte and its value, which must not extend past end.
 func (s *scanner) value(end, depth int) bool {
 	if s.left--; s.left < 0 {
 		return s.fail("too many elements")
@@ -143,7 +143,7 @@ func (s *scanner) value(end, depth int) bool {
 	return s.prefixed(kind, end, depth)
 }
 
-// prefixed takes a value that begins with its length.
+// prefixed validates a length-prefixed value.
 func (s *scanner) prefixed(kind byte, end, depth int) bool {
 	if end-s.at < 5 {
 		return s.fail("truncated length")
@@ -164,8 +164,8 @@ func (s *scanner) prefixed(kind byte, end, depth int) bool {
 	return true
 }
 
-// fixedWidth is how many bytes a value of the type takes, or -1 if it says so itself (or is
-// unknown).
+// fixedWidth returns the size of a value of the type, or -1 if the type is length-prefixed or
+// unknown.
 func fixedWidth(kind byte) int {
 	switch kind {
 	case 'V':
@@ -259,10 +259,10 @@ func (d *decoder) value() any {
 	return nil
 }
 
-// AppendTable encodes a table's content behind dst, without the 4-byte length. What ParseTable
-// answered comes back byte for byte, but for the types L and U, which are written l and s, and
-// booleans other than 0 and 1. It panics on a value of a type that Table does not list and on a key
-// longer than 255 bytes: both are faults of the program, not of its input.
+// AppendTable appends a table's content to dst, without the 4-byte length. A result of ParseTable
+// is reproduced exactly, except that the types L and U become l and s, and booleans become 0 or 1.
+// It panics on a value of a type that Table does not list, and on a key longer than 255 bytes; both
+// are bugs of the caller.
 func AppendTable(dst []byte, t Table) []byte {
 	for i := range t {
 		if len(t[i].Key) > math.MaxUint8 {
@@ -275,7 +275,7 @@ func AppendTable(dst []byte, t Table) []byte {
 	return dst
 }
 
-// Integer answers a whole number of any of a Table's types; a Timestamp is none.
+// Integer converts a table value of any integer type to int64. A Timestamp does not count as one.
 func Integer(value any) (int64, bool) {
 	switch v := value.(type) {
 	case int8:

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// everyType is a table with each type of value, as bytes and decoded. L and U are apart: they are
-// not written back.
+// everyType has a value of each type, encoded and decoded. It omits L and U, which are re-encoded
+// as other types.
 var everyType = []struct {
 	wire  string
 	value any
@@ -154,12 +154,12 @@ func nest(kind byte, depth int) []byte {
 
 func TestAValueThatReachesOutOfItsTableIsRefused(t *testing.T) {
 	for _, wire := range []string{
-		"\x01aF\x00\x00\x00\x08\x00S\x00\x00\x00\x05xx\x01bV",     // a string
-		"\x01aF\x00\x00\x00\x04\x00S\x00\x00\x00\x00\x01bV",       // a length
-		"\x01aF\x00\x00\x00\x02\x01kV\x00V",                       // a type
-		"\x01aF\x00\x00\x00\x02\x02kkV",                           // a key
-		"\x01aF\x00\x00\x00\x03\x00I\x00\x00\x00\x00",             // a number
-		"\x01aA\x00\x00\x00\x06F\x00\x00\x00\x03\x00V\x00V\x01bV", // a table
+		"\x01aF\x00\x00\x00\x08\x00S\x00\x00\x00\x05xx\x01bV",     // a string overruns its table
+		"\x01aF\x00\x00\x00\x04\x00S\x00\x00\x00\x00\x01bV",       // a length overruns its table
+		"\x01aF\x00\x00\x00\x02\x01kV\x00V",                       // a type byte is outside its table
+		"\x01aF\x00\x00\x00\x02\x02kkV",                           // a key overruns its table
+		"\x01aF\x00\x00\x00\x03\x00I\x00\x00\x00\x00",             // a number overruns its table
+		"\x01aA\x00\x00\x00\x06F\x00\x00\x00\x03\x00V\x00V\x01bV", // a table overruns its array
 	} {
 		if err := message.Check([]byte(wire)); !errors.Is(err, message.ErrTable) {
 			t.Errorf("%q: %v", wire, err)
@@ -222,8 +222,8 @@ func TestTooManyElementsOfNoWidthAreRefused(t *testing.T) {
 	}
 }
 
-// allocated is how many bytes f allocates. Other goroutines count too, so it is for bounds with
-// room.
+// allocated returns the bytes allocated while f runs. That includes other goroutines, so limits
+// need some slack.
 func allocated(f func()) uint64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -311,7 +311,7 @@ func FuzzTable(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var table message.Table
 		var err error
-		// 64 a byte, and room for what the test's own goroutines allocate meanwhile.
+		// Allow 64 bytes per input byte, plus slack for other goroutines' allocations.
 		if used := allocated(func() { table, err = message.ParseTable(b) }); used > 64*uint64(len(b))+64<<10 {
 			t.Fatalf("%d bytes allocated for %d", used, len(b))
 		}

@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// stepsMax bounds a match, in instructions. On names, which have at most 255 octets, patterns that
-// people write take some hundreds.
+// stepsMax limits the instructions that one match executes. Typical patterns take a few hundred on
+// a name, which has at most 255 bytes.
 const stepsMax = 50_000
 
 // program is a pattern that regexp cannot match: its instructions, and what the groups in them
@@ -19,8 +19,8 @@ type program struct {
 	refers bool
 }
 
-// exit is the instruction behind the assertion that begins at pc: its last alternative, an empty
-// one, leads there.
+// exit returns the instruction after the assertion that starts at pc, by following the assertion's
+// last, empty alternative.
 func (p *program) exit(pc uint32) uint32 {
 	last := p.Inst[pc].Arg + 1
 	for {
@@ -35,8 +35,8 @@ func (p *program) exit(pc uint32) uint32 {
 	}
 }
 
-// state is a place in the program and in the name. Which groups have matched what belongs to it
-// where there are references.
+// state is a position in the program and in the name. It includes the captures if the pattern has
+// back references.
 type state struct {
 	pc     uint32
 	at     int
@@ -49,8 +49,8 @@ type matcher struct {
 	*program
 	name  string
 	steps int
-	seen  map[state]bool // states that lead nowhere, or are being tried: who comes to one again is in a loop that takes nothing
-	tried []state        // the same, in order
+	seen  map[state]bool // states that have failed or are being tried; a revisit cannot match
+	tried []state        // the keys of seen, in insertion order
 }
 
 // end is where a match ends, with the groups as they are then; at is -1 if there is none.
@@ -80,7 +80,7 @@ func (p *program) match(name string) (matches bool, steps int) {
 	return matches, stepWeight * m.steps
 }
 
-// run goes on from an instruction to the end of the pattern, or of the assertion that it is in.
+// run matches from instruction pc to the end of the pattern or of the enclosing assertion.
 func (m *matcher) run(pc uint32, at, until int, groups []int) end {
 	for {
 		if m.steps += 1 + len(groups); m.steps > stepsMax { // the groups may be copied
@@ -153,7 +153,8 @@ func (m *matcher) either(i *syntax.Inst, s state, groups []int) end {
 	return m.run(i.Arg, s.at, s.until, groups)
 }
 
-// assert answers where to go on behind an assertion whose body begins at pc.
+// assert evaluates the assertion whose body starts at pc, and returns the position at which
+// matching continues.
 func (m *matcher) assert(k kind, pc uint32, at int, groups []int) end {
 	found, before := failed, len(m.tried)
 	switch k {
@@ -164,7 +165,7 @@ func (m *matcher) assert(k kind, pc uint32, at int, groups []int) end {
 	default:
 		found = m.run(pc, at, -1, groups)
 	}
-	if found.at >= 0 { // nothing is known of the states that it went through
+	if found.at >= 0 { // the visited states did not fail, so forget them
 		for _, s := range m.tried[before:] {
 			delete(m.seen, s)
 		}
@@ -183,7 +184,7 @@ func (m *matcher) assert(k kind, pc uint32, at int, groups []int) end {
 	return failed
 }
 
-// between says whether what stands before and after a place is as wanted.
+// between reports whether a zero-width assertion, such as ^ or \b, holds at a position.
 func (m *matcher) between(at int, want syntax.EmptyOp) bool {
 	before, after := rune(-1), rune(-1)
 	if at > 0 {
@@ -195,7 +196,8 @@ func (m *matcher) between(at int, want syntax.EmptyOp) bool {
 	return want&^syntax.EmptyOpContext(before, after) == 0
 }
 
-// set notes an end of a group; who has the groups as they were keeps them.
+// set returns a copy of groups with one capture boundary set. The original stays valid for
+// backtracking.
 func set(groups []int, i, at int) []int {
 	if groups == nil {
 		return nil

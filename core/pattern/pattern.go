@@ -13,7 +13,7 @@ const instructionsMax = 10_000
 
 // Pattern is a compiled pattern; the zero Pattern matches nothing.
 type Pattern struct {
-	plain *regexp.Regexp // nil for one that needs a program of ours
+	plain *regexp.Regexp // nil if the pattern needs the backtracking matcher
 	flat  *automaton     // the same expression as plain
 	program
 }
@@ -46,8 +46,8 @@ func Compile(text string) (*Pattern, error) {
 	return &Pattern{program: program{Prog: prog, marks: t.marks, refers: t.refers}}, nil
 }
 
-// reason is an error of regexp/syntax without the text that it is about, which is not what the user
-// wrote.
+// reason strips the quoted expression from a regexp/syntax error, because that is the translated
+// pattern and not the user's.
 func reason(err error) error {
 	if e := (*syntax.Error)(nil); errors.As(err, &e) {
 		return errors.New(e.Code.String())
@@ -55,8 +55,8 @@ func reason(err error) error {
 	return err
 }
 
-// Level is the feature level that a group needs for the pattern: versions that read less know those
-// of Go's regexp alone.
+// Level returns the feature level that the pattern needs. Lower levels support only the syntax of
+// Go's regexp.
 func (p *Pattern) Level() uint64 {
 	if p.plain != nil {
 		return 0
@@ -85,7 +85,7 @@ func (p *Pattern) CheckSize() error {
 	return nil
 }
 
-// MatchString says whether the pattern matches somewhere in a name.
+// MatchString reports whether the pattern matches somewhere in a name.
 func (p *Pattern) MatchString(name string) bool {
 	if p.plain != nil {
 		return strings.Contains(name, p.flat.literal) && p.plain.MatchString(name)
@@ -112,6 +112,6 @@ func (p *Pattern) Evaluate(name string, limit int) (matches bool, steps int) {
 	return p.match(name)
 }
 
-// GaveUp reports whether an Evaluate that took so many steps stopped at the limit of backtracking,
-// without knowing whether the name matches.
+// GaveUp reports, from the steps that Evaluate returned, whether it stopped at the limit of
+// backtracking without knowing whether the name matches.
 func (p *Pattern) GaveUp(steps int) bool { return p.flat == nil && steps > stepWeight*stepsMax }

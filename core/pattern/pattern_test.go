@@ -75,7 +75,7 @@ func TestWhatIsNoPatternIsRefusedByWhatTheUserWrote(t *testing.T) {
 	}
 }
 
-// Without a bound each of these takes longer than anybody can wait.
+// Without a step limit, each of these patterns would backtrack almost forever.
 func TestAMatchEndsWhateverThePattern(t *testing.T) {
 	name := strings.Repeat("a", 255)
 	for _, text := range []string{

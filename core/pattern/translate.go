@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// What regexp/syntax cannot read is written for it as groups that capture, and marks say by the
-// groups' numbers what they stand for:
+// Constructs that regexp/syntax cannot parse are rewritten as capturing groups. A mark for each
+// group number records the original construct:
 //
 //	(?=X)  becomes  ((?:X)()|)   the outer group is the assertion, the empty one is where X has matched
 //	\1     becomes  ()
@@ -27,7 +27,7 @@ const (
 	notBehind
 	atomic
 	matched   // the end of an assertion
-	reference // to what a group has matched
+	reference // a back reference
 )
 
 // openings are the groups that regexp/syntax does not know.
@@ -38,11 +38,11 @@ var openings = []struct {
 
 type mark struct {
 	kind  kind
-	group int    // of a reference
-	name  string // of that group, where it is named
+	group int    // the group that a back reference refers to
+	name  string // the referenced group's name, if it has one
 }
 
-// translation is a pattern on its way to regexp/syntax.
+// translation is the state of rewriting a pattern for regexp/syntax.
 type translation struct {
 	out    strings.Builder
 	rest   string
@@ -55,7 +55,7 @@ type translation struct {
 
 func (t *translation) text() string { return t.out.String() }
 
-// take copies n bytes.
+// take copies the next n bytes of the pattern unchanged.
 func (t *translation) take(n int) {
 	t.out.WriteString(t.rest[:n])
 	t.rest = t.rest[n:]
@@ -136,7 +136,7 @@ func (t *translation) escape() error {
 			return t.refer(n, t.rest[2:n])
 		}
 		return fmt.Errorf("\\%c must be followed by a group's name or number", c)
-	case c == 'Z': // the end, or a line's end there
+	case c == 'Z': // the end of the text, or before a final newline
 		t.rest = `(?=\n?\z)` + t.rest[2:]
 	case c == 'h':
 		t.rest = `[ \t]` + t.rest[2:]
@@ -168,7 +168,7 @@ func (t *translation) refer(n int, to string) error {
 	return nil
 }
 
-// group begins a group.
+// group translates an opening parenthesis.
 func (t *translation) group() error {
 	for _, o := range openings {
 		if strings.HasPrefix(t.rest, o.text) {
@@ -209,7 +209,7 @@ func (t *translation) group() error {
 	return nil
 }
 
-// capture begins a group of the user's that captures.
+// capture opens a capturing group that the user wrote.
 func (t *translation) capture(n int, text string) {
 	t.put(n, text, mark{})
 	t.groups = append(t.groups, len(t.marks)-1)

@@ -2,11 +2,11 @@ package selector
 
 import "unicode/utf8"
 
-// Fields answers a message's field by its name: a bool, int64, float64 or string, or nil where it
-// has none of a type that can be compared.
+// Fields returns a message's field by name, as a bool, int64, float64 or string. It returns nil if
+// the field is missing or has another type.
 type Fields func(name string) any
 
-// Matches says whether a message is one of those that the selector asks for.
+// Matches reports whether a message satisfies the selector.
 func (s *Selector) Matches(of Fields) bool {
 	matches, _ := s.Evaluate(of)
 	return matches
@@ -31,14 +31,16 @@ const (
 	textBytesPerStep = 256
 )
 
-// subject is a message that a selector looks at, and how many steps all its LIKEs may still take.
+// subject is the message being evaluated, and the steps that remain for the selector's LIKE
+// operators.
 type subject struct {
 	field     Fields
 	steps     int
-	textBytes int // of the fields that were read: two long ones take time to compare
+	textBytes int // total length of the strings read, which is charged because comparing them takes time
 }
 
-// node is a part of a selector. Its value is one of Fields; nil is what SQL calls unknown.
+// node is a subexpression of a selector. Its value has one of the types of Fields; nil is SQL's
+// unknown.
 type node interface{ value(of *subject) any }
 
 type (
@@ -76,7 +78,7 @@ func (x field) value(of *subject) any {
 	return value
 }
 
-// value asks once what x is: nested ones would otherwise take twice the time for each level.
+// value evaluates the operand only once, or nested BETWEENs would take exponential time.
 func (x between) value(of *subject) any {
 	value := x.x.value(of)
 	return and(notLess(value, x.low.value(of)), notMore(value, x.high.value(of)))
@@ -102,7 +104,7 @@ func (x in) value(of *subject) any {
 	return false
 }
 
-// operation makes one value of two.
+// operation is a binary operator.
 type operation func(a, b any) any
 
 var (
@@ -153,7 +155,7 @@ func or(a, b any) any {
 	return nil
 }
 
-// compare orders two numbers; ok is false where one is none, or not a number at all.
+// compare orders two numbers. ok is false if either is not numeric, or is NaN.
 func compare(a, b any) (order int, ok bool) {
 	x, isX := a.(int64)
 	y, isY := b.(int64)
@@ -188,7 +190,7 @@ func float(a any) (float64, bool) {
 	return 0, false
 }
 
-// equals is false for values of types that cannot be equal.
+// equals implements =, which is false for values of incompatible types.
 func equals(a, b any) any {
 	if a == nil || b == nil {
 		return nil
@@ -197,7 +199,7 @@ func equals(a, b any) any {
 	return ok && order == 0 || !ok && isComparable(a, b) && a == b
 }
 
-// differs is false, too, for values of types that cannot be equal: JMS has it so.
+// differs implements <>. As JMS requires, it is also false for values of incompatible types.
 func differs(a, b any) any {
 	if a == nil || b == nil {
 		return nil
@@ -206,7 +208,7 @@ func differs(a, b any) any {
 	return ok && order != 0 || !ok && isComparable(a, b) && a != b
 }
 
-// isComparable says whether both are texts, or both truths.
+// isComparable reports whether both values are strings, or both are booleans.
 func isComparable(a, b any) bool {
 	switch a.(type) {
 	case string:
@@ -245,10 +247,10 @@ func reckoned(whole func(a, b int64) any, broken func(a, b float64) float64) ope
 	}
 }
 
-// likeStepsMax bounds what all LIKEs of a selector do for a message.
+// likeStepsMax limits the total work of a selector's LIKE operators on one message.
 const likeStepsMax = 50_000
 
-// sign is one of a pattern of LIKE: a character, any one, or any number of any.
+// sign is an element of a LIKE pattern: a literal character, _ or %.
 type sign struct {
 	is   rune
 	what uint8
@@ -289,10 +291,10 @@ func (x like) value(of *subject) any {
 	return ok && of.matches(x.pattern, text)
 }
 
-// matches goes back to the last % alone: what is between two of them is best found as early as it
-// comes.
+// matches evaluates a LIKE pattern. It backtracks only to the last %, because the earliest match of
+// the text between two is always sufficient.
 func (of *subject) matches(pattern []sign, text string) bool {
-	at, from := 0, -1 // in the pattern, and behind its last %
+	at, from := 0, -1 // positions in the pattern: the current one, and the one after the last %
 	back := ""
 	for ; of.steps > 0; of.steps-- {
 		if text == "" {

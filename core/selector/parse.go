@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// Argument is the argument of a binding that has a selector.
+// Argument is the name of the binding argument that holds a selector.
 const Argument = "x-selector"
 
 // Bounds of a selector.
@@ -14,14 +14,14 @@ const (
 	depthMax  = 100
 )
 
-// Selector is a condition.
+// Selector is a parsed condition on a message's fields.
 type Selector struct {
 	root   node
 	length int // of its text
 }
 
-// parser reads by recursive descent; each method reads what its name says, from the token at hand
-// on.
+// parser is a recursive descent parser. Each method parses the construct that it is named after,
+// starting at the current token.
 type parser struct {
 	text  string
 	token token
@@ -65,7 +65,8 @@ func (p *parser) wants(what string) {
 	}
 }
 
-// take goes on behind one of the words or signs, if it is there, and answers it.
+// take consumes and returns the current token if it is one of the given keywords or symbols, and
+// otherwise returns "".
 func (p *parser) take(texts ...string) string {
 	if t := p.token; (t.kind == keyword || t.kind == symbol) && slices.Contains(texts, t.text) {
 		p.step()
@@ -80,7 +81,7 @@ func (p *parser) need(text string) {
 	}
 }
 
-// list reads operands with operators between them that bind alike.
+// list parses operands joined by left-associative operators of equal precedence.
 func (p *parser) list(operand func() node, operators ...string) node {
 	x := operand()
 	for {

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// kind is what a token is.
+// kind is the type of a token.
 type kind uint8
 
 const (
@@ -22,7 +22,7 @@ type token struct {
 	kind
 	text  string
 	value any // of a literal
-	at    int // octets ahead of it
+	at    int // byte offset in the selector
 }
 
 func (t token) String() string {
@@ -49,9 +49,9 @@ var keywords = map[string]bool{
 // symbols are tried in this order.
 var symbols = [...]string{"<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "(", ")", ","}
 
-// isWord says whether a name may begin with r. All beyond ASCII may be in names: which of them are
-// letters changes with the version of Unicode, and nodes of two versions have to read a selector
-// alike.
+// isWord reports whether an identifier may start with r. All non-ASCII characters are allowed,
+// because the set of letters depends on the Unicode version, and all nodes must parse a selector
+// identically.
 func isWord(r rune) bool {
 	return r == '_' || r == '$' || r|0x20 >= 'a' && r|0x20 <= 'z' || r >= utf8.RuneSelf
 }
@@ -62,7 +62,7 @@ func fault(at int, format string, args ...any) error {
 	return fmt.Errorf("invalid selector at character %d: %s", at+1, fmt.Sprintf(format, args...))
 }
 
-// scan reads the token at the beginning of text[at:], behind spaces.
+// scan skips white space and returns the next token of text[at:].
 func scan(text string, at int) (t token, next int, err error) {
 	for at < len(text) && strings.IndexByte(" \t\r\n\f", text[at]) >= 0 {
 		at++

@@ -116,7 +116,7 @@ func TestTheLikesOfASelectorShareTheirSteps(t *testing.T) {
 }
 
 func TestNamesAreReadAlikeWhateverTheVersionOfUnicode(t *testing.T) {
-	for _, name := range []string{"größe", "\U000E0FFF", "a\u0660"} { // the second is no letter yet
+	for _, name := range []string{"größe", "\U000E0FFF", "a\u0660"} { // the second is unassigned in Unicode
 		s, err := Parse(name + " = 1")
 		if err != nil {
 			t.Error(err)

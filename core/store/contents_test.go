@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ref is what key k refers to.
+// ref returns the content that key k refers to.
 func (r *rig) ref(k uint16) ref { return r.toy().items[k].ref }
 
 func TestContentIsReadableBeforeDuringAndAfterItsEvacuation(t *testing.T) {
@@ -27,7 +27,8 @@ func TestContentIsReadableBeforeDuringAndAfterItsEvacuation(t *testing.T) {
 		}
 	}
 	look("before")
-	// The evacuation stops in its first read of the log until it has been looked at.
+	// Block the evacuation in its first read of the log, so that the test can read the content
+	// meanwhile.
 	reading, resume := make(chan struct{}), make(chan struct{})
 	read := r.g.o.ReadEntry
 	r.g.o.ReadEntry = func(index uint64, offset, size int) ([]byte, error) {
@@ -63,7 +64,7 @@ func TestEvacuatedContentGoesWithItsLastReference(t *testing.T) {
 			t.Fatalf("%d contents in Pebble after key %d of 3 was deleted, want 2", n, k)
 		}
 	}
-	r.reopen() // the counts are made anew
+	r.reopen() // rebuilds the reference counts
 	r.replay()
 	r.apply(del(3))
 	r.checkpoint()

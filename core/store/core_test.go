@@ -23,10 +23,10 @@ type broker struct {
 	g     *Group
 	log   *toyLog
 	fx    []core.Effect
-	tags  []uint64 // unsettled
+	tags  []uint64 // the unsettled delivery tags
 	stamp int64
 
-	linked bool // the files of streams are another store's too
+	linked bool // the stream files are hard links shared with another store
 }
 
 const brokerGroup = 1
@@ -72,7 +72,7 @@ func (b *broker) must(err error) {
 func (b *broker) apply(incarnation, seq uint64, commands []byte) []core.Effect {
 	b.t.Helper()
 	b.stamp++
-	b.fx = b.fx[:0] // where an entry has none, nobody is told
+	b.fx = b.fx[:0] // OnEffects is not called for an entry without effects
 	data := coretest.Entry(b.stamp, entry.Batch{Node: incarnation, Incarnation: incarnation, Seq: seq, Commands: commands})
 	i := b.log.append(data)
 	b.must(b.g.Apply(i, 1, data))
@@ -81,7 +81,7 @@ func (b *broker) apply(incarnation, seq uint64, commands []byte) []core.Effect {
 	return b.fx
 }
 
-// batch applies commands as node 1's next batch and answers the effects.
+// batch applies commands as node 1's next batch and returns the effects.
 func (b *broker) batch(commands []byte) []core.Effect {
 	b.t.Helper()
 	_, _, seq := b.g.Incarnation(1)
@@ -125,7 +125,7 @@ func publishes(n int, body string) (commands []byte) {
 	return commands
 }
 
-// step does something at random.
+// step applies a random command.
 func (b *broker) step(random func(int) int) {
 	b.t.Helper()
 	queue := brokerQueues[random(3)]
@@ -223,7 +223,7 @@ func (b *broker) evacuate(to uint64) {
 	b.g.Round()
 }
 
-// restart opens anew and applies what the log has beyond the newest checkpoint.
+// restart reopens the store and replays the log after the newest checkpoint.
 func (b *broker) restart() {
 	b.t.Helper()
 	b.close()
@@ -307,22 +307,22 @@ func TestCoreMachineTravelsBySnapshot(t *testing.T) {
 	index, term, _, err := to.g.Stage(context.Background(), &stream)
 	to.must(err)
 	to.must(to.g.Install(index, term))
-	// The log's copy is only compared with: every read of it fails.
+	// This copy of the log only supplies the expected bytes; the store's reads of it fail.
 	to.log = source.log.from(index+1, index)
 	if to.g.Fingerprint() != source.g.Fingerprint() {
 		t.Fatal("fingerprints differ")
 	}
 	to.allIntact()
 	to.stamp, to.tags = source.stamp, source.tags
-	for range 50 { // and the copy lives on
+	for range 50 { // the installed copy must keep working
 		to.step(rng.IntN)
 	}
 	to.restart()
 	to.allIntact()
 }
 
-// What is consumed of a backlog is still in the row of its first chunk, and its content may have
-// been moved out of the log and be gone.
+// The row of a queue's first chunk still lists consumed messages, whose evacuated content may have
+// been deleted.
 func TestASnapshotOfAHalfConsumedBacklogNeedsNothingThatIsGone(t *testing.T) {
 	source := newBroker(t, vfs.NewMem())
 	source.setUp()
@@ -335,7 +335,7 @@ func TestASnapshotOfAHalfConsumedBacklogNeedsNothingThatIsGone(t *testing.T) {
 	}
 	source.do(&entry.Written{Ref: channelOne, Tag: 7})
 	source.checkpoint()
-	source.restart() // which knows of its first chunk what the row says
+	source.restart() // the first chunk is now loaded from its stale row
 	s, err := source.g.Snapshot()
 	source.must(err)
 	defer s.Close()
@@ -398,7 +398,7 @@ func BenchmarkOpen(bench *testing.B) {
 	}
 	b.checkpoint()
 	at := b.log.last
-	b.evacuate(at / 2) // half of it moved out
+	b.evacuate(at / 2) // half of the contents are moved out of the log
 	b.checkpoint()
 	for bench.Loop() {
 		b.close()

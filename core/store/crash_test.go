@@ -16,24 +16,24 @@ import (
 // crash is what a power cut left of a node.
 type crash struct {
 	fs      vfs.FS
-	durable uint64 // what Durable had promised
+	durable uint64 // the index that Durable had reported
 	log     *toyLog
 	staged  bool // Stage had returned
 	name    string
 }
 
-// crasher is a file system that keeps clones of itself as power cuts would have left it, cut before
-// some of its writes.
+// crasher is a file system that simulates power losses: before some writes, it saves a clone with
+// the data that would survive.
 type crasher struct {
 	mem     *vfs.MemFS
 	percent int // of unsynced data that survives
 
 	mu     sync.Mutex
 	rng    *rand.Rand
-	every  int // one in so many writes is cut before
+	every  int // a power loss is simulated before one in this many writes
 	ops    int
 	look   func(*crash) // called before the clone is made
-	after  func(*crash) // called after
+	after  func(*crash) // called after the clone is made
 	crashs []crash
 }
 
@@ -66,7 +66,7 @@ func (c *crasher) cut(name string) {
 	c.crashs = append(c.crashs, k)
 }
 
-// watch begins to cut, with r's promises noted.
+// watch starts simulating power losses, and records with each how much r had reported as durable.
 func (c *crasher) watch(r *rig, staged *atomic.Bool) {
 	var first uint64
 	c.mu.Lock()
@@ -84,7 +84,7 @@ func (c *crasher) watch(r *rig, staged *atomic.Bool) {
 	}
 }
 
-// taken ends the cutting and answers the crashes.
+// taken stops simulating power losses and returns the saved ones.
 func (c *crasher) taken() []crash {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -92,7 +92,7 @@ func (c *crasher) taken() []crash {
 	return c.crashs
 }
 
-// revive opens what a crash left.
+// revive opens the store as a crash left it.
 func revive(t *testing.T, k crash) *rig {
 	r := &rig{t: t, fs: k.fs, log: k.log, rng: newRNG(1)}
 	r.open(Options{})
@@ -119,7 +119,7 @@ func TestCrashLeavesTheStateOfItsAppliedIndexAndAllItsContents(t *testing.T) {
 	}
 }
 
-// busy is a load with everything that writes.
+// busy runs a workload with every operation that writes to the store.
 func busy(r *rig) {
 	for i := range 120 {
 		r.random(1+r.rng.IntN(20), 300)
@@ -137,7 +137,7 @@ func busy(r *rig) {
 		case 3:
 			at, _ := r.g.Applied()
 			i := r.log.append(nil)
-			r.log.note(i, r.g.Fingerprint()) // which it does not change
+			r.log.note(i, r.g.Fingerprint()) // a membership change leaves the fingerprint unchanged
 			r.must(r.g.ApplyConf(at+1, 1, fmt.Appendf(nil, "conf %d", i)))
 		case 4:
 			if i%3 == 0 {
@@ -150,8 +150,8 @@ func busy(r *rig) {
 	r.g.awaitJob()
 }
 
-// recovers checks that what a crash left is a state that was, with all that was promised, and goes
-// on from there.
+// recovers checks that a crash left a valid earlier state, no older than the durable index, and
+// that the store works from there.
 func recovers(t *testing.T, k crash) {
 	t.Helper()
 	r := revive(t, k)

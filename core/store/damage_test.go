@@ -12,7 +12,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// damage finds a text in the store's tables and changes a byte of it; it answers in how many.
+// damage corrupts one byte of text wherever the store's tables contain it, and returns the changed
+// files.
 func damage(t *testing.T, fs vfs.FS, dir string, text []byte) (files []string) {
 	t.Helper()
 	names, err := fs.List(dir)
@@ -68,15 +69,14 @@ func (l *lines) count(text string) int {
 	return strings.Count(l.b.String(), text)
 }
 
-// TestADamagedBlockIsAnErrorForItsReaderAlone: of two contents that were moved out of the log one
-// cannot be read any more. The other can, checkpoints go on, compactions that meet the damage end
-// nothing, and the file is named once.
+// One of two evacuated contents is corrupt. The other stays readable, checkpoints continue,
+// compactions that hit the damage are not fatal, and the file is logged once.
 func TestADamagedBlockIsAnErrorForItsReaderAlone(t *testing.T) {
 	log := new(lines)
 	r := &rig{t: t, fs: vfs.NewMem(), log: newToyLog(), rng: newRNG(1)}
 	o := Options{Logger: slog.New(slog.NewTextHandler(log, nil)), MemTableBytes: 256 << 10}
 	r.open(o)
-	// Each takes blocks of its own.
+	// The contents are large enough not to share a block.
 	bad, good := r.content(64<<10), r.content(64<<10)
 	r.apply(put(bad, 1001))
 	at := r.apply(put(good, 1002))
@@ -115,8 +115,8 @@ func TestADamagedBlockIsAnErrorForItsReaderAlone(t *testing.T) {
 	r.close()
 }
 
-// TestAStoreWithADamagedRowIsNotStudied: whoever looks at a stopped node gets an error, and may try
-// another image.
+// Inspecting a stopped node's damaged store returns an error, so that the caller can try another
+// image.
 func TestAStoreWithADamagedRowIsNotStudied(t *testing.T) {
 	b, _ := newSourceBroker(t)
 	b.checkpoint()

@@ -71,7 +71,7 @@ func TestDamagedTableStopsTheOpening(t *testing.T) {
 	flip(t, r.fs)
 	db, err := open(r.fs, "store", Options{Fatal: func(error) {}}, toyKind)
 	if err != nil {
-		return // as good
+		return // detecting the damage at open is fine too
 	}
 	defer db.Close()
 	if _, err := db.Group(rigGroup, GroupOptions{}); err == nil || !strings.Contains(err.Error(), "group 3") {

@@ -43,7 +43,7 @@ func TestFailedWriteIsFatalOnceAndTheCheckpointSaysSo(t *testing.T) {
 	if at, _ := r.g.Durable(); at != durable {
 		t.Fatalf("durable moved to %d", at)
 	}
-	// Everything after it fails too, at once, and Fatal is not called again.
+	// After the first failure, all writes fail at once, and Fatal is not called again.
 	r.g.Checkpoint(func(err error) { done <- err })
 	if err := wait(t, done); err == nil {
 		t.Fatal("a checkpoint after the failure says that it is on disk")
@@ -58,8 +58,8 @@ func TestFailedWriteIsFatalOnceAndTheCheckpointSaysSo(t *testing.T) {
 	}
 }
 
-// short is a file system on which calls that change files whose name says what fail with err, while
-// it is on. Used-up file descriptors fail whatever opens a file, and nothing else.
+// short is a file system that, while on, fails changes to the files selected by `what` with err. An
+// error for exhausted file descriptors fails only the calls that open a file.
 type short struct {
 	vfs.FS
 	on   atomic.Bool
@@ -82,7 +82,8 @@ func newShort(what string, err syscall.Errno) *short {
 	return f
 }
 
-// fill has a checkpoint meet a shortage; done tells how it ended.
+// fill starts a checkpoint that runs out of disk space or file descriptors. done receives its
+// result.
 func fill(t *testing.T, f *short) (r *rig, done chan error) {
 	told := make(chan error, 100)
 	r = &rig{t: t, fs: f, log: newToyLog(), rng: newRNG(1)}
@@ -148,7 +149,7 @@ func TestCloseOnAFullDiskEnds(t *testing.T) {
 	}
 }
 
-// TestAReadWaitsForAFileDescriptor: clients may have taken them all when a table is first opened.
+// Clients may have used up all file descriptors when the store first opens a table.
 func TestAReadWaitsForAFileDescriptor(t *testing.T) {
 	var used atomic.Bool
 	told := make(chan error, 100)

@@ -20,8 +20,8 @@ import (
 // go test ./core/store -run FaultOfTheDisk -v -timeout 40m -args -faults
 var allFaults = flag.Bool("faults", false, "have each call of a store's life fail in every way, not some calls in one way each")
 
-// ways are what Linux's man pages have a call fail with, but for what only a mistake in the call
-// brings about.
+// ways lists the errors of each file system call according to Linux's man pages, except those for
+// invalid arguments.
 var ways = map[errorfs.OpKind][]syscall.Errno{
 	errorfs.OpCreate:          {syscall.ENOSPC, syscall.EMFILE, syscall.EIO, syscall.EDQUOT, syscall.ENFILE, syscall.ENOMEM, syscall.EROFS},
 	errorfs.OpOpen:            {syscall.EMFILE, syscall.EIO, syscall.ENFILE, syscall.ENOMEM},
@@ -46,13 +46,12 @@ var ways = map[errorfs.OpKind][]syscall.Errno{
 	errorfs.OpFileStat:        {syscall.ENOMEM, syscall.EIO},
 }
 
-// faulted is a store's life on a disk on which one call fails. The log, which is the toy's, loses
-// nothing.
+// faulted is a store on a disk on which one call fails. Its in-memory log loses nothing.
 type faulted struct {
 	*rig
 	disk    *pagecache.Disk
 	ended   chan struct{} // closed by Fatal
-	durable uint64        // what was promised
+	durable uint64        // the index that was reported as durable
 }
 
 var errEnded = errors.New("the process has ended")
@@ -64,7 +63,7 @@ func (f *faulted) start() error {
 	var once sync.Once
 	o := Options{MemTableBytes: 64 << 10, CacheBytes: 1 << 20, Fatal: func(error) {
 		once.Do(func() { close(ended) })
-		select {} // as Pebble asks: a process that ends does nothing more
+		select {} // Pebble requires that a fatal error never returns
 	}}
 	err := f.await(func(done func(error)) {
 		go func() {
@@ -82,7 +81,7 @@ func (f *faulted) start() error {
 	return err
 }
 
-// await waits for the end of what begin starts, or of the process.
+// await waits until the operation that begin starts has finished, or the store has failed fatally.
 func (f *faulted) await(begin func(done func(error))) error {
 	done := make(chan error, 1)
 	begin(func(err error) { done <- err })
@@ -94,7 +93,7 @@ func (f *faulted) await(begin func(done func(error))) error {
 	}
 }
 
-// lives does everything that writes. An error ends the process.
+// lives runs every operation that writes to the store. An error ends the simulated process.
 func (f *faulted) lives(snapshot []byte) error {
 	for round := range 3 {
 		f.random(20, 60)
@@ -110,11 +109,11 @@ func (f *faulted) lives(snapshot []byte) error {
 		f.log.truncate(to)
 		f.g.Round()
 	}
-	db, g := f.db, f.g // of this process, whose goroutines may go on for a moment when it has ended
+	db, g := f.db, f.g // copied, because this store's goroutines may briefly outlive a simulated exit
 	err := f.await(func(done func(error)) {
 		go func() {
 			_, _, _, err := g.Stage(context.Background(), bytes.NewReader(snapshot))
-			// A compaction's failure is Pebble's own: it ends the process, or is made good.
+			// Pebble handles a failed compaction itself: it is fatal or retried.
 			_ = db.p.Compact(context.Background(), []byte{0}, []byte{255}, false)
 			done(err)
 		}()
@@ -128,8 +127,8 @@ func (f *faulted) lives(snapshot []byte) error {
 	return err
 }
 
-// suffers is a life with a fault, a second life where that ended the first, and a power cut. It
-// answers whether the fault came.
+// suffers runs the workload with one fault, restarts the store if that was fatal, and simulates a
+// power loss. It reports whether the fault was triggered.
 func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way syscall.Errno, keep int) (met bool) {
 	t.Helper()
 	f := &faulted{rig: &rig{t: t, log: newToyLog(), rng: newRNG(uint64(nth))}, disk: pagecache.New(uint64(nth))}
@@ -163,7 +162,7 @@ func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way 
 	return seen.Load() >= nth
 }
 
-// step is how many calls of a kind are passed over: later ones are much alike.
+// step returns the distance to the next call to fail. It grows, because later calls are much alike.
 func step(nth int64) int64 {
 	if *allFaults {
 		return 1
@@ -171,9 +170,8 @@ func step(nth int64) int64 {
 	return 1 + nth/3
 }
 
-// TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether lets each call to the file system in a
-// store's life fail once. The store goes on, or is opened again by the next process, with the pages
-// that the last one left; then the machine loses its power.
+// Each file system call of a workload fails once. The store either continues, or is reopened with
+// the page cache that the failed process left. Then the host loses power.
 func TestNoFaultOfTheDiskLosesWhatStoreAndLogHaveTogether(t *testing.T) {
 	source := newRig(t, vfs.NewMem(), 7)
 	source.random(30, 60)

@@ -8,9 +8,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// TestPebblesFormatIsRaisedByUsAlone: a newer Pebble is not to make directories that the version before
-// cannot open. Format 24 is what the first release wrote. Before the number is changed, read what
-// format says.
+// A newer Pebble must not write directories that the previous release cannot open. The first
+// release wrote format 24. Read the comment on the constant format before changing the number.
 func TestPebblesFormatIsRaisedByUsAlone(t *testing.T) {
 	const released = 24
 	r := newRig(t, vfs.NewMem(), 1)

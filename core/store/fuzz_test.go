@@ -9,8 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FuzzSnapshot reads any bytes as a snapshot, as they are and with a checksum that fits: they are
-// refused, or they are rows that load.
+// FuzzSnapshot reads arbitrary bytes as a snapshot, both unchanged and with a corrected checksum.
+// They must be refused, or yield rows that load.
 func FuzzSnapshot(f *testing.F) {
 	source := newRig(f, vfs.NewMem(), 1)
 	source.random(20, 30)

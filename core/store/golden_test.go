@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Keys, and the facts about a group, of which state begins with the number. What rows hold is
-// package core's.
+// The golden file pins the keys and a group's metadata rows; the state row starts with the format
+// version. Package core pins the state machine's rows.
 func TestTheStoreLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	say := func(what string, b []byte) { fmt.Fprintf(&now, "%d %s %x\n", formatVersion, what, b) }
@@ -28,7 +28,7 @@ func TestTheStoreLooksAsItsFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/store.golden", now.String())
 }
 
-// A snapshot, under the number in its first line.
+// The golden file pins a snapshot's bytes, under the format version from its first line.
 func TestASnapshotLooksAsItsFormatSays(t *testing.T) {
 	var b bytes.Buffer
 	s := snapshot{g: &Group{id: 300}, state: stateMeta{index: 301, term: 302, hash: 303, conf: []byte("membership")}}

@@ -74,7 +74,7 @@ func TestMembershipIsOnDiskWhenApplyConfReturns(t *testing.T) {
 	r.must(r.g.ApplyConf(1, 1, []byte("one")))
 	r.log.append(nil)
 	r.random(20, 20)
-	r.g.Checkpoint(nil) // under way
+	r.g.Checkpoint(nil) // the membership changes while this checkpoint runs
 	at, _ := r.g.Applied()
 	r.must(r.g.ApplyConf(at+1, 2, []byte("two")))
 	if durable, _ := r.g.Durable(); durable != at+1 {
@@ -96,13 +96,13 @@ func TestOneCheckpointAtATime(t *testing.T) {
 		t.Fatal("refused with none under way")
 	}
 	r.g.awaitJob()
-	// From the moment that done is called the next may begin.
+	// The next checkpoint may start as soon as done is called.
 	for range 20 {
 		r.random(1, 10)
 		r.checkpoint()
 	}
 	r.random(10, 10)
-	r.g.job = &job{finished: make(chan struct{})} // one that takes its time
+	r.g.job = &job{finished: make(chan struct{})} // simulates a running checkpoint
 	if r.g.Checkpoint(nil) {
 		t.Fatal("two at a time")
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Otherwise readers of a stream would get the messages of later entries in the run without waiting.
+// If the gate learned of a guard late, stream consumers would get later entries' messages without
+// waiting for the standby.
 func TestAGuardIsReportedBeforeTheNextEntryIsApplied(t *testing.T) {
 	b := newBroker(t, vfs.NewMem())
 	data := coretest.Entry(1, entry.Batch{

@@ -31,14 +31,14 @@ func (b *broker) wind(dir string, to uint64) *Group {
 	return g
 }
 
-// TestAnImageAndTheLogLeadToAnyLaterState: what the store goes on with changes nothing of it, and a
-// snapshot of the state that it is brought to is the one that was cut there at the time.
+// Later writes to the store do not change an image. Replaying the log on the image up to an index
+// gives the same snapshot that the store had at that index.
 func TestAnImageAndTheLogLeadToAnyLaterState(t *testing.T) {
 	b, live := newSourceBroker(t)
 	b.checkpoint()
 	checkpoint, _ := b.g.Applied()
 	b.must(b.db.Image("image"))
-	b.must(vfs.Copy(b.fs, "store/LOCK", "image/LOCK")) // as reading it leaves one
+	b.must(vfs.Copy(b.fs, "store/LOCK", "image/LOCK")) // inspecting an image leaves a lock file
 	before := contentsOf(t, b.fs, "image")
 	live(60)
 	cut, _ := b.g.Applied()

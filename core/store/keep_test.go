@@ -61,13 +61,13 @@ func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testi
 	mem := vfs.NewCrashableMem()
 	b := newStreams(t, mem)
 	rng := newRNG(uint64(11))
-	var want, open []string // of the stream, and of the transaction
+	var want, open []string // the bodies in the stream, and in the open transaction
 	for i := range 600 {
 		body := fmt.Sprint("message ", i)
 		b.stamp += 50 // segments that small last a second
 		record := coretest.Record("", "s", nil, body)
 		switch rng.IntN(12) {
-		case 0: // in pieces, an entry each
+		case 0: // a fragmented message, one entry per fragment
 			b.do(&entry.Fragment{Ref: channelOne, Piece: []byte("piece ")})
 			if rng.IntN(2) == 0 {
 				b.checkpoint()
@@ -118,8 +118,8 @@ func TestAStreamHasEveryMessageWhateverCrashesAndWhateverTheLogLetsGoOf(t *testi
 	}
 }
 
-// TestASeedHasTheMessagesOfStreams: it makes a standby, a former source that is wound back, and
-// what is restored of a backup.
+// An initial snapshot must include stream messages, because standbys, rewinds and restored backups
+// start from one.
 func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	source := newStreams(t, vfs.NewMem())
 	for i := range 200 {
@@ -156,8 +156,7 @@ func TestASeedHasTheMessagesOfStreams(t *testing.T) {
 	}
 }
 
-// TestAnEntryOfRaftsOwnWritesNothing: one comes with each election, behind an entry that may have
-// been for a stream.
+// Each election adds an empty entry, which must not repeat the previous entry's writes to streams.
 func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 	b := newStreams(t, vfs.NewMem())
 	var want []string
@@ -186,8 +185,7 @@ func TestAnEntryOfRaftsOwnWritesNothing(t *testing.T) {
 	}
 }
 
-// TestACopyThatGoesOnWritesToFilesOfItsOwn: a former source is wound back in a copy, and its own
-// folder stays as it is.
+// A rewind works on a hard-linked copy, and must leave the former primary's own files unchanged.
 func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
 	mem := vfs.NewMem()
 	b := newStreams(t, mem)
@@ -213,8 +211,8 @@ func TestACopyThatGoesOnWritesToFilesOfItsOwn(t *testing.T) {
 	}
 }
 
-// letGo drops what a node would of its log: entries that a restart does not need, and in which
-// nothing is live.
+// letGo truncates the log as a node would: it drops the entries that are checkpointed and have no
+// live content.
 func (b *broker) letGo() {
 	first, _ := b.log.bounds()
 	durable, _ := b.g.Durable()
@@ -244,7 +242,7 @@ func TestAStreamWithALimitGivesTheDiskBack(t *testing.T) {
 	}
 }
 
-// diskSize is what lies in a folder and those within.
+// diskSize returns the total size of the files below a directory.
 func diskSize(t *testing.T, fs vfs.FS, dir string) (bytes int64) {
 	t.Helper()
 	names, err := fs.List(dir)

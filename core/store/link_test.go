@@ -12,16 +12,16 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// raft's term in these logs.
+// term is the Raft term of all entries in these tests.
 const term = 1
 
-// link is the group's part in the standby link.
+// link returns the group's state of replication between clusters.
 func (b *broker) link() (l core.Link) {
 	b.g.View(func(m *core.Machine) { l = m.Link() })
 	return l
 }
 
-// replay applies what the source has and the standby has not.
+// replay applies the primary's entries that the standby does not have yet.
 func (b *broker) replay(source *broker) {
 	b.t.Helper()
 	for {
@@ -96,7 +96,7 @@ func TestASeedMakesAStandbyThatFollows(t *testing.T) {
 			t.Errorf("the source's own facts were carried: cluster %q, link %+v", m.ClusterID(), m.Link())
 		}
 	})
-	to.log = source.log.from(at+1, at) // contents are compared with it; every read fails
+	to.log = source.log.from(at+1, at) // only supplies the expected bytes; the store's reads of it fail
 	to.allIntact()
 	to.log.entries, to.log.sums = map[uint64][]byte{}, map[uint64]uint64{}
 	to.control(&entry.LinkAttach{
@@ -130,8 +130,7 @@ func TestASeedBrokenOffAnywhereLeavesTheGroupEmpty(t *testing.T) {
 	to.must(to.g.Seed(context.Background(), bytes.NewReader(seed), []byte("one voter")))
 }
 
-// TestAStandbyReadsContentsFromItsOwnLog: what a replay carries lies elsewhere in the standby's log
-// than in the source's.
+// A replayed message has a different location in the standby's log than in the primary's.
 func TestAStandbyReadsContentsFromItsOwnLog(t *testing.T) {
 	source, live := newSourceBroker(t)
 	to := newBroker(t, vfs.NewMem())

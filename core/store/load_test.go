@@ -16,7 +16,7 @@ func numberedRow(i int) (key, value []byte) {
 	return key, bytes.Repeat(key, i%50*500)
 }
 
-// rowCounter takes numbered rows in their order, but for one.
+// rowCounter is a fake state machine that expects numbered rows in order, and refuses one of them.
 type rowCounter struct {
 	machine
 	taken, refused int
@@ -33,7 +33,7 @@ func (m *rowCounter) Load(key, value []byte) error {
 }
 
 func TestRowsThatAreReadAheadComeWholeAndInOrderUpToTheFirstBadOne(t *testing.T) {
-	const rows = 300 // several times what is read ahead
+	const rows = 300 // several times the read-ahead buffer
 	p, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)

@@ -24,8 +24,8 @@ func TestPowerLossWhileAStoreIsOpenedLeavesOneThatOpens(t *testing.T) {
 	}
 }
 
-// cutsOfALife opens a store, has it make a checkpoint and closes it. It answers what cuts before
-// each sync left: of the names that were not on disk yet, some are there.
+// cutsOfALife opens a store, writes a checkpoint and closes it. It returns the file systems that a
+// power loss before each sync could leave, each with some of the unsynced directory entries.
 func cutsOfALife(t *testing.T, mem *vfs.MemFS, log *toyLog) (left []*vfs.MemFS) {
 	var mu sync.Mutex
 	rng := newRNG(7)

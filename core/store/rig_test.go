@@ -125,7 +125,7 @@ func (r *rig) content(n int) []byte {
 	return b
 }
 
-// checkpoint makes one and waits for it.
+// checkpoint writes a checkpoint and waits until it is on disk.
 func (r *rig) checkpoint() {
 	r.t.Helper()
 	done := make(chan error, 1)
@@ -135,7 +135,8 @@ func (r *rig) checkpoint() {
 	r.must(wait(r.t, done))
 }
 
-// evacuate moves contents below to and drops that part of the log.
+// evacuate moves the contents of the entries before index `to` into the store, and truncates the
+// log there.
 func (r *rig) evacuate(to uint64) {
 	r.t.Helper()
 	done := make(chan error, 1)
@@ -172,7 +173,7 @@ func (r *rig) must(err error) {
 	}
 }
 
-// until polls for something that Pebble does in its own time.
+// until polls a condition that depends on Pebble's background work.
 func (r *rig) until(what string, ok func() bool) {
 	r.t.Helper()
 	for end := time.Now().Add(time.Minute); !ok(); time.Sleep(5 * time.Millisecond) {
@@ -182,7 +183,7 @@ func (r *rig) until(what string, ok func() bool) {
 	}
 }
 
-// wait is a channel's next value, within reason.
+// wait returns a channel's next value, and fails the test after a timeout.
 func wait[T any](t testing.TB, c <-chan T) T {
 	t.Helper()
 	select {

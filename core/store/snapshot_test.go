@@ -14,7 +14,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// newSource is a group with contents in the log and in Pebble, and rows of both kinds of age.
+// newSource returns a group with contents both in the log and in Pebble, and with rows changed both
+// before and after its last checkpoint.
 func newSource(t *testing.T) *rig {
 	r := newRig(t, vfs.NewMem(), 11)
 	r.random(100, 200)
@@ -44,7 +45,7 @@ func TestSnapshotMakesAnotherStoreEqual(t *testing.T) {
 	if at, atTerm := source.g.Applied(); index != at || term != atTerm || string(conf) != "three voters" {
 		t.Fatalf("staged %d/%d %q, the source is at %d/%d", index, term, conf, at, atTerm)
 	}
-	r.random(10, 50) // the old state goes on until the install
+	r.random(10, 50) // the old state keeps applying entries until the install
 	if r.g.Install(index+1, term) == nil || r.g.Install(index, term+1) == nil {
 		t.Fatal("a snapshot was installed that is not the staged one")
 	}
@@ -79,7 +80,7 @@ func TestSnapshotIsOfTheMomentOfItsCut(t *testing.T) {
 	source.random(50, 200)
 	source.checkpoint()
 	at, _ := source.g.Applied()
-	// Evacuated while the snapshot is open: it goes on to read the log, which is kept.
+	// Evacuate while the snapshot is open. The snapshot must keep reading from the log.
 	done := make(chan error, 1)
 	source.g.Evacuate(0, at+1, func(err error) { done <- err })
 	source.must(wait(t, done))
@@ -135,7 +136,7 @@ func TestDamagedSnapshotIsRefusedAndChangesNothing(t *testing.T) {
 	r.must(r.stage(stream))
 }
 
-// reseal makes the end of a stream fit its bytes.
+// reseal recomputes the checksum at the end of a snapshot.
 func reseal(b []byte) []byte {
 	binary.BigEndian.PutUint64(b[len(b)-8:], xxhash.Sum64(b[:len(b)-8]))
 	return b
@@ -157,7 +158,7 @@ func TestSnapshotOfWellSummedNonsenseIsRefused(t *testing.T) {
 	head := append(binary.BigEndian.AppendUint64(nil, rigGroup), make([]byte, headerBytes-8)...)
 	content := append(make([]byte, 8), "abc"...)
 	newRow, newContent := bytes.Clone(row), bytes.Clone(content)
-	newRow[6+4], newContent[4] = 1, 1 // of entry 2^8, when the header says 0
+	newRow[6+4], newContent[4] = 1, 1 // refer to entry 256, beyond the header's index 0
 	type frame struct {
 		kind    byte
 		payload []byte
@@ -215,7 +216,7 @@ func TestOversizedSnapshotFrameIsRefusedBeforeMemoryIsTaken(t *testing.T) {
 			t.Fatalf("a frame of %d bytes: %v", size, err)
 		}
 	}
-	// A frame that promises much and holds little costs little.
+	// A truncated frame that announces a large size must not cause a large allocation.
 	b := binary.BigEndian.AppendUint32(append([]byte(streamMagic), frameHeader), frameBytesMax)
 	in, err := newStreamReader(bytes.NewReader(b))
 	r.must(err)
@@ -287,11 +288,11 @@ func TestInstallIsNotUndoneByACheckpointBegunBefore(t *testing.T) {
 	r.must(r.stage(source.stream()))
 	r.random(10, 50)
 	hold := make(chan struct{})
-	r.g.Checkpoint(func(error) { <-hold }) // holds the writer
+	r.g.Checkpoint(func(error) { <-hold }) // blocks the writer goroutine
 	r.g.awaitJob()
 	r.random(10, 50)
 	r.g.Checkpoint(nil)
-	// Only what would go wrong needs the time: the install waits for the writer.
+	// The delay only gives a faulty install time to overtake; a correct one waits for the writer.
 	time.AfterFunc(20*time.Millisecond, func() { close(hold) })
 	index, term := source.g.Applied()
 	r.must(r.g.Install(index, term))
@@ -314,7 +315,7 @@ func TestStagedSnapshotThatTheLogOvertookIsDeletedAtBoot(t *testing.T) {
 	}
 	index, term := source.g.Applied()
 	r.random(int(index), 50)
-	r.must(r.g.Install(index, term)) // nothing to do
+	r.must(r.g.Install(index, term)) // a no-op, because the state has reached that index
 	if at, _ := r.g.Applied(); at != index || r.g.Fingerprint() != r.log.sums[index] {
 		t.Fatal("an older state was installed")
 	}

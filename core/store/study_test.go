@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// contentsOf are the files in a folder with their bytes.
+// contentsOf returns the contents of a directory's files, by name.
 func contentsOf(t *testing.T, fs vfs.FS, dir string) map[string]string {
 	t.Helper()
 	names, err := fs.List(dir)
@@ -39,7 +39,7 @@ func TestAStudiedStateIsTheNewestCheckpointAndGoesOnInMemoryOnly(t *testing.T) {
 	b, live := newSourceBroker(t)
 	b.checkpoint()
 	checkpoint, _ := b.g.Applied()
-	live(50) // is in the log alone
+	live(50) // these entries are in the log, but in no checkpoint
 	want, last := b.g.Fingerprint(), b.log.last
 	b.close()
 	before := contentsOf(t, b.fs, b.dir)

@@ -45,7 +45,7 @@ func toyContents(key, value []byte, visit func(message.Loc, uint32)) error {
 	return nil
 }
 
-// put is an operation that has keys refer to content.
+// put encodes an operation that makes keys refer to content.
 func put(content []byte, keys ...uint16) []byte {
 	b := []byte{'P', byte(len(keys))}
 	for _, k := range keys {
@@ -55,7 +55,7 @@ func put(content []byte, keys ...uint16) []byte {
 	return append(b, content...)
 }
 
-// del is an operation that ends a key.
+// del encodes an operation that deletes a key.
 func del(key uint16) []byte { return binary.BigEndian.AppendUint16([]byte{'D'}, key) }
 
 func (t *toy) Apply(index uint64, data []byte, fx *core.Effects) error {
@@ -118,7 +118,7 @@ func (t *toy) Standing() (standby bool, at, since uint64)  { return }
 
 func (t *toy) Changed() int { return len(t.changed) }
 
-func (t *toy) Exact() {} // its rows are
+func (t *toy) Exact() {} // its rows never refer to deleted content
 
 func (t *toy) Kept() []core.Kept                 { return nil } // it has no streams
 func (t *toy) Streams(func(uint64, [][2]uint64)) {}
@@ -154,7 +154,7 @@ func (t *toy) Loaded() error {
 }
 
 func (t *toy) Live(from, to uint64) (references int, bytes int64) {
-	t.Contents(from, to, func(_ message.Loc, size uint32) { // too many below the floor, which is allowed
+	t.Contents(from, to, func(_ message.Loc, size uint32) { // overcounts below the floor, which is allowed
 		references++
 		bytes += int64(size)
 	})

@@ -18,12 +18,11 @@ import (
 
 var walks = coretest.NewWalks("walk", "./core/store -run TestTheStoreKeepsWhateverTheMachineRefersTo", 2_000, 250)
 
-// TestTheStoreKeepsWhateverTheMachineRefersTo drives a group of the real machine with random
-// commands about all that gives a content another reference or takes one (dead letters, delays,
-// transactions, resumes, limits, pieces of big messages, deletions in pieces), and in between with
-// all that moves contents and states: checkpoints, restarts, evacuations, and snapshots that
-// another store goes on from. A plain machine beside it, which only applies, has the same
-// fingerprint after every entry; every content can be read; in the end nothing is left.
+// Random commands add and remove references to contents in the real state machine: dead letters,
+// delays, transactions, resumes, limits, large messages and sliced deletions. They are mixed with
+// checkpoints, restarts, evacuations and snapshots installed in another store. A state machine
+// without a store must have the same fingerprint after every entry, every content must be readable,
+// and in the end nothing may be left.
 func TestTheStoreKeepsWhateverTheMachineRefersTo(t *testing.T) {
 	walks.Run(func(seed uint64, operations int) { newWalk(t, seed).run(operations) })
 }
@@ -35,7 +34,7 @@ type walk struct {
 	seed     uint64
 	r        *rand.Rand
 	plain    *core.Machine
-	sessions []entry.Ref // that were ever attached
+	sessions []entry.Ref // all attachments so far
 	tags     map[entry.Ref][]uint64
 	vhosts   int
 	bodies   int
@@ -71,7 +70,7 @@ func (w *walk) run(operations int) {
 	w.end()
 }
 
-// newVhost makes a vhost anew, of the same name as the last.
+// newVhost deletes the vhost and creates a new one with the same name.
 func (w *walk) newVhost() {
 	w.control(&entry.VhostDelete{ID: fmt.Sprint("v", w.vhosts)})
 	w.vhosts++
@@ -161,7 +160,7 @@ func fields(list ...any) []byte {
 	return message.AppendTable(nil, t)
 }
 
-// command is what a client does, of the newest attachments mostly.
+// command sends a random client command on one of the newest attachments.
 func (w *walk) command() {
 	ref := w.sessions[len(w.sessions)-1-min(w.r.IntN(3), len(w.sessions)-1)]
 	ref.Channel = one(w, uint16(1), 1, 2)
@@ -219,7 +218,7 @@ func (w *walk) command() {
 	}
 }
 
-// publish is a burst to a queue, to all or to one that is to get it later, some of it in pieces.
+// publish returns a burst of publishes: direct, fanned out or delayed, and some fragmented.
 func (w *walk) publish(ref entry.Ref, queue string) (cmds []entry.Command) {
 	for range one(w, 1, 1, 2, 8) {
 		w.bodies++
@@ -245,7 +244,7 @@ func (w *walk) publish(ref entry.Ref, queue string) (cmds []entry.Command) {
 	return cmds
 }
 
-// keep does something with what is stored.
+// keep runs a random storage operation, such as a checkpoint or an evacuation.
 func (w *walk) keep() {
 	w.t.Helper()
 	at, _ := w.g.Applied()
@@ -264,7 +263,7 @@ func (w *walk) keep() {
 	}
 }
 
-// travel has another store go on from a snapshot.
+// travel installs a snapshot in another store, and continues the test there.
 func (w *walk) travel() {
 	w.t.Helper()
 	s, err := w.g.Snapshot()
@@ -282,7 +281,7 @@ func (w *walk) travel() {
 	w.broker = to
 }
 
-// end deletes all there is and checks that nothing is left of it.
+// end deletes the vhost, and checks that it leaves nothing in the store.
 func (w *walk) end() {
 	w.t.Helper()
 	w.control(&entry.VhostDelete{ID: fmt.Sprint("v", w.vhosts)})

@@ -70,7 +70,7 @@ func (l *Ledger) Len() int { return l.n }
 // Last is the highest tag given out so far, 0 for none.
 func (l *Ledger) Last() uint64 { return l.last }
 
-// Add enters a delivery and answers its tag.
+// Add enters a delivery and returns its tag.
 func (l *Ledger) Add(p *Pool, r Record) uint64 {
 	l.last++
 	c := l.tail(p)
@@ -97,7 +97,7 @@ func (l *Ledger) Put(p *Pool, tag uint64, r Record) {
 	l.Add(p, r)
 }
 
-// tail answers the chunk that the tag l.last goes to.
+// tail returns the chunk that the tag l.last goes to.
 func (l *Ledger) tail(p *Pool) *chunk {
 	if len(l.chunks) > 0 {
 		c := l.chunks[len(l.chunks)-1]
@@ -133,7 +133,7 @@ func (l *Ledger) unstore(c *chunk) {
 	}
 }
 
-// find answers the position of the chunk that tag would be in, -1 if it is before all of them.
+// find returns the position of the chunk that tag would be in, -1 if it is before all of them.
 func (l *Ledger) find(tag uint64) int {
 	if n := len(l.chunks); n == 0 || tag >= l.chunks[n-1].base {
 		return n - 1
@@ -148,7 +148,7 @@ func (l *Ledger) find(tag uint64) int {
 	return l.found
 }
 
-// Get answers a delivery, nil if the tag is not in flight. The record may be read until the next
+// Get returns a delivery, nil if the tag is not in flight. The record may be read until the next
 // change.
 func (l *Ledger) Get(tag uint64) *Record {
 	at := l.find(tag)
@@ -178,7 +178,7 @@ func (l *Ledger) Assign(tag uint64, consumer uint32) {
 	c.dirty = true
 }
 
-// Take removes a delivery. It answers false if the tag is not in flight.
+// Take removes a delivery. It returns false if the tag is not in flight.
 func (l *Ledger) Take(p *Pool, tag uint64) (Record, bool) {
 	at := l.find(tag)
 	if at < 0 {
@@ -204,7 +204,7 @@ func (l *Ledger) Take(p *Pool, tag uint64) (Record, bool) {
 	return r, true
 }
 
-// free lets go of a chunk without deliveries. A small last one stays, for the next.
+// free releases an empty chunk. If it is small and the only one, it is kept for the next delivery.
 func (l *Ledger) free(p *Pool, at int) {
 	c := l.chunks[at]
 	l.unstore(c)
@@ -217,7 +217,7 @@ func (l *Ledger) free(p *Pool, at int) {
 	p.put(c)
 }
 
-// Next answers the first tag in flight that is at least tag, 0 if there is none.
+// Next returns the first tag in flight that is at least tag, 0 if there is none.
 func (l *Ledger) Next(tag uint64) uint64 {
 	for at := max(l.find(tag), 0); at < len(l.chunks); at++ {
 		c := l.chunks[at]
@@ -242,7 +242,7 @@ func (l *Ledger) After(tag uint64, n int) uint64 {
 	return tag
 }
 
-// Before answers the last tag in flight that is at most tag, 0 if there is none.
+// Before returns the last tag in flight that is at most tag, 0 if there is none.
 func (l *Ledger) Before(tag uint64) uint64 {
 	for at := l.find(tag); at >= 0; at-- {
 		c := l.chunks[at]
@@ -269,7 +269,7 @@ func (l *Ledger) Each(visit func(tag uint64, r *Record)) {
 	}
 }
 
-// Clear forgets everything, but for the rows that the next Changes must delete.
+// Clear removes all deliveries. The next Changes reports their rows as deleted.
 func (l *Ledger) Clear(p *Pool) {
 	for _, c := range l.chunks {
 		l.unstore(c)
@@ -296,7 +296,7 @@ func (l *Ledger) Changes(put func(base uint64, records []Record), del func(base 
 	}
 }
 
-// Load adds a chunk that Changes reported, by ascending base. last is the highest tag given out.
+// Load adds a chunk that Changes reported. Chunks must come in ascending order of base.
 func (l *Ledger) Load(p *Pool, base uint64, records []Record) {
 	c := p.get(len(records))
 	c.base = base

@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the obvious ledger: a map.
+// model is a reference implementation of Ledger, using a map.
 type model struct {
 	records map[uint64]Record
 	rows    map[uint64][]Record

@@ -26,8 +26,8 @@ func (l *List) First() uint64 {
 	return c.refs[c.start].Number
 }
 
-// Push adds a message at its place by number: the end for a new one, its original place for one
-// that returns.
+// Push inserts a message in order of number: a new one at the end, a requeued one at its original
+// position.
 func (l *List) Push(p *Pool, r Ref) {
 	if l.n == 0 {
 		l.begin(p, r)
@@ -66,8 +66,8 @@ func (l *List) fresh(p *Pool, want int) *chunk {
 	return c
 }
 
-// grow makes room behind the full last chunk c: by moving its references down, into a bigger chunk
-// or into one more.
+// grow makes room after the full last chunk c, by compacting it, replacing it with a larger one, or
+// adding a chunk.
 func (l *List) grow(p *Pool, c *chunk) *chunk {
 	if c.start >= cap(c.refs)/2 {
 		n := copy(c.refs, c.live())
@@ -102,7 +102,8 @@ func (l *List) Pop(p *Pool) Ref {
 	return r
 }
 
-// Take takes a message from wherever it is; false if it is not there.
+// Take removes the message with that number from any position, and reports whether it was in the
+// list.
 func (l *List) Take(p *Pool, number uint64) (Ref, bool) {
 	if l.n == 0 {
 		return Ref{}, false
@@ -126,14 +127,15 @@ func (l *List) Take(p *Pool, number uint64) (Ref, bool) {
 	c.refs = slices.Delete(c.refs, i, i+1)
 	c.dirty = true
 	l.n--
-	if len(c.refs) == 0 { // nor is it the first one
+	if len(c.refs) == 0 { // an empty chunk here is never the first
 		l.chunks = slices.Delete(l.chunks, at, at+1)
 		l.release(p, c)
 	}
 	return r, true
 }
 
-// drain lets go of the first chunk, which is used up. A small last one stays, for the next message.
+// drain releases the first chunk once it is consumed. If it is small and the only one, it is kept
+// for the next message.
 func (l *List) drain(p *Pool) {
 	c := l.chunks[l.head]
 	if l.n == 0 && cap(c.refs) == classes[0] {
@@ -198,8 +200,8 @@ func (l *List) insert(p *Pool, r Ref) {
 	}
 }
 
-// insertFront puts a message before all others. What returns mostly comes back from the newest to
-// the oldest, so a new chunk is filled from its end.
+// insertFront puts a message before all others. Requeues usually come newest first, so a new chunk
+// is filled from its end.
 func (l *List) insertFront(p *Pool, r Ref) {
 	c := l.chunks[l.head]
 	if c.start == 0 {
@@ -250,7 +252,7 @@ func (l *List) Each(visit func(Ref)) {
 	}
 }
 
-// Part copies up to so many messages, from a place on.
+// Part copies up to limit messages, starting at position from.
 func (l *List) Part(from, limit int) (refs []Ref) {
 	if from >= l.n {
 		return nil
@@ -269,10 +271,10 @@ func (l *List) Part(from, limit int) (refs []Ref) {
 	return refs
 }
 
-// Detach takes all messages out, as a list of their own, and answers the id of its newest chunk:
-// those of chunks that come later are higher. It takes no time.
+// Detach moves all messages into a new list in O(1). It also returns the highest chunk id so far;
+// later chunks of l have higher ids.
 func (l *List) Detach() (all List, last uint32) {
-	// A chunk may have the id of a row that is to be deleted first: both belong to one list.
+	// The pending deletions move too: a chunk may reuse the id of a row that must be deleted first.
 	all = List{chunks: l.chunks, head: l.head, n: l.n, dropped: l.dropped}
 	l.chunks = nil
 	l.head = 0
@@ -281,8 +283,8 @@ func (l *List) Detach() (all List, last uint32) {
 	return all, l.lastID
 }
 
-// Behind has new chunks get ids behind last, which those have that were detached before the list
-// was loaded.
+// Behind makes new chunks take ids above last, so that a loaded list does not reuse the ids of
+// detached chunks.
 func (l *List) Behind(last uint32) { l.lastID = max(l.lastID, last) }
 
 // Clear drops everything.

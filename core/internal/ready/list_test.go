@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// model is the obvious list: one sorted slice.
+// model is a reference implementation of List, using one sorted slice.
 type model struct {
 	refs []Ref
 	rows map[uint32][]Ref
@@ -26,7 +26,7 @@ func contents(l *List) []Ref {
 	return all
 }
 
-// reload makes the list anew from its rows, as a restart does.
+// reload rebuilds the list from its rows, as a restart does.
 func (m *model) reload(l *List, p *Pool) *List {
 	m.checkpoint(l)
 	var n List
@@ -93,7 +93,7 @@ func TestListBehavesAsASortedSlice(t *testing.T) {
 				m.checkpoint(l)
 			case 6:
 				l = m.reload(l, p)
-			case 7: // from anywhere
+			case 7: // remove messages at random positions
 				for ; n > 0 && len(m.refs) > 0; n-- {
 					i := rapid.IntRange(0, len(m.refs)-1).Draw(t, "place")
 					r, ok := l.Take(p, m.refs[i].Number)
@@ -204,9 +204,8 @@ func TestReadyMessageTakesTwentyFourBytes(t *testing.T) {
 	runtime.KeepAlive(l)
 }
 
-// TestADetachedListTakesTheRowsAlongThatItMustDelete: a chunk may have been emptied and filled
-// again since its row was written. Whoever reports the detached list reports the deletion, and it
-// comes before the new row.
+// A chunk may have been emptied and refilled since its row was written. The detached list must then
+// report the old row's deletion before the new row.
 func TestADetachedListTakesTheRowsAlongThatItMustDelete(t *testing.T) {
 	var p Pool
 	var l List

@@ -8,8 +8,8 @@ import (
 // ChunkNotes is the most notes that a chunk holds.
 const ChunkNotes = 256
 
-// Note is what a queue keeps beside a message for as long as it holds it, ready or in flight. Only
-// messages that need one have one.
+// Note is the expiry time and body size of a message that is ready in a queue or in flight from it.
+// Only messages that need these have a note.
 type Note struct {
 	Number  uint64 // of the message; 0 marks a removed note
 	Expires int64  // stamp in milliseconds, 0 for never
@@ -62,7 +62,7 @@ func (l *Notes) Add(p *Pool, x Note) {
 	l.n++
 }
 
-// tail answers the chunk that takes the next note. The first chunk of a queue grows as it is
+// tail returns the chunk that takes the next note. The first chunk of a queue grows as it is
 // needed.
 func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	end := l.end(number)
@@ -93,7 +93,7 @@ func (l *Notes) end(number uint64) int {
 	return sort.Search(n, func(i int) bool { return l.chunks[i].base >= High })
 }
 
-// find answers the chunk and the place of a note; false if it is not there.
+// find returns the chunk and the place of a note; false if it is not there.
 func (l *Notes) find(number uint64) (at, place int, ok bool) {
 	if l.n == 0 {
 		return 0, 0, false
@@ -129,7 +129,7 @@ func (c *noteChunk) search(number uint64) int {
 	return len(c.notes)
 }
 
-// Get answers a message's note; false if it has none.
+// Get returns a message's note; false if it has none.
 func (l *Notes) Get(number uint64) (Note, bool) {
 	at, place, ok := l.find(number)
 	if !ok {
@@ -138,7 +138,7 @@ func (l *Notes) Get(number uint64) (Note, bool) {
 	return l.chunks[at].notes[place], true
 }
 
-// Remove takes a note out and answers it; false if there is none.
+// Remove takes a note out and returns it; false if there is none.
 func (l *Notes) Remove(p *Pool, number uint64) (Note, bool) {
 	at, place, ok := l.find(number)
 	if !ok {
@@ -194,7 +194,7 @@ func (l *Notes) Each(visit func(Note)) {
 	}
 }
 
-// Clear drops everything, but for the rows that the next Changes must delete.
+// Clear removes all notes. The next Changes reports their rows as deleted.
 func (l *Notes) Clear() {
 	if l.n == 0 {
 		return

@@ -16,12 +16,12 @@ type Ref struct {
 	Number uint64 // vhost-wide message number; never 0
 	Loc    uint64 // a message.Loc: where the record lies on this node
 	Size   uint32 // of the record, in bytes
-	Flags  uint32 // the machine's
+	Flags  uint32 // defined by package core
 }
 
 type chunk struct {
 	id     uint32
-	start  int // refs[:start] are consumed, or free for what returns
+	start  int // refs[:start] are consumed, or free for requeued messages
 	stored bool
 	dirty  bool
 	refs   []Ref
@@ -35,7 +35,7 @@ type Pool struct {
 	notes []*noteChunk
 }
 
-// get answers an empty chunk with room for at least want references, or as many as a chunk may
+// get returns an empty chunk with room for at least want references, or as many as a chunk may
 // hold.
 func (p *Pool) get(want int) *chunk {
 	k := 0

@@ -22,8 +22,8 @@ func (l *List) Changes(put func(id uint32, refs []Ref), del func(id uint32)) {
 	}
 }
 
-// Exact has the next Changes report the first chunk anew if its row may have references that are
-// consumed by now; it says whether there is such a chunk.
+// Exact makes the next Changes report the first chunk again if its row may list consumed messages.
+// It reports whether that chunk will be written.
 func (l *List) Exact() bool {
 	if l.n == 0 {
 		return false

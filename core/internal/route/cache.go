@@ -1,10 +1,10 @@
 package route
 
-// Bounds of the cache. Keys are routing keys of at most 255 bytes, so that the first bounds its
-// memory too (4 MiB).
+// The limits of the route cache. A routing key has at most 255 bytes, so the keys take at most 4
+// MiB.
 const (
 	cacheKeysMax = 16384
-	cacheIDsMax  = 1 << 20 / 4 // 1 MiB of them
+	cacheIDsMax  = 1 << 20 / 4 // 1 MiB of queue ids
 )
 
 // span is a result: ids[from:to] of the cache, and the steps that finding it took.
@@ -15,7 +15,7 @@ type span struct{ from, to, steps int }
 type cache struct {
 	ids  []uint32
 	keys int
-	warm []*exchange // those that have anything cached
+	warm []*exchange // the exchanges that have cached results
 }
 
 func (c *cache) get(x *exchange, key []byte) (ids []uint32, steps int, ok bool) {
@@ -26,8 +26,8 @@ func (c *cache) get(x *exchange, key []byte) (ids []uint32, steps int, ok bool) 
 	return c.ids[s.from:s.to], s.steps, ok
 }
 
-// put remembers a result, for every key if it did not depend on it. The cache is emptied first
-// where it is full.
+// put caches a result for one routing key, or for all keys unless byKey is set. A full cache is
+// emptied first.
 func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int) {
 	if len(ids) > cacheIDsMax {
 		return
@@ -53,7 +53,7 @@ func (c *cache) put(x *exchange, key []byte, byKey bool, ids []uint32, steps int
 	x.cached[string(key)] = s
 }
 
-// drop forgets everything.
+// drop empties the cache.
 func (c *cache) drop() {
 	for _, x := range c.warm {
 		x.cached = nil

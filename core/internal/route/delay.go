@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// HeaderDelay is how long an exchange that delays holds a message back, in milliseconds.
+// HeaderDelay is the header with a message's delay at a delayed exchange, in milliseconds.
 const HeaderDelay = "x-delay"
 
-// Wait is what a message's headers say of its delay: an integer, a floating-point number or either
-// as text. 0 is for none, and below 0 is what has been delayed already.
+// Wait returns the x-delay header, which may be an integer, a float, or either as a string. 0 means
+// no delay, and a negative value that the message was already delayed.
 func Wait(headers message.Table) int64 {
 	value, _ := headers.Get(HeaderDelay)
 	if n, ok := message.Integer(value); ok {
@@ -32,7 +32,7 @@ func Wait(headers message.Table) int64 {
 	case string:
 		x = number(v)
 	}
-	if !(math.Abs(x) < math.MaxInt64) { // nor is what is no number
+	if !(math.Abs(x) < math.MaxInt64) { // also catches NaN
 		return 0
 	}
 	return int64(x)

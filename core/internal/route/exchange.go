@@ -2,24 +2,24 @@ package route
 
 import "github.com/understudy-mq/understudy/core/selector"
 
-// ident tells a binding of an exchange from its others.
+// ident identifies a binding within its source exchange.
 type ident struct {
 	dest Dest
 	key  string
 	args string
 }
 
-// binding is one way out of an exchange.
+// binding connects an exchange to a queue or another exchange.
 type binding struct {
 	queue    uint32
 	excluded uint8              // the kinds of restricted message that do not take it
 	to       *exchange          // the destination where it is an exchange, else nil
-	match    *match             // what a headers exchange asks for
-	selector *selector.Selector // what else it asks for, or nil
-	at       *bucket            // where it is kept, and
-	slot     int                // its place there
-	point    uint64             // where it lies for a hashing exchange, and
-	weight   int                // how many times
+	match    *match             // the headers to match, in a headers exchange
+	selector *selector.Selector // an additional filter, or nil
+	at       *bucket            // the bucket that holds the binding
+	slot     int                // its index in the bucket
+	point    uint64             // the destination's hash, in a hashing exchange
+	weight   int                // its relative share of the keys, in a hashing exchange
 }
 
 // bucket holds bindings that match together, in no particular order (results are sorted).
@@ -36,8 +36,7 @@ func (u *bucket) add(b *binding) {
 	u.weight += b.weight
 }
 
-// remove takes time that does not grow with the bucket: a fanout exchange may have very many
-// bindings.
+// remove deletes a binding in O(1), because a fanout exchange may have very many.
 func (u *bucket) remove(b *binding) {
 	last := len(u.list) - 1
 	u.list[b.slot] = u.list[last]
@@ -51,18 +50,18 @@ func (u *bucket) remove(b *binding) {
 type exchange struct {
 	name              string
 	kind              Kind
-	delays            bool // it holds back what is to wait
-	sealed            bool // only a message that starts here comes by
+	delays            bool // it delays messages that have x-delay
+	sealed            bool // no binding or alternate leads into it
 	alternate, hashed string
 	gone              bool   // deleted; bindings of others may still lead here
-	round             uint64 // the last walk that came by
+	round             uint64 // the last walk that visited it
 	index             map[ident]*binding
 	keys              map[string]*bucket // direct
 	all               bucket             // fanout, headers
 	words             node               // topic
 
 	cached map[string]span // by routing key
-	whole  span            // for every routing key, if hasAll
+	whole  span            // the cached result for all routing keys, if hasAll
 	hasAll bool
 	warm   bool // has anything cached
 }
@@ -71,13 +70,13 @@ func newExchange(name string, kind Kind) *exchange {
 	return &exchange{name: name, kind: kind, index: make(map[ident]*binding), keys: make(map[string]*bucket)}
 }
 
-// bind adds b unless it is there; it says whether it did.
+// bind adds b unless it exists, and reports whether it did.
 func (x *exchange) bind(id ident, b *binding) bool {
 	if old := x.index[id]; old != nil {
 		if old.to == b.to {
 			return false
 		}
-		x.unbind(id) // it led to an exchange of that name that was deleted
+		x.unbind(id) // the old binding led to a deleted exchange with the same name
 	}
 	x.index[id] = b
 	switch x.kind {
@@ -96,7 +95,7 @@ func (x *exchange) bind(id ident, b *binding) bool {
 	return true
 }
 
-// unbind removes a binding and answers it, nil if it was not there.
+// unbind removes a binding and returns it, nil if it was not there.
 func (x *exchange) unbind(id ident) *binding {
 	b := x.index[id]
 	if b == nil {

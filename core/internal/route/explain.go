@@ -2,18 +2,18 @@ package route
 
 import "github.com/understudy-mq/understudy/core/message"
 
-// Way is how a message goes.
+// Way explains how a message is routed.
 type Way struct {
-	Exchanges  []string    // in the order in which it comes by them
-	Alternates [][2]string // an exchange that leads it nowhere, and its alternate, which gets it
-	Held       []string    // of the exchanges those that would hold it back first
-	ByChance   bool        // another message like it may go another way
+	Exchanges  []string    // in the order visited
+	Alternates [][2]string // pairs of an exchange without a route and the alternate that got the message
+	Held       []string    // the exchanges that would delay the message
+	ByChance   bool        // routing is random, so an identical message may take another route
 
 	router *Router
 	taken  map[*binding]bool
 }
 
-// The walk notes the way by these, which do nothing on nil.
+// The walk records its route with these methods, which do nothing on a nil Way.
 
 func (y *Way) enter(x *exchange) {
 	if y != nil {
@@ -33,21 +33,20 @@ func (y *Way) take(b *binding) {
 	}
 }
 
-// Passes says whether the message goes by a binding, which is named as for Bind.
+// Passes reports whether the message takes a binding, which is identified as in Bind.
 func (y *Way) Passes(source string, d Dest, key string, args message.Table) bool {
 	x := y.router.exchanges[source]
 	return x != nil && y.taken[x.index[ident{d, key, Identity(args)}]]
 }
 
-// Explain finds the way of a message that an exchange gets with some keys, one at least, and the
-// queues that it comes to.
+// Explain routes a message with one or more keys, and returns its queues and the route to them.
 func (r *Router) Explain(exchange []byte, keys [][]byte, headers func() message.Table) (queues []uint32, way *Way) {
 	way = &Way{router: r, taken: map[*binding]bool{}}
 	first := r.exchanges[string(exchange)]
 	if first == nil {
 		return r.RouteAll(exchange, keys, headers, nil), way
 	}
-	// what comes behind a delay is on the way, too
+	// Include the route after any delayed exchange.
 	r.walk.way = way
 	r.walk.waited = true
 	r.walk.keys = append(r.walk.keys[:0], keys...)

@@ -24,8 +24,8 @@ func parseWeight(key string) (int, error) {
 	return n, nil
 }
 
-// pointOf places a destination among those of a hashing exchange. It does not depend on the order
-// of bindings.
+// pointOf returns a destination's hash for rendezvous hashing. It does not depend on the order of
+// bindings.
 func pointOf(d Dest) uint64 {
 	if d.Exchange != "" {
 		return xxhash.Sum64String(d.Exchange)
@@ -48,9 +48,8 @@ func (w *walk) choose(x *exchange, hash uint64) *binding {
 	return x.all.heaviest(hash)
 }
 
-// heaviest chooses a binding for a hash: of each binding's points, weight many, the one that scores
-// highest wins, so that adding or removing a binding moves no key between the others (rendezvous
-// hashing).
+// heaviest chooses a binding by rendezvous hashing: each gets one score per unit of weight, and the
+// highest wins. Adding or removing a binding therefore moves no key between the others.
 func (u *bucket) heaviest(hash uint64) *binding {
 	var best *binding
 	highest := uint64(0)
@@ -65,8 +64,8 @@ func (u *bucket) heaviest(hash uint64) *binding {
 	return best
 }
 
-// hash is what a hashing exchange goes by: the (first) routing key, or the value of a header or
-// property.
+// hash hashes the message's first routing key, or the header or property that the exchange is
+// configured with.
 func (w *walk) hash(x *exchange) uint64 {
 	if x.hashed == "" {
 		w.byKey = true

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// match is what a headers binding asks for.
+// match is the condition of a headers binding.
 type match struct {
 	any    bool // one field is enough
 	fields []message.Field
@@ -47,16 +47,16 @@ func (m *match) holds(w *walk) bool {
 	return !m.any
 }
 
-// headers are a message's, read when first asked for.
+// headers holds a message's headers, which are decoded on first use.
 type headers struct {
 	read  func() message.Table
 	table message.Table
-	index map[string]any // of a long table, so that matching stays linear
+	index map[string]any // only for a long table, so that matching stays linear
 	texts map[string]any // byte arrays that selectors have read as text
 	wait  *int64         // the result of Wait, once known
 }
 
-// indexFrom is how many fields a table has from which on an index pays.
+// indexFrom is the number of headers from which they are indexed in a map.
 const indexFrom = 16
 
 func (h *headers) open() {
@@ -85,7 +85,8 @@ func (h *headers) waits() bool {
 	return *h.wait > 0
 }
 
-// has says whether the headers have a binding's field; void asks only for the key.
+// has reports whether the headers match a binding's field. A void value requires only that the key
+// is present.
 func (h *headers) has(want *message.Field) bool {
 	value, ok := h.get(want.Key)
 	return ok && (want.Value == nil || equal(value, want.Value))
@@ -176,8 +177,8 @@ func equalFloat(a float64, b any) bool {
 	return false
 }
 
-// whole answers the two's complement of a whole number and its sign: together they are the number,
-// also of those above the range of int64.
+// whole returns an integer as two's complement bits and a sign, which also represents values above
+// the range of int64.
 func whole(v any) (bits uint64, negative, ok bool) {
 	if t, isTime := v.(message.Timestamp); isTime {
 		return uint64(t), false, true

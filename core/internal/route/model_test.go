@@ -104,7 +104,8 @@ func slowTopic(pattern, words []string) bool {
 	return len(words) > 0 && (pattern[0] == "*" || pattern[0] == words[0]) && slowTopic(pattern[1:], words[1:])
 }
 
-// slowHeaders knows only values that are told apart by their printed form.
+// slowHeaders is a reference implementation of headers matching. It compares values by their
+// printed form.
 func slowHeaders(args, headers message.Table) bool {
 	kind := "all"
 	if v, ok := args.Get("x-match"); ok {
@@ -285,7 +286,8 @@ func FuzzTopic(f *testing.F) {
 	})
 }
 
-// tableTopic is slowTopic with a table of what is known, for patterns that would take it for ever.
+// tableTopic is slowTopic with dynamic programming, for patterns on which that would take
+// exponential time.
 func tableTopic(pattern, words []string) bool {
 	next := make([]bool, len(words)+1)
 	next[len(words)] = true

@@ -10,18 +10,18 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ErrMatch says that a headers binding's x-match is none of all, any, all-with-x and any-with-x; it
-// is wrapped with what it is.
+// ErrMatch means that a headers binding's x-match is not all, any, all-with-x or any-with-x. The
+// wrapping error has the value.
 var ErrMatch = errors.New("invalid x-match field")
 
-// ErrWeight says that the key of a binding of a consistent hash exchange is no number from 1 to
+// ErrWeight means that a binding key of a consistent hash exchange is not a number from 1 to
 // WeightMax.
 var ErrWeight = errors.New("invalid weight")
 
-// ErrKey says that a binding of a local random exchange has a key.
+// ErrKey means that a binding of a local random exchange has a key.
 var ErrKey = errors.New("binding key not permitted")
 
-// ErrExchange says that Bind names an exchange that is not declared.
+// ErrExchange means that Bind names an exchange that is not declared.
 var ErrExchange = errors.New("no such exchange")
 
 // Kind is an exchange type.
@@ -42,10 +42,10 @@ const (
 var kindNames = [...]string{Direct: "direct", Fanout: "fanout", Topic: "topic", Headers: "headers",
 	ConsistentHash: "x-consistent-hash", Random: "x-random", ModulusHash: "x-modulus-hash", LocalRandom: "x-local-random"}
 
-// String is what clients call the kind.
+// String returns the exchange type's AMQP name.
 func (k Kind) String() string { return kindNames[k] }
 
-// ParseKind answers the kind that a client calls s.
+// ParseKind returns the exchange type with the AMQP name s.
 func ParseKind(s string) (Kind, bool) {
 	at := slices.Index(kindNames[Direct:], s)
 	return Direct + Kind(at), at >= 0
@@ -62,14 +62,14 @@ type Dest struct {
 type Router struct {
 	exchanges map[string]*exchange
 	names     map[string]*name // the default exchange
-	last      *name            // of those, the one that was routed to last; may be nil
-	readers   int              // exchanges and bindings that may go by a property
+	last      *name            // caches the last lookup in names; may be nil
+	readers   int              // number of exchanges and bindings that may route by a message property
 	cache     cache
 	walk      walk
 	place     func(queue uint32) uint64 // nil: hashing exchanges place a queue by its id
 }
 
-// PlaceQueues has hashing exchanges place each queue that is bound from now on by a function.
+// PlaceQueues sets the function by which hashing exchanges hash the queues of later bindings.
 func (r *Router) PlaceQueues(point func(queue uint32) uint64) { r.place = point }
 
 // name is a queue's binding to the default exchange.
@@ -87,16 +87,16 @@ func New() *Router {
 func (r *Router) Declare(name string, kind Kind) {
 	if r.exchanges[name] == nil {
 		r.exchanges[name] = newExchange(name, kind)
-		r.cache.drop() // it may be somebody's alternate
+		r.cache.drop() // the new exchange may be another one's alternate
 	}
 }
 
-// PropertyPrefix begins the names under which the properties of a message are among its headers,
-// ahead of them. A client's own header of such a name counts where the message lacks the property.
+// PropertyPrefix starts the names under which a message's properties precede its headers in the
+// routed table. A client's header with such a name applies only if the property is absent.
 const PropertyPrefix = "\x00"
 
-// Configure says where what exchange name routes nowhere goes, "" for nowhere, and which header's
-// or property's value a hashing exchange looks at, "" for the routing key.
+// Configure sets an exchange's alternate exchange ("" for none), and the header or property that it
+// hashes ("" for the routing key).
 func (r *Router) Configure(name, alternate, hashed string) {
 	if x := r.exchanges[name]; x != nil && (x.alternate != alternate || x.hashed != hashed) {
 		r.countReader(x, -1)
@@ -113,14 +113,14 @@ func (r *Router) countReader(x *exchange, n int) {
 	}
 }
 
-// ReadsProperties says whether somebody goes by properties: the headers of a message to route have
-// to hold them.
+// ReadsProperties reports whether any exchange or binding routes by message properties. The caller
+// must then include them in the headers.
 func (r *Router) ReadsProperties() bool { return r.readers > 0 }
 
-// Seed gives the next Route its number to choose by, for exchanges that choose at random.
+// Seed sets the seed with which random exchanges choose a binding in the next Route.
 func (r *Router) Seed(n uint64) { r.walk.seed = n }
 
-// Delay has an exchange hold back each message whose headers say that it is to wait (Wait).
+// Delay makes an exchange delay the messages that have a positive x-delay (see Wait).
 func (r *Router) Delay(name string) {
 	if x := r.exchanges[name]; x != nil && !x.delays {
 		x.delays = true
@@ -150,11 +150,12 @@ func (r *Router) Exclude(source string, d Dest, key string, args message.Table, 
 	}
 }
 
-// Waited says whether the messages to come have waited: no exchange holds them back.
+// Waited sets whether the following messages have already been delayed, so that no exchange delays
+// them again.
 func (r *Router) Waited(yes bool) { r.walk.waited = yes }
 
-// Held are the exchanges that hold back the message of the last Route or RouteAll, by name: what
-// they lead to is not among its queues. It is valid until the next.
+// Held returns the sorted names of the exchanges that delay the message of the last Route or
+// RouteAll. Their destinations were not in its result. The slice is valid until the next such call.
 func (r *Router) Held() []string { return r.walk.held }
 
 // Delete removes an exchange and the bindings from it. Bindings to it lead nowhere from now on,
@@ -174,16 +175,15 @@ func (r *Router) Name(queue string, id uint32) {
 	r.last = nil
 }
 
-// Unname undoes Name. Bindings to the queue are the caller's to undo.
+// Unname undoes Name. The caller must remove the queue's bindings.
 func (r *Router) Unname(queue string) {
 	delete(r.names, queue)
 	r.last = nil
 }
 
-// Bind binds d to source. A binding is told from others by destination, key and Identity(args);
-// repeating one does nothing. Errors: ErrMatch (headers exchanges only), ErrWeight (consistent hash
-// exchanges only), ErrKey (local random exchanges only), ErrExchange where source or the
-// destination exchange is not declared.
+// Bind binds d to source. A binding is identified by its destination, key and Identity(args);
+// repeating one does nothing. It returns ErrMatch (headers exchanges), ErrWeight (consistent hash
+// exchanges), ErrKey (local random exchanges), or ErrExchange if either exchange is not declared.
 func (r *Router) Bind(source string, d Dest, key string, args message.Table) error {
 	x := r.exchanges[source]
 	if x == nil {
@@ -233,8 +233,8 @@ func (r *Router) Unbind(source string, d Dest, key string, args message.Table) {
 	}
 }
 
-// Identity is the part of args that tells bindings apart: equal for the same fields in any order,
-// as RabbitMQ has it. Of fields with one key the first counts.
+// Identity returns a canonical encoding of a binding's arguments. As in RabbitMQ, their order does
+// not matter. Only the first of duplicate keys counts.
 func Identity(args message.Table) string {
 	if len(args) == 0 {
 		return ""
@@ -265,7 +265,7 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 		return out
 	}
 	if x.kind == Direct && x.alternate == "" && !x.delays {
-		// Not worth a place in the cache: keys made up per message would push out what is.
+		// These results are cheap and not cached: per-message keys would evict more useful ones.
 		if at := x.keys[string(key)]; at == nil {
 			return out
 		} else if len(at.list) == 1 && at.list[0].to == nil && at.list[0].selector == nil {
@@ -273,7 +273,7 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 		}
 	}
 	if ids, steps, ok := r.cache.get(x, key); ok && r.walk.kinds == 0 {
-		r.walk.steps = steps // as on a replica that has nothing cached
+		r.walk.steps = steps // charge the same steps as a replica without the cached result
 		return append(out, ids...)
 	}
 	start := len(out)
@@ -285,9 +285,8 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 	return out
 }
 
-// RouteAll is Route for a message that has several keys, one at least. Every exchange on the way
-// looks at all of them, and its alternate gets what none of them leads on from it; an exchange that
-// goes by a key's hash goes by the first one's.
+// RouteAll is Route for a message with one or more keys. Each exchange considers all keys, and uses
+// its alternate only if none matches. A hashing exchange hashes the first key.
 func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message.Table, out []uint32) []uint32 {
 	r.walk.held = r.walk.held[:0]
 	r.walk.steps = 0
@@ -308,7 +307,7 @@ func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message
 	return compact(out, start)
 }
 
-// search walks from x by the walk's keys, past the cache.
+// search routes from x by the walk's keys, without the cache.
 func (r *Router) search(x *exchange, headers func() message.Table, out []uint32) []uint32 {
 	start := len(out)
 	r.walk.exchanges = r.exchanges
@@ -318,7 +317,7 @@ func (r *Router) search(x *exchange, headers func() message.Table, out []uint32)
 	return out
 }
 
-// compact sorts ids from start on, and leaves each once.
+// compact sorts ids[start:] and removes its duplicates.
 func compact(ids []uint32, start int) []uint32 {
 	slices.Sort(ids[start:])
 	return ids[:start+len(slices.Compact(ids[start:]))]

@@ -83,11 +83,11 @@ func TestTopicPatterns(t *testing.T) {
 		pattern       string
 		match, others []string
 	}{
-		{"a.*.c.#", []string{"a.b.c", "a.b.c.d", "a.b.c.d.e", "a..c"}, []string{"a.b", "a.c", "a.b.x.c"}}, // A1
-		{"a.#.b", []string{"a.b", "a.x.b", "a..b", "a.x.y.b", "a.b.b"}, []string{"ab", "a", "a.b.c"}},     // A2
-		{"a.*.c", []string{"a.b.c"}, []string{"a.b.x.c", "a.c"}},                                          // A3
-		{"#", []string{"", "a", ".", "a.b"}, nil},                                                         // A4
-		{"x.#", []string{"x", "x.", "x.y"}, []string{"", "xy"}},                                           // A4
+		{"a.*.c.#", []string{"a.b.c", "a.b.c.d", "a.b.c.d.e", "a..c"}, []string{"a.b", "a.c", "a.b.x.c"}},
+		{"a.#.b", []string{"a.b", "a.x.b", "a..b", "a.x.y.b", "a.b.b"}, []string{"ab", "a", "a.b.c"}},
+		{"a.*.c", []string{"a.b.c"}, []string{"a.b.x.c", "a.c"}},
+		{"#", []string{"", "a", ".", "a.b"}, nil},
+		{"x.#", []string{"x", "x.", "x.y"}, []string{"", "xy"}},
 		{"", []string{""}, []string{"a", "."}},
 		{"*", []string{"a"}, []string{"", ".", "a.b"}},
 		{".", []string{"."}, []string{"", "a"}},
@@ -184,7 +184,7 @@ func TestHeadersBindings(t *testing.T) {
 		{"bool", tab("a", true), tab("a", true), true},
 		{"bool against number", tab("a", true), plain, false},
 		{"decimal", tab("a", message.Decimal{Scale: 2, Value: 5}), tab("a", message.Decimal{Scale: 2, Value: 5}), true},
-		{"nested", nested, nested, true}, // A6
+		{"nested", nested, nested, true},
 		{"nested, other value", nested, tab("n", tab("l", []any{"s", int64(6), nil})), false},
 		{"nested, other key", nested, tab("n", tab("m", []any{"s", int64(5), nil})), false},
 		{"nested, shorter", nested, tab("n", tab("l", []any{"s", int64(5)})), false},
@@ -207,14 +207,14 @@ func TestManyHeadersMatchLikeFew(t *testing.T) {
 	for i := range 100 {
 		headers = append(headers, tab(fmt.Sprint("k", i), int32(i))...)
 	}
-	headers = append(headers, tab("k7", int32(0))...) // of doubles the first counts
+	headers = append(headers, tab("k7", int32(0))...) // the first of duplicate keys counts
 	f := newFixture(t)
 	f.bind("h", queue(1), "", "k7", int32(7), "k99", nil)
 	f.bind("h", queue(2), "", "k7", int32(0))
 	f.wants("h", "", headers, 1)
 }
 
-func TestInvalidMatchKindIsRefusedAtBind(t *testing.T) { // A7
+func TestInvalidMatchKindIsRefusedAtBind(t *testing.T) {
 	f := newFixture(t)
 	for _, v := range []any{"foo", "", "with-x", "all-with-x-with-x", int32(1), nil} {
 		err := f.Bind("h", queue(1), "", tab("x-match", v))
@@ -223,7 +223,7 @@ func TestInvalidMatchKindIsRefusedAtBind(t *testing.T) { // A7
 		}
 	}
 	f.wants("h", "", nil)
-	f.bind("d", queue(1), "k", "x-match", "foo") // only headers exchanges look
+	f.bind("d", queue(1), "k", "x-match", "foo") // only headers exchanges validate x-match
 }
 
 func TestBindToUnknownExchangeIsRefused(t *testing.T) {
@@ -235,7 +235,7 @@ func TestBindToUnknownExchangeIsRefused(t *testing.T) {
 	}
 }
 
-func TestEachQueueOnceHoweverManyPaths(t *testing.T) { // A10
+func TestEachQueueOnceHoweverManyPaths(t *testing.T) {
 	f := newFixture(t)
 	for _, key := range []string{"k", "*", "#"} {
 		f.bind("t", queue(5), key)
@@ -256,13 +256,13 @@ func TestCyclesOfExchangesEnd(t *testing.T) {
 	f.wants("t", "k", nil, 1)
 }
 
-func TestBindingsDifferByArguments(t *testing.T) { // A12
+func TestBindingsDifferByArguments(t *testing.T) {
 	for _, exchange := range []string{"d", "f", "t"} {
 		f := newFixture(t)
 		f.bind(exchange, queue(1), "k")
 		f.bind(exchange, queue(1), "k", "a", int32(1), "b", int32(2))
-		f.bind(exchange, queue(1), "k", "b", int32(2), "a", int32(1)) // the same in another order
-		f.Unbind(exchange, queue(1), "k", tab("c", nil))              // none such
+		f.bind(exchange, queue(1), "k", "b", int32(2), "a", int32(1)) // the same arguments in another order
+		f.Unbind(exchange, queue(1), "k", tab("c", nil))              // matches no binding
 		f.Unbind(exchange, queue(1), "k", nil)
 		f.wants(exchange, "k", nil, 1)
 		f.Unbind(exchange, queue(1), "k", tab("b", int32(2), "a", int32(1)))
@@ -285,7 +285,7 @@ func TestIdentityIsOfFieldsInAnyOrder(t *testing.T) {
 	}
 }
 
-func TestDeletedExchangeIsGoneFromBothSides(t *testing.T) { // A14
+func TestDeletedExchangeIsGoneFromBothSides(t *testing.T) {
 	f := newFixture(t)
 	f.bind("f", other("t"), "")
 	f.bind("t", queue(1), "#")
@@ -391,7 +391,7 @@ func hostile() map[string][2]string {
 	}
 }
 
-func TestHostilePatternsEnd(t *testing.T) { // a matcher that backtracks would not, in the life of the test
+func TestHostilePatternsEnd(t *testing.T) { // a backtracking matcher would time out
 	for name, c := range hostile() {
 		f := newFixture(t)
 		f.bind("t", queue(1), c[0])

@@ -7,11 +7,11 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// Selects says whether an exchange of the kind looks at selectors: one that chooses among its
-// bindings does not.
+// Selects reports whether the exchange type supports selectors. Types that choose a single binding
+// do not.
 func (k Kind) Selects() bool { return k <= Headers }
 
-// Select has a binding, named as for Bind, lead on only what the selector asks for.
+// Select restricts a binding, identified as in Bind, to the messages that match a selector.
 func (r *Router) Select(source string, d Dest, key string, args message.Table, s *selector.Selector) {
 	x := r.exchanges[source]
 	if x == nil {
@@ -28,7 +28,7 @@ func (r *Router) Select(source string, d Dest, key string, args message.Table, s
 	r.cache.drop()
 }
 
-// selects says whether a binding leads the message on.
+// selects reports whether the message passes a binding's selector, if it has one.
 func (w *walk) selects(b *binding) bool {
 	if b.selector == nil {
 		return true
@@ -46,7 +46,7 @@ func (w *walk) selects(b *binding) bool {
 // returns the queue that its binding leads to, if any.
 func (r *Router) Undecided() (queue uint32, gaveUp bool) { return r.walk.gaveUpAt, r.walk.gaveUp }
 
-// jmsNames are what selectors call properties.
+// jmsNames maps the JMS names in selectors to message properties.
 var jmsNames = map[string]string{
 	"JMSCorrelationID": "correlation_id",
 	"JMSDeliveryMode":  "delivery_mode",
@@ -58,7 +58,7 @@ var jmsNames = map[string]string{
 	"JMSXUserID":       "user_id",
 }
 
-// named answers what a selector calls so: a property, or a header.
+// named returns the property or header that an identifier in a selector refers to.
 func (h *headers) named(name string) any {
 	if property, ok := jmsNames[name]; ok {
 		value, _ := h.get(PropertyPrefix + property)
@@ -93,7 +93,7 @@ func (h *headers) named(name string) any {
 	return h.texts[name]
 }
 
-// plain is a field's value as selectors compare it, nil for what they do not.
+// plain converts a field's value to a type that selectors can compare, or returns nil.
 func plain(value any) any {
 	switch x := value.(type) {
 	case string, bool, float64:

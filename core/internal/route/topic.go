@@ -5,21 +5,21 @@ import (
 	"strings"
 )
 
-// node is a place in the trie of a topic exchange's patterns: where one is after the words on the
-// way from the root. '*' is one word, '#' any number of them; words lie between dots and may be
-// empty; the empty key has no words.
+// node is a node in the trie of a topic exchange's binding patterns, with one edge per word. '*'
+// matches one word, and '#' any number. Words are separated by dots and may be empty; the empty key
+// has no words.
 type node struct {
 	bucket bucket // bindings whose pattern ends here
 	words  map[string]*node
 	star   *node
 	hash   *node
-	isHash bool // one stays here whatever word comes
+	isHash bool // a '#' node, which stays active after any word
 	parent *node
-	word   string // the way here from parent
-	step   uint64 // the last step of a walk that came by
+	word   string // the label of the edge from parent
+	step   uint64 // the last step of a walk that visited the node
 }
 
-// insert answers the place of a pattern, made if need be.
+// insert returns the trie node for a pattern, and creates it if necessary.
 func (n *node) insert(pattern string) *node {
 	for _, w := range normal(pattern) {
 		n = n.child(w)
@@ -50,7 +50,7 @@ func (n *node) child(word string) *node {
 	return *at
 }
 
-// prune removes n and those above it that lead nowhere any more.
+// prune removes n and its ancestors for as long as they have no bindings and no children.
 func (n *node) prune() {
 	for n.parent != nil && len(n.bucket.list) == 0 && len(n.words) == 0 && n.star == nil && n.hash == nil {
 		up := n.parent
@@ -66,9 +66,9 @@ func (n *node) prune() {
 	}
 }
 
-// normal splits a pattern into words, and writes each run of wildcards that has a '#' as its stars
-// and one '#' behind them. The meaning is the same; "#.#.#" and the like become one place in the
-// trie rather than many that are all tried.
+// normal splits a pattern into words, and rewrites each run of wildcards that contains '#' as its
+// stars followed by one '#'. The meaning is unchanged, but "#.#.#" becomes one trie node instead of
+// many that must all be tried.
 func normal(pattern string) []string {
 	if pattern == "" {
 		return nil
@@ -91,8 +91,8 @@ func normal(pattern string) []string {
 	return out
 }
 
-// topicWalk follows all patterns at once, word by word: its work is at most the nodes that match a
-// beginning of the key, for each word of it. The slices are kept for the next walk.
+// topicWalk matches all patterns at once, word by word. For each word it visits only the nodes that
+// match the key so far. Its slices are reused.
 type topicWalk struct {
 	here, next []*node
 	step       uint64
@@ -131,7 +131,7 @@ func (t *topicWalk) advance(n *node, word []byte) {
 	t.enter(n.words[string(word)])
 }
 
-// enter adds n, and what a '#' that takes no word leads to from it.
+// enter activates n, and the '#' nodes reachable from it without consuming a word.
 func (t *topicWalk) enter(n *node) {
 	for ; n != nil && n.step != t.step; n = n.hash {
 		n.step = t.step

@@ -2,32 +2,32 @@ package route
 
 import "github.com/understudy-mq/understudy/core/message"
 
-// walk finds the queues of a message from scratch. Its slices are kept for the next one.
+// walk routes a message without the cache. Its slices are reused for the next message.
 type walk struct {
 	todo      []*exchange
-	keys      [][]byte // the message's
+	keys      [][]byte // the message's routing keys
 	round     uint64
 	topics    topicWalk
 	headers   headers
-	byKey     bool   // the last run looked at the routing key,
-	byHeaders bool   // at the headers
-	byChance  bool   // at the seed
-	gaveUp    bool   // a selector reached its limit,
-	gaveUpAt  uint32 // in a binding of this queue
-	found     bool   // the exchange at hand leads somewhere
-	waited    bool   // nothing is held back
+	byKey     bool   // the last run depended on the routing key
+	byHeaders bool   // the last run depended on the headers
+	byChance  bool   // the last run depended on the random seed
+	gaveUp    bool   // a selector reached its work limit
+	gaveUpAt  uint32 // the queue of the binding whose selector gave up
+	found     bool   // the current exchange has a matching binding
+	waited    bool   // the message was already delayed, so no exchange delays it
 	kinds     uint8  // of a restricted message, or 0
 	held      []string
 	seed      uint64
 	steps     int // of the last run
-	limit     int // a run stops beyond so many steps
+	limit     int // the maximum steps of a run
 	exchanges map[string]*exchange
-	way       *Way // what is noted for somebody who asks; nil for messages
+	way       *Way // records the route for Explain; nil otherwise
 }
 
-// run appends the ids that exchange first leads to by w.keys, in no order and maybe several times.
-// Each exchange is visited once, so cycles end; it is left by whichever of the keys, not by the one
-// alone that led to it.
+// run appends the ids of the queues that w.keys reach from the exchange first, unordered and
+// possibly repeated. Each exchange is visited once, so cycles end. It is matched against all keys,
+// not only the one that led to it.
 func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []uint32 {
 	w.round++
 	w.byKey = false
@@ -58,7 +58,7 @@ func (w *walk) run(first *exchange, read func() message.Table, out []uint32) []u
 	return out
 }
 
-// holds says whether an exchange that delays holds the message back.
+// holds reports whether a delayed exchange must delay the message.
 func (w *walk) holds() bool {
 	w.byHeaders = true
 	if w.waited {
@@ -68,7 +68,7 @@ func (w *walk) holds() bool {
 	return w.headers.waits()
 }
 
-// leave takes all ways out of x that match.
+// leave follows all matching bindings of x.
 func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 	switch x.kind {
 	case Direct:

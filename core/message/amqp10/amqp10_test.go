@@ -128,7 +128,7 @@ func TestMessagesOutOfOrderAreRefused(t *testing.T) {
 	}
 }
 
-// whole judges a message whose body comes in pieces.
+// whole validates a message, and feeds its body to the validator in pieces of the given size.
 func whole(message []byte, size int) error {
 	var h Head
 	if err := ParseHead(message, &h); err != nil {

@@ -36,7 +36,7 @@ func Append(dst []byte, value any) []byte {
 	return appendNumber(dst, value)
 }
 
-// AppendBool encodes a truth value.
+// AppendBool encodes a boolean.
 func AppendBool(dst []byte, x bool) []byte {
 	if x {
 		return append(dst, codeTrue)
@@ -85,8 +85,7 @@ func AppendSection(dst []byte, s Section, value any) []byte {
 	return Append(dst, Described{Descriptor: uint64(s), Value: value})
 }
 
-// BeginSection begins a section whose value is a list or a map. What it answers for at goes to
-// Finish.
+// BeginSection starts a section whose value is a list or a map. Pass at to Finish.
 func BeginSection(dst []byte, s Section) (_ []byte, at int) {
 	c := byte(codeMap32)
 	if s == SectionHeader || s == SectionProperties {
@@ -117,7 +116,7 @@ func appendNumber(dst []byte, value any) []byte {
 	return append(append(dst, c), b...)
 }
 
-// fixed answers the constructor and the octets of a value whose type has one width.
+// fixed returns the constructor and the bytes of a fixed-width value.
 func fixed(value any) (c byte, b []byte) {
 	switch x := value.(type) {
 	case uint8:
@@ -152,13 +151,12 @@ func fixed(value any) (c byte, b []byte) {
 	panic(fmt.Sprintf("amqp10: %T has no encoding", value))
 }
 
-// Begin begins a list, map or array whose constructor has sizes of four octets. What it answers for
-// at goes to Finish.
+// Begin starts a list, map or array with four-byte size and count fields. Pass at to Finish.
 func Begin(dst []byte, c byte) (_ []byte, at int) {
 	return append(dst, c, 0, 0, 0, 0, 0, 0, 0, 0), len(dst) + 1
 }
 
-// Finish writes the size and the count of what Begin began.
+// Finish fills in the size and count of a value that Begin started.
 func Finish(dst []byte, at, count int) []byte {
 	binary.BigEndian.PutUint32(dst[at:], uint32(len(dst)-at-4))
 	binary.BigEndian.PutUint32(dst[at+4:], uint32(count))

@@ -5,20 +5,20 @@ import (
 	"errors"
 )
 
-// Body checks the body of a message, and the footer behind it, in pieces of any size. The zero
-// value is ready.
+// Body validates a message's body and footer, which may arrive in pieces of any size. The zero
+// value is ready to use.
 type Body struct {
-	pending []byte // the beginning of a section, while its size is not known; some octets
-	skip    uint64 // octets left of the section at hand
+	pending []byte // the first bytes of a section, buffered until its size is known
+	skip    uint64 // octets left of the current section
 	kind    Section
-	ended   bool // a footer was there
+	ended   bool // a footer has been seen
 }
 
-// pendingMax is more than the descriptors, the constructor and the size of any section take that a
-// client has a use for.
+// pendingMax limits a section's descriptors, constructor and size field together. No real client
+// needs more.
 const pendingMax = 512
 
-// Take looks at the next piece.
+// Take validates the next piece of the body.
 func (x *Body) Take(piece []byte) error {
 	for len(piece) > 0 {
 		if x.skip > 0 {
@@ -36,8 +36,8 @@ func (x *Body) Take(piece []byte) error {
 	return nil
 }
 
-// next reads the beginning of a section from what is pending and piece. What ends within it is
-// pending then.
+// next parses a section's header from the buffered bytes and piece. If the header is still
+// incomplete, it is buffered.
 func (x *Body) next(piece []byte) (rest []byte, err error) {
 	b, held := piece, len(x.pending)
 	if held > 0 {
@@ -57,8 +57,8 @@ func (x *Body) next(piece []byte) (rest []byte, err error) {
 	return nil, nil
 }
 
-// begin reads the beginning of a section, and answers how many octets that was. What is pending of
-// one is too short to be read, so that its end is always in the piece at hand.
+// begin parses a section's header and returns its length. The header always ends in the current
+// piece, because only incomplete headers are buffered.
 func (x *Body) begin(b []byte) (int, error) {
 	s, start, err := sectionAt(b)
 	if err != nil {
@@ -78,7 +78,8 @@ func (x *Body) begin(b []byte) (int, error) {
 	return start + head, nil
 }
 
-// valueAnnounced is announced for a value that may be described, as that of a value section.
+// valueAnnounced is like announced, but first skips any descriptors, which the value of an
+// amqp-value section may have.
 func valueAnnounced(b []byte) (size uint64, head int, err error) {
 	at := 0
 	for at < len(b) && b[at] == codeDescribed {
@@ -92,7 +93,7 @@ func valueAnnounced(b []byte) (size uint64, head int, err error) {
 	return size, at + head, err
 }
 
-// follows says whether section s may come next.
+// follows returns an error unless section s may come next.
 func (x *Body) follows(s Section) error {
 	switch {
 	case s < SectionData:
@@ -109,7 +110,7 @@ func (x *Body) follows(s Section) error {
 	return nil
 }
 
-// Whole says whether a message may end here.
+// Whole returns ErrIncomplete unless the message may end here.
 func (x *Body) Whole() error {
 	if x.skip > 0 || len(x.pending) > 0 || x.kind == 0 {
 		return ErrIncomplete
@@ -117,7 +118,8 @@ func (x *Body) Whole() error {
 	return nil
 }
 
-// Data joins the data of a body that has no other sections but a footer; false for any other.
+// Data concatenates a body's data sections. It returns false if the body has any other section
+// except a footer.
 func Data(body []byte) (data []byte, ok bool) {
 	for len(body) > 0 {
 		s, start, err := sectionAt(body)
@@ -137,7 +139,7 @@ func Data(body []byte) (data []byte, ok bool) {
 	return data, true
 }
 
-// AppendDataHead begins a section of so many octets of data, which the caller appends.
+// AppendDataHead appends the header of a data section. The caller appends its size bytes.
 func AppendDataHead(dst []byte, size uint64) []byte {
 	dst = append(dst, codeDescribed, codeSmallUlong, byte(SectionData))
 	if size < 256 {
@@ -146,9 +148,9 @@ func AppendDataHead(dst []byte, size uint64) []byte {
 	return binary.BigEndian.AppendUint32(append(dst, codeBinary32), uint32(size))
 }
 
-// LoneData says whether a body that begins with b is one section of data that ends after size
-// octets of it, and how many octets stand before the data. A footer, or another section behind it,
-// shows by the size of the whole.
+// LoneData reports whether b starts with a data section, and returns the lengths of its header and
+// its data. The caller compares their sum with the body's size to detect a footer or further
+// sections.
 func LoneData(b []byte) (head int, size uint64, ok bool) {
 	s, start, err := sectionAt(b)
 	if err != nil || s != SectionData || len(b) == start || b[start] != codeBinary8 && b[start] != codeBinary32 {

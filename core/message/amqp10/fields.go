@@ -1,13 +1,12 @@
 package amqp10
 
-// Fields goes over the elements of a list, without making Go values of them.
+// Fields iterates over the elements of an encoded list without decoding them.
 type Fields struct {
 	b    []byte
 	left int
 }
 
-// FieldsOf begins with the first element of an encoded list. Of anything else, or nil, there are
-// none.
+// FieldsOf returns an iterator over an encoded list. It is empty for nil or any other type.
 func FieldsOf(list []byte) Fields {
 	if len(list) == 0 || list[0] != codeList8 && list[0] != codeList32 {
 		return Fields{}
@@ -23,7 +22,7 @@ func FieldsOf(list []byte) Fields {
 	return Fields{inner, count}
 }
 
-// Next answers the next element, nil for null and where there are no more.
+// Next returns the next encoded element, or nil if it is null or the list has ended.
 func (f *Fields) Next() []byte {
 	if f.left == 0 {
 		return nil
@@ -41,7 +40,7 @@ func (f *Fields) Next() []byte {
 	return value
 }
 
-// Unsigned answers an element that is an unsigned integer of any width.
+// Unsigned decodes an unsigned integer of any width.
 func Unsigned(value []byte) (n uint64, ok bool) {
 	if len(value) == 0 {
 		return 0, false
@@ -53,7 +52,7 @@ func Unsigned(value []byte) (n uint64, ok bool) {
 	return 0, false
 }
 
-// True says whether an element is a truth value, and true.
+// True reports whether an encoded value is the boolean true.
 func True(value []byte) bool {
 	return len(value) > 0 && (value[0] == codeTrue || value[0] == codeBoolean && value[1] != 0)
 }

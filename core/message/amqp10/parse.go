@@ -11,15 +11,15 @@ import (
 type (
 	// Symbol is an ASCII name.
 	Symbol string
-	// Binary is octets.
+	// Binary is a sequence of bytes.
 	Binary []byte
 	// Timestamp is milliseconds since 1970.
 	Timestamp int64
 	// Char is a character of Unicode.
 	Char rune
-	// UUID is one.
+	// UUID is a universally unique identifier.
 	UUID [16]byte
-	// Decimal is a decimal number of 4, 8 or 16 octets, as it came.
+	// Decimal is an undecoded decimal number of 4, 8 or 16 bytes.
 	Decimal []byte
 	// List has values of any types.
 	List []any
@@ -34,7 +34,7 @@ type (
 // Pair is a key and a value of a Map.
 type Pair struct{ Key, Value any }
 
-// Get answers the value of a text or symbol in a map.
+// Get returns the value for a key, which may be stored as a string or a symbol.
 func (m Map) Get(key string) (value any, ok bool) {
 	for _, p := range m {
 		if s, isText := Text(p.Key); isText && s == key {
@@ -44,7 +44,7 @@ func (m Map) Get(key string) (value any, ok bool) {
 	return nil, false
 }
 
-// Text answers the text of a string or symbol.
+// Text returns the text of a string or symbol.
 func Text(value any) (text string, ok bool) {
 	switch x := value.(type) {
 	case string:
@@ -69,15 +69,16 @@ func Parse(b []byte) (any, error) {
 	return value, p.err
 }
 
-// parser makes values of octets that Next has passed.
+// parser decodes bytes that Next has validated.
 type parser struct {
 	b   []byte
-	err error // a text that is not UTF-8
+	err error // set if a string is not valid UTF-8
 }
 
 func (p *parser) value() any { return p.described(p.constructor()) }
 
-// described reads the value behind a constructor. The first descriptor is the outermost's.
+// described decodes the value after a constructor, and wraps it in the descriptors, of which the
+// first is outermost.
 func (p *parser) described(descriptors []any, c byte) any {
 	value := p.inside(c)
 	for i := len(descriptors) - 1; i >= 0; i-- {

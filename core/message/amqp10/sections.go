@@ -26,28 +26,27 @@ var sectionNames = map[Symbol]Section{
 	"amqp:amqp-sequence:list": SectionSequence, "amqp:amqp-value:*": SectionValue, "amqp:footer:map": SectionFooter,
 }
 
-// ErrIncomplete says that octets end before what was asked for.
+// ErrIncomplete means that the input ends too early.
 var ErrIncomplete = errors.New("incomplete AMQP 1.0 message")
 
-// Head is what stands before the body of a message. Fields are views: each is the section's value,
-// without its descriptor; nil where the section is missing.
+// Head holds the sections before a message's body. Each field is the section's value without its
+// descriptor, as a slice of the input, or nil if the section is missing.
 type Head struct {
 	Header                []byte
 	DeliveryAnnotations   []byte
 	MessageAnnotations    []byte
 	Properties            []byte
 	ApplicationProperties []byte
-	// Bare is where the bare message begins, Body where the body does: offsets in what ParseHead was
-	// given.
+	// Bare and Body are the offsets of the bare message and of the body in the input of ParseHead.
 	Bare, Body int
 }
 
-// ParseHead reads what stands before the body of the message that b begins with. ErrIncomplete says
-// that b ends within it: a message may come in several frames.
+// ParseHead parses the sections before the body of the message at the start of b. It returns
+// ErrIncomplete if b ends within them, since a message may span several frames.
 func ParseHead(b []byte, h *Head) error { return parseHead(b, h, false) }
 
-// ParseSections reads sections that ParseHead has passed, and that were kept without the body
-// behind them.
+// ParseSections parses sections that ParseHead has accepted, and that were stored without their
+// body.
 func ParseSections(b []byte, h *Head) error { return parseHead(b, h, true) }
 
 func parseHead(b []byte, h *Head, alone bool) error {
@@ -97,7 +96,7 @@ func checkFirst(s Section) error {
 	return nil
 }
 
-// checkSection looks whether a section before the body is a value of its kind.
+// checkSection checks that a section before the body is well formed and has the right type.
 func checkSection(s Section, value []byte) error {
 	if _, _, err := Next(value); err != nil {
 		return err
@@ -110,7 +109,7 @@ func checkSection(s Section, value []byte) error {
 	return nil
 }
 
-// sectionAt reads the descriptor at the start of b and answers where the section's value begins.
+// sectionAt reads the descriptor at the start of b and returns where the section's value begins.
 func sectionAt(b []byte) (s Section, start int, err error) {
 	if len(b) < 2 {
 		return 0, 0, ErrIncomplete
@@ -118,7 +117,8 @@ func sectionAt(b []byte) (s Section, start int, err error) {
 	if b[0] != codeDescribed {
 		return 0, 0, malformed("a section begins with 0x%02x", b[0])
 	}
-	if len(b) > 2 && b[1] == codeSmallUlong && SectionHeader <= Section(b[2]) && Section(b[2]) <= SectionFooter { // nearly always
+	if len(b) > 2 && b[1] == codeSmallUlong && SectionHeader <= Section(b[2]) && Section(b[2]) <= SectionFooter {
+		// fast path for the usual encoding
 		return Section(b[2]), 3, nil
 	}
 	size, err := octets(b[1:])
@@ -137,8 +137,8 @@ func sectionAt(b []byte) (s Section, start int, err error) {
 	return s, 1 + size, nil
 }
 
-// octets is how many of b's octets its first value takes, which is not described. Only what tells
-// the size is read.
+// octets returns the encoded length of the first value in b, which must not be described. It reads
+// only the constructor and the size.
 func octets(b []byte) (int, error) {
 	size, head, err := announced(b)
 	if err != nil {
@@ -150,8 +150,8 @@ func octets(b []byte) (int, error) {
 	return head + int(size), nil
 }
 
-// announced reads the constructor at the start of b, and the size that it tells: octets behind the
-// first head.
+// announced parses the constructor and size field at the start of b. head is their length, and size
+// that of the data after them.
 func announced(b []byte) (size uint64, head int, err error) {
 	if len(b) == 0 {
 		return 0, 0, ErrIncomplete

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Constructors that are written or looked for; the others are told by their width alone.
+// The format codes of the AMQP 1.0 types.
 const (
 	codeDescribed  = 0x00
 	codeNull       = 0x40
@@ -53,12 +53,12 @@ const (
 // Bounds of a value.
 const (
 	depthMax = 32
-	// emptiesMax is how many elements without octets (null, true, an empty list) the arrays of one
-	// value may have beyond the value's own octets.
+	// emptiesMax limits zero-width array elements (null, true, the empty list): a value's arrays may
+	// have this many more elements than the value has bytes.
 	emptiesMax = 64
 )
 
-// ErrMalformed says that octets are no value, or no message; errors wrap it.
+// ErrMalformed is wrapped by the errors for invalid values and messages.
 var ErrMalformed = errors.New("malformed AMQP 1.0 value")
 
 var errEmpties = malformed("an array has more elements than bytes")
@@ -67,7 +67,7 @@ func malformed(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrMalformed, fmt.Sprintf(format, args...))
 }
 
-// known says which constructors there are.
+// known marks the valid format codes.
 var known = func() (set [256]bool) {
 	for _, c := range []byte{
 		codeNull, codeTrue, codeFalse, codeUint0, codeUlong0, codeList0, codeUbyte, codeByte, codeSmallUint, codeSmallUlong,
@@ -80,7 +80,7 @@ var known = func() (set [256]bool) {
 	return set
 }()
 
-// widths is how many octets a value with a constructor takes, 0 where the constructor does not say.
+// widths is the encoded length of each fixed-width type by format code, and 0 for other codes.
 var widths = func() (list [256]uint8) {
 	for c := range list {
 		if prefix, size := sizes(byte(c)); known[c] && prefix == 0 {
@@ -90,8 +90,8 @@ var widths = func() (list [256]uint8) {
 	return list
 }()
 
-// simple is how many octets a number or a short text at the start of b takes, 0 for anything else:
-// nearly all that comes with each message.
+// simple returns the encoded length of a fixed-width value or short string at the start of b, or 0
+// for anything else. This fast path covers most values in a message.
 func simple(b []byte) int {
 	if len(b) == 0 {
 		return 0
@@ -106,8 +106,8 @@ func simple(b []byte) int {
 	return n
 }
 
-// sizes answers how many octets behind constructor c tell the size of what follows them, and the
-// size where c itself does.
+// sizes returns the length of the size field that follows constructor c, or the data's size if c
+// has a fixed width.
 func sizes(c byte) (prefix, size int) {
 	switch c >> 4 {
 	case 0x4:
@@ -129,7 +129,7 @@ func sizes(c byte) (prefix, size int) {
 	}
 }
 
-// content splits what constructor c announces from the start of b.
+// content splits the data of a value with constructor c from the start of b.
 func content(c byte, b []byte) (inner, rest []byte, err error) {
 	if !known[c] {
 		return nil, nil, malformed("unknown constructor 0x%02x", c)
@@ -154,7 +154,7 @@ func content(c byte, b []byte) (inner, rest []byte, err error) {
 	return b[:size], b[size:], nil
 }
 
-// Next splits the first value from b. What is within it was looked at as well.
+// Next splits the first value from b, and validates it recursively.
 func Next(b []byte) (value, rest []byte, err error) {
 	if n := simple(b); n > 0 {
 		return b[:n], b[n:], nil
@@ -178,7 +178,7 @@ func (s *scanner) value(b []byte, depth int) (rest []byte, err error) {
 	return s.inside(c, b, depth)
 }
 
-// constructor reads a constructor, past a descriptor.
+// constructor skips any descriptors and returns the format code.
 func (s *scanner) constructor(b []byte, depth int) (c byte, rest []byte, err error) {
 	if depth > depthMax {
 		return 0, nil, malformed("nested more than %d levels deep", depthMax)
@@ -195,7 +195,7 @@ func (s *scanner) constructor(b []byte, depth int) (c byte, rest []byte, err err
 	return s.constructor(b, depth+1)
 }
 
-// inside looks at what stands behind constructor c.
+// inside validates the data that follows constructor c.
 func (s *scanner) inside(c byte, b []byte, depth int) (rest []byte, err error) {
 	inner, rest, err := content(c, b)
 	if err != nil || c < codeList8 {
@@ -245,8 +245,8 @@ func spent(inner []byte) error {
 	return nil
 }
 
-// counted splits the count from the content of a list, map or array. Of lists and maps each element
-// takes an octet.
+// counted splits the element count from the content of a list, map or array. An element of a list
+// or map takes at least one byte.
 func counted(c byte, inner []byte) (count int, rest []byte, err error) {
 	width := 4
 	if c>>4 == 0xc || c>>4 == 0xe {

@@ -8,8 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// fetch gets the first of what r lacks from another node, as a node does; false if it lacks
-// nothing.
+// fetch fills r's first gap from another node, and returns false if there is no gap.
 func (r *rig) fetch(from *rig, limit int) bool {
 	r.t.Helper()
 	list := r.set.Lacking()
@@ -27,7 +26,7 @@ func (r *rig) fetch(from *rig, limit int) bool {
 	return true
 }
 
-// readAll reads a stream from an offset on to next, while it is fetched.
+// readAll reads a stream from offset up to next, and fetches missing messages on the way.
 func (r *rig) readAll(from *rig, offset, next uint64) {
 	r.t.Helper()
 	x := r.set.Stream(1).Read(offset, 0)
@@ -64,7 +63,7 @@ func TestAReaderGetsWhatItsNodeLacksFromAnother(t *testing.T) {
 	r.wanted = func() { asked++ }
 	r.set = New(r.fs, "data/streams", r.wanted)
 	r.must(r.set.Expect(1, [][2]uint64{{100, 5000}}))
-	for i := uint64(5000); i < 5100; i++ { // it writes on meanwhile
+	for i := uint64(5000); i < 5100; i++ { // new messages are appended while the gap exists
 		r.add(1, i, 9999, false)
 	}
 	r.must(r.set.Flush())
@@ -133,14 +132,14 @@ func TestDamageAndGapsAreMended(t *testing.T) {
 	}
 }
 
-// reopen opens the files again, of a stream that has messages up to next.
+// reopen simulates a crash and reopens a stream that should have the messages before next.
 func (r *rig) reopen(next uint64) {
 	r.t.Helper()
 	r.crash()
 	r.must(r.set.Expect(1, [][2]uint64{{0, next}}))
 }
 
-// lose removes the file that has a message, for good.
+// lose permanently deletes the file that has a message.
 func (r *rig) lose(offset uint64) {
 	r.t.Helper()
 	r.must(r.fs.Remove(r.path(offset)))
@@ -182,7 +181,7 @@ func TestOneDamagedBlockIsLackingAndNothingElse(t *testing.T) {
 	}
 	r.save()
 	from.save()
-	slow := r.set.Stream(1).Read(4000, 0) // it is in the file, and far from its end
+	slow := r.set.Stream(1).Read(4000, 0) // a reader that is in the middle of the file
 	defer slow.Close()
 	list, err := slow.Next(1)
 	r.must(err)
@@ -278,7 +277,7 @@ func TestWhatIsFetchedLiesInFilesThatRetentionCanRemove(t *testing.T) {
 	}
 }
 
-// copyWhole takes what Whole tells.
+// copyWhole exports stream 1 with Whole, and imports it into another set with Take.
 func (r *rig) copyWhole(to *rig, next uint64) error {
 	return r.set.Whole(1, 0, next, func(blocks []byte, begins bool) error { return to.set.Take(1, blocks, begins) })
 }
@@ -299,7 +298,7 @@ func TestASnapshotHasEachMessageOnceOrIsNone(t *testing.T) {
 	x := r.set.Stream(1)
 	b, err := x.Room(20, 1, false)
 	r.must(err)
-	x.Added(b) // one that could not be read when it came
+	x.Added(b) // an empty record, as for a message that was unreadable on arrival
 	r.add(1, 21, 1, false)
 	r.save()
 	if err := r.copyWhole(newRig(t), 22); !errors.Is(err, ErrLacking) {
@@ -312,7 +311,7 @@ func TestAReaderIsToldWhatNobodyHas(t *testing.T) {
 	r.wanted = func() {}
 	r.set = New(r.fs, "data/streams", r.wanted)
 	r.must(r.set.Expect(1, [][2]uint64{{0, 10}}))
-	for range 3 { // each time the others are asked anew
+	for range 3 { // each new reader triggers another fetch
 		x := r.set.Stream(1).Read(3, 0)
 		if list, err := x.Next(1); len(list) != 0 || err != nil {
 			t.Fatalf("before anybody was asked: %v, %v", list, err)

@@ -14,14 +14,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// rig is a set with the rows that it has told.
+// rig is a Set with the rows that its Collect calls have reported.
 type rig struct {
 	t    *testing.T
 	fs   *vfs.MemFS
 	set  *Set
 	rows map[string]string
 
-	wanted func() // nil: nobody fetches what is lacking
+	wanted func() // nil if missing messages cannot be fetched
 }
 
 func newRig(t *testing.T) *rig {
@@ -68,7 +68,7 @@ func (r *rig) crash() {
 	r.must(r.set.Loaded())
 }
 
-// read reads all that there is, and checks that the offsets follow each other.
+// read reads a stream to its end, and checks that the offsets are consecutive.
 func (r *rig) read(id, from uint64, since int64, limit int) (first, next uint64) {
 	r.t.Helper()
 	x := r.set.Stream(id).Read(from, since)
@@ -116,7 +116,7 @@ func TestMessagesAreReadFromWhereverAReaderBegins(t *testing.T) {
 		}
 	}
 	check()
-	r.crash() // nobody knows where blocks lie
+	r.crash() // discards the in-memory index of blocks
 	check()
 }
 
@@ -233,7 +233,7 @@ func TestFilesThatAreFullDoNotStayOpen(t *testing.T) {
 	if cap(x.buf) > 0 {
 		t.Errorf("an idle stream keeps %d bytes", cap(x.buf))
 	}
-	r.must(r.fs.MkdirAll("data/streams/.snapshot", 0o777)) // somebody else's
+	r.must(r.fs.MkdirAll("data/streams/.snapshot", 0o777)) // an unrelated directory
 	r.crash()
 	if first, next := r.read(1, 0, 0, 100); first != 0 || next != n {
 		t.Errorf("there is %d to %d", first, next)
