@@ -19,7 +19,6 @@ import (
 var (
 	// limitName matches constants such as frameMax, and the fields of variables such as ourBounds.
 	limitName = regexp.MustCompile(`\.(max|most|limit)[A-Z]|(Max|Most|Limit)([A-Z]\w*)?$|(Bounds|Budget|Limits)\.`)
-	codeName  = regexp.MustCompile("`([^`]+)`")
 	quantity  = regexp.MustCompile(`^([\d,]+)(?: (KiB|MiB|GiB|s|days)\b)?`)
 )
 
@@ -29,26 +28,27 @@ type number struct {
 	duration bool
 }
 
-// A new limit needs a row in docs/limits.md, or a place in testdata/internal-limits.txt. Timeouts
-// and pauses need neither, but are checked if they have a row.
+// A new limit needs a row in docs/limits.md and a line in testdata/limit-constants.txt, or else its
+// name in testdata/internal-limits.txt. Durations need not be listed, but are checked if they are.
 func TestEveryLimitIsInTheManualWithItsValue(t *testing.T) {
 	numbers := brokerNumbers(t)
-	said := map[string]bool{}
+	listed := map[string]bool{}
 	note := func(file, name string) bool {
 		_, ok := numbers[name]
-		if said[name] = true; !ok {
+		if listed[name] = true; !ok {
 			t.Errorf("%s names %s, which is no constant", file, name)
 		}
 		return ok
 	}
-	for _, line := range linesOf(t, "docs/limits.md") {
-		cells := strings.Split(line, "|")
-		if len(cells) != 7 {
-			continue
-		}
-		for _, m := range codeName.FindAllStringSubmatch(cells[5], -1) {
-			if note("docs/limits.md", m[1]) && !states(strings.TrimSpace(cells[2]), numbers[m[1]]) {
-				t.Errorf("docs/limits.md gives%sfor %s, which is %d", cells[2], m[1], numbers[m[1]].value)
+	values := documentedLimits(t)
+	for _, line := range linesOf(t, "cmd/internal/testing/tidy/testdata/limit-constants.txt") {
+		row, names, _ := strings.Cut(line, " | ")
+		for name := range strings.FieldsSeq(names) {
+			known := note("limit-constants.txt", name)
+			if value, ok := values[row]; !ok {
+				t.Errorf("docs/limits.md has no row %q, which limit-constants.txt gives for %s", row, name)
+			} else if known && !states(value, numbers[name]) {
+				t.Errorf("docs/limits.md gives %s for %s, which is %d", value, name, numbers[name].value)
 			}
 		}
 	}
@@ -59,10 +59,22 @@ func TestEveryLimitIsInTheManualWithItsValue(t *testing.T) {
 		}
 	}
 	for name, n := range numbers {
-		if limitName.MatchString(name) && !n.duration && !said[name] {
-			t.Errorf("%s = %d looks like a limit: add a row to docs/limits.md, or the name to testdata/internal-limits.txt", name, n.value)
+		if limitName.MatchString(name) && !n.duration && !listed[name] {
+			t.Errorf("%s = %d looks like a limit: add it to docs/limits.md and testdata/limit-constants.txt, or to internal-limits.txt",
+				name, n.value)
 		}
 	}
+}
+
+// documentedLimits returns the value of each row of docs/limits.md, by the row's first cell.
+func documentedLimits(t *testing.T) map[string]string {
+	values := map[string]string{}
+	for _, line := range linesOf(t, "docs/limits.md") {
+		if cells := strings.Split(line, "|"); len(cells) > 2 {
+			values[strings.TrimSpace(cells[1])] = strings.TrimSpace(cells[2])
+		}
+	}
+	return values
 }
 
 func linesOf(t *testing.T, path string) []string {
@@ -74,8 +86,8 @@ func linesOf(t *testing.T, path string) []string {
 	return strings.Split(string(text), "\n")
 }
 
-// states reports whether text begins with the number. A time that is no Duration counts seconds or
-// milliseconds.
+// states reports whether text begins with the value of n. If text is a time and n is a plain
+// integer, n may be in seconds or in milliseconds.
 func states(text string, n number) bool {
 	m := quantity.FindStringSubmatch(text)
 	if m == nil {
@@ -125,7 +137,7 @@ func brokerNumbers(t *testing.T) map[string]number {
 	return numbers
 }
 
-// enumerated reports whether a constant has a type of ours, as the kinds of commands do.
+// enumerated reports whether a constant has one of this module's types, as enumerations do.
 func enumerated(c *types.Const) bool { return strings.HasPrefix(c.Type().String(), modulePath) }
 
 func eachConstantField(p *packages.Package, visit func(string, types.Type, constant.Value)) {
@@ -159,5 +171,5 @@ func TestAValueInTheTableIsComparedWithItsUnit(t *testing.T) {
 	}
 }
 
-// areaPrefix matches the part of a package's path that the table of limits omits.
+// areaPrefix matches the part of a package's path that the lists of constants omit.
 var areaPrefix = regexp.MustCompile(`^cmd/internal/(\w+/)?`)
