@@ -25,7 +25,8 @@ type block struct {
 	output   *block // the expected output, if the page shows it
 }
 
-// first returns the block's first line that is no comment, by which the tests' lists name it.
+// first returns the block's first line that is not a comment. The tests' tables identify a block
+// by a prefix of that line.
 func (b *block) first() string {
 	for line := range strings.Lines(b.text) {
 		if !strings.HasPrefix(line, "#") {

@@ -11,7 +11,7 @@ import (
 // deploymentPages build on each other, and are followed together.
 var deploymentPages = []string{"production", "backup", "standby"}
 
-// deployment follows sections of those pages.
+// deployment runs the commands in sections of the deploymentPages.
 type deployment struct {
 	*sites
 	t     *testing.T

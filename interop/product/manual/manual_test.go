@@ -26,6 +26,8 @@ var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
 	"understudy link failover":                      "interop/faults/witness starts the stores",
 	`echo '{"resource_server_id"`:                   "interop/product/identity starts a provider",
+	"understudy members replace":                    "interop/faults/growth replaces nodes",
+	"understudy members drain":                      "interop/faults/growth drains nodes",
 	"make release":                                  "interop/product/release makes a release",
 	"sudo apt install":                              "interop/product/release installs the package",
 	"echo 'PASSWORD' | sudo":                        "interop/product/release installs the package",
@@ -41,6 +43,7 @@ var elsewhere = map[string]string{
 // before lists commands that prepare the state that a block needs, by a prefix of its first
 // command.
 var before = map[string]string{
+	"understudy groups add":                 "understudy vhosts add shop",
 	"understudy queues move dead":           "understudy queues add dead",
 	"understudy queues show orders":         "understudy queues add orders",
 	"sudo -u understudy understudy recover": "kill $(jobs -p); wait; mkdir -p /var/lib/understudy; mv understudy-data /var/lib/understudy/data",
@@ -162,7 +165,8 @@ func follow(t *testing.T, p *page, start prerequisite) {
 }
 
 // query matches the blocks that only report a state, and may have to wait for it.
-var query = regexp.MustCompile(`^(export .*\n)?understudy (status|problems|members list|link status|link plan)\b.*\n$|understudy auth explain`)
+var query = regexp.MustCompile(
+	`^(export .*\n)?understudy (status|problems|members list|shovels list|groups plan|link status|link plan)\b.*\n$|understudy auth explain`)
 
 // compare runs a block and compares its output with the page's. A query is repeated until it
 // matches. The function run appends its argument to the block's last command.

@@ -32,7 +32,7 @@ var prelude string
 type shell struct {
 	t       testing.TB
 	dir     string
-	ports   map[string]string // from the manual's to the shell's
+	ports   map[string]string // maps each port in the manual to the port that the test uses
 	in      io.Writer
 	out     *bufio.Reader
 	serving bool
@@ -70,7 +70,7 @@ func newShell(t testing.TB, limit time.Duration) *shell {
 			_ = cmd.Wait()
 		})
 	}
-	timer := time.AfterFunc(limit, end) // ends the output of a block that hangs
+	timer := time.AfterFunc(limit, end) // kills the shell if a block hangs
 	t.Cleanup(func() {
 		timer.Stop()
 		end()

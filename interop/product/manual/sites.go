@@ -15,12 +15,12 @@ import (
 // The manual's two sites, as prefixes of their hosts' addresses.
 const firstSite, secondSite = "10.0.0.", "10.0.1."
 
-// sites plays the manual's hosts: three at each of two sites.
+// sites simulates the manual's hosts: three at each of two sites.
 type sites struct {
 	*shell
 	settings map[string]map[string]string // by host and key
-	// The pages speak of the first site's nodes, and of the second site's as standby nodes. These
-	// are the sites that take those parts.
+	// primary and standby are the address prefixes of the sites that have these roles now. The pages
+	// always show the first site as the primary.
 	primary, standby string
 }
 
@@ -30,7 +30,8 @@ var (
 	ownLine     = regexp.MustCompile(`(?m)^(node-id|peer|sudo install).*`)
 )
 
-// cast replaces the manual's sites by the ones that take their parts.
+// cast replaces the manual's primary and standby addresses in text with those of the sites that
+// have these roles now.
 func (s *sites) cast(text string) string {
 	return strings.NewReplacer(firstSite, s.primary, secondSite, s.standby).Replace(text)
 }
@@ -82,7 +83,8 @@ func (s *sites) follow(language, text string) (output string) {
 	return strings.ReplaceAll(output, "127.0.", "10.0.")
 }
 
-// configure merges settings into a host's file. Default ports are spelled out, to be replaced.
+// configure merges settings into a host's file. It writes default ports explicitly, so that
+// localize can replace them with the test's ports.
 func (s *sites) configure(host, text string) {
 	settings := s.settings[host]
 	for line := range strings.Lines(text) {

@@ -14,7 +14,8 @@ var (
 	testName = regexp.MustCompile(`\bTest[A-Z][A-Za-z0-9_]+`)
 )
 
-// foreignTest is a client library's own, which the documents name too.
+// foreignTest is a test in a client library's own suite. Documents may name it, although it is not
+// in this repository.
 const foreignTest = "TestConnection_Close_WhenMemoryAlarmIsActive"
 
 func TestPathsInDocumentsExist(t *testing.T) {
@@ -76,9 +77,9 @@ func TestEveryPageIsInTheReadme(t *testing.T) {
 }
 
 var (
-	link    = regexp.MustCompile(`\]\(([^)\s]+)\)`)
-	heading = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	noPart  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	link        = regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
 func TestLinksInDocumentsLeadSomewhere(t *testing.T) {
@@ -98,17 +99,17 @@ func TestLinksInDocumentsLeadSomewhere(t *testing.T) {
 			there, err := os.ReadFile(target)
 			if err != nil {
 				t.Errorf("%s links to %s: %v", path, m[1], err)
-			} else if part != "" && !slices.Contains(parts(string(there)), part) {
+			} else if part != "" && !slices.Contains(anchors(string(there)), part) {
 				t.Errorf("%s links to %s: there is no such heading", path, m[1])
 			}
 		}
 	})
 }
 
-// parts are the names by which a page's headings are linked to.
-func parts(text string) (all []string) {
+// anchors returns the URL fragments that link to a page's headings.
+func anchors(text string) (all []string) {
 	for _, m := range heading.FindAllStringSubmatch(text, -1) {
-		all = append(all, strings.ReplaceAll(noPart.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
+		all = append(all, strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
 	}
 	return all
 }

@@ -71,10 +71,10 @@ var houseWords = []houseWord{
 // wordingExceptions allow a word below a path, in the passages that contain a text.
 var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"amqp", "", "source", "the source terminus of an AMQP 1.0 link"},
-	{"docs/clients.md", "", "source", "the source terminus of an AMQP 1.0 link"},
 	{"cmd/internal/bridge", "", "source", "the source of a shovel"},
 	{"cmd/internal/admin/page/static/shovels.js", "", "source", "the source of a shovel"},
 	{"docs/bridges.md", "", "source", "the source of a shovel"},
+	{"docs/bridges-reference.md", "", "source", "the source of a shovel"},
 	{"cmd/understudy/bindings.go", "SOURCE", "source", "a released column title: a binding's source exchange"},
 	{"cmd/internal/testing/runner", "", "seed", "the seed of a random generator"},
 	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
