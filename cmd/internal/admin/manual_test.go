@@ -28,7 +28,7 @@ var told = map[string]string{
 	"/api/cluster/members/{id}":         "removes a node",
 	"/api/cluster/members/{id}/promote": "makes a learner a voter",
 	"/api/cluster/transfer-leader":      "`{\"group\",\"id\"}`: makes a node the leader of a group",
-	"/api/cluster/members/{id}/drain":   "what a node still has; `POST` [drains](growth.md#add-drain-and-replace-nodes) it, in a replacement with `?replaced_by=ID`, and `DELETE` ends that",
+	"/api/cluster/members/{id}/drain":   "what a node still has; `POST` [drains](operate.md#retire-a-node) it, in a replacement with `?replaced_by=ID`, and `DELETE` ends that",
 	"/api/cluster/placement":            "the moves in progress, the planned ones, and rules that are not met",
 	"/api/cluster/balance":              "`{\"on\"}`: turns balancing on or off",
 	"/api/cluster/moves":                "`{\"group\",\"from\",\"to\"}`: begins to move a replica; without `from` it adds one, and without `to` it removes one",
@@ -62,7 +62,7 @@ var told = map[string]string{
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
-	"/api/login":                                       "a [cookie login](security.md#browser-logins)",
+	"/api/login":                                       "a [cookie login](access-reference.md#browser-logins)",
 	"/api/sign-in":                                     "the providers for [single sign-on](#single-sign-on); `POST {\"id\",\"page\"}` returns the URL at which to sign in",
 	"/api/signed-in":                                   "the redirect URI for those providers",
 	"/api/problems":                                    "current [problems](troubleshooting.md#problems)",
