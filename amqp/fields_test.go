@@ -157,7 +157,7 @@ func TestEveryFieldOfALinkIsHonouredOrRefused(t *testing.T) {
 		for _, field := range reflect.VisibleFields(typ) {
 			rule := rules[field.Name]
 			if rule.effect == nil && rule.cases == nil {
-				t.Errorf("%s.%s has no rule: honour it or refuse it, and add it here and to docs/clients.md", typ.Name(), field.Name)
+				t.Errorf("%s.%s has no rule: honour it or refuse it, and add it here and to docs/amqp-reference.md", typ.Name(), field.Name)
 			}
 			for i, x := range rule.cases {
 				t.Run(fmt.Sprint(typ.Name(), ".", field.Name, i), func(t *testing.T) {
@@ -301,7 +301,7 @@ func TestEveryFieldOfBasicConsumeIsHonouredOrRefused(t *testing.T) {
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[wire091.BasicConsume]()) {
 		t.Run(field.Name, func(t *testing.T) {
 			if consumeRules[field.Name] == nil {
-				t.Fatal("it has no rule: honour it or refuse it, and add it here and to docs/clients.md")
+				t.Fatal("it has no rule: honour it or refuse it, and add it here and to docs/amqp-reference.md")
 			}
 			_, _, address := serve(t, nil)
 			ch := channel(t, dial(t, address))

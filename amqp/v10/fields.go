@@ -10,7 +10,7 @@ import (
 )
 
 // Each field of an attach and of our terminus is honoured or refused. Only hints that change no
-// result are ignored, and our attach leaves them out. docs/clients.md has the table.
+// result are ignored, and our attach leaves them out. docs/amqp-reference.md has the table.
 
 // Capabilities of a terminus that have an effect.
 const (

@@ -12,7 +12,7 @@ import (
 )
 
 // queueFeatures are chosen at random. Length limits and short TTLs are left out, because
-// docs/growth.md declares their differences.
+// docs/cluster-reference.md declares their differences.
 var queueFeatures = []amqp.Table{
 	{"x-max-priority": 5},
 	{"x-queue-type": "quorum", "x-delivery-limit": 1},
