@@ -3,6 +3,7 @@ package replication_test
 import (
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/loopback"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
@@ -36,7 +37,7 @@ func BenchmarkSubmit(b *testing.B) {
 
 // BenchmarkSubmitOnThree is the same on three nodes over loopback, submitted at the leader.
 func BenchmarkSubmitOnThree(b *testing.B) {
-	ms := cluster(b, 3, func(m *member) { m.opts.TickInterval, m.machine.Keep = 0, false })
+	ms := clusterAt(b, loopback.Addresses(b, 3), func(m *member) { m.opts.TickInterval, m.machine.Keep = 0, false })
 	for _, m := range ms {
 		<-m.reg
 	}

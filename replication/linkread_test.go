@@ -364,69 +364,73 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 }
 
 func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
-	type word struct {
-		name         string
-		group, index uint64
-	}
-	heard := make([]chan word, 3)
-	ms := cluster(t, 3, func(m *member) {
-		to := make(chan word, 8)
-		heard[m.opts.NodeID-1] = to
-		m.opts.Observer.Covered = func(name string, group, index uint64) {
-			select {
-			case to <- word{name, group, index}:
-			default:
+	synctest.Test(t, func(t *testing.T) {
+		type word struct {
+			name         string
+			group, index uint64
+		}
+		heard := make([]chan word, 3)
+		ms := cluster(t, 3, func(m *member) {
+			to := make(chan word, 8)
+			heard[m.opts.NodeID-1] = to
+			m.opts.Observer.Covered = func(name string, group, index uint64) {
+				select {
+				case to <- word{name, group, index}:
+				default:
+				}
+			}
+		})
+		for _, m := range ms {
+			<-m.reg // connected to the leader
+		}
+		want := word{"standby", 0, 77}
+		eventually(t, "every node hears", func() bool {
+			ms[1].node.Covered(want.name, want.group, want.index) // a message to a peer that is not yet connected is dropped
+			return !slices.ContainsFunc(heard, func(to chan word) bool { return len(to) == 0 })
+		})
+		for i, to := range heard {
+			if got := <-to; got != want {
+				t.Errorf("node %d heard %+v, want %+v", i+1, got, want)
 			}
 		}
-	})
-	for _, m := range ms {
-		<-m.reg // connected to the leader
-	}
-	want := word{"standby", 0, 77}
-	eventually(t, "every node hears", func() bool {
-		ms[1].node.Covered(want.name, want.group, want.index) // a message to a peer that is not yet connected is dropped
-		return !slices.ContainsFunc(heard, func(to chan word) bool { return len(to) == 0 })
-	})
-	for i, to := range heard {
-		if got := <-to; got != want {
-			t.Errorf("node %d heard %+v, want %+v", i+1, got, want)
-		}
-	}
-	ms[1].node.Hold("another", 7, 0, 5) // one node hears of it, all hold
-	for _, m := range ms {
-		eventually(t, "every node holds", func() bool {
-			return slices.ContainsFunc(m.node.Holds(), func(h replication.Hold) bool {
-				return h.Name == "another" && h.Level == 7 && h.Positions[0] == 5
+		ms[1].node.Hold("another", 7, 0, 5) // one node hears of it, all hold
+		for _, m := range ms {
+			eventually(t, "every node holds", func() bool {
+				return slices.ContainsFunc(m.node.Holds(), func(h replication.Hold) bool {
+					return h.Name == "another" && h.Level == 7 && h.Positions[0] == 5
+				})
 			})
-		})
-	}
+		}
+	})
 }
 
 // TestAnyNodeOfAStandbyHandsOverWhatItHasRead: the leader proposes what the others forward.
 func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
-	source := options(t, 1)
-	source.start()
-	defer source.stop()
-	<-source.reg
-	source.mustSubmit(0, 200)
-	eventually(t, "applied", func() bool { return source.machine.Count() == 200 })
-	ms := cluster(t, 3, func(m *member) { m.opts.Standby = true })
-	for _, m := range ms {
-		eventually(t, "attached", func() bool {
-			_ = m.group().ControlLocal(simtest.Attach(origin().index))
-			is, _, _ := m.machine.Standing()
-			return is
-		})
-	}
-	leader := leaderOf(ms)
-	follower := ms[leader%3+1]
-	follower.follow(source)
-	for _, m := range ms {
-		eventually(t, "all have it", func() bool { return m.machine.Count() == 200 })
-		if m.machine.Own() > 0 || len(m.reg) > 0 {
-			t.Errorf("node %d: the standby made %d entries of its own; registered %v", m.opts.NodeID, m.machine.Own(), len(m.reg) > 0)
+	synctest.Test(t, func(t *testing.T) {
+		source := options(t, 1)
+		source.start()
+		defer source.stop()
+		<-source.reg
+		source.mustSubmit(0, 200)
+		eventually(t, "applied", func() bool { return source.machine.Count() == 200 })
+		ms := cluster(t, 3, func(m *member) { m.opts.Standby = true })
+		for _, m := range ms {
+			eventually(t, "attached", func() bool {
+				_ = m.group().ControlLocal(simtest.Attach(origin().index))
+				is, _, _ := m.machine.Standing()
+				return is
+			})
 		}
-	}
+		leader := leaderOf(ms)
+		follower := ms[leader%3+1]
+		follower.follow(source)
+		for _, m := range ms {
+			eventually(t, "all have it", func() bool { return m.machine.Count() == 200 })
+			if m.machine.Own() > 0 || len(m.reg) > 0 {
+				t.Errorf("node %d: the standby made %d entries of its own; registered %v", m.opts.NodeID, m.machine.Own(), len(m.reg) > 0)
+			}
+		}
+	})
 }
 
 // TestASourceRestoredFromABackupIsNotFollowed: its log was rewound and has grown again, to the same

@@ -12,23 +12,26 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
-	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/simnet"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// member is a node of a cluster over loopback with the real log and transport.
+// member is a node with the real log and transport. Tests run it under testing/synctest, where
+// computation and disk I/O take no time, so a busy host causes no timeouts or elections.
 type member struct {
 	t       testing.TB
 	opts    replication.Options
 	machine *simtest.Machine
 	node    *replication.Node
+	network *simnet.Network // nil for a node without peers, and in benchmarks
 
 	mu   sync.Mutex
 	lost []string // reasons of lost registrations
@@ -98,6 +101,12 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// idle lets several election timeouts pass, before a check that something has not happened.
+func idle() {
+	time.Sleep(time.Second)
+	synctest.Wait()
+}
+
 // live counts what is live in the log's entries below `to`.
 func (m *member) live(to uint64) int {
 	references, _ := m.machine.Live(0, to)
@@ -124,41 +133,65 @@ func numbers(from, to uint64) []uint64 {
 }
 
 func TestSingleNodeAppliesWhatIsSubmittedInOrder(t *testing.T) {
-	m := options(t, 1)
-	m.start()
-	defer m.stop()
-	<-m.reg
-	m.mustSubmit(0, 5000)
-	eventually(t, "all values applied", func() bool { return m.machine.Count() == 5000 })
-	if got := m.machine.Values(); !slices.Equal(got, numbers(0, 5000)) {
-		t.Fatal("values lost, doubled or out of order")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := options(t, 1)
+		m.start()
+		defer m.stop()
+		<-m.reg
+		m.mustSubmit(0, 5000)
+		eventually(t, "all values applied", func() bool { return m.machine.Count() == 5000 })
+		if got := m.machine.Values(); !slices.Equal(got, numbers(0, 5000)) {
+			t.Fatal("values lost, doubled or out of order")
+		}
+	})
 }
 
 func TestSingleNodeComesBackWithItsState(t *testing.T) {
-	m := options(t, 1)
-	m.start()
-	<-m.reg
-	m.mustSubmit(0, 100)
-	eventually(t, "applied", func() bool { return m.machine.Count() == 100 })
-	m.stop()
-	m.machine.Crash()
-	m.start()
-	defer m.stop()
-	if n := <-m.reg; n < 2 {
-		t.Fatalf("incarnation %d after a restart", n)
-	}
-	m.mustSubmit(100, 200)
-	eventually(t, "applied", func() bool { return m.machine.Count() == 200 })
-	if !slices.Equal(m.machine.Values(), numbers(0, 200)) {
-		t.Fatal("values lost, doubled or out of order")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := options(t, 1)
+		m.start()
+		<-m.reg
+		m.mustSubmit(0, 100)
+		eventually(t, "applied", func() bool { return m.machine.Count() == 100 })
+		m.stop()
+		m.machine.Crash()
+		m.start()
+		defer m.stop()
+		if n := <-m.reg; n < 2 {
+			t.Fatalf("incarnation %d after a restart", n)
+		}
+		m.mustSubmit(100, 200)
+		eventually(t, "applied", func() bool { return m.machine.Count() == 200 })
+		if !slices.Equal(m.machine.Values(), numbers(0, 200)) {
+			t.Fatal("values lost, doubled or out of order")
+		}
+	})
 }
 
-// cluster starts n first members, changed before they start.
-func cluster(t testing.TB, n int, changes ...func(*member)) map[uint64]*member {
+func hostName(id uint64) string    { return fmt.Sprintf("node%d", id) }
+func peerAddress(id uint64) string { return hostName(id) + ":7000" }
+
+// connect gives the member its own host on a simulated network.
+func (m *member) connect(network *simnet.Network) {
+	m.network = network
+	m.opts.Network = network.Host(hostName(m.opts.NodeID))
+	m.opts.Listen = peerAddress(m.opts.NodeID)
+}
+
+// cluster starts n founding members on a simulated network, after applying changes to each.
+func cluster(t *testing.T, n uint64, changes ...func(*member)) map[uint64]*member {
+	network := simnet.New(100 * time.Microsecond)
+	var addresses []string
+	for i := range n {
+		addresses = append(addresses, peerAddress(i+1))
+	}
+	return clusterAt(t, addresses, slices.Insert(changes, 0, func(m *member) { m.connect(network) })...)
+}
+
+// clusterAt starts a founding member at each address, after applying changes to it.
+func clusterAt(t testing.TB, addresses []string, changes ...func(*member)) map[uint64]*member {
 	peers := map[uint64]string{}
-	for i, a := range loopback.Addresses(t, n) {
+	for i, a := range addresses {
 		peers[uint64(i+1)] = a
 	}
 	ms := map[uint64]*member{}
@@ -191,41 +224,43 @@ func leaderOf(ms map[uint64]*member) uint64 {
 }
 
 func TestThreeNodesSurviveTheLossOfTheLeader(t *testing.T) {
-	ms := cluster(t, 3)
-	for _, m := range ms {
-		<-m.reg
-	}
-	first := leaderOf(ms)
-	var survivors []*member
-	for id, m := range ms {
-		m.mustSubmit(id*1_000_000, id*1_000_000+500)
-		if id != first {
-			survivors = append(survivors, m)
+	synctest.Test(t, func(t *testing.T) {
+		ms := cluster(t, 3)
+		for _, m := range ms {
+			<-m.reg
 		}
-	}
-	ms[first].stop()
-	for _, m := range survivors {
-		id := m.opts.NodeID
-		m.mustSubmit(id*1_000_000+500, id*1_000_000+1000)
-	}
-	for _, m := range survivors {
-		eventually(t, "everything of the survivors applied", func() bool {
+		first := leaderOf(ms)
+		var survivors []*member
+		for id, m := range ms {
+			m.mustSubmit(id*1_000_000, id*1_000_000+500)
+			if id != first {
+				survivors = append(survivors, m)
+			}
+		}
+		ms[first].stop()
+		for _, m := range survivors {
+			id := m.opts.NodeID
+			m.mustSubmit(id*1_000_000+500, id*1_000_000+1000)
+		}
+		for _, m := range survivors {
+			eventually(t, "everything of the survivors applied", func() bool {
+				for _, s := range survivors {
+					if len(of(m.machine.Values(), s.opts.NodeID)) < 1000 {
+						return false
+					}
+				}
+				return true
+			})
+		}
+		for _, m := range survivors {
 			for _, s := range survivors {
-				if len(of(m.machine.Values(), s.opts.NodeID)) < 1000 {
-					return false
+				id := s.opts.NodeID
+				if got := of(m.machine.Values(), id); !slices.Equal(got, numbers(id*1_000_000, id*1_000_000+1000)) {
+					t.Errorf("node %d: values of node %d are %s", m.opts.NodeID, id, brief(got))
 				}
 			}
-			return true
-		})
-	}
-	for _, m := range survivors {
-		for _, s := range survivors {
-			id := s.opts.NodeID
-			if got := of(m.machine.Values(), id); !slices.Equal(got, numbers(id*1_000_000, id*1_000_000+1000)) {
-				t.Errorf("node %d: values of node %d are %s", m.opts.NodeID, id, brief(got))
-			}
 		}
-	}
+	})
 }
 
 // of is what one node submitted.
@@ -261,17 +296,19 @@ func (l *logBuffer) has(text string) bool {
 // halfOpen is a way to a node that takes the small connection of raft's heartbeats and votes, and
 // the big one, by which entries come, once it is told.
 type halfOpen struct {
-	net.Listener
+	host       *simnet.Host
 	small, big atomic.Bool
 }
 
-func newHalfOpen(t *testing.T, to string) *halfOpen {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+const proxyAddress = "proxy:7000"
+
+func newHalfOpen(t *testing.T, network *simnet.Network, to string) *halfOpen {
+	h := &halfOpen{host: network.Host("proxy")}
+	l, err := h.host.Listen("tcp", proxyAddress)
 	if err != nil {
 		t.Fatal(err)
 	}
-	h := &halfOpen{Listener: l}
-	t.Cleanup(func() { _ = l.Close() })
+	t.Cleanup(h.host.Crash)
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -294,7 +331,7 @@ func (h *halfOpen) carry(near net.Conn, to string) {
 	if _, err := io.ReadFull(near, head); err != nil || !h.small.Load() || head[roleAt] == roleBulk && !h.big.Load() {
 		return
 	}
-	far, err := net.Dial("tcp", to)
+	far, err := h.host.DialContext(context.Background(), "tcp", to)
 	if err != nil {
 		return
 	}
@@ -312,58 +349,65 @@ func (h *halfOpen) carry(near net.Conn, to string) {
 // A first member whose leader does not reach it yet with entries has no data. If it registered all
 // the same, it would look like a voter that has lost them, and be refused for good.
 func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
-	var way *halfOpen
-	ms := cluster(t, 3, func(m *member) {
-		if way == nil {
-			way = newHalfOpen(t, m.opts.Peers[3])
-		}
-		self := m.opts.NodeID
-		m.opts.PeerAddr = func(id uint64) string {
-			switch {
-			case id == 3:
-				return way.Addr().String()
-			case self == 3 && !way.small.Load():
-				return "127.0.0.1:1" // nobody is there: the others are to have formed without node 3
+	synctest.Test(t, func(t *testing.T) {
+		var way *halfOpen
+		ms := cluster(t, 3, func(m *member) {
+			if way == nil {
+				way = newHalfOpen(t, m.network, m.opts.Peers[3])
 			}
-			return ""
+			self := m.opts.NodeID
+			m.opts.PeerAddr = func(id uint64) string {
+				switch {
+				case id == 3:
+					return proxyAddress
+				case self == 3 && !way.small.Load():
+					return "127.0.0.1:1" // nobody is there: the others are to have formed without node 3
+				}
+				return ""
+			}
+		})
+		<-ms[1].reg
+		<-ms[2].reg
+		way.small.Store(true)
+		eventually(t, "node 3 knows its leader", func() bool { return ms[3].group().Status().Leader != 0 })
+		ms[1].mustSubmit(1_000_000, 1_000_100)
+		eventually(t, "the others go on", func() bool { return ms[2].machine.Count() == 100 })
+		idle()
+		if s := ms[3].group().Status(); s.LastIndex > 1 {
+			t.Fatalf("entries up to %d have come to node 3", s.LastIndex)
 		}
+		way.big.Store(true)
+		<-ms[3].reg
+		ms[3].mustSubmit(3_000_000, 3_000_010)
+		eventually(t, "node 3 takes part", func() bool { return ms[1].machine.Count() == 110 })
 	})
-	<-ms[1].reg
-	<-ms[2].reg
-	way.small.Store(true)
-	eventually(t, "node 3 knows its leader", func() bool { return ms[3].group().Status().Leader != 0 })
-	ms[1].mustSubmit(1_000_000, 1_000_100)
-	eventually(t, "the others go on", func() bool { return ms[2].machine.Count() == 100 })
-	if s := ms[3].group().Status(); s.LastIndex > 1 {
-		t.Fatalf("entries up to %d have come to node 3", s.LastIndex)
-	}
-	way.big.Store(true)
-	<-ms[3].reg
-	ms[3].mustSubmit(3_000_000, 3_000_010)
-	eventually(t, "node 3 takes part", func() bool { return ms[1].machine.Count() == 110 })
 }
 
 func TestVoterThatLostItsDataIsKeptOut(t *testing.T) {
-	var logged logBuffer
-	ms := cluster(t, 3, func(m *member) {
-		if m.opts.NodeID == 1 {
-			m.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+	synctest.Test(t, func(t *testing.T) {
+		var logged logBuffer
+		ms := cluster(t, 3, func(m *member) {
+			if m.opts.NodeID == 1 {
+				m.opts.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+			}
+		})
+		for _, m := range ms {
+			<-m.reg
 		}
+		ms[3].stop()
+		ms[1].mustSubmit(1_000_000, 1_000_010)
+		eventually(t, "applied", func() bool { return ms[1].machine.Count() == 10 })
+		blank := options(t, 3)
+		blank.opts.Peers = ms[3].opts.Peers
+		blank.connect(ms[3].network)
+		blank.start()
+		defer blank.stop()
+		eventually(t, "kept out", func() bool { return logged.has("has lost its data") })
+		idle()
+		if s := blank.group().Status(); s.LastIndex > 1 {
+			t.Errorf("it has taken entries up to %d", s.LastIndex)
+		}
+		ms[2].mustSubmit(2_000_000, 2_000_010)
+		eventually(t, "the others go on", func() bool { return ms[1].machine.Count() == 20 })
 	})
-	for _, m := range ms {
-		<-m.reg
-	}
-	ms[3].stop()
-	ms[1].mustSubmit(1_000_000, 1_000_010)
-	eventually(t, "applied", func() bool { return ms[1].machine.Count() == 10 })
-	blank := options(t, 3)
-	blank.opts.Peers, blank.opts.Listen = ms[3].opts.Peers, ms[3].opts.Listen
-	blank.start()
-	defer blank.stop()
-	eventually(t, "kept out", func() bool { return logged.has("has lost its data") })
-	if s := blank.group().Status(); s.LastIndex > 1 {
-		t.Errorf("it has taken entries up to %d", s.LastIndex)
-	}
-	ms[2].mustSubmit(2_000_000, 2_000_010)
-	eventually(t, "the others go on", func() bool { return ms[1].machine.Count() == 20 })
 }

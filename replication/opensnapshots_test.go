@@ -3,8 +3,10 @@ package replication_test
 import (
 	"context"
 	"io"
+	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/understudy-mq/understudy/replication"
@@ -17,6 +19,9 @@ type countingMachine struct {
 	t       *testing.T
 	taking  func() // runs before a snapshot is returned
 	endless bool   // snapshots write until their writer fails
+
+	stopping chan struct{}   // closed just before Stop is called
+	watchdog context.Context // ends, in real time, an endless snapshot that Stop fails to interrupt
 
 	taken, open, writing atomic.Int32
 }
@@ -41,9 +46,11 @@ func (s *countedSnapshot) WriteWhole(w io.Writer) (n int64, err error) {
 	}
 	s.m.writing.Add(1)
 	defer s.m.writing.Add(-1)
-	for end := time.Now().Add(timeout); s.m.endless && err == nil && time.Now().Before(end); {
+	// Stop waits for this call on a mutex, which halts simulated time, so the loop must not sleep.
+	for s.m.endless && err == nil && s.m.watchdog.Err() == nil {
 		_, err = w.Write([]byte{0})
-		time.Sleep(time.Millisecond)
+		<-s.m.stopping
+		runtime.Gosched()
 	}
 	return 0, err
 }
@@ -86,7 +93,7 @@ var stopScenes = map[string]func(*testing.T, stopScene) func(){
 		s.delaySnapshots()
 		node := s.node
 		ctx := within(t)
-		address := joiner(t, 2).opts.Listen
+		address := joiner(t, s.network, 2).opts.Listen
 		added := make(chan error, 1)
 		go func() { added <- node.AddMember(ctx, 2, address) }() // the snapshot may delay the response
 		return func() { <-added }
@@ -131,31 +138,37 @@ var stopScenes = map[string]func(*testing.T, stopScene) func(){
 func TestStopClosesEverySnapshot(t *testing.T) {
 	for name, prepare := range stopScenes {
 		t.Run(name, func(t *testing.T) {
-			counts := &countingMachine{t: t, taking: func() {}}
-			one := cluster(t, 1, func(m *member) { counts.Machine, m.opts.Machines[0] = m.machine, counts })[1]
-			<-one.reg
-			check := prepare(t, stopScene{one, counts})
-			eventually(t, "a snapshot is taken", func() bool { return counts.taken.Load() > 0 })
-			expired, cancel := context.WithCancel(t.Context()) // no checkpoint waits behind the snapshot
-			cancel()
-			node := one.node
-			one.node = nil
-			if err := node.Stop(expired); err != nil {
-				t.Error(err)
-			}
-			if n := counts.open.Load(); n != 0 {
-				t.Errorf("%d snapshots are open after the stop", n)
-			}
-			check()
+			watchdog := within(t)
+			synctest.Test(t, func(t *testing.T) {
+				counts := &countingMachine{t: t, taking: func() {}, stopping: make(chan struct{}), watchdog: watchdog}
+				one := cluster(t, 1, func(m *member) { counts.Machine, m.opts.Machines[0] = m.machine, counts })[1]
+				<-one.reg
+				check := prepare(t, stopScene{one, counts})
+				eventually(t, "a snapshot is taken", func() bool { return counts.taken.Load() > 0 })
+				expired, cancel := context.WithCancel(t.Context()) // no checkpoint waits behind the snapshot
+				cancel()
+				node := one.node
+				one.node = nil
+				close(counts.stopping)
+				if err := node.Stop(expired); err != nil {
+					t.Error(err)
+				}
+				if n := counts.open.Load(); n != 0 {
+					t.Errorf("%d snapshots are open after the stop", n)
+				}
+				check()
+			})
 		})
 	}
 }
 
 func TestAnExportFailsOnceTheNodeHasStopped(t *testing.T) {
-	one := cluster(t, 1)[1]
-	g, ctx := one.group(), within(t)
-	one.stop()
-	if _, err := g.Export(ctx); err == nil || ctx.Err() != nil {
-		t.Errorf("got %v, want an error before the timeout", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		one := cluster(t, 1)[1]
+		g, ctx := one.group(), within(t)
+		one.stop()
+		if _, err := g.Export(ctx); err == nil || ctx.Err() != nil {
+			t.Errorf("got %v, want an error before the timeout", err)
+		}
+	})
 }
