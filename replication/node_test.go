@@ -47,7 +47,7 @@ func options(t testing.TB, id uint64) *member {
 	m.opts = replication.Options{
 		NodeID: id, Dir: t.TempDir(), Groups: []uint64{0}, Codec: simtest.Codec(),
 		Machines:     map[uint64]replication.Machine{0: m.machine},
-		TickInterval: 10 * time.Millisecond, HoldDiskPercent: 100, // however full the host's disk is
+		TickInterval: 10 * time.Millisecond, HoldDiskPercent: 100, // ignore how full the host's disk is
 		Logger: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})).With("node", id),
 		Fatal:  func(err error) { t.Errorf("node %d: %v", id, err) },
 		Observer: replication.Observer{
@@ -89,7 +89,7 @@ func (m *member) group() *replication.Group { return m.node.Group(0) }
 // timeout bounds every wait of these tests.
 const timeout = time.Minute
 
-// eventually waits, without a promise of how long, for a condition.
+// eventually polls a condition, and fails the test after timeout.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(timeout)
@@ -107,7 +107,7 @@ func idle() {
 	synctest.Wait()
 }
 
-// live counts what is live in the log's entries below `to`.
+// live returns the number of live references to the entries below index to.
 func (m *member) live(to uint64) int {
 	references, _ := m.machine.Live(0, to)
 	return references
@@ -263,7 +263,7 @@ func TestThreeNodesSurviveTheLossOfTheLeader(t *testing.T) {
 	})
 }
 
-// of is what one node submitted.
+// of returns the values that one node submitted.
 func of(values []uint64, node uint64) []uint64 {
 	return slices.DeleteFunc(slices.Clone(values), func(v uint64) bool { return v/1_000_000 != node })
 }
@@ -275,7 +275,7 @@ func brief(vs []uint64) string {
 	return fmt.Sprintf("%d, %d to %d", len(vs), vs[0], vs[len(vs)-1])
 }
 
-// logBuffer keeps what was logged.
+// logBuffer collects log output, and is safe from any goroutine.
 type logBuffer struct {
 	mu sync.Mutex
 	b  strings.Builder
@@ -293,8 +293,8 @@ func (l *logBuffer) has(text string) bool {
 	return strings.Contains(l.b.String(), text)
 }
 
-// halfOpen is a way to a node that takes the small connection of raft's heartbeats and votes, and
-// the big one, by which entries come, once it is told.
+// halfOpen is a proxy in front of a node. It passes the urgent connection (heartbeats and votes)
+// once small is set, and the bulk connection (entries) once big is set too.
 type halfOpen struct {
 	host       *simnet.Host
 	small, big atomic.Bool
@@ -308,7 +308,10 @@ func newHalfOpen(t *testing.T, network *simnet.Network, to string) *halfOpen {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(h.host.Crash)
+	t.Cleanup(func() {
+		_ = l.Close()
+		idle() // let the forwarding goroutines see their connections close
+	})
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -321,7 +324,7 @@ func newHalfOpen(t *testing.T, network *simnet.Network, to string) *halfOpen {
 	return h
 }
 
-// roleAt is where a connection says what it is for: behind the magic, a frame's prefix and the
+// roleAt is the offset of the role byte in a handshake: after the magic, the frame's prefix and the
 // version.
 const roleAt, roleBulk = 8 + 17 + 1, 0
 
@@ -346,8 +349,8 @@ func (h *halfOpen) carry(near net.Conn, to string) {
 	_, _ = io.Copy(near, far)
 }
 
-// A first member whose leader does not reach it yet with entries has no data. If it registered all
-// the same, it would look like a voter that has lost them, and be refused for good.
+// A founding member has no data until entries from the leader reach it. If it registered before
+// that, peers would take it for a voter that has lost its data, and refuse it permanently.
 func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var way *halfOpen
@@ -361,7 +364,7 @@ func TestAFirstMemberRegistersOnlyOnceItHasData(t *testing.T) {
 				case id == 3:
 					return proxyAddress
 				case self == 3 && !way.small.Load():
-					return "127.0.0.1:1" // nobody is there: the others are to have formed without node 3
+					return "127.0.0.1:1" // a closed port, so that the other nodes form the cluster without node 3
 				}
 				return ""
 			}
