@@ -11,20 +11,20 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// assembly is a standby of three groups, as all its nodes have applied it.
+// assembly is a fake standby cluster of three groups, whose nodes all see the same state.
 type assembly struct {
 	mu       sync.Mutex
 	groups   map[uint64]Standing
-	leader   map[uint64]int // node by group
+	leader   map[uint64]int // the leading node, by group
 	promoted map[uint64]int // how often a group became promoted
-	unheard  int            // a node whose word about data groups gets lost; 0 for none
+	unheard  int            // a node whose proposals to data groups are lost; 0 for none
 	unready  error          // why clients are not served
-	looks    int            // at that
-	waits    bool           // to be attached
-	looked   chan struct{}  // closed once bystander has seen that it does
+	looks    int            // counts the calls of Serves
+	waits    bool           // the cluster is waiting to be attached to its primary
+	looked   chan struct{}  // closed when the node bystander first calls Waits
 	attached map[uint64]*entry.LinkAttach
-	asked    []entry.Kind // what was proposed to the system group,
-	log      []entry.Kind // and what of it changed something
+	asked    []entry.Kind // the commands proposed to the system group
+	log      []entry.Kind // the proposed commands that changed the system group
 }
 
 func newAssembly() *assembly {
@@ -43,14 +43,14 @@ func newAssembly() *assembly {
 // bystander is a node that leads no group.
 const bystander = 9
 
-// whole says whether every group is promoted.
+// whole reports whether every group is promoted.
 func (a *assembly) whole() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.promoted) == len(a.groups)
 }
 
-// member is one node's view.
+// member implements Cluster for one node of an assembly.
 type member struct {
 	*assembly
 	id int
@@ -106,7 +106,7 @@ func (m member) Propose(group uint64, cmd entry.Command) error {
 	return nil
 }
 
-// apply does what the machine would. m.mu is held.
+// apply applies a command as the real state machine would. m.mu is held.
 func (m member) apply(group uint64, s *Standing, cmd entry.Command) (counts bool) {
 	switch x := cmd.(type) {
 	case *entry.LinkAttach:
@@ -135,7 +135,7 @@ func (m member) apply(group uint64, s *Standing, cmd entry.Command) (counts bool
 
 var _ Cluster = member{}
 
-// conduct runs node id's conductor until the test ends, or stop.
+// conduct runs a node's conductor until the test ends or stop is called.
 func conduct(t *testing.T, a *assembly, id int) (c *Conductor, stop func()) {
 	t.Helper()
 	c = NewConductor(member{a, id}, New(Options{Logger: discard()}), discard())
@@ -227,7 +227,8 @@ func TestAPromotionAskedOnThreeNodesAtOnceIsOne(t *testing.T) {
 	}
 }
 
-// The node that was asked dies after the first group; nobody asks again.
+// The node that received the request dies after promoting the first group, and the request is not
+// repeated.
 func TestAPromotionWhoseNodeDiesHalfWayIsCompletedByTheOthers(t *testing.T) {
 	a := newAssembly()
 	a.leader, a.unheard = map[uint64]int{0: 1, 1: 1, 2: 1}, 1

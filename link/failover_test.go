@@ -6,7 +6,7 @@ import (
 	"github.com/understudy-mq/understudy/link/source"
 )
 
-// noteTaker records the note of the last beat.
+// noteTaker records the failover message of each heartbeat.
 type noteTaker struct{ notes chan string }
 
 func (n noteTaker) Beat(standby string, note []byte) { n.notes <- standby + ": " + string(note) }
@@ -15,7 +15,10 @@ func (noteTaker) Answer() []byte                     { return []byte("answer") }
 func TestFailoverNotesPassOnlyWithATokenThatMayFence(t *testing.T) {
 	primary := noteTaker{make(chan string, 2)}
 	n := serve(t, newHistory(), func(o *source.Options) {
-		o.Open, o.Read, o.Fence, o.Failover = false, tokensOf(t, "read"), tokensOf(t, "fence"), primary
+		o.Open = false
+		o.Read = tokensOf(t, "read")
+		o.Fence = tokensOf(t, "fence")
+		o.Failover = primary
 	})
 	for token, want := range map[string]string{"read": "", "fence": "answer"} {
 		l, heard := linkWithToken(t, token, n.address()), ""

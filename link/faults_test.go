@@ -34,7 +34,7 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 		t.Helper()
 		log.Reset()
 		for range times {
-			_ = l.beat(t.Context(), 0) // what it says of itself is looked at
+			_ = l.beat(t.Context(), 0) // only the log output is checked
 		}
 		if got := log.String(); strings.Count(got, "\n") != min(1, len(want)) || !strings.Contains(got, want) {
 			t.Errorf("logged %q, want %q in one line", got, want)
@@ -48,7 +48,7 @@ func TestTroubleWithASourceNodeIsLoggedWhenItBeginsAndEnds(t *testing.T) {
 	if err := os.WriteFile(token, []byte("bad"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	beat(3, "") // a node that comes and goes fills no log
+	beat(3, "") // a flapping node must not flood the log
 }
 
 func TestTroubleWithTLSNamesTheFlags(t *testing.T) {

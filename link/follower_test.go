@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// same says whether the replica has the whole history, entry by entry.
+// same reports whether the replica has applied exactly the entries of the history.
 func same(r *replica, h *history) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,8 @@ func TestNoMoreThanAWindowIsHandedOverUnapplied(t *testing.T) {
 	}
 }
 
-// What each kind of trouble shows, and that nothing is replayed meanwhile.
+// Each kind of failure must show its own state and reason, and nothing may be replayed while it
+// lasts.
 func TestEachTroubleHasItsStateAndReason(t *testing.T) {
 	refusing := func(change func(*source.Options)) func(*testing.T, *history) string {
 		return func(t *testing.T, h *history) string { return serve(t, h, change).address() }
@@ -131,7 +132,8 @@ func TestEachTroubleHasItsStateAndReason(t *testing.T) {
 	}
 }
 
-// A standby that does not know yet whose it is says in every group what it waits for.
+// A standby that has not learnt its primary's id yet reports, for every group, why it is not
+// attached.
 func TestAStandbyThatIsNotAttachedSaysWhatItWaitsFor(t *testing.T) {
 	n := serve(t, newHistory(), func(o *source.Options) { o.Open, o.Read = false, tokensOf(t, "good") })
 	for _, c := range []struct {
@@ -184,7 +186,8 @@ func garbage(t *testing.T, body string) string {
 	return strings.TrimPrefix(s.URL, "http://")
 }
 
-// refused expects that a standby which is pointed at n replays nothing, and says why.
+// refused checks that a standby that is pointed at n replays nothing, and reports the given state
+// and reason.
 func refused(t *testing.T, n *sourceNode, state State, reason string) {
 	t.Helper()
 	r := newReplica()
@@ -214,7 +217,8 @@ func TestAStandbyPointedAtAnotherStandbyWaits(t *testing.T) {
 	refused(t, n, Waiting, "standby itself")
 }
 
-// A source's log that was rewound is behind at first and other entries follow: neither is replayed.
+// A restored primary's log is first shorter than the standby's, and then grows with different
+// entries. The standby must replay none of them.
 func TestASourceRestoredFromAnOldBackupIsNotFollowed(t *testing.T) {
 	h := newHistory()
 	restored := newHistory()

@@ -39,7 +39,10 @@ func linkWithToken(t *testing.T, token string, addresses ...string) *Link {
 
 func primaryWithTokens(t *testing.T) *sourceNode {
 	return serve(t, newHistory(), func(o *source.Options) {
-		o.Open, o.Read, o.Fence, o.Switch = false, tokensOf(t, "read"), tokensOf(t, "fence"), conflicting{t}
+		o.Open = false
+		o.Read = tokensOf(t, "read")
+		o.Fence = tokensOf(t, "fence")
+		o.Switch = conflicting{t}
 		o.Alert = func() *wire.Alert { return &wire.Alert{ID: "of the primary"} }
 	})
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// promotedNode is a node of a cluster that was promoted in the place of another; refuses, if it is
-// set, is why it tells nothing.
+// promotedNode starts a node of a promoted cluster. If refuses is not nil, the node fails rewind
+// requests with it.
 func promotedNode(t *testing.T, refuses error) *sourceNode {
 	t.Helper()
 	log := newHistory()
@@ -31,7 +31,7 @@ func askCuts(t *testing.T, addresses ...string) (Cuts, error) {
 	return AskCuts(t.Context(), SeedOptions{Addresses: addresses, Reader: "back", Standby: "it"}, "former")
 }
 
-// TestEveryNodeThatAnswersKeepsItsLogForAFormerSource: any of them may be read from later.
+// Every node must retain its log, because the former primary may later read from any of them.
 func TestEveryNodeThatAnswersKeepsItsLogForAFormerSource(t *testing.T) {
 	a, b := promotedNode(t, nil), promotedNode(t, nil)
 	purged := promotedNode(t, fmt.Errorf("%w: gone", source.ErrConflict))
@@ -49,7 +49,7 @@ func TestEveryNodeThatAnswersKeepsItsLogForAFormerSource(t *testing.T) {
 	}
 }
 
-func TestWhatDoesNotPassIsToldFromWhatMay(t *testing.T) {
+func TestAskCutsDistinguishesRefusalsFromTransientErrors(t *testing.T) {
 	purged := promotedNode(t, fmt.Errorf("%w: the log does not reach back", source.ErrConflict))
 	if _, err := askCuts(t, "127.0.0.1:1", purged.address()); !errors.Is(err, ErrRefused) || !strings.Contains(err.Error(), "reach back") {
 		t.Errorf("a cluster whose log is gone: %v", err)

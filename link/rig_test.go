@@ -21,7 +21,7 @@ import (
 // timeout bounds every wait of these tests.
 const timeout = time.Minute
 
-// eventually waits until what is true.
+// eventually polls a condition, and fails the test after timeout.
 func eventually(t *testing.T, what string, is func() bool) {
 	t.Helper()
 	for end := time.Now().Add(timeout); !is(); time.Sleep(2 * time.Millisecond) {
@@ -31,11 +31,11 @@ func eventually(t *testing.T, what string, is func() bool) {
 	}
 }
 
-// history is a log that a source's nodes have in common: a group of one.
+// history is a fake log of one group, which the primary's nodes share.
 type history struct {
 	mu      sync.Mutex
-	entries []replication.LinkEntry // from index 2 on
-	first   uint64                  // the first that is kept
+	entries []replication.LinkEntry // the first element has index 2
+	first   uint64                  // the index of the first entry that is not purged
 	moved   chan struct{}
 }
 
@@ -63,7 +63,7 @@ func (h *history) many(term uint64, n int) {
 	h.add(term, data...)
 }
 
-// at is the place after the entry i of the history, which is a log's entry i+2; h.mu is held.
+// at returns the position of entries[i], whose log index is i+2. h.mu is held.
 func (h *history) at(i int) entry.Position {
 	if i < 0 {
 		return entry.Origin()
@@ -116,7 +116,7 @@ func (h *history) ReadLink(index, term, hash uint64, bytesMax int) (replication.
 // Status implements source.Log.
 func (h *history) Status() replication.Status { return replication.Status{Applied: h.last().Index} }
 
-// Committed implements source.Log: a node of the rig's has a majority always.
+// Committed implements source.Log. The fake primary always has a quorum.
 func (h *history) Committed(context.Context) (uint64, error) { return h.last().Index, nil }
 
 // Changed implements source.Log.
@@ -128,7 +128,7 @@ func (h *history) Changed() <-chan struct{} {
 
 var _ source.Log = (*history)(nil)
 
-// notes takes down what readers tell.
+// notes records the positions that readers report.
 type notes struct {
 	mu   sync.Mutex
 	list map[string]wire.Position
@@ -154,15 +154,15 @@ func (n *notes) of(reader string) wire.Position {
 	return n.list[reader]
 }
 
-// replica is a standby's group as one node has it: what is handed over is applied at once.
+// replica is a fake Replica, which by default applies forwarded entries at once.
 type replica struct {
 	mu        sync.Mutex
 	s         Standing
 	applied   []entry.Replay
-	lose      int // so many of what is handed over next are lost
-	slow      int // so many are kept back
+	lose      int // number of upcoming forwarded entries to drop
+	slow      int // number of forwarded entries to leave unapplied
 	kept      []entry.Replay
-	limit     int // the most that were ever kept back
+	limit     int // the highest number of unapplied entries so far
 	moved     chan struct{}
 	diverging uint64 // the index at which the state differs
 }
@@ -198,7 +198,7 @@ func (r *replica) Replay(entries []entry.Replay) error {
 	return nil
 }
 
-// apply applies what is not kept back. r.mu is held.
+// apply applies the forwarded entries except the last r.slow. r.mu is held.
 func (r *replica) apply() {
 	for len(r.kept) > r.slow {
 		e := r.kept[0]
@@ -240,7 +240,7 @@ func (r *replica) Wait(ctx context.Context, index uint64) {
 	}
 }
 
-// sourceNode is a node of the source with its link port.
+// sourceNode is a node of the primary with its link port.
 type sourceNode struct {
 	*httptest.Server
 	source *source.Server
@@ -278,7 +278,7 @@ func (n *sourceNode) Close() {
 	n.Server.Close()
 }
 
-// tokenFile holds lines.
+// tokenFile writes lines to a temporary file, and returns its path.
 func tokenFile(t *testing.T, lines ...string) string {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "token")
@@ -294,7 +294,7 @@ func follow(t *testing.T, r *replica, token string, addresses ...string) *Link {
 	return followReading(t, r, token, nil, addresses...)
 }
 
-// followReading is follow for a version that reads what readable lets pass.
+// followReading is follow for a standby that can decode only the entries that readable accepts.
 func followReading(t *testing.T, r *replica, token string, readable func([]byte) error, addresses ...string) *Link {
 	t.Helper()
 	return followWith(t, r, Options{Readable: readable, Addresses: addresses, TokenFile: token})
@@ -305,7 +305,9 @@ func followWith(t *testing.T, r *replica, o Options) *Link {
 	t.Helper()
 	o.Name = func() string { return "reader" }
 	o.Cluster = func() string { return standbyID }
-	o.Groups, o.Replicas, o.Logger = []uint64{1}, map[uint64]Replica{1: r}, discard()
+	o.Groups = []uint64{1}
+	o.Replicas = map[uint64]Replica{1: r}
+	o.Logger = discard()
 	o.Active = func() bool { return r.Standing().Role == Standby }
 	l := New(o)
 	ctx, cancel := context.WithCancel(context.Background())

@@ -25,13 +25,13 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// seedServer serves a seed of one file, and can break answers off or change bytes of them.
+// seedServer serves a snapshot of one file, and can truncate or corrupt its responses.
 type seedServer struct {
 	content []byte
 	id      string
-	breakAt int // bytes of an answer before it breaks off, -1 for never
+	breakAt int // bytes after which a response is cut off, or -1 for never
 	flip    bool
-	served  int // bytes of the file that went out
+	served  int // bytes of the file sent so far
 	gone    bool
 }
 
@@ -93,7 +93,7 @@ func fetchFrom(t *testing.T, s *seedServer, dir string, known Fetched) (Fetched,
 	return f, saved, err
 }
 
-// The sync of the file fails once: what is read of it afterwards is not what the disk has.
+// The file's sync fails once, after which the page cache has data that the disk lacks.
 func TestASeedThatIsWholeOutlastsAPowerCut(t *testing.T) {
 	content, mem := []byte("a snapshot"), pagecache.New(1)
 	h := httptest.NewServer(&seedServer{content: content, id: "one", breakAt: -1})
@@ -102,7 +102,7 @@ func TestASeedThatIsWholeOutlastsAPowerCut(t *testing.T) {
 	if err := mem.MkdirAll(o.Dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	root, err := mem.OpenDir("/") // the folder that the seed's is in is its caller's
+	root, err := mem.OpenDir("/") // syncing the parent of the snapshot's directory is the caller's job
 	if err == nil {
 		err = root.Sync()
 	}
@@ -148,8 +148,8 @@ func TestASeedThatBreaksOffAtAnyByteGoesOnFromThere(t *testing.T) {
 	}
 }
 
-// A process that died in the middle finds its part of the file again.
-func TestASeedIsGoneOnWithByANewProcess(t *testing.T) {
+// After a crash during a download, the next process resumes from the partial file.
+func TestANewProcessResumesASnapshotDownload(t *testing.T) {
 	content, dir := []byte(strings.Repeat("snapshot", 1000)), t.TempDir()
 	s := &seedServer{content: content, id: "one", breakAt: -1}
 	if err := os.WriteFile(SeedPath(dir, 0), content[:5000], 0o600); err != nil {
@@ -200,7 +200,7 @@ func TestASeedIsWaitedForButNotForLongerThanIsAsked(t *testing.T) {
 	}
 }
 
-// exporting is a group that cuts no snapshot, but tells when it is asked to.
+// exporting is an Exporter that calls the function and then fails.
 type exporting func()
 
 func (x exporting) Export(context.Context) (*replication.Export, error) {
@@ -208,8 +208,8 @@ func (x exporting) Export(context.Context) (*replication.Export, error) {
 	return nil, errors.New("no snapshot in this test")
 }
 
-// What a standby reads first after its seed must be in the log still: the hold is there before the
-// snapshot is cut.
+// Log retention must start before the snapshot is taken, so that the entries after the snapshot are
+// still there when the standby reads them.
 func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
 	h := newHistory()
 	h.many(2, 20)
@@ -224,13 +224,13 @@ func TestTheLogIsHeldForASeedBeforeItIsCut(t *testing.T) {
 	n = serve(t, h, func(o *source.Options) { o.Seeds = seeds })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	go FetchSeed(ctx, SeedOptions{
+	o := SeedOptions{
 		Addresses: []string{n.address()},
 		Reader:    "reader",
 		Dir:       t.TempDir(),
 		Logger:    discard(),
-	}, //nolint:errcheck // there is no seed
-		Fetched{}, func(Fetched) error { return nil })
+	}
+	go FetchSeed(ctx, o, Fetched{}, func(Fetched) error { return nil }) //nolint:errcheck // the exporter always fails
 	select {
 	case at := <-held:
 		if at != h.last().Index {

@@ -66,7 +66,7 @@ func serveInMemory(t *testing.T, h *history, edit func(*http.Request), change fu
 	t.Cleanup(func() {
 		_ = server.Close()
 		primary.Close()
-		time.Sleep(time.Minute) // for requests that are still waiting
+		time.Sleep(time.Minute) // let pending long polls time out
 	})
 	return m
 }
@@ -144,7 +144,7 @@ func TestAPrimaryThatDoesNotStreamIsReadInTurn(t *testing.T) {
 		h, r := newHistory(), newReplica()
 		m := serveInMemory(t, h, func(r *http.Request) { r.Header = http.Header{} }, nil)
 		m.follow(t, r, true)
-		synctest.Wait() // or the first heartbeat may report its older position after a read's
+		synctest.Wait() // otherwise the first heartbeat may overwrite a read's position with an older one
 		for range 5 {
 			h.many(2, 3)
 			if synctest.Wait(); !same(r, h) || m.notes.of("reader").Position != h.last() {

@@ -15,14 +15,14 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// handsOver is a source that a standby asks to drain and to be fenced.
+// handsOver is a fake primary that receives drain and fence requests.
 type handsOver struct {
 	mu      sync.Mutex
-	drain   func(wire.Drain) // called for each drain that is asked for
-	drains  []wire.Drain     // cancellations
-	fences  []wire.Fence     // that were delivered
-	refuses int              // so many of them
-	fenced  wire.FenceAnswer // what the rest are answered
+	drain   func(wire.Drain) // called for each drain request
+	drains  []wire.Drain     // the cancellations received
+	fences  []wire.Fence     // the fence requests received
+	refuses int              // number of fence requests to refuse first
+	fenced  wire.FenceAnswer // the answer to later fence requests
 	server  *httptest.Server
 }
 
@@ -80,8 +80,8 @@ func (a *assembly) change(group uint64, how func(*Standing)) {
 	a.groups[group] = s
 }
 
-// conductors runs those of three nodes, which reach the source at the addresses, and answers the
-// first one's.
+// conductors runs the conductors of three nodes against the primary's addresses, and returns the
+// first.
 func conductors(t *testing.T, a *assembly, addresses ...string) (first *Conductor) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -100,12 +100,13 @@ func conductors(t *testing.T, a *assembly, addresses ...string) (first *Conducto
 	return first
 }
 
-// A switch is accepted, and then promotes, only when every group has the source's fence.
+// A standby accepts a switchover and promotes itself only when every group has replayed the
+// primary's fence.
 func TestASwitchPromotesOnlyWithEveryFence(t *testing.T) {
 	a := newAssembly()
 	last := make(chan string, 1)
 	s := newHandsOver(t, func(d wire.Drain) {
-		for g := range uint64(2) { // the third comes later
+		for g := range uint64(2) { // the third group is fenced later
 			a.change(g, func(s *Standing) { s.Fence = d.Switch })
 		}
 		select {
@@ -136,8 +137,8 @@ func TestASwitchPromotesOnlyWithEveryFence(t *testing.T) {
 	}
 }
 
-// A switch that does not come about is recorded as cancelled before the source hears of it: there
-// are never two primaries.
+// The standby must record a failed switchover as cancelled before it tells the primary to resume,
+// so that there are never two primaries.
 func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	a := newAssembly()
 	ctx, cancel := context.WithCancel(bounded(t))
@@ -160,7 +161,7 @@ func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	if early || len(s.drains) == 0 || !first.Cancelled || first.Role != Standby {
 		t.Fatalf("told before it was recorded: %v; told %d times; %+v", early, len(s.drains), first)
 	}
-	// What is fenced late changes nothing any more.
+	// Fences that arrive after the cancellation must not cause a promotion.
 	for g := range uint64(3) {
 		a.change(g, func(s *Standing) { s.Fence = first.Switch })
 	}
@@ -174,7 +175,8 @@ func TestASwitchIsTakenBackOnlyOnceTheStandbyHasCancelledIt(t *testing.T) {
 	}
 }
 
-// A source that is lost cannot hand over: that is said soon, with what to do instead.
+// A switchover with an unreachable primary must fail soon, with an error that recommends a
+// promotion.
 func TestASwitchIsGivenUpWhereNoSourceNodeAnswers(t *testing.T) {
 	a := newAssembly()
 	s := newHandsOver(t, nil)
@@ -192,7 +194,7 @@ func TestASwitchIsGivenUpWhereNoSourceNodeAnswers(t *testing.T) {
 	}
 }
 
-// Its fence would stay for ever.
+// The cancellation must be retried, or the primary would stay fenced forever.
 func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 	a := newAssembly()
 	ctx, cancel := context.WithCancel(bounded(t))
@@ -210,14 +212,14 @@ func TestASourceThatCouldNotBeToldOfACancelledSwitchIsToldLater(t *testing.T) {
 		t.Errorf("answered %v", err)
 	}
 	select {
-	case <-taken: // a second time would panic
+	case <-taken: // a second cancellation would panic by closing the channel again
 	case <-time.After(timeout):
 		t.Fatal("the source was never told")
 	}
 }
 
-// A second switch is asked for, and given up too, before the source could be told that the first
-// one is cancelled. Only one is on record.
+// A second switchover is started and abandoned before the primary has received the cancellation of
+// the first. The standby's state records only one at a time.
 func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T) {
 	a := newAssembly()
 	asked, taken := make(chan string, 100), make(chan string, 100)
@@ -268,8 +270,8 @@ func TestASourceIsToldOfEachCancelledSwitchThoughAnotherCameBetween(t *testing.T
 	}
 }
 
-// Nothing has to be recorded of a switch of which the source has never said anything; that an
-// earlier one was cancelled stays on record.
+// A switchover that the primary never answered must not overwrite the record of an earlier
+// cancellation.
 func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *testing.T) {
 	a := newAssembly()
 	a.change(0, func(s *Standing) { s.Switch, s.Cancelled = "before", true })
@@ -285,7 +287,7 @@ func TestASwitchThatNoSourceNodeHasHeardOfLeavesTheRecordOfACancelledOne(t *test
 	if first := (member{a, 1}).Standing(0); first.Switch != "before" || !first.Cancelled {
 		t.Errorf("%+v", first)
 	}
-	for g := range uint64(3) { // it is cancelled once every group of the source has taken the other one back
+	for g := range uint64(3) { // the new switchover is cancelled only once every group has undone the earlier one
 		c.cancelAbandoned((member{a, 1}).Standing(0))
 		if first := (member{a, 1}).Standing(0); first.Switch != "before" {
 			t.Errorf("with %d groups of 3: %+v", g, first)
@@ -325,8 +327,7 @@ func TestTheFenceIsDeliveredUntilTheFormerSourceTakesIt(t *testing.T) {
 	}
 }
 
-// Whose standby it is is known once a source node has said so; each group is attached by its
-// leader.
+// Each group's leader attaches it, once a node of the primary has reported its cluster id.
 func TestAStandbyIsAttachedOnceTheSourceHasSaidWhoItIs(t *testing.T) {
 	a := newAssembly()
 	for g := range a.groups {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// clock is a hand-set one.
+// clock is a fake clock that the test advances.
 type clock struct{ at time.Time }
 
 func (c *clock) now() time.Time { return c.at }
@@ -35,7 +35,7 @@ func TestLagIsTheAgeOfTheOldestEntryThatIsKnownAndMissing(t *testing.T) {
 	}
 }
 
-func TestASilentSourceIsNoSourceThatHasNothingNew(t *testing.T) {
+func TestAnUnreachablePrimaryCountsAsLag(t *testing.T) {
 	v, c := newClockedView()
 	v.contact(1, 0, 10, c.now())
 	v.proof(1, 0, 10, c.now())
@@ -56,20 +56,20 @@ func TestASilentSourceIsNoSourceThatHasNothingNew(t *testing.T) {
 	}
 }
 
-// caughtUp is how many seconds after the clock's origin nothing beyond the position was committed,
-// by the view.
+// caughtUp returns the recovery point of a standby at position, in seconds since the fake clock's
+// start.
 func caughtUp(v *view, position uint64) float64 {
 	return v.lag(1, position).CaughtUp.Sub(time.Unix(1_000_000, 0)).Seconds()
 }
 
-func TestWhatMayBeMissingBeginsAtTheNewestMomentAtWhichNothingWas(t *testing.T) {
+func TestTheRecoveryPointIsTheNewestProofThatTheStandbyHasReached(t *testing.T) {
 	v, c := newClockedView()
 	c.pass(time.Second)
 	v.proof(1, 0, 10, c.now())
 	c.pass(time.Second)
 	v.proof(1, 0, 10, c.now())
 	c.pass(time.Second)
-	v.proof(1, 0, 12, c.now()) // 11 and 12 came between
+	v.proof(1, 0, 12, c.now()) // entries 11 and 12 were committed since the last proof
 	if got := caughtUp(v, 11); got != 2 {
 		t.Errorf("at 11, when nothing beyond 10 was there: %v", got)
 	}
@@ -90,14 +90,14 @@ func TestAnAnswerWithoutAProofMovesNoBound(t *testing.T) {
 	}
 }
 
-func TestProofsCountByWhatWasAskedWheneverTheyCome(t *testing.T) {
+func TestProofsCountByRequestTimeInAnyOrder(t *testing.T) {
 	v, c := newClockedView()
 	c.pass(10 * time.Second)
 	began := time.Unix(1_000_000, 0)
 	for _, p := range []struct{ index, second uint64 }{
-		{12, 5}, {10, 3}, // an answer that was held up
-		{20, 4},          // one to an early question whose round came late: says less than the first
-		{11, 4}, {30, 8}, // another node's
+		{12, 5}, {10, 3}, // a delayed answer
+		{20, 4},          // an earlier request with a higher index, which the first proof makes redundant
+		{11, 4}, {30, 8}, // proofs from another node
 		{30, 7},
 	} {
 		v.proof(1, 0, p.index, began.Add(time.Duration(p.second)*time.Second))
@@ -115,7 +115,7 @@ func TestProofsCountByWhatWasAskedWheneverTheyCome(t *testing.T) {
 	}
 }
 
-func TestTheLeaderProvesAndAllAreAskedToWhereNoneHas(t *testing.T) {
+func TestAllNodesAreAskedForProofsOnlyWhileNoneGivesOne(t *testing.T) {
 	v, c := newClockedView()
 	asked := func() (list []int) {
 		for i := range 3 {
@@ -129,7 +129,7 @@ func TestTheLeaderProvesAndAllAreAskedToWhereNoneHas(t *testing.T) {
 		t.Errorf("at first %v are asked", got)
 	}
 	v.proof(1, 1, 10, c.now())
-	v.proof(1, 0, 10, c.now()) // who was asked too
+	v.proof(1, 0, 10, c.now()) // node 0 was asked too, and answers second
 	if got := asked(); !slices.Equal(got, []int{1}) {
 		t.Errorf("%v are asked, 1 has proven", got)
 	}

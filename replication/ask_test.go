@@ -29,7 +29,7 @@ func TestANodeAnswersWhatItsPeersAsk(t *testing.T) {
 		big := strings.Repeat("x", 5<<20)
 		for _, question := range []string{"", "who?", big} {
 			eventually(t, "an answer", func() bool {
-				once, cancel := context.WithTimeout(ctx, time.Second) // the way back may not be there yet
+				once, cancel := context.WithTimeout(ctx, time.Second) // the peer's connection for the response may not be up yet
 				defer cancel()
 				answer, err := ms[1].node.Ask(once, 2, []byte(question))
 				return err == nil && bytes.Equal(answer, []byte("1"+question))

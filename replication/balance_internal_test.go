@@ -28,7 +28,7 @@ func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
 	}
 	for quiet := range uint64(5) {
 		for id, g := range n.groups.Load().byID {
-			if id != quiet { // less each time: what is long ago must not count
+			if id != quiet { // the load shrinks each round, to check that earlier rounds do not count
 				g.submits.applied([]batch{{commands: make([]byte, 100-quiet)}})
 			}
 		}
@@ -41,7 +41,8 @@ func TestTheGroupIsHandedOverThatOwnClientsHaveLatelySentLeastTo(t *testing.T) {
 	}
 }
 
-// Each node has the system group and one of its own, so the system group has nowhere better to go.
+// Each node leads one data group, so moving the system group's leader would not improve the
+// balance.
 func TestTheLeadersOfRemoteGroupsCountInTheBalance(t *testing.T) {
 	n := &Node{opts: Options{NodeID: 1}}
 	n.groups.Store(&groupTable{})

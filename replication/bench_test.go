@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
-// BenchmarkSubmit is the path from Submit through the real log to Apply on a cluster of one, 256
-// bytes a command.
+// BenchmarkSubmit measures 256-byte commands from Submit through the real log to Apply, on a single
+// node.
 func BenchmarkSubmit(b *testing.B) {
 	m := options(b, 1)
 	m.opts.TickInterval = 0
@@ -35,7 +35,7 @@ func BenchmarkSubmit(b *testing.B) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "commands/s")
 }
 
-// BenchmarkSubmitOnThree is the same on three nodes over loopback, submitted at the leader.
+// BenchmarkSubmitOnThree is BenchmarkSubmit on three nodes over loopback, submitting at the leader.
 func BenchmarkSubmitOnThree(b *testing.B) {
 	ms := clusterAt(b, loopback.Addresses(b, 3), func(m *member) { m.opts.TickInterval, m.machine.Keep = 0, false })
 	for _, m := range ms {

@@ -36,7 +36,7 @@ func TestTimeStepsOnlyAsFarAsAMajoritysClocksHaveCome(t *testing.T) {
 	const day, down = 24 * time.Hour, time.Hour
 	for name, x := range map[string]struct {
 		voters int
-		wrong  []time.Duration // of the clocks that are known, this node's first
+		wrong  []time.Duration // the error of each known clock, this node's first
 		want   time.Duration
 	}{
 		"all right":                  {3, []time.Duration{0, 0, 0}, 0},

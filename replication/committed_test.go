@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// led waits until all nodes are registered, and answers who leads them.
+// led waits until all nodes are registered, and returns the leader's id.
 func led(t *testing.T, ms map[uint64]*member) (leader uint64) {
 	t.Helper()
 	for _, m := range ms {
@@ -26,18 +26,18 @@ func led(t *testing.T, ms map[uint64]*member) (leader uint64) {
 	return leader
 }
 
-// A follower whose disk stands still applies nothing. What the others have committed since it can
-// tell all the same.
+// A follower whose disk hangs applies nothing, but Committed must still return the group's current
+// commit index.
 func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var stalled atomic.Uint64 // the node whose disk stands still
+		var stalled atomic.Uint64 // the id of the node whose disk hangs
 		goes := make(chan struct{})
 		resume := sync.OnceFunc(func() {
 			stalled.Store(0)
 			close(goes)
 		})
 		ms := cluster(t, 3, func(m *member) {
-			m.opts.SegmentBytes = 1 << 20 // in memory
+			m.opts.SegmentBytes = 1 << 20 // small segments, because the files are in memory
 			m.opts.FS = errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 				if op.Kind == errorfs.OpFileSyncData && stalled.Load() == m.opts.NodeID {
 					<-goes
@@ -45,7 +45,7 @@ func TestANodeWhoseDiskStallsTellsWhatTheOthersHaveCommitted(t *testing.T) {
 				return nil
 			}))
 		})
-		t.Cleanup(resume) // a node does not stop before its disk goes on
+		t.Cleanup(resume) // a node cannot stop while its disk hangs
 		leader := led(t, ms)
 		slow := ms[leader%3+1]
 		stalled.Store(slow.opts.NodeID)

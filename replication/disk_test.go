@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
-// faultyFS fails operations of one kind with err while on.
+// faultyFS returns a file system on which operations of one kind fail with err while on is true.
 func faultyFS(on *atomic.Bool, kind errorfs.OpKind, err error) vfs.FS {
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if on.Load() && op.Kind == kind {
@@ -61,8 +61,8 @@ func TestFullDiskTurnsTheNodeReadOnlyUntilThereIsRoom(t *testing.T) {
 	})
 }
 
-// More is submitted at once than may be unapplied, so that some wait for room in the window when
-// the disk is found full: which it is only once all are submitted.
+// The submits exceed the window of unapplied bytes, so some are blocked when the disk fills. The
+// disk reports ENOSPC only after all of them have started.
 func TestASubmitThatWaitsWhenTheDiskFillsIsAnsweredOnceThereIsRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const submits = 100
@@ -161,7 +161,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	})
 }
 
-// hangingFS has fdatasync wait for answer, which is closed in the end, while on.
+// hangingFS returns a file system whose fdatasync, while on is true, blocks until answer is closed.
 func hangingFS(on *atomic.Bool, answer <-chan struct{}) vfs.FS {
 	return errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if on.Load() && op.Kind == errorfs.OpFileSyncData {

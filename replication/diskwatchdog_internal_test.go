@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// TestADiskThatSaysWhatItWaitsForIsGivenTime: a full one answers once there is room, however long
-// that takes.
-func TestADiskThatSaysWhatItWaitsForIsGivenTime(t *testing.T) {
+// The disk watchdog must not end the process while the disk is merely full, however long that
+// lasts.
+func TestTheWatchdogToleratesAFullDisk(t *testing.T) {
 	var fatal error
 	o := Options{NodeID: 1, Dir: "somewhere", Fatal: func(err error) { fatal = err }}
 	o.EnsureDefaults()

@@ -5,7 +5,7 @@ import "testing"
 func TestFeedFramesThatWaitToBeAppliedAreBounded(t *testing.T) {
 	const want = queuedFeedBytesMax / feedBytes
 	g := &Group{apply: &applier{}}
-	for range 2 { // the room returns once the frames are taken
+	for range 2 { // the second round checks that processed frames free their space
 		for range 10 * want {
 			g.queueFeed(&feedFrame{}, feedBytes)
 		}

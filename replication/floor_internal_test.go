@@ -6,7 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// durableTo is a machine whose newest checkpoint is after an entry.
+// durableTo is a fake state machine whose newest checkpoint is at index.
 type durableTo struct {
 	Machine
 	index uint64
@@ -29,7 +29,7 @@ func TestLogIsKeptBehindSnapshotsThatAreOnTheirWay(t *testing.T) {
 	g, _ := bare(1)
 	g.machine = durableTo{index: 100}
 	g.env.opts.FollowerLagBytes = 1
-	const much = 1 << 30 // of log after the entries: no follower holds them
+	const much = 1 << 30 // so much log follows that the entries are not kept for a slow follower
 	for _, step := range []struct {
 		what  string
 		begin func()
@@ -47,7 +47,7 @@ func TestLogIsKeptBehindSnapshotsThatAreOnTheirWay(t *testing.T) {
 	}
 }
 
-// sending is a leader that sends node 2 a snapshot at entry index.
+// sending returns a leader that is sending node 2 a snapshot at index.
 func sending(lag int64, elections int, index uint64) (*Group, *retention) {
 	g, _ := bare(1)
 	g.env.opts.FollowerLagBytes, g.env.opts.ElectionTicks = lag, elections
@@ -56,7 +56,7 @@ func sending(lag int64, elections int, index uint64) (*Group, *retention) {
 	return g, g.retain(2, index)
 }
 
-// write lets the leader append bytes, the last of them entry index's.
+// write records that the leader has appended bytes to its log, ending with the entry at index.
 func (g *Group) write(index uint64, bytes int64) {
 	g.appended.bytes += bytes
 	g.appended.samples = append(g.appended.samples, sample{index, g.appended.bytes})
@@ -195,12 +195,12 @@ func TestAStreamThatEndsLateDoesNotEndTheRetentionOfANewerOne(t *testing.T) {
 	}
 }
 
-// TestPlacesInTheLogAreRememberedFarBackAndWithinBounds holds what is remembered against the truth.
+// This test compares the sampled byte offsets of entries with the exact ones.
 func TestPlacesInTheLogAreRememberedFarBackAndWithinBounds(t *testing.T) {
 	const lag, size = 1 << 20, 1500
 	var a appended
 	total := int64(0)
-	ends := []int64{0} // by index
+	ends := []int64{0} // the exact end offset of each entry, by index
 	for index := uint64(1); index <= 400*lag/size; index++ {
 		total += size
 		ends = append(ends, total)
@@ -220,7 +220,7 @@ func TestPlacesInTheLogAreRememberedFarBackAndWithinBounds(t *testing.T) {
 	}
 }
 
-func TestWhatWasOverwrittenInTheLogIsNotAPlaceInIt(t *testing.T) {
+func TestSamplesOfOverwrittenEntriesAreDropped(t *testing.T) {
 	var a appended
 	entry := func(index uint64) []*pb.Entry { return []*pb.Entry{{Index: new(index), Data: make([]byte, 100)}} }
 	for _, index := range []uint64{1, 2, 3, 2} {

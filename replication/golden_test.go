@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// A membership as machines keep it and snapshots carry it, under its own number.
+// The golden file pins the encoding of a membership, as stored in state machines and snapshots, for
+// its format version.
 func TestAMembershipLooksAsItsFormatSays(t *testing.T) {
 	m := membership{
 		raft: &pb.ConfState{
@@ -23,8 +24,7 @@ func TestAMembershipLooksAsItsFormatSays(t *testing.T) {
 		confVersion, m.encode(), confVersion, membership{}.encode()))
 }
 
-// What nodes say to each other, under the number in the transport's hello. The kinds of frame are
-// the transport's.
+// The golden file pins the payloads of the frames between nodes, for transport.Version.
 func TestFramesBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	say := func(kind transport.Kind, b []byte) { fmt.Fprintf(&now, "%d kind %d %x\n", transport.Version, kind, b) }

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// holdsRig is holds with a clock and a volume of the test's.
+// holdsRig wraps holds with a fake clock and a fake volume usage.
 type holdsRig struct {
 	*holds
 	t     *testing.T
@@ -34,7 +34,7 @@ func newHoldsRig(t *testing.T) *holdsRig {
 	return r
 }
 
-// open is a start of the node.
+// open loads the holds as a starting node does.
 func (r *holdsRig) open() {
 	o := Options{FS: r.fs, Dir: "/", Wall: func() time.Time { return r.clock }}
 	o.EnsureDefaults()
@@ -47,7 +47,7 @@ func (r *holdsRig) open() {
 
 func (r *holdsRig) pass(d time.Duration) { r.clock = r.clock.Add(d) }
 
-// one is the report of the only hold; the group's log begins at first.
+// one returns the report of the only hold, for a log that begins at index first.
 func (r *holdsRig) one(first uint64) Hold {
 	r.t.Helper()
 	list := r.report([]log.SegmentInfo{
@@ -72,7 +72,7 @@ func TestAHoldKeepsWhatTheStandbyHasNotRead(t *testing.T) {
 			t.Errorf("entries of group %d up to %d: needed %v, want %v", c.group, c.last, got, c.want)
 		}
 	}
-	r.note("standby", 0, 1, 40) // made anew
+	r.note("standby", 0, 1, 40) // a recreated standby reports a lower position
 	if !r.needs(1, 50) {
 		t.Error("a place that is lower than before is not believed")
 	}
@@ -163,7 +163,7 @@ func TestAHoldOfAStandbyThatIsGoneForGoodIsForgotten(t *testing.T) {
 	}
 	listed()
 	r.pass(holdForgotten)
-	r.open() // a restart does not make the standby heard of again
+	r.open() // a restart must not reset the time of the standby's last contact
 	if r.pass(time.Hour); !listed() {
 		t.Error("it is forgotten early")
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// imagesRig is images in memory; an image is an empty folder.
+// imagesRig wraps images on an in-memory file system. Each image is an empty directory.
 type imagesRig struct {
 	*images
 	t  *testing.T
@@ -23,7 +23,7 @@ func newImagesRig(t *testing.T) *imagesRig {
 	return r
 }
 
-// open is a start of the node.
+// open loads the images as a starting node does.
 func (r *imagesRig) open() {
 	r.t.Helper()
 	r.images = newImages(&Options{FS: r.fs, ImageDir: "images"})
@@ -32,7 +32,7 @@ func (r *imagesRig) open() {
 	}
 }
 
-// made makes an image of a state of group 1.
+// made creates an image of group 1 at the applied index limit.
 func (r *imagesRig) made(limit uint64) {
 	r.t.Helper()
 	r.begun++
@@ -51,7 +51,7 @@ func (r *imagesRig) numbers() (list []uint64) {
 	return list
 }
 
-// files are those in the images' folder.
+// files lists the images' directory.
 func (r *imagesRig) files() []string {
 	r.t.Helper()
 	names, err := r.fs.List("images")
@@ -64,13 +64,13 @@ func (r *imagesRig) files() []string {
 
 func at(index uint64) map[uint64]uint64 { return map[uint64]uint64{1: index} }
 
-// TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore: the older goes only when the newer
-// is reached, and a third is not made meanwhile.
+// The older image is deleted only when the standbys have reached the newer one, and no third image
+// is made until then.
 func TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore(t *testing.T) {
 	r := newImagesRig(t)
 	for _, c := range []struct {
 		what  string
-		has   int // images
+		has   int // number of existing images
 		f     following
 		drop  int
 		more  bool
@@ -106,9 +106,8 @@ func TestTheNewestImageIsKeptThatEveryStandbyHasReachedAndOneMore(t *testing.T) 
 	}
 }
 
-// TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed: content that was live in it when
-// the image was begun must be readable.
-func TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed(t *testing.T) {
+// Message bodies that were live when an image was begun must stay readable while that image exists.
+func TestASpentSegmentIsKeptUntilOlderImagesAreGone(t *testing.T) {
 	r := newImagesRig(t)
 	s := log.SegmentInfo{ID: 7, Bytes: 100, Groups: []log.GroupRange{{Group: 1, First: 2, Last: 9}}}
 	if r.spend(s); r.need(s.ID) || r.spent(7) || r.spentBytes() != 0 {
@@ -118,7 +117,7 @@ func TestASegmentIsKeptForAnImageUntilTheImageIsYoungerThanTheNeed(t *testing.T)
 	if r.spend(s); !r.need(s.ID) || !r.spent(7) || r.spentBytes() != 100 {
 		t.Error("a segment is not kept that the state of now has only just ceased to need")
 	}
-	r.made(25) // its state does not need it either
+	r.made(25) // a later image, which does not need the segment
 	if !r.need(s.ID) {
 		t.Error("it is not kept for the older image")
 	}
@@ -139,7 +138,7 @@ func TestImagesOutliveARestartAndWhatIsNotWholeGoes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(r.fs.MkdirAll("images/3", 0o755)) // killed before its record
+	must(r.fs.MkdirAll("images/3", 0o755)) // an image whose record was never written
 	r.made(41)
 	must(r.fs.RemoveAll("images/3.json"))
 	r.begun = 9
@@ -161,7 +160,7 @@ func TestImagesOutliveARestartAndWhatIsNotWholeGoes(t *testing.T) {
 	}
 }
 
-// TestAnImageThatWasDroppedDoesNotComeBackWithAPowerCut: the log drops segments that it needs.
+// A dropped image must not reappear, because the log then drops the segments that the image needs.
 func TestAnImageThatWasDroppedDoesNotComeBackWithAPowerCut(t *testing.T) {
 	r := newImagesRig(t)
 	r.made(12)

@@ -9,13 +9,13 @@ import (
 	"time"
 )
 
-func TestWhoInsistsHearsOfTheEffectAtOnceAndSendsAgainWhatIsLost(t *testing.T) {
+func TestInsistResendsLostCommandsAndReturnsOnTheirEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := bare(1)
 		sent, applied := 0, new(atomic.Bool)
 		lossy := func(commands []byte) error {
 			if sent++; sent < 3 || string(commands) != "x" {
-				return nil // as where no node leads
+				return nil // drop the commands, as a group without a leader does
 			}
 			go func() {
 				time.Sleep(time.Millisecond)
@@ -34,7 +34,7 @@ func TestWhoInsistsHearsOfTheEffectAtOnceAndSendsAgainWhatIsLost(t *testing.T) {
 	})
 }
 
-func TestWhoInsistsInVainHearsWhy(t *testing.T) {
+func TestInsistReturnsTheCauseOfItsFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := bare(1)
 		never := func() bool { return false }

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// elected is a bare group whose raft, in memory, leads as its only voter; node 2 is a learner.
+// elected returns a group with in-memory Raft storage, in which node 1 is the leader and only
+// voter, and node 2 a learner.
 func elected(t *testing.T) *Group {
 	t.Helper()
 	g, _ := bare(1)
@@ -161,7 +162,8 @@ func TestAnEntryIsBoundedButForASingleBatch(t *testing.T) {
 	}
 }
 
-// Raft counts an entry that it sends within propose as a byte.
+// Raft's byte limit sees only the one-byte placeholder of a new entry, so the limit on messages
+// must bound the data in flight.
 func TestAFollowerThatDoesNotAnswerIsSentABoundedAmount(t *testing.T) {
 	g, _ := leading()
 	if c := g.config(0); c.MaxInflightMsgs*entryBytesMax > inflightBytes || c.MaxInflightMsgs < 4*entriesInFlight {
@@ -193,9 +195,9 @@ func TestLeadershipIsNotHandedToANodeThatIsSilent(t *testing.T) {
 	}
 }
 
-func TestAWordOfALaterTermIsNotTakenBack(t *testing.T) {
+func TestAnExpectFrameOfAnEarlierTermIsIgnored(t *testing.T) {
 	g, _ := bare(1)
-	g.term = 5 // raft may hear of the next term last
+	g.term = 5 // Expect frames of later terms may arrive before Raft learns of those terms
 	g.expected(3, expectation{7, 1, 4})
 	g.expected(2, expectation{6, 1, 1})
 	if g.target.leader != 3 || g.target.next != 4 {
@@ -203,7 +205,7 @@ func TestAWordOfALaterTermIsNotTakenBack(t *testing.T) {
 	}
 }
 
-// keptLog keeps what is to be written.
+// keptLog is a fake log that records its writes.
 type keptLog struct {
 	GroupLog
 	writes []log.Write
@@ -221,7 +223,7 @@ func TestASnapshotIsOnDiskBeforeItIsInstalled(t *testing.T) {
 	}
 }
 
-func TestBehindMuchAsMuchGathers(t *testing.T) {
+func TestABusyLeaderWaitsUntilAsMuchIsPendingAsIsInFlight(t *testing.T) {
 	for _, c := range []struct {
 		entries, flying, pending int
 		goes                     bool

@@ -15,10 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/replication/simtest"
 )
 
-// place is where a reader of a group's log is.
+// place is a reader's position in a group's log.
 type place struct{ index, term, hash uint64 }
 
-// origin is where the log of a group begins.
+// origin returns the position at which a new group's log begins.
 func origin() place {
 	return place{1, 1, simtest.Codec().Hash(1, 1, nil)}
 }
@@ -32,7 +32,7 @@ func (m *member) read(at place, bytesMax int) replication.LinkRead {
 	return r
 }
 
-// readAll reads on until there is nothing more, and checks what it reads.
+// readAll reads the log from a position to its end, and verifies the entries.
 func (m *member) readAll(at place) (list []replication.LinkEntry, end place) {
 	m.t.Helper()
 	for {
@@ -112,7 +112,7 @@ func TestTheRollingHashIsKnownAfterARestart(t *testing.T) {
 		m.mustSubmit(0, 2000)
 		eventually(t, "applied", func() bool { return m.machine.Count() == 2000 })
 		before, _ := m.readAll(origin())
-		m.node.Hold("standby", 0, 0, origin().index) // or a restart, which begins a new segment, gives the old one back
+		m.node.Hold("standby", 0, 0, origin().index) // otherwise the old segment may be dropped after the restart
 		m.stop()                                     // makes a checkpoint: nothing is replayed
 		m.start()
 		defer m.stop()
@@ -123,7 +123,7 @@ func TestTheRollingHashIsKnownAfterARestart(t *testing.T) {
 	})
 }
 
-// standby is a member that is to follow another cluster.
+// standby starts a single-node standby, and attaches it.
 func standby(t *testing.T) *member {
 	m := options(t, 1)
 	m.opts.Standby = true
@@ -136,7 +136,7 @@ func standby(t *testing.T) *member {
 	return m
 }
 
-// follow replays what the source has.
+// follow replays all of the primary's entries on this standby.
 func (m *member) follow(source *member) {
 	m.t.Helper()
 	list, end := source.readAll(origin())
@@ -178,7 +178,7 @@ func TestAStandbyFollowsAndServesOnceItIsPromoted(t *testing.T) {
 		if s := m.group().Status(); !s.Standby || s.Position == 0 {
 			t.Errorf("status %+v", s)
 		}
-		m.stop() // what it is outlives the process
+		m.stop() // the standby role must survive a restart
 		m.start()
 		defer m.stop()
 		source.mustSubmit(500, 600)
@@ -223,8 +223,8 @@ func TestAnExportIsCutWhereItSaysItIs(t *testing.T) {
 	})
 }
 
-// TestTheLogIsKeptForAStandby: what a standby has not read stays, although nothing else needs it,
-// until the standby is forgotten.
+// Entries that a standby has not read stay in the log until its retention ends, even if nothing
+// else needs them.
 func TestTheLogIsKeptForAStandby(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -268,8 +268,8 @@ func TestTheLogIsKeptForAStandby(t *testing.T) {
 	})
 }
 
-// TestTheLogIsKeptForAnImage: content that was live when an image was begun stays although nothing
-// else needs it, until a newer image has taken its place.
+// Message bodies that were live when an image was begun stay in the log until a newer image
+// replaces it.
 func TestTheLogIsKeptForAnImage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -295,7 +295,7 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 			}
 		}
 		fill := slices.Repeat([][]byte{simtest.Bytes(10 << 10)}, 20)
-		first := m.group().Status().LastIndex + 1 // with content
+		first := m.group().Status().LastIndex + 1 // the first entry with a message body
 		submit(fill...)
 		eventually(t, "applied", func() bool { return m.machine.Count() == 20 })
 		eventually(t, "there is an image", func() bool {
@@ -303,7 +303,7 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 			list, err := filepath.Glob(filepath.Join(m.opts.ImageDir, "*.json"))
 			return err == nil && len(list) > 0
 		})
-		submit(append(fill, simtest.Settle())...) // the standby does not come to that
+		submit(append(fill, simtest.Settle())...) // the standby does not reach these entries
 		eventually(t, "settled", func() bool { return m.machine.Count() == 40 && m.live(1<<40) == 0 })
 		for seen := rounds.Load(); rounds.Load() < seen+10; {
 			time.Sleep(time.Millisecond)
@@ -319,9 +319,8 @@ func TestTheLogIsKeptForAnImage(t *testing.T) {
 	})
 }
 
-// TestTheFirstImageIsOfAStateThatTheNewStandbyHas: a checkpoint for the image would leave no state
-// at or before the standby's place, and a source that is lost before the standby comes to the image
-// could not be wound back.
+// The first image must not trigger a checkpoint. That would leave no state at or before the
+// standby's position, and a primary that failed before the standby caught up could not be rewound.
 func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -336,7 +335,7 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 		m.opts.Fenced = func() bool {
 			<-begin
 			return false
-		} // nothing is kept before this is answered
+		} // blocks the keeper, so that no image is made until begin is closed
 		m.start()
 		defer m.stop()
 		<-m.reg
@@ -350,7 +349,7 @@ func TestTheFirstImageIsOfAStateThatTheNewStandbyHas(t *testing.T) {
 		submit(1)
 		place := m.group().Status().Applied
 		m.node.Hold("standby", 0, 0, place)
-		submit(2) // the standby has not read that yet
+		submit(2) // move the state past the standby's position
 		close(begin)
 		select {
 		case state := <-states:
@@ -381,7 +380,7 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 			}
 		})
 		for _, m := range ms {
-			<-m.reg // connected to the leader
+			<-m.reg // a registered node is connected to the leader
 		}
 		want := word{"standby", 0, 77}
 		eventually(t, "every node hears", func() bool {
@@ -393,7 +392,7 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 				t.Errorf("node %d heard %+v, want %+v", i+1, got, want)
 			}
 		}
-		ms[1].node.Hold("another", 7, 0, 5) // one node hears of it, all hold
+		ms[1].node.Hold("another", 7, 0, 5) // log retention set on one node must spread to all
 		for _, m := range ms {
 			eventually(t, "every node holds", func() bool {
 				return slices.ContainsFunc(m.node.Holds(), func(h replication.Hold) bool {
@@ -404,7 +403,7 @@ func TestEveryNodeHearsHowFarAStandbyIs(t *testing.T) {
 	})
 }
 
-// TestAnyNodeOfAStandbyHandsOverWhatItHasRead: the leader proposes what the others forward.
+// A follower of the standby forwards the primary's entries, and its leader proposes them.
 func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := options(t, 1)
@@ -433,8 +432,8 @@ func TestAnyNodeOfAStandbyHandsOverWhatItHasRead(t *testing.T) {
 	})
 }
 
-// TestASourceRestoredFromABackupIsNotFollowed: its log was rewound and has grown again, to the same
-// index in the same term, but it is another log.
+// The restored primary's log grows back to the same index and term with different entries, so only
+// the rolling hash reveals the difference.
 func TestASourceRestoredFromABackupIsNotFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -470,7 +469,7 @@ func TestASourceRestoredFromABackupIsNotFollowed(t *testing.T) {
 	})
 }
 
-// restore makes one machine's state another's.
+// restore copies the state of one state machine to another through a snapshot.
 func restore(t *testing.T, from, to *simtest.Machine) {
 	t.Helper()
 	s, err := from.Snapshot()

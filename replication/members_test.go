@@ -124,7 +124,8 @@ func TestLeaderMovesOnRequestFromAnyNode(t *testing.T) {
 	})
 }
 
-// behind is a cluster of which a member that is down needs a snapshot, and the one that leads.
+// behind starts a cluster, stops a follower, and writes until that follower needs a snapshot. It
+// returns the follower and the leader.
 func behind(t *testing.T) (down, up *member) {
 	t.Helper()
 	ms := cluster(t, 3, func(m *member) {
@@ -163,7 +164,7 @@ func (m *member) writeUntilCut(index uint64) {
 	})
 }
 
-// write submits so many times 32 KiB.
+// write submits the given number of 32 KiB commands.
 func (m *member) write(times int) {
 	m.t.Helper()
 	for range times {
@@ -190,7 +191,7 @@ func TestFollowerTooFarBehindIsBroughtUpByASnapshot(t *testing.T) {
 	})
 }
 
-// stalling is a machine whose first snapshot is not staged before it may be.
+// stalling is a state machine whose first Stage blocks until may is closed.
 type stalling struct {
 	*simtest.Machine
 	begun, may chan struct{}
@@ -216,7 +217,7 @@ func TestLogIsGivenBackThoughAFollowerDoesNotTakeItsSnapshot(t *testing.T) {
 		<-s.begun
 		cut := up.group().Status().LastIndex
 		up.write(128)
-		up.writeUntilCut(cut + 1) // beyond the snapshot that is on its way
+		up.writeUntilCut(cut + 1) // truncate the log beyond the stalled snapshot
 		free()
 		eventually(t, "caught up", func() bool { return down.machine.Fingerprint() == up.machine.Fingerprint() })
 	})
@@ -254,8 +255,7 @@ func TestLogIsGivenBackWhenNothingInItIsLive(t *testing.T) {
 	})
 }
 
-// observed is a machine that has something happen when the log's keeper looks what is live, and
-// counts the checkpoints it asks for.
+// observed is a state machine that runs a hook at each call of Live, and counts the checkpoints.
 type observed struct {
 	*simtest.Machine
 	looked      func(references int)
@@ -273,7 +273,8 @@ func (o observed) Checkpoint(done func(error)) bool {
 	return o.Machine.Checkpoint(done)
 }
 
-// A snapshot that is cut while the keeper looks for what is live may need what was so a moment ago.
+// A snapshot that pins the log while the keeper checks a segment for live bodies may need bodies
+// that were live a moment before.
 func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := options(t, 1)
@@ -308,7 +309,7 @@ func TestLogThatIsPinnedWhileItIsLookedThroughIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-pinned
-		for round, at := int64(1), checkpoints.Load(); round <= 2; round++ { // the one that looked is over, and another one
+		for round, at := int64(1), checkpoints.Load(); round <= 2; round++ { // wait for the keeper's current round and one more
 			fill()
 			eventually(t, "a checkpoint", func() bool { return checkpoints.Load() >= at+round })
 		}
@@ -329,7 +330,7 @@ func TestSurvivorsAreMovedOutWhenTheLogIsOverItsBounds(t *testing.T) {
 		m.start()
 		defer m.stop()
 		<-m.reg
-		submit := func(commands ...[]byte) { // an entry of their own
+		submit := func(commands ...[]byte) { // waits until they are applied, so that separate calls share no entry
 			before := m.machine.Count()
 			for _, c := range commands {
 				if err := m.group().Submit(c, 1); err != nil {
@@ -464,7 +465,7 @@ func TestStoppedGroupHoldsUpNeitherCheckpointsNorTheStop(t *testing.T) {
 			t.Fatal(err)
 		}
 		eventually(t, "stopped", func() bool { return m.group().Status().Error != "" })
-		if err := m.node.Stop(context.Background()); err != nil { // no bound: it has to end by itself
+		if err := m.node.Stop(context.Background()); err != nil { // no deadline: Stop must return by itself
 			t.Error(err)
 		}
 	})

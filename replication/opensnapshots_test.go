@@ -145,7 +145,7 @@ func TestStopClosesEverySnapshot(t *testing.T) {
 				<-one.reg
 				check := prepare(t, stopScene{one, counts})
 				eventually(t, "a snapshot is taken", func() bool { return counts.taken.Load() > 0 })
-				expired, cancel := context.WithCancel(t.Context()) // no checkpoint waits behind the snapshot
+				expired, cancel := context.WithCancel(t.Context()) // so that Stop does not wait for a checkpoint, which the snapshot blocks
 				cancel()
 				node := one.node
 				one.node = nil

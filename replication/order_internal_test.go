@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// lateLog is a log whose writes come to the disk, one after the other, when the test says so.
+// lateLog is a fake log whose writes complete in order, when the test releases them.
 type lateLog struct {
 	GroupLog
 	done []func()
@@ -22,7 +22,7 @@ func (l *lateLog) sync() {
 	l.done = l.done[1:]
 }
 
-// slowInstall is a machine that has something happen while it installs a snapshot.
+// slowInstall is a state machine that calls meanwhile during Install.
 type slowInstall struct {
 	Machine
 	meanwhile func()
@@ -39,14 +39,13 @@ func (slowInstall) Stamp() int64                     { return 0 }
 func (slowInstall) NextDeadline() int64              { return 0 }
 func (slowInstall) Fingerprint() uint64              { return 0 }
 
-// storedResponse is a response to raft, told from others by its number.
+// storedResponse returns a storage response to Raft that is identified by n.
 func storedResponse(n uint64) []*pb.Message {
 	return []*pb.Message{{Type: pb.MsgStorageAppendResp.Enum(), To: new(uint64(1)), Index: new(n)}}
 }
 
-// installing is a group whose apply goroutine has something left to do, with response 9. Behind
-// that it has handed its log a snapshot, whose response is 1, and three more writes with responses
-// 2 to 4.
+// installing returns a group with queued apply work, whose response is number 9. Its log has a
+// pending snapshot with response 1, followed by three writes with responses 2 to 4.
 func installing() (*Group, *lateLog) {
 	g, _ := bare(1)
 	l := &lateLog{}
@@ -70,8 +69,8 @@ func installing() (*Group, *lateLog) {
 	return g, l
 }
 
-// inOrder is what has come to the group's goroutine: responses by their numbers, and 0 for what it
-// installed.
+// inOrder drains the group's inbox, and returns the responses' numbers, with 0 for the report of an
+// installation.
 func inOrder(g *Group) (out []uint64) {
 	events, _ := g.in.take(nil)
 	for _, e := range events {
@@ -88,8 +87,8 @@ func inOrder(g *Group) (out []uint64) {
 func TestResponsesOfTheLogDoNotOvertakeAnInstallation(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		// How many writes come to the disk before the installation begins, while it goes on, and while
-		// its response is handed over.
+		// The number of writes that complete before the installation, during it, and while its response
+		// is delivered.
 		ahead, meanwhile, told int
 	}{
 		{"all are there before", 3, 0, 0},

@@ -52,7 +52,7 @@ func TestTheLogThatALeaderKeepsForAFollowerIsKeptByItsSuccessor(t *testing.T) {
 	successor.ticks = 300
 	successor.commit = 100
 	successor.takeNotice(l)
-	successor.takeNotice(notice{term: 5, to: 3, from: 7}) // it has the log that was kept for itself
+	successor.takeNotice(notice{term: 5, to: 3, from: 7}) // a notice about the new leader itself must be ignored
 	successor.inheritRetained()
 	got := successor.snapshots.retained[2]
 	if len(successor.snapshots.retained) != 1 || got == nil || got.index != from || got.seen != sent || got.goal != 100 || got.sending {

@@ -19,10 +19,10 @@ import (
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
-// sink is a network that keeps what was sent.
+// sink is a fake network that records the frames sent.
 type sink struct {
 	sent []transport.Frame
-	to   []uint64 // of each that was ever sent
+	to   []uint64 // the receiver of every frame sent
 	down bool
 }
 
@@ -52,7 +52,7 @@ func (s *sink) batches(t *testing.T) []uint64 {
 	return out
 }
 
-// bare is a group that is nothing but its routing: no raft, no log.
+// bare returns a group without Raft or a log, for testing how batches are routed.
 func bare(self uint64) (*Group, *sink) {
 	net := &sink{}
 	o := &Options{
@@ -139,7 +139,7 @@ func TestLeaderTakesNoBatchBeforeItsLeaderUpIsApplied(t *testing.T) {
 
 func TestControlCommandsGoToTheLeaderWhereverItIs(t *testing.T) {
 	g, net := bare(1)
-	g.sendControl([]byte("lost")) // no leader: nowhere to go
+	g.sendControl([]byte("lost")) // without a leader the commands are dropped
 	g.leader = 2
 	g.sendControl([]byte("sent"))
 	if len(net.sent) != 1 {
@@ -160,8 +160,8 @@ func TestControlCommandsGoToTheLeaderWhereverItIs(t *testing.T) {
 func TestLeaderTakesOnlyTheNextBatchOfANode(t *testing.T) {
 	g, net := leading()
 	for _, f := range []forward{
-		{incarnation: 7, seq: 3}, // repeated
-		{incarnation: 6, seq: 4}, // of a process that is gone
+		{incarnation: 7, seq: 3}, // a duplicate batch
+		{incarnation: 6, seq: 4}, // from an earlier incarnation
 		{incarnation: 7, seq: 6}, // a gap
 		{incarnation: 7, seq: 7}, // still the same gap
 	} {
@@ -181,7 +181,7 @@ func TestLeaderTakesOnlyTheNextBatchOfANode(t *testing.T) {
 	}
 }
 
-func TestWordThatCouldNotBeSentIsSentLater(t *testing.T) {
+func TestADroppedExpectFrameIsSentAgain(t *testing.T) {
 	g, net := leading()
 	net.down = true
 	g.tell(2)
@@ -243,7 +243,7 @@ func TestBatchesAreSentAgainOnANewConnectionAndNeverOnATimeOut(t *testing.T) {
 	}
 }
 
-func TestBatchesWaitForTheWordOfANewLeader(t *testing.T) {
+func TestBatchesWaitForANewLeadersExpectFrame(t *testing.T) {
 	g, net := follower(t, 2)
 	net.batches(t)
 	g.term = 6
@@ -312,7 +312,7 @@ func TestSubmitBlocksBeforeRaftWouldDropAnything(t *testing.T) {
 		command := make([]byte, bulkSubmitBytes/2)
 		accepted := 0
 		go func() {
-			for accepted < 4*windowBytes/len(command) && s.submit(command, 1, false) == nil { // bounded, should the bound not hold
+			for accepted < 4*windowBytes/len(command) && s.submit(command, 1, false) == nil { // ends even if the window never blocks
 				accepted++
 			}
 		}()
@@ -340,7 +340,7 @@ func TestBlockedSubmitFailsWhenTheRegistrationIsLostThoughANewOneCame(t *testing
 		go func() { err = s.submit([]byte("x"), 1, false) }()
 		synctest.Wait()
 		s.mu.Lock()
-		s.losses++ // a loss and a new registration before the sleeper wakes
+		s.losses++ // simulate a lost and renewed registration before the blocked submit wakes
 		s.bytes = 0
 		s.room.Broadcast()
 		s.mu.Unlock()
@@ -373,7 +373,7 @@ func TestSubmitterSealsWhileFewBatchesFlyOrAtItsBounds(t *testing.T) {
 	}
 }
 
-// On a slow disk, a confirm would otherwise take an extra commit.
+// If a batch had to wait for an earlier one, a confirm on a slow disk would take an extra commit.
 func TestBatchesAndEntriesLeaveEveryMillisecondWhileCommitsAreSlow(t *testing.T) {
 	var now time.Duration
 	s := newSubmitter(func() {}, func() time.Duration { return now })
@@ -419,7 +419,7 @@ func TestCommandsThatMayComeLaterWaitForCompanyAndNotForLong(t *testing.T) {
 		if got := s.take(nil); woken.Load() != 1 || len(got) != 1 || string(got[0].commands) != "ab" {
 			t.Fatalf("woken %d, taken %v", woken.Load(), got)
 		}
-		time.Sleep(laterDelay / 2) // on the test's own clock
+		time.Sleep(laterDelay / 2)
 		_ = s.submit([]byte("c"), 1, true)
 		time.Sleep(laterDelay - time.Microsecond)
 		if synctest.Wait(); woken.Load() != 1 {
@@ -630,14 +630,14 @@ func TestInboxBoundsWhatPeersSend(t *testing.T) {
 	for range 3 {
 		in.put(event{kind: eventStep, size: peerBytesMax / 2})
 	}
-	in.put(event{kind: eventStored}) // the node's own are never dropped
+	in.put(event{kind: eventStored}) // local events are never dropped
 	if events, _ := in.take(nil); len(events) != 3 {
 		t.Errorf("%d events kept", len(events))
 	}
 }
 
-// A node that starts listens before it has read who its members are. Whoever came then would be let
-// in, and its word for its own address taken over the one that is configured.
+// A starting node listens before it has loaded its membership. If it admitted peers then, it would
+// accept any node, and prefer the address that the peer claims to the configured one.
 func TestNobodyIsAdmittedBeforeTheMembersAreKnown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{NodeID: 1}

@@ -13,7 +13,7 @@ import (
 
 const (
 	groupMark = "group"
-	// groupsAtEnd bounds the groups of a run.
+	// groupsAtEnd is the maximum number of groups in a run.
 	groupsAtEnd = 4
 	// bulletinDelay is the longest time by which a node without a replica learns of an entry.
 	bulletinDelay = time.Second

@@ -7,22 +7,22 @@ import (
 	"github.com/understudy-mq/understudy/internal/simnet"
 )
 
-// road leads from a node of the standby to a node of the source.
+// road is the network path between a node of the standby and a node of the primary.
 type road struct{ standby, source int }
 
 func standbyName(node int) string { return fmt.Sprintf("standby-%d", node) }
 func sourceName(node int) string  { return fmt.Sprintf("source-%d", node) }
 
-// network connects the standby with the source.
+// network is the simulated network between the standby and the primary.
 type network struct {
 	*simnet.Network
 	mu   sync.Mutex
-	heal map[road]func() // of the roads that are cut
+	heal map[road]func() // for each cut path, the function that restores it
 }
 
 func newNetwork() *network { return &network{Network: simnet.New(0), heal: map[road]func(){}} }
 
-// set cuts a road, or opens it.
+// set cuts or restores the path between two nodes.
 func (n *network) set(r road, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

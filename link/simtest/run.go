@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/link"
 )
 
-// Run lets the pair live through trouble, has the standby take over in the way that the seed says,
-// and audits what came of it.
+// Run injects faults while clients publish, then performs a switchover or a forced promotion as the
+// seed decides, and checks the result.
 func (w *World) Run() error {
 	defer w.stop()
 	w.live(time.Duration(2+w.rng.IntN(8)) * time.Second)
@@ -43,7 +43,8 @@ func (w *World) Run() error {
 		w.prefix())
 }
 
-// narrow leaves one road from the standby to the source: that is enough, whoever leads.
+// narrow cuts all paths between the clusters except one, and checks that the standby still catches
+// up, whichever of its nodes leads.
 func (w *World) narrow() error {
 	if _, already := w.promoted(); already {
 		return nil
@@ -53,7 +54,7 @@ func (w *World) narrow() error {
 	w.cutOff()
 	w.mu.Lock()
 	w.network.set(road{w.rng.IntN(nodes), w.rng.IntN(nodes)}, false)
-	for _, g := range w.standby { // only a replica reads
+	for _, g := range w.standby { // give every node a replica, because only replicas read
 		g.without = noNode
 		w.spread(g)
 	}
@@ -64,7 +65,7 @@ func (w *World) narrow() error {
 	return w.caughtUp()
 }
 
-// follows heals everything, and waits until the standby has what the source has.
+// follows heals all faults, and waits until the standby has caught up with the primary.
 func (w *World) follows() error {
 	w.heal()
 	return w.caughtUp()
@@ -81,19 +82,20 @@ func (w *World) caughtUp() error {
 	})
 }
 
-// cancelled is a switchover that does not come about: its caller gives up, at whatever point.
+// cancelled starts a switchover whose caller gives up at a random point, and checks that the
+// primary resumes service.
 func (w *World) cancelled() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Duration(1+w.rng.IntN(300))*time.Millisecond)
 	defer cancel()
 	w.heal()
-	if w.rng.IntN(2) == 0 { // the source is out of reach before it is asked, or once it is fenced
+	if w.rng.IntN(2) == 0 { // cut the primary off at a random time, before or after it is fenced
 		cut := time.AfterFunc(time.Duration(w.rng.IntN(300))*time.Millisecond, w.cutOff)
 		defer cut.Stop()
 	}
 	healed := time.AfterFunc(3*time.Second, w.heal)
 	defer healed.Stop()
 	err := w.conductors[w.rng.IntN(nodes)].Switchover(ctx, time.Second)
-	if _, promoted := w.promoted(); promoted { // it says so, or that it goes on
+	if _, promoted := w.promoted(); promoted { // the promotion came before the cancellation, so any result is valid
 		w.Met["switches that came first"]++
 		return nil
 	}
@@ -112,8 +114,8 @@ func (w *World) cancelled() error {
 	return errors.Join(err, w.follows())
 }
 
-// planned is a switchover while trouble goes on; it is asked for again where it is cancelled. It
-// has lost nothing of the clients'.
+// planned performs a switchover under faults, and retries it if it is cancelled. It checks that no
+// published message was lost.
 func (w *World) planned() error {
 	if _, already := w.promoted(); already {
 		return nil
@@ -121,7 +123,7 @@ func (w *World) planned() error {
 	w.Met["planned switches"]++
 	done := make(chan error, 1)
 	first := w.rng.IntN(nodes)
-	if w.seed%4 == 1 { // just before the fence
+	if w.seed%4 == 1 { // add a group just before the primary is fenced
 		w.mu.Lock()
 		w.addGroup()
 		w.mu.Unlock()
@@ -162,8 +164,8 @@ func (w *World) promoted() (int, bool) {
 	return w.promotedGroup()
 }
 
-// forced: the source is gone, some nodes of the standby are asked to promote it, while nothing of
-// it reaches the source.
+// forced cuts the standby off from the primary, and requests a promotion on one or more of its
+// nodes at once.
 func (w *World) forced() error {
 	if _, already := w.promoted(); already {
 		return nil
@@ -174,7 +176,7 @@ func (w *World) forced() error {
 	}
 	w.cutOff()
 	w.mu.Lock()
-	w.sourceDead = w.rng.IntN(2) == 0 // else it goes on, and its clients with it
+	w.sourceDead = w.rng.IntN(2) == 0 // otherwise the isolated primary keeps accepting publishes
 	clear(w.apart)
 	w.mu.Unlock()
 	if !w.sourceDead {
@@ -200,9 +202,9 @@ func (w *World) forced() error {
 	return w.bounded()
 }
 
-// lagging leaves nothing of the source to be reached but a node that does not know what the others
-// commit: it is slow, or cut off from them, or it was stopped, and answers what waited before it
-// hears anything.
+// lagging lets the standby reach only one node of the primary, which does not know the latest
+// commits. That node is slow, or partitioned from its peers, or paused and answers the waiting
+// requests as soon as it resumes.
 func (w *World) lagging() {
 	w.heal()
 	w.cutOff()
@@ -217,8 +219,8 @@ func (w *World) lagging() {
 		w.network.set(road{n, far}, false)
 	}
 	w.mu.Unlock()
-	for end := time.Now().Add(time.Duration(w.rng.IntN(5000)) * time.Millisecond); time.Now().Before(
-		end); time.Sleep(20 * time.Millisecond) {
+	end := time.Now().Add(time.Duration(w.rng.IntN(5000)) * time.Millisecond)
+	for ; time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		w.mu.Lock()
 		w.publish(uint64(w.rng.IntN(len(w.source))))
 		w.mu.Unlock()
@@ -229,8 +231,8 @@ func (w *World) lagging() {
 	time.Sleep(time.Duration(w.rng.IntN(100)) * time.Millisecond)
 }
 
-// bounded checks what each node would report: everything that was committed before the moment that
-// its lag names is here.
+// bounded checks each node's recovery point: the standby must have every entry that the primary
+// committed before that time.
 func (w *World) bounded() error {
 	for node, l := range w.links {
 		for _, f := range l.Followers() {
@@ -256,7 +258,7 @@ func (w *World) bounded() error {
 	return w.err
 }
 
-// prefix checks that the standby's groups are a prefix of the source's.
+// prefix checks that each group of the standby has replayed a prefix of the primary's log.
 func (w *World) prefix() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -11,9 +11,8 @@ var (
 	runsFlag = flag.Uint64("runs", 40, "how many seeds to run")
 )
 
-// TestSimulatedPairLosesNothingThatItMayNotLose is the whole of package link under partitions,
-// broken connections, slow nodes and changes of leaders, to the end of a switchover or of a
-// promotion.
+// This test runs package link under partitions, broken connections, slow nodes and leader changes,
+// until a switchover or a promotion is complete.
 func TestSimulatedPairLosesNothingThatItMayNotLose(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {

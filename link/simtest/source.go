@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// What entries of the source begin with: a fence, that it is taken back, one for good, and a
-// client's.
+// The prefixes of the simulated primary's entries: a switchover's fence, its cancellation, a
+// permanent fence, and a client's message.
 const (
 	fenceMark   = "fence:"
 	openMark    = "open:"
@@ -23,23 +23,23 @@ const (
 	messageMark = "message "
 )
 
-// committed is an entry of the source's log.
+// committed is an entry of the primary's log.
 type committed struct {
 	entry.Position
 	data []byte
 	at   time.Time
 }
 
-// sourceGroup is a group of the source; World.mu guards it.
+// sourceGroup models a Raft group of the primary. World.mu guards it.
 type sourceGroup struct {
-	entries []committed // the first has index 2
+	entries []committed // the first entry has index 2
 	applied [nodes]uint64
-	owed    [nodes]uint64 // what a node that is cut off from the others, or stopped, does not know of
+	owed    [nodes]uint64 // the index that a partitioned or paused node will apply when it rejoins
 	moved   [nodes]chan struct{}
-	fence   string           // the switch for which it is fenced
-	cancel  string           // the one that was taken back last
+	fence   string           // the switchover for which the group is fenced
+	cancel  string           // the last switchover that was cancelled
 	without int              // the node that has no replica, or noNode
-	by      entry.Generation // who was promoted in its place
+	by      entry.Generation // the promoted cluster that has fenced the group permanently
 }
 
 func newSourceGroup() *sourceGroup {
@@ -51,7 +51,7 @@ func newSourceGroup() *sourceGroup {
 	return g
 }
 
-// at is the place after the first n entries.
+// at returns the log position after the first n entries.
 func (g *sourceGroup) at(n int) entry.Position {
 	if n == 0 {
 		return entry.Origin()
@@ -74,8 +74,8 @@ func (w *World) commit(group uint64, data string) {
 	}
 }
 
-// reach has a node of the source apply a group up to an entry, or once it hears of the others
-// again. w.mu is held.
+// reach makes a node of the primary apply a group up to index. For a partitioned or paused node,
+// that is deferred until it rejoins. w.mu is held.
 func (w *World) reach(g *sourceGroup, node int, index uint64) {
 	if w.alone[node] || w.stopped[node] {
 		g.owed[node] = max(g.owed[node], index)
@@ -86,7 +86,7 @@ func (w *World) reach(g *sourceGroup, node int, index uint64) {
 	g.moved[node] = make(chan struct{})
 }
 
-// rejoin ends what is wrong with a node of the source. w.mu is held.
+// rejoin ends the partition or pause of a node of the primary. w.mu is held.
 func (w *World) rejoin(node int) {
 	w.alone[node] = false
 	w.stopped[node] = false
@@ -95,7 +95,7 @@ func (w *World) rejoin(node int) {
 	}
 }
 
-// runs waits while a node of the source is stopped.
+// runs blocks while a node of the primary is paused.
 func (w *World) runs(node int) {
 	for {
 		w.mu.Lock()
@@ -108,7 +108,7 @@ func (w *World) runs(node int) {
 	}
 }
 
-// sourceLog is a group as a source node has it.
+// sourceLog is one group's log as a node of the primary sees it.
 type sourceLog struct {
 	w     *World
 	group uint64
@@ -155,8 +155,8 @@ func (l sourceLog) Status() replication.Status {
 	return replication.Status{Applied: g.applied[l.node], Leader: 1, Remote: l.node == g.without}
 }
 
-// Committed is what a majority says is committed; a node that is cut off from the others does not
-// hear it.
+// Committed returns the group's commit index. It blocks while the node is partitioned from its
+// peers.
 func (l sourceLog) Committed(ctx context.Context) (uint64, error) {
 	for {
 		l.w.pause(5 * time.Millisecond)
@@ -182,7 +182,7 @@ func (l sourceLog) Changed() <-chan struct{} {
 	return l.w.source[l.group].moved[l.node]
 }
 
-// sourceNode is what a source node's server asks for.
+// sourceNode implements the interfaces that the link server of a primary's node depends on.
 type sourceNode struct {
 	w    *World
 	node int
@@ -207,7 +207,8 @@ func (s sourceNode) identity() source.Identity {
 
 var errAlone = errors.New("no majority answers")
 
-// Drain fences every group for a switch, one after the other, or opens them again.
+// Drain fences the groups for a switchover one after another, or lifts the fences if it is
+// cancelled.
 func (s sourceNode) Drain(_ context.Context, d wire.Drain) (wire.DrainAnswer, error) {
 	for group := uint64(0); group < uint64(len(s.w.logs(s.node))); group++ {
 		s.w.runs(s.node)
@@ -232,12 +233,12 @@ func (s sourceNode) Drain(_ context.Context, d wire.Drain) (wire.DrainAnswer, er
 			s.w.commit(group, fenceMark+d.Switch)
 		}
 		s.w.mu.Unlock()
-		s.w.pause(100 * time.Millisecond) // the standby may see some of the fences only
+		s.w.pause(100 * time.Millisecond) // let the standby observe a primary that is only partly fenced
 	}
 	return wire.DrainAnswer{State: "fenced"}, nil
 }
 
-// Fence fences the source for good, where the cuts are places of its log.
+// Fence fences the primary permanently, after checking that the cuts are positions in its log.
 func (s sourceNode) Fence(_ context.Context, f wire.Fence) (wire.FenceAnswer, error) {
 	s.w.mu.Lock()
 	defer s.w.mu.Unlock()
@@ -257,7 +258,8 @@ func (s sourceNode) Fence(_ context.Context, f wire.Fence) (wire.FenceAnswer, er
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-// publish is what clients do: it commits an entry to a group that takes it. w.mu is held.
+// publish commits a client's message to a group, unless the primary is dead or the group is fenced.
+// w.mu is held.
 func (w *World) publish(group uint64) {
 	if g := w.source[group]; !w.sourceDead && g.fence == "" && g.by.Number == 0 {
 		w.published++

@@ -12,14 +12,14 @@ import (
 
 // standbyGroup is a group of the standby; World.mu guards it.
 type standbyGroup struct {
-	now      link.Standing        // as a majority has it
-	seen     [nodes]link.Standing // as each node has applied it
+	now      link.Standing        // the committed state
+	seen     [nodes]link.Standing // the state that each node has applied
 	moved    [nodes]chan struct{}
-	version  uint64 // of now
+	version  uint64 // counts the changes of the committed state
 	versions [nodes]uint64
 	leader   int
 	without  int      // the node that has no replica, or noNode
-	replayed [][]byte // of the source's entries, from index 2 on
+	replayed [][]byte // the data of the replayed entries, from index 2 on
 	cut      time.Time
 }
 
@@ -32,7 +32,8 @@ func newStandbyGroup(leader int) *standbyGroup {
 	return g
 }
 
-// spread has every node see the group as it is now, its leader at once. w.mu is held.
+// spread delivers the group's committed state to its leader at once, and to the other nodes after a
+// delay. w.mu is held.
 func (w *World) spread(g *standbyGroup) {
 	g.version++
 	now := g.now
@@ -40,7 +41,7 @@ func (w *World) spread(g *standbyGroup) {
 	listed := len(w.standby)
 	for node := range g.seen {
 		see := func() {
-			if version > g.versions[node] { // words may overtake one another
+			if version > g.versions[node] { // updates may arrive out of order
 				g.seen[node] = now
 				g.versions[node] = version
 				if g == w.standby[0] {
@@ -61,7 +62,7 @@ func (w *World) spread(g *standbyGroup) {
 	}
 }
 
-// takes has a group's leader take an entry of the source. w.mu is held.
+// takes replays an entry of the primary in a standby's group, if it is the next one. w.mu is held.
 func (w *World) takes(group uint64, e entry.Replay) {
 	g := w.standby[group]
 	if g.now.Role != link.Standby || e.Source != sourceID || g.now.Position.Next(e.Position.Term, e.Inner) != e.Position {
@@ -82,7 +83,7 @@ func (w *World) takes(group uint64, e entry.Replay) {
 	w.spread(g)
 }
 
-// carries has a group carry out a command of its own. w.mu is held.
+// carries applies one of the standby's own commands to a group. w.mu is held.
 func (w *World) carries(group uint64, cmd entry.Command) {
 	g := w.standby[group]
 	s := &g.now
@@ -121,7 +122,7 @@ func (w *World) carries(group uint64, cmd entry.Command) {
 	w.spread(g)
 }
 
-// closedAt fails where a standby promotes itself for a switchover and the source is open. w.mu is
+// closedAt fails the run unless every group of the primary is fenced for the switchover. w.mu is
 // held.
 func (w *World) closedAt(id string) {
 	for group, g := range w.source {
@@ -207,8 +208,8 @@ type replica struct {
 
 func (r replica) Standing() link.Standing { return r.member.Standing(r.group) }
 
-// Replay hands entries to the group's leader. They are lost where it cannot be reached, or is no
-// longer the leader when they come.
+// Replay sends entries to the group's leader. They are lost if the leader is unreachable, or
+// changes before they arrive.
 func (r replica) Replay(entries []entry.Replay) error {
 	r.w.mu.Lock()
 	defer r.w.mu.Unlock()

@@ -20,34 +20,34 @@ import (
 )
 
 const (
-	nodes     = 3 // of each cluster
-	groups    = 2 // at first
+	nodes     = 3 // nodes in each cluster
+	groups    = 2 // groups at the start of a run
 	sourceID  = "the-source"
 	standbyID = "the-standby"
 
-	// lagMax is how many milliseconds later a source node that does not lead (all but the first) may
-	// see an entry.
+	// lagMax is the longest delay, in milliseconds, with which a follower of the primary applies an
+	// entry. The first node is the leader.
 	lagMax = 4000
 
-	// timeout bounds, in simulated time, how long the standby may take for what it can do.
+	// timeout limits each wait for the standby, in simulated time.
 	timeout = 2 * time.Minute
 )
 
-// World is a source and its standby.
+// World is a simulated primary and its standby.
 type World struct {
 	seed    uint64
-	rng     *rand.Rand // what happens: the driver's alone
+	rng     *rand.Rand // chooses the events; only the goroutine of Run uses it
 	network *network
 
 	mu         sync.Mutex
-	jitter     *rand.Rand // how long things take
+	jitter     *rand.Rand // chooses the delays
 	source     []*sourceGroup
 	standby    []*standbyGroup
 	listed     [nodes]int           // the number of groups that each node of the standby has replayed
 	apart      map[[2]int]bool      // nodes of the standby that do not reach one another
-	lags       [nodes]time.Duration // of the source: how much later a node sees an entry, at most
-	alone      [nodes]bool          // of the source: cut off from the others, which go on
-	stopped    [nodes]bool          // of the source: does nothing, and does not know of it
+	lags       [nodes]time.Duration // the longest delay with which each node of the primary applies an entry
+	alone      [nodes]bool          // the primary's nodes that are partitioned from their peers
+	stopped    [nodes]bool          // the primary's nodes that are paused, as by SIGSTOP
 	sourceDead bool
 	published  int
 	err        error
@@ -56,11 +56,11 @@ type World struct {
 	conductors []*link.Conductor
 	stop       func()
 
-	// Met counts what a run met with.
+	// Met counts the faults and events of a run, by name.
 	Met map[string]int
 }
 
-// New starts both clusters; dir is a folder for the run's files.
+// New starts both clusters. dir is a directory for the run's files.
 func New(seed uint64, dir string) (*World, error) {
 	w := &World{
 		seed:    seed,
@@ -81,7 +81,7 @@ func New(seed uint64, dir string) (*World, error) {
 	return w, w.start(token)
 }
 
-// start runs the servers of the source's nodes, and the links and conductors of the standby's.
+// start runs the servers of the primary's nodes, and the links and conductors of the standby's.
 func (w *World) start(token string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -129,19 +129,19 @@ func (w *World) start(token string) error {
 			_ = s.Close()
 		}
 		running.Wait()
-		time.Sleep(time.Second) // a server does not wait for what its connections are at
+		time.Sleep(time.Second) // http.Server.Close does not wait for running handlers
 	}
 	return nil
 }
 
-// fail keeps the first thing that went wrong. w.mu is held.
+// fail records the run's first error. w.mu is held.
 func (w *World) fail(format string, args ...any) {
 	if w.err == nil {
 		w.err = fmt.Errorf(format, args...)
 	}
 }
 
-// after does something in a while, most at the latest, with w.mu held.
+// after calls do with w.mu held, after a random delay of at most limit.
 func (w *World) after(limit time.Duration, do func()) {
 	time.AfterFunc(time.Duration(w.jitter.Int64N(int64(limit)+1)), func() {
 		w.mu.Lock()
@@ -150,7 +150,7 @@ func (w *World) after(limit time.Duration, do func()) {
 	})
 }
 
-// pause lets a little time pass, most at the most.
+// pause sleeps for a random time below limit.
 func (w *World) pause(limit time.Duration) {
 	w.mu.Lock()
 	d := time.Duration(w.jitter.Int64N(int64(limit)))
@@ -158,10 +158,10 @@ func (w *World) pause(limit time.Duration) {
 	time.Sleep(d)
 }
 
-// reaches says whether two nodes of the standby reach one another. w.mu is held.
+// reaches reports whether two nodes of the standby can reach each other. w.mu is held.
 func (w *World) reaches(a, b int) bool { return !w.apart[[2]int{min(a, b), max(a, b)}] }
 
-// promotedGroup answers a group of the standby that is promoted. w.mu is held.
+// promotedGroup returns a promoted group of the standby, if there is one. w.mu is held.
 func (w *World) promotedGroup() (int, bool) {
 	for i, g := range w.standby {
 		if g.now.Role == link.Promoted {
@@ -171,7 +171,7 @@ func (w *World) promotedGroup() (int, bool) {
 	return 0, false
 }
 
-// live lets clients publish and trouble happen for a time.
+// live publishes messages and injects faults for the duration d.
 func (w *World) live(d time.Duration) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(time.Duration(w.rng.IntN(20)) * time.Millisecond) {
 		w.mu.Lock()
@@ -188,7 +188,7 @@ func (w *World) live(d time.Duration) {
 	}
 }
 
-// injectFault changes something for the worse or the better. w.mu is held.
+// injectFault starts or ends a random fault. w.mu is held.
 func (w *World) injectFault() {
 	r := road{w.rng.IntN(nodes), w.rng.IntN(nodes)}
 	switch w.rng.IntN(8) {
@@ -217,8 +217,8 @@ func (w *World) injectFault() {
 	}
 }
 
-// minority cuts a node of the source off from the others, or stops it: one at a time, so that a
-// majority goes on. w.mu is held.
+// minority partitions or pauses at most one node of the primary, and heals the others, so that a
+// majority keeps working. w.mu is held.
 func (w *World) minority() {
 	for n := range nodes {
 		w.rejoin(n)
@@ -233,7 +233,7 @@ func (w *World) minority() {
 	}
 }
 
-// heal ends all trouble.
+// heal ends all faults.
 func (w *World) heal() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -249,7 +249,7 @@ func (w *World) heal() {
 	}
 }
 
-// cutOff cuts the clusters from one another: the source is gone, or seems so.
+// cutOff cuts every path between the two clusters.
 func (w *World) cutOff() {
 	for s := range nodes {
 		for n := range nodes {
@@ -258,7 +258,8 @@ func (w *World) cutOff() {
 	}
 }
 
-// await waits until something holds, with w.mu held, or fails.
+// await polls a condition with w.mu held. It returns an error on a timeout, or if the run has
+// failed.
 func (w *World) await(what string, holds func() bool) error {
 	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		w.mu.Lock()

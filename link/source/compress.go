@@ -20,7 +20,7 @@ func compressing(next http.HandlerFunc) http.HandlerFunc {
 		c := &compressedRange{ResponseWriter: w}
 		next(c, r)
 		if c.out != nil {
-			_ = c.out.Close() // the caller counts the bytes
+			_ = c.out.Close() // the client detects a truncated range by its length
 		}
 	}
 }

@@ -15,19 +15,20 @@ import (
 // more often.
 const contactLasts = 3 * time.Second
 
-// Contacts is what callers of the link port have revealed in the last seconds.
+// Contacts summarizes the refusals, alerts and encryption settings seen on the link port in the
+// last few seconds.
 type Contacts struct {
 	Refused string // the host of a reader whose token is missing or wrong
 	// Unfenced is the host of a promoted cluster that tries to fence this one with a token that
 	// may only read.
 	Unfenced string
-	Alerts   []wire.Alert // of the standbys' nodes, by node
+	Alerts   []wire.Alert // the alerts of the standbys' nodes, sorted by node
 	// Plain and Encrypting name the readers by how they store the log. A standby whose nodes differ
 	// is in both.
 	Plain, Encrypting []string
 }
 
-// storage is how a reader stores the log.
+// storage records whether a reader encrypts the log that it stores.
 type storage struct {
 	reader    string
 	encrypted bool

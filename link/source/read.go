@@ -65,8 +65,9 @@ func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, log, q)
 }
 
-// acknowledges reports whether the positions of a read are a standby's in this cluster's log. A
-// node that has missed a switchover still asks for the log of its former primary.
+// acknowledges reports whether a read's position counts as an acknowledgement: the reader must be a
+// standby of this cluster. A node that has missed a switchover still asks for the log of its former
+// primary.
 func (s *Server) acknowledges(q wire.ReadRequest) bool {
 	return !wire.IsBackup(q.Reader) && (q.Cluster == "" || q.Cluster == s.o.Identity().Cluster)
 }
@@ -219,7 +220,7 @@ func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	}
 	id, now := s.o.Identity(), s.now().UnixMilli()
 	var proven map[uint64]uint64
-	// A note can make this cluster fence itself, so it needs the same token as a fence.
+	// A failover message can make this cluster fence itself, so it needs the same token as a fence.
 	paired := s.o.Failover != nil && q.Failover != nil && q.Cluster == id.Cluster && s.mayFence(r)
 	if paired {
 		s.o.Failover.Beat(q.Standby, q.Failover)

@@ -6,8 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// rewind answers where a former source was cut, and keeps the log from there on under the name that
-// it will read with.
+// rewind tells a former primary up to which entries this cluster had replayed its log, and starts
+// log retention for it from the promotion on.
 func (s *Server) rewind(w http.ResponseWriter, r *http.Request) {
 	var q wire.RewindRequest
 	if !s.decode(w, r, &q) {

@@ -23,8 +23,8 @@ func cutsOf(former string) func(string) ([]wire.Cut, error) {
 	}
 }
 
-// TestTheLogIsHeldForAFormerSourceFromThePlaceThatItIsTold: it begins to read only once it has
-// wound itself back.
+// Log retention must start with the rewind request, because the former primary reads only after it
+// has rewound.
 func TestTheLogIsHeldForAFormerSourceFromThePlaceThatItIsTold(t *testing.T) {
 	s, a := gatekeeper(t, "reads", "")
 	got := call(s, http.MethodPost, wire.PathRewind, "reads", `{"reader":"back","standby":"it","cluster":"former"}`)

@@ -27,24 +27,24 @@ import (
 )
 
 const (
-	seedsMax    = 2                // snapshots kept ready at a time: they take the room of the state
-	seedIdle    = 10 * time.Minute // a snapshot that nobody has asked for goes
-	seedTimeout = 5 * time.Second  // how long a request waits for a snapshot to be ready before it is told to ask again
+	seedsMax    = 2                // snapshots kept at once; each takes as much disk space as the state
+	seedIdle    = 10 * time.Minute // a snapshot expires after this long without a request
+	seedTimeout = 5 * time.Second  // how long a request waits for a snapshot before the client must ask again
 )
 
-// Exporter cuts a snapshot of a group; *replication.Group is one.
+// Exporter takes a snapshot of a group. *replication.Group implements it.
 type Exporter interface {
 	Export(ctx context.Context) (*replication.Export, error)
 }
 
-// Seeds are snapshots of the whole cluster that wait for their standbys, as files of this node.
-// They are not synced: no start takes them up, and a standby whose download a power cut broke off
-// begins with another seed.
+// Seeds stores snapshots of the whole cluster as local files, for standbys to download. The files
+// are not synced, because they are deleted at the next start; an interrupted download then begins
+// again with a new snapshot.
 type Seeds struct {
-	// Room says why there is no room for another seed on this node's disk, nil if there is. Nil is not
-	// asked.
+	// Room returns an error if this node's disk has no room for another snapshot. May be nil.
 	Room func() error
-	// Groups returns the groups of a seed: at first those that the Seeds were opened with.
+	// Groups returns the groups to include in a snapshot. The default returns those given to
+	// OpenSeeds.
 	Groups func() map[uint64]Exporter
 
 	fs     vfs.FS
@@ -53,19 +53,20 @@ type Seeds struct {
 	now    func() time.Time
 
 	mu    sync.Mutex
-	seeds map[string]*spool // by reader
+	seeds map[string]*spool // keyed by the reader's name
 }
 
-// spool is a seed that is being made, or ready.
+// spool is a cluster snapshot that is being written, or is ready for download.
 type spool struct {
 	wire.Seed
 	dir   string
-	ready chan struct{} // closed once Files is whole or err is set
+	ready chan struct{} // closed once Files is complete or err is set
 	err   error
 	used  time.Time
 }
 
-// OpenSeeds makes the place for snapshots at dir; what an earlier process left there goes.
+// OpenSeeds returns a Seeds that stores its files in dir, and deletes any that an earlier process
+// left there.
 func OpenSeeds(dir string, groups map[uint64]Exporter, logger *slog.Logger) (*Seeds, error) {
 	return OpenSeedsOn(vfs.Default, dir, groups, logger)
 }
@@ -81,7 +82,7 @@ func OpenSeedsOn(fs vfs.FS, dir string, groups map[uint64]Exporter, logger *slog
 
 var errTooManySeeds = errors.New("this node has reached its limit of initial snapshots: try again in 10 minutes, or use another node")
 
-// get answers the seed of a reader, which is begun where there is none.
+// get returns a reader's snapshot, and starts creating one if there is none.
 func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -100,7 +101,7 @@ func (s *Seeds) get(reader string, base wire.Seed) (*spool, error) {
 	return p, nil
 }
 
-// expire drops what failed or was not asked for in a while. s.mu is held.
+// expire deletes the snapshots that have failed or were not requested for seedIdle. s.mu is held.
 func (s *Seeds) expire() {
 	for reader, p := range s.seeds {
 		select {
@@ -115,8 +116,7 @@ func (s *Seeds) expire() {
 	}
 }
 
-// drop removes a reader's seed, unless it is still being made: that one goes when nobody asks for
-// it.
+// drop deletes a reader's snapshot. One that is still being written expires later.
 func (s *Seeds) drop(reader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,11 +164,13 @@ func (s *Seeds) write(p *spool, group uint64) (f wire.SeedFile, err error) {
 	sum := sha256.New()
 	f.Bytes, err = cut.WriteTo(io.MultiWriter(sum, out))
 	f.Position = wire.Position{Group: group, Position: entry.Position{Index: cut.Index(), Term: cut.Term(), Hash: cut.Hash}}
-	f.Stamp, f.Fingerprint, f.SHA256 = cut.Stamp, cut.Fingerprint, hex.EncodeToString(sum.Sum(nil))
+	f.Stamp = cut.Stamp
+	f.Fingerprint = cut.Fingerprint
+	f.SHA256 = hex.EncodeToString(sum.Sum(nil))
 	return f, errors.Join(err, out.Close())
 }
 
-// open finds a file of a seed that is ready.
+// open opens one group's file of a snapshot.
 func (s *Seeds) open(id, group string) (vfs.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,7 +188,8 @@ func (s *Seeds) open(id, group string) (vfs.File, error) {
 	return nil, os.ErrNotExist
 }
 
-// seed has a snapshot made, and answers its files once it is ready.
+// seed handles a snapshot request. It responds with the list of files if the snapshot is ready in
+// time, and otherwise with 202 Accepted.
 func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	var q wire.SeedRequest
 	if !s.decode(w, r, &q) {
@@ -222,8 +225,8 @@ func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	wire.WriteJSON(w, http.StatusOK, p.Seed)
 }
 
-// hold keeps the log from before the snapshot on, under the name that the standby will read with.
-// While the snapshot is fetched each request renews it.
+// hold starts log retention for a reader before its snapshot is taken. Each snapshot request renews
+// it.
 func (s *Server) hold(reader, standby string) {
 	s.mu.Lock()
 	known := s.readers[reader]
@@ -240,7 +243,7 @@ func (s *Server) hold(reader, standby string) {
 	s.note(reader, standby, 0, positions)
 }
 
-// seedFile answers a part of a group's snapshot, the one that its Range asks for.
+// seedFile serves the requested byte range of a group's snapshot.
 func (s *Server) seedFile(w http.ResponseWriter, r *http.Request) {
 	if s.o.Seeds == nil {
 		http.NotFound(w, r)

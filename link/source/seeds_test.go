@@ -20,11 +20,11 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// picture is a group's state that never changes.
+// picture is an Exporter whose snapshot is a fixed text.
 type picture struct {
 	text  string
 	err   error
-	ready chan struct{} // nil: at once
+	ready chan struct{} // if not nil, Export waits for this channel
 }
 
 func (p *picture) Export(context.Context) (*replication.Export, error) {
@@ -51,7 +51,7 @@ func (c cut) WriteWhole(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// seeding is a rig that serves seeds of a group 1.
+// seeding returns a test server that serves snapshots of group 1.
 func seeding(t *testing.T, p *picture) (*rig, *Seeds) {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "seeds")
@@ -68,7 +68,7 @@ func seeding(t *testing.T, p *picture) (*rig, *Seeds) {
 	return newRig(t, 5, func(o *Options) { o.Seeds = s }), s
 }
 
-// seed asks for a reader's seed until it is ready.
+// seedFor repeats a reader's snapshot request until the snapshot is ready.
 func (r *rig) seedFor(reader string) (s wire.Seed, status int) {
 	r.t.Helper()
 	for {
@@ -164,8 +164,8 @@ func TestASeedThatCannotBeMadeSaysWhyAndIsTriedAgain(t *testing.T) {
 	}
 }
 
-// Snapshots take the room of the state: few are kept, and those that nobody asks for go, files and
-// all.
+// Each snapshot takes as much disk space as the state, so only a few are kept, and unused ones are
+// deleted with their files.
 func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
 	r, s := seeding(t, &picture{text: "state"})
 	now := time.Unix(1_700_000_000, 0)
@@ -189,8 +189,8 @@ func TestSeedsAreFewAndThoseThatNobodyAsksForGo(t *testing.T) {
 	}
 }
 
-// The hold is of the standby's name and at the place where the log ends before the snapshot is cut;
-// asking again, while the snapshot is fetched, leaves it there.
+// Log retention starts under the standby's name, at the log's end before the snapshot. Repeating
+// the request during the download must not advance it.
 func TestASeedsHoldStaysWhereItBegan(t *testing.T) {
 	r, _ := seeding(t, &picture{text: "state"})
 	r.seedFor("reader")

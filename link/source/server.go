@@ -14,15 +14,15 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Log is a group's log as this node has it; *replication.Group is one.
+// Log is a group's log on this node. *replication.Group implements it.
 type Log interface {
-	// ReadLink reads what this node has applied after a place, at least one entry if there is any.
+	// ReadLink returns the applied entries after a position, at least one if there is any.
 	ReadLink(index, term, hash uint64, bytesMax int) (replication.LinkRead, error)
 	Status() replication.Status
-	// Committed is an entry beyond which nothing was committed anywhere when it was called; an error
-	// once ctx ends.
+	// Committed returns an index beyond which nothing was committed at the time of the call. It fails
+	// when ctx ends.
 	Committed(ctx context.Context) (index uint64, err error)
-	// Changed is closed when something of Status has changed.
+	// Changed returns a channel that is closed at the next change of Status.
 	Changed() <-chan struct{}
 }
 
@@ -40,7 +40,7 @@ var (
 	_ relayingLog = replication.LinkLog{}
 )
 
-// Identity is whose log this is.
+// Identity describes the cluster whose log is served.
 type Identity struct {
 	Cluster    string
 	Generation entry.Generation
@@ -49,27 +49,27 @@ type Identity struct {
 	Fenced     bool
 }
 
-// Notes takes down how far readers are.
+// Notes records the readers' positions, for log retention and synchronous confirms.
 type Notes interface {
-	// Note says that a reader has everything up to these positions, and the feature level that its
-	// members can read.
+	// Note records that a reader has all entries up to these positions, and the feature level that its
+	// members support.
 	Note(reader, standby string, level uint64, positions []wire.Position)
-	// Done says that a reader needs nothing any more.
+	// Done ends a reader's log retention.
 	Done(reader string)
-	// Returned says that the former source, a cluster's UUID, is coming back as a reader.
+	// Returned records that the former primary with this UUID is rejoining as a standby.
 	Returned(former string)
-	// Held is what this node's log keeps for a reader; nil for nothing.
+	// Held returns the state of a reader's log retention on this node, or nil if it has none.
 	Held(reader string) *wire.Hold
-	// Hurried says whether somebody waits for the reader's next position (a confirm mode), so that
-	// nothing is to be gathered.
+	// Hurried reports whether confirms in the group wait for the standby, so that entries must be sent
+	// without a batching delay.
 	Hurried(group uint64) bool
 }
 
-// Failover exchanges the notes of automatic failover with standbys that may fence.
+// Failover exchanges the messages of automatic failover with standbys that may fence.
 type Failover interface {
-	// Beat takes the note of a beat of the standby with the given UUID.
+	// Beat receives the failover message in a heartbeat of the standby with the given UUID.
 	Beat(standby string, note []byte)
-	// Answer returns the note for the answer to a beat.
+	// Answer returns the failover message for the answer to a heartbeat.
 	Answer() []byte
 }
 
@@ -82,14 +82,15 @@ type Options struct {
 	CurrentLogs func() map[uint64]Log
 	Identity    func() Identity
 	Notes       Notes
-	Switch      Switch // what drains and fences
-	Seeds       *Seeds // nil: no seed is served
-	// Cuts are where the former source, a cluster's UUID, was cut at this cluster's promotion, with
-	// the log that follows still here; nil: there was none. Errors that wrap ErrConflict do not pass.
+	Switch      Switch // handles drain and fence requests
+	Seeds       *Seeds // nil disables initial snapshots
+	// Cuts returns the positions up to which this cluster had replayed the former primary with the
+	// given UUID, provided that the log since the promotion still exists. Errors that wrap ErrConflict
+	// are permanent. If Cuts is nil, rewinding is not offered.
 	Cuts   func(former string) ([]wire.Cut, error)
-	Read   *Tokens // who may read; nil with Open
-	Fence  *Tokens // who may also fence
-	Open   bool    // the listener itself has proved who calls (a client certificate): no token is needed to read
+	Read   *Tokens // tokens that allow reading; may be nil if Open is set
+	Fence  *Tokens // tokens that allow reading and fencing
+	Open   bool    // the listener checks client certificates, so reading needs no token
 	Logger *slog.Logger
 	// Trusted reports whether a caller has a pinned key, which may read and fence. May be nil.
 	Trusted func(*http.Request) bool
@@ -97,7 +98,7 @@ type Options struct {
 	Alert func() *wire.Alert
 }
 
-// Server answers the link's routes.
+// Server is the HTTP handler of the link port.
 type Server struct {
 	o        Options
 	mux      *http.ServeMux
@@ -107,19 +108,19 @@ type Server struct {
 
 	mu      sync.Mutex
 	readers map[string]*Reader
-	warned  time.Time // of a token that was refused
+	warned  time.Time // when a refused token was last logged as a warning
 }
 
-// Reader is a standby that reads here.
+// Reader is a standby or backup that reads from this node.
 type Reader struct {
 	Name, Standby string
 	Seen          time.Time
 	Level         uint64
 	Positions     map[uint64]wire.Position
-	answers       map[uint64]time.Time // of the newest answer to a read, by group
+	answers       map[uint64]time.Time // when a read was last answered, by group
 }
 
-// New makes a Server.
+// New returns a Server with the link's routes.
 func New(o Options) *Server {
 	if o.CurrentLogs == nil {
 		o.CurrentLogs = func() map[uint64]Log { return o.Logs }
@@ -144,7 +145,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 var _ http.Handler = (*Server)(nil)
 
-// reading lets those through that may read.
+// reading wraps a handler so that it requires permission to read.
 func (s *Server) reading(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -158,7 +159,7 @@ func (s *Server) reading(next http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// fencing lets those through that may fence.
+// fencing wraps a handler so that it requires permission to fence.
 func (s *Server) fencing(next http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		token := bearer(r)
@@ -193,18 +194,18 @@ func bearer(r *http.Request) string {
 }
 
 func (s *Server) refuse(w http.ResponseWriter, r *http.Request, status int, reason string) {
-	s.o.Logger.Log(r.Context(), s.gravity(status), "link request refused", "path", r.URL.Path,
+	s.o.Logger.Log(r.Context(), s.logLevel(status), "link request refused", "path", r.URL.Path,
 		"from", r.RemoteAddr, "status", status, "reason", reason)
 	s.contacts.noteRefusal(time.Now(), r, status)
 	wire.WriteJSON(w, status, wire.Refusal{Reason: reason})
 }
 
-// warnEvery is how often the log tells of tokens that are refused: who has a wrong one shows it
+// warnEvery limits the warnings about refused tokens, because a misconfigured standby retries
 // several times a second.
 const warnEvery = time.Minute
 
-// gravity is how loudly a refusal is logged.
-func (s *Server) gravity(status int) slog.Level {
+// logLevel returns the level at which to log a refusal.
+func (s *Server) logLevel(status int) slog.Level {
 	if status != http.StatusUnauthorized && status != http.StatusForbidden {
 		return slog.LevelDebug
 	}
@@ -217,7 +218,7 @@ func (s *Server) gravity(status int) slog.Level {
 	return slog.LevelWarn
 }
 
-// decode reads a request's body; it has answered already where it fails.
+// decode parses a request's JSON body. On failure it sends an error response and returns false.
 func (s *Server) decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	if err := wire.ReadJSON(r.Body, v); err != nil {
 		s.refuse(w, r, http.StatusBadRequest, err.Error())
@@ -226,7 +227,7 @@ func (s *Server) decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return true
 }
 
-// admits says why a standby that calls is not served: "" if it is.
+// admits returns the reason to refuse a reader, or "" if it may be served.
 func (s *Server) admits(reader, standby string) string {
 	id := s.o.Identity()
 	switch {
@@ -242,16 +243,16 @@ func (s *Server) admits(reader, standby string) string {
 	return ""
 }
 
-// RoleStandby is Identity's word for a cluster that replays another.
+// RoleStandby is the Identity.Role of a cluster that replays another.
 const RoleStandby = "standby"
 
-// Why a reader is not served.
+// Reasons for refusing a reader.
 const (
 	ReasonSelf    = "the source is the standby itself"
 	ReasonStandby = "this cluster is a standby itself: point --link-source at its primary"
 )
 
-// note takes down how far a reader is.
+// note records a reader's positions.
 func (s *Server) note(reader, standby string, level uint64, positions []wire.Position) {
 	s.o.Notes.Note(reader, standby, level, positions)
 	s.mu.Lock()
@@ -274,7 +275,7 @@ func (s *Server) note(reader, standby string, level uint64, positions []wire.Pos
 	}
 }
 
-// sinceAnswer is how long ago the reader was answered about the group last.
+// sinceAnswer returns the time since the reader's last read of the group was answered.
 func (s *Server) sinceAnswer(q wire.ReadRequest) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -284,7 +285,7 @@ func (s *Server) sinceAnswer(q wire.ReadRequest) time.Duration {
 	return pace
 }
 
-// answered notes that the reader is answered now.
+// answered records the time at which a read is answered.
 func (s *Server) answered(q wire.ReadRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -293,10 +294,10 @@ func (s *Server) answered(q wire.ReadRequest) {
 	}
 }
 
-// readersMax bounds the readers that are remembered: names come from outside.
+// readersMax limits the readers that are remembered, because callers choose their own names.
 const readersMax = 64
 
-// Readers are those that have called since the node started.
+// Readers returns the readers that have contacted this node since it started.
 func (s *Server) Readers() []Reader {
 	s.mu.Lock()
 	defer s.mu.Unlock()

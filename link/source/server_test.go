@@ -25,7 +25,7 @@ func (still) Status() replication.Status                { return replication.Sta
 func (still) Changed() <-chan struct{}                  { return nil }
 func (still) Committed(context.Context) (uint64, error) { return 1 << 40, nil }
 
-// asked notes what the source was asked to do.
+// asked records the calls that the server makes to its Notes and Switch.
 type asked struct {
 	notes, switches int
 	returned, done  string
@@ -45,7 +45,8 @@ func (a *asked) Fence(context.Context, wire.Fence) (wire.FenceAnswer, error) {
 	return wire.FenceAnswer{Fenced: true}, nil
 }
 
-// gatekeeper is a server with those tokens, "" for no file of the kind.
+// gatekeeper returns a server with the given read and fence tokens. "" means no token file of that
+// kind.
 func gatekeeper(t *testing.T, read, fence string) (*Server, *asked) {
 	t.Helper()
 	tokens := func(token string) *Tokens {
@@ -80,10 +81,10 @@ func call(s *Server, method, path, token, body string) *httptest.ResponseRecorde
 	return w
 }
 
-// seedless is what one who may ask for a seed is told by a server that serves none.
+// seedless is the status of an authorized snapshot request to a server that offers no snapshots.
 const seedless = http.StatusNotFound
 
-// What each token opens, on every route: nothing but what it is for.
+// Each token is tried on every route, and must grant only its own permissions.
 func TestATokenOpensWhatItIsForOnEveryRoute(t *testing.T) {
 	reading := map[string]string{
 		"POST " + wire.PathRead:         `{"reader":"r","after":{"Group":1}}`,
@@ -124,7 +125,7 @@ func TestATokenOpensWhatItIsForOnEveryRoute(t *testing.T) {
 	}
 }
 
-// Requests that make no sense are refused with a reason, and leave nothing behind.
+// Invalid requests are refused with a reason, and change no state.
 func TestRequestsThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
 	long := strings.Repeat("r", wire.NameBytesMax+1)
 	for name, c := range map[string]struct {
@@ -156,7 +157,7 @@ func TestRequestsThatMakeNoSenseAreRefusedWithTheReason(t *testing.T) {
 	}
 }
 
-// Names and groups come from outside.
+// Callers choose the reader names and group ids, so the server must limit how many it stores.
 func TestReadersThatAreRememberedAreFew(t *testing.T) {
 	s, _ := gatekeeper(t, "reads", "")
 	for i := range 3 * readersMax {

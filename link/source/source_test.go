@@ -21,14 +21,14 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// endless is a log that has n entries of ten bytes each, and gets more by grow.
+// endless is a fake log of n entries of ten bytes each. grow appends to it.
 type endless struct {
-	mu    sync.Mutex // for n and moved, which a timer may change
+	mu    sync.Mutex // guards n and moved, which a timer may change
 	n     uint64
 	fails uint64 // reading after this entry fails; 0 for never
-	lone  bool   // no majority can be asked
-	other bool   // what a reader has is another history
-	asked int    // for what is committed
+	lone  bool   // the node has no quorum, so Committed blocks
+	other bool   // reads report a mismatch with the reader's history
+	asked int    // counts the calls of Committed
 	moved chan struct{}
 }
 
@@ -60,7 +60,7 @@ func (l *endless) Changed() <-chan struct{} {
 	return l.moved
 }
 
-// Committed is further than what is applied.
+// Committed returns an index beyond the applied one.
 func (l *endless) Committed(ctx context.Context) (uint64, error) {
 	l.asked++
 	if l.lone {
@@ -84,7 +84,7 @@ type note struct {
 	at     []wire.Position
 }
 
-// noted is Notes.
+// noted is a Notes that records its calls.
 type noted struct {
 	list    []note
 	hurried bool
@@ -106,7 +106,7 @@ func (n *noted) Held(reader string) *wire.Hold {
 	return &wire.Hold{State: "extended", Holding: true, Held: 7, Left: 8}
 }
 
-// rig is a Server whose log is a group 1 of this test's.
+// rig is a Server with a fake log for group 1.
 type rig struct {
 	*Server
 	t     *testing.T
@@ -128,7 +128,7 @@ func newRig(t *testing.T, entries uint64, change func(*Options)) *rig {
 	return r
 }
 
-// post asks, with a token if that is not "".
+// post sends a request, with a bearer token unless token is "".
 func (r *rig) post(path, token string, body any) *httptest.ResponseRecorder {
 	r.t.Helper()
 	b, err := json.Marshal(body)
@@ -149,7 +149,7 @@ func ask(after uint64) wire.ReadRequest {
 		After: wire.Position{Group: 1, Position: entry.Position{Index: after}}}
 }
 
-// read asks for entries and answers what comes of it, whole.
+// read requests entries, and returns the complete decoded answer.
 func (r *rig) read(q wire.ReadRequest) (wire.Head, []wire.Item) {
 	r.t.Helper()
 	w := r.post(wire.PathRead, "", q)
@@ -200,7 +200,7 @@ func TestAReaderThatHasWaitedIsAnsweredAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, 5, nil)
 		r.read(ask(0))
-		for _, comes := range []time.Duration{time.Second, 5 * time.Millisecond} { // late, and sooner than the pace
+		for _, comes := range []time.Duration{time.Second, 5 * time.Millisecond} { // an entry arrives after or within the pace
 			begin := time.Now()
 			time.AfterFunc(comes, r.log.grow)
 			_, items := r.read(ask(r.log.Status().Applied))
@@ -246,7 +246,8 @@ func TestAnAnswerHoldsWhatWasAskedForAndNoMore(t *testing.T) {
 	}
 }
 
-// What was read before the log broke is whole; a log that cannot be read at all is said so.
+// If the log fails during an answer, the entries so far form a complete answer. If it fails at
+// once, the request gets an error.
 func TestALogThatCannotBeReadEndsTheAnswer(t *testing.T) {
 	r := newRig(t, 1<<20, nil)
 	r.log.fails = 1

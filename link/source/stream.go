@@ -25,7 +25,7 @@ const (
 	keepAlive = time.Second
 )
 
-// streams are the connections that the HTTP server has handed over.
+// streams tracks the upgraded connections, which the HTTP server no longer manages.
 type streams struct {
 	mu     sync.Mutex
 	open   int
@@ -67,7 +67,7 @@ type stream struct {
 	log     Log
 	request *http.Request
 	conn    net.Conn
-	read    wire.ReadRequest // its position follows the entries that were sent
+	read    wire.ReadRequest // the original request; its position advances as entries are sent
 	sent    atomic.Uint64    // the highest index that the reader may have received
 	pinned  bool             // the reader was admitted by a pinned key
 }
@@ -96,7 +96,7 @@ func (x *stream) serve(acks io.Reader) {
 	defer cancel()
 	_ = x.conn.SetDeadline(time.Now().Add(ackTimeout))
 	defer x.conn.Close()
-	context.AfterFunc(ctx, func() { // interrupts a write
+	context.AfterFunc(ctx, func() { // closing the connection interrupts a blocked write
 		defer panics.Recover(x.server.o.Logger, panics.Link, nil)
 		_ = x.conn.Close()
 	})

@@ -8,16 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// ErrConflict is what an error of Switch wraps that does not pass by itself: the request does not
-// fit this cluster.
+// ErrConflict is wrapped by the errors of Switch that a retry cannot resolve, because the request
+// conflicts with this cluster's state or history.
 var ErrConflict = errors.New("the request does not fit this cluster")
 
-// Switch carries out what a standby that takes over asks of its source.
+// Switch performs the primary's part of a switchover or failover, at the standby's request.
 type Switch interface {
-	// Drain drains and fences the cluster for a switchover, or takes both back; it answers how far
-	// that is, and is asked until it is done.
+	// Drain drains and fences the cluster for a switchover, or undoes both. It returns the progress so
+	// far, and is called repeatedly until it is done.
 	Drain(ctx context.Context, d wire.Drain) (wire.DrainAnswer, error)
-	// Fence fences the cluster for good, where the cuts are places of its own log.
+	// Fence fences the cluster permanently, provided that the cuts are positions in its own log.
 	Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer, error)
 }
 

@@ -17,10 +17,10 @@ import (
 // its successor.
 const tokensMax = 2
 
-// tokenBytesMin is the length that a new token must have.
+// tokenBytesMin is the minimum length of a new token.
 const tokenBytesMin = 16
 
-// Tokens are the secrets of a file, one a line, read again when the file changes.
+// Tokens holds the tokens of a file, one per line, and reloads them when the file changes.
 type Tokens struct {
 	host   platform.Host
 	path   string
@@ -36,8 +36,8 @@ type stamp struct {
 	size int64
 }
 
-// OpenTokens reads the file of tokens at path. Errors: a file that cannot be read, or holds more
-// than two.
+// OpenTokens reads the token file at path. It fails if the file is unreadable or has more than two
+// tokens.
 func OpenTokens(path string, logger *slog.Logger) (*Tokens, error) {
 	return OpenTokensOn(platform.Host{}, path, logger)
 }
@@ -54,7 +54,8 @@ func OpenTokensOn(host platform.Host, path string, logger *slog.Logger) (*Tokens
 	return t, nil
 }
 
-// read reads the file. A short token counts if the node started with it.
+// read parses the token file. A token that is too short is accepted only if the node started with
+// it.
 func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, err error) {
 	path := t.path
 	info, err := t.host.Stat(path)
@@ -88,11 +89,10 @@ func (t *Tokens) read(starting bool) (seen stamp, hashes [][sha256.Size]byte, er
 	return stamp{info.ModTime(), info.Size()}, hashes, nil
 }
 
-// any says whether there is a token at all; without one the routes do not exist. A nil Tokens has
-// none.
+// any reports whether at least one token is configured. A nil Tokens has none.
 func (t *Tokens) any() bool { return len(t.now()) > 0 }
 
-// has says whether presented is one of them.
+// has reports, in constant time, whether presented is a valid token.
 func (t *Tokens) has(presented string) bool {
 	sum := sha256.Sum256([]byte(presented))
 	found := 0
@@ -102,7 +102,8 @@ func (t *Tokens) has(presented string) bool {
 	return found == 1
 }
 
-// now answers the tokens as the file has them; where it cannot be read, as it last had them.
+// now returns the tokens' hashes, after reloading the file if it has changed. If the file cannot be
+// read, the previous tokens stay valid.
 func (t *Tokens) now() [][sha256.Size]byte {
 	if t == nil {
 		return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// write makes a file of tokens. Its time is set, so that two versions never look alike.
+// write writes a token file, with a distinct modification time for each version.
 func write(t *testing.T, path string, version int, lines ...string) {
 	t.Helper()
 	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
@@ -48,7 +48,7 @@ func TestTwoTokensAreGoodAtATimeAndTheFileMayChange(t *testing.T) {
 	if x.has("old") || !x.has("new") {
 		t.Error("a token that was taken out is good, or the one that stays is not")
 	}
-	write(t, path, 2, "a", "b", "c") // too many: no longer what anybody meant
+	write(t, path, 2, "a", "b", "c") // three tokens make the file invalid
 	if x.has("a") || !x.has("new") {
 		t.Error("a file that makes no sense is believed, or ends the former tokens")
 	}
@@ -75,7 +75,7 @@ func TestAFileOfTokensThatMakesNoSenseIsAnError(t *testing.T) {
 	}
 }
 
-// fencer is a Switch that does as it is told.
+// fencer is a stub of Switch.
 type fencer struct{}
 
 func (fencer) Drain(context.Context, wire.Drain) (wire.DrainAnswer, error) {

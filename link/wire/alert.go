@@ -1,7 +1,7 @@
 package wire
 
-// Alert is the worst problem of a node, which beats carry to the other cluster. It is for operators
-// only, and no decision depends on it.
+// Alert is a node's worst health problem, which heartbeats carry to the other cluster. It is for
+// operators only, and no decision depends on it.
 type Alert struct {
 	Node   string `json:"node"`
 	ID     string `json:"id"`

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// An answer to a read, under the number in its first line.
+// The golden file pins the encoding of an answer to a read, for the version in its first line.
 func TestAnAnswerLooksAsItsFormatSays(t *testing.T) {
 	var b bytes.Buffer
 	h := Head{
@@ -34,7 +34,7 @@ func TestAnAnswerLooksAsItsFormatSays(t *testing.T) {
 	golden.Check(t, "testdata/answer.golden", fmt.Sprintf("%q %x\n", magic, strings.TrimPrefix(b.String(), magic)))
 }
 
-// The questions in JSON and their answers, below /link/v1.
+// The golden file pins the JSON requests and responses of the /link/v1 routes.
 func TestMessagesLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	for _, x := range []struct {

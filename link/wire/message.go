@@ -15,31 +15,32 @@ import (
 const (
 	PathRead   = "/link/v1/read"   // ReadRequest, answered with a stream (Reader)
 	PathBeat   = "/link/v1/beat"   // Beat, answered with BeatAnswer
-	PathSeed   = "/link/v1/seed"   // SeedRequest, answered with Seed; its files lie below
+	PathSeed   = "/link/v1/seed"   // SeedRequest, answered with Seed; the files are served below this path
 	PathRewind = "/link/v1/rewind" // RewindRequest, answered with Rewind
 	PathDrain  = "/link/v1/drain"  // Drain, answered with DrainAnswer; needs a token that may fence
 	PathFence  = "/link/v1/fence"  // Fence, answered with FenceAnswer; needs a token that may fence
 )
 
-// Bounds of what is taken from the other side.
+// Limits on the input from the other cluster.
 const (
-	BodyBytesMax  = 2 << 20  // a request or an answer in JSON
-	ReadBytesMax  = 64 << 20 // entries in one answer to a read
-	WaitMillisMax = 30_000   // a long poll
-	NameBytesMax  = 128      // a reader's name
+	BodyBytesMax  = 2 << 20  // size of a JSON request or answer
+	ReadBytesMax  = 64 << 20 // size of the entries in one answer to a read
+	WaitMillisMax = 30_000   // duration of a long poll
+	NameBytesMax  = 128      // length of a reader's name
 )
 
-// backupPrefix begins the names of readers that are no standbys, but backups.
+// backupPrefix begins the name of every reader that is a backup rather than a standby.
 const backupPrefix = "backup-"
 
-// BackupName is the name by which the backup called id reads.
+// BackupName returns the reader name of the backup with the given id.
 func BackupName(id string) string { return backupPrefix + id }
 
-// IsBackup says whether a reader is a backup: no confirm waits for it, and no feature level. It
-// tells what is kept for it by its beats alone, for it reads ahead of what it has on disk.
+// IsBackup reports whether a reader is a backup. Neither confirms nor feature upgrades wait for a
+// backup. Only its heartbeats advance its log retention, because it reads ahead of the data that it
+// has synced.
 func IsBackup(reader string) bool { return strings.HasPrefix(reader, backupPrefix) }
 
-// Position is a place in a group's log of the source.
+// Position is a position in the log of one of the primary's groups.
 type Position struct {
 	Group uint64
 	entry.Position
@@ -47,16 +48,17 @@ type Position struct {
 
 // ReadRequest asks for the entries after a position. It acknowledges everything up to it.
 type ReadRequest struct {
-	Reader     string   `json:"reader"`            // the standby's name: its hold's key
-	Standby    string   `json:"standby,omitempty"` // the standby's cluster UUID: a source that is the standby itself refuses
-	Cluster    string   `json:"cluster,omitempty"` // the source's UUID as the position has it, "" for a first read
+	Reader     string   `json:"reader"`            // the standby's name, which identifies its log retention
+	Standby    string   `json:"standby,omitempty"` // the standby's cluster UUID, so that a cluster can refuse to serve itself
+	Cluster    string   `json:"cluster,omitempty"` // the UUID of the primary that After refers to; "" for a first read
 	After      Position `json:"after"`
 	BytesMax   int      `json:"bytes_max"`
 	WaitMillis int      `json:"wait_ms"`
 	Level      uint64   `json:"level"` // the feature level that all the standby's members can read
 }
 
-// Beat tells a source node how far a standby is in every group, so that it knows what to keep.
+// Beat is a heartbeat. It reports a standby's position in every group to a node of the primary,
+// which retains its log from there.
 type Beat struct {
 	Reader    string     `json:"reader"`
 	Standby   string     `json:"standby,omitempty"`
@@ -66,21 +68,22 @@ type Beat struct {
 	// Remote are the positions in the groups of which the standby's node has no replica. They may be
 	// outdated, so they serve proofs only.
 	Remote []Position `json:"remote,omitempty"`
-	// Prove are groups of which the node is to prove, if it can, what is committed (GroupBeat).
+	// Prove lists the groups for which the node should obtain a commit index that a quorum confirms;
+	// see GroupBeat.Committed.
 	Prove []uint64 `json:"prove,omitempty"`
-	// Done says that a backup needs nothing any more: what is kept for it may go.
+	// Done is set by a backup that has finished, to release its log retention and its snapshot.
 	Done bool `json:"done,omitempty"`
-	// Restorable is the moment (Unix ms) up to which a whole backup of Cluster can be restored.
+	// Restorable is the time (Unix ms) up to which a complete backup of Cluster can be restored.
 	Restorable int64 `json:"restorable,omitempty"`
-	// Encrypted says that the reader encrypts what it stores.
+	// Encrypted is set if the reader encrypts the data that it stores.
 	Encrypted bool `json:"encrypted,omitempty"`
 	// Alert is the worst problem of the standby's node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
-	// Failover is the note of automatic failover, which this package does not interpret.
+	// Failover is a message of automatic failover, which this package does not interpret.
 	Failover []byte `json:"failover,omitempty"`
 }
 
-// BeatAnswer is how far the source node is.
+// BeatAnswer is the response to a heartbeat: the identity and progress of the primary's node.
 type BeatAnswer struct {
 	Cluster    string           `json:"cluster"`
 	Generation entry.Generation `json:"generation"`
@@ -88,42 +91,42 @@ type BeatAnswer struct {
 	Role       string           `json:"role"`
 	Fenced     bool             `json:"fenced"`
 	Groups     []GroupBeat      `json:"groups"`
-	Hold       *Hold            `json:"hold,omitempty"` // what the node keeps for the standby
-	// Backups says that the node knows a backup from a standby (IsBackup). One that does not may have
-	// confirms wait for it.
+	Hold       *Hold            `json:"hold,omitempty"` // the node's log retention for this standby
+	// Backups is set if the node distinguishes backups from standbys (see IsBackup). An older node
+	// might make confirms wait for a backup.
 	Backups bool `json:"backups,omitempty"`
 	// Former is the cluster in whose place this one was promoted.
 	Former string `json:"former,omitempty"`
-	// Now is what the node's clock read when the beat came (Unix ms).
+	// Now is the node's time when the heartbeat arrived, in Unix ms.
 	Now int64 `json:"now,omitempty"`
 	// Alert is the worst problem of the answering node; nil for none.
 	Alert *Alert `json:"alert,omitempty"`
-	// Failover is the note of automatic failover, which this package does not interpret.
+	// Failover is a message of automatic failover, which this package does not interpret.
 	Failover []byte `json:"failover,omitempty"`
 }
 
-// Hold is what a source node's log keeps for a standby: replication.Hold, as the standby hears of
-// it.
+// Hold is the state of a node's log retention for a standby. It is the wire form of
+// replication.Hold.
 type Hold struct {
 	State   string `json:"state"` // reserved, extended, lost
 	Holding bool   `json:"holding"`
-	Reason  string `json:"reason,omitempty"` // why nothing is kept any more
+	Reason  string `json:"reason,omitempty"` // why the retention has ended
 	Held    int64  `json:"held_bytes"`
-	Left    int64  `json:"left_bytes"` // that the log may still grow by; -1 if that is not known
+	Left    int64  `json:"left_bytes"` // bytes by which the log may still grow; -1 if unknown
 }
 
-// GroupBeat is a source's group: what its node has applied, which says nothing of what others have,
-// and what is proven.
+// GroupBeat is the progress of one group on a node of the primary. Applied is only that node's
+// index, and other nodes may be further.
 type GroupBeat struct {
 	Group   uint64 `json:"group"`
 	Applied uint64 `json:"applied"`
-	Leads   bool   `json:"leads,omitempty"` // as far as it knows: it is the one that proves with the fewest words
-	// Committed is an entry beyond which nothing was committed anywhere in the source when the beat
-	// was sent: a majority has said so since it came (replication.Group.Committed), and the standby's
-	// position is a place of this log. 0: nothing is proven.
+	Leads   bool   `json:"leads,omitempty"` // the node believes that it leads, and so can confirm the commit index most cheaply
+	// Committed is an index beyond which the primary had committed nothing when the heartbeat was
+	// sent. It is set only if a quorum confirmed it after the heartbeat arrived
+	// (replication.Group.Committed) and this log contains the standby's position. Otherwise it is 0.
 	Committed uint64 `json:"committed,omitempty"`
-	// Relayed says that the node has no replica: it serves the group through another node, and
-	// Applied may be outdated.
+	// Relayed is set if the node has no replica: it serves the group through another node, and Applied
+	// may be outdated.
 	Relayed bool `json:"relayed,omitempty"`
 }
 
@@ -133,8 +136,8 @@ type SeedRequest struct {
 	Standby string `json:"standby,omitempty"`
 }
 
-// Seed is a set of snapshots that a source node keeps ready: one file a group, below
-// PathSeed/ID/GROUP, in ranges.
+// Seed describes an initial snapshot that a node of the primary has ready. It has one file per
+// group, served with range requests at PathSeed/ID/GROUP.
 type Seed struct {
 	ID         string           `json:"id"`
 	Cluster    string           `json:"cluster"`
@@ -142,80 +145,81 @@ type Seed struct {
 	Files      []SeedFile       `json:"files"`
 }
 
-// SeedFile is one group's snapshot: the position that it stands at, its size and the SHA-256 of its
-// bytes in hexadecimal.
+// SeedFile describes one group's snapshot: its log position, its size, and its SHA-256 in
+// hexadecimal.
 type SeedFile struct {
 	Position    Position `json:"position"`
-	Fingerprint uint64   `json:"fingerprint"` // of the state there
-	Stamp       int64    `json:"stamp"`       // of the newest entry there (Unix ms); 0 from a source that does not tell
+	Fingerprint uint64   `json:"fingerprint"` // the state's fingerprint at Position
+	Stamp       int64    `json:"stamp"`       // the state's timestamp in Unix ms; 0 if the primary does not send it
 	Bytes       int64    `json:"bytes"`
 	SHA256      string   `json:"sha256"`
 }
 
-// RewindRequest asks where this cluster's former source, Cluster, was cut when this one was
-// promoted in its place. The log is kept from there on under the name Reader, by which the former
-// source will read.
+// RewindRequest asks a promoted cluster up to which entries it had replayed its former primary,
+// Cluster. The promoted cluster then retains its log under the name Reader, with which the former
+// primary will read.
 type RewindRequest struct {
 	Reader  string `json:"reader"`
-	Standby string `json:"standby,omitempty"` // the UUID that the former source's nodes will have as a standby
+	Standby string `json:"standby,omitempty"` // the UUID that the former primary will have as a standby
 	Cluster string `json:"cluster"`
 }
 
-// Rewind is what a former source needs to know to wind its state back to the cuts and to go on from
-// there.
+// Rewind tells a former primary to which positions it must rewind, and from where it then
+// replicates.
 type Rewind struct {
 	Cluster    string           `json:"cluster"`
 	Generation entry.Generation `json:"generation"`
 	Cuts       []Cut            `json:"cuts"`
 }
 
-// Cut is where a group was cut: the place in the former source's log, the fingerprint of the state
-// there, and the place in the promoted cluster's log, which is the one before the promotion's own
-// entry.
+// Cut is the point at which a group was promoted. Former is the last entry replayed from the former
+// primary's log, and Fingerprint the state's fingerprint there. Here is the position just before
+// the promotion's entry in the promoted cluster's log.
 type Cut struct {
 	Former      Position `json:"former"`
 	Fingerprint uint64   `json:"fingerprint"`
 	Here        Position `json:"here"`
 }
 
-// Drain asks a source to take no new publishes and to deliver nothing new, for Millis at most, and
-// then to commit a fence in every group. Hosts are where its clients are to go.
+// Drain asks a primary to stop publishes and deliveries, to wait at most Millis for
+// acknowledgements, and then to commit a fence in every group. Hosts are the addresses to which its
+// clients should move.
 type Drain struct {
 	Standby string   `json:"standby"`
 	Cluster string   `json:"cluster"`
-	Switch  string   `json:"switch"` // the switch's UUID: the same one may be asked again
+	Switch  string   `json:"switch"` // the switchover's UUID, which makes the request repeatable
 	Millis  int64    `json:"drain_ms"`
 	Hosts   []string `json:"hosts,omitempty"`
-	// Cancelled takes the drain, and fences made by it, back. The standby has recorded that it will
-	// not promote itself.
+	// Cancelled asks the primary to end the drain and lift its fences. The standby has recorded that
+	// it will not promote itself.
 	Cancelled bool `json:"cancelled,omitempty"`
 }
 
-// DrainAnswer is how far the switch is on the source: draining, fencing, fenced, cancelled. Fences
-// are the groups' fence entries.
+// DrainAnswer is the state of a switchover on the primary: draining, fencing, fenced or cancelled.
+// Fences has the positions of the groups' fence entries.
 type DrainAnswer struct {
 	State  string     `json:"state"`
 	Fences []Position `json:"fences,omitempty"`
 }
 
-// Fence tells a former source that another cluster was promoted at these positions of its log.
+// Fence tells a former primary that another cluster was promoted at these positions of its log.
 type Fence struct {
 	Generation entry.Generation `json:"generation"`
-	Cluster    string           `json:"cluster"` // the source that is to be fenced
+	Cluster    string           `json:"cluster"` // the UUID of the cluster to fence
 	Cuts       []Position       `json:"cuts"`
 	Hosts      []string         `json:"hosts,omitempty"`
 	// Planned is set after a switchover: the former primary has no unreplicated messages.
 	Planned bool `json:"planned,omitempty"`
 }
 
-// FenceAnswer says whether the fence is committed in every group, or why not.
+// FenceAnswer reports whether the fence is committed in every group, or why not.
 type FenceAnswer struct {
 	Fenced  bool   `json:"fenced"`
 	Reason  string `json:"reason,omitempty"`
-	Cluster string `json:"cluster,omitempty"` // of the node that answers, where that is not the one to be fenced
+	Cluster string `json:"cluster,omitempty"` // the answering node's cluster, if that is not the one to fence
 }
 
-// Refusal is the body of an answer that is no success.
+// Refusal is the body of an error response.
 type Refusal struct {
 	Reason string `json:"reason"`
 }
@@ -235,7 +239,7 @@ func ReadJSON(r io.Reader, v any) error {
 	return nil
 }
 
-// WriteJSON answers with v; what cannot be sent any more is lost.
+// WriteJSON sends v as a JSON response, and ignores write errors.
 func WriteJSON(w http.ResponseWriter, status int, v any) {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -24,26 +24,26 @@ const (
 	frameEnd   = 'z'
 )
 
-// ErrDamaged says that an answer is not what was written: truncated, changed, reordered, oversized
-// or of another version.
+// ErrDamaged means that an answer is truncated, altered, reordered, oversized or of another
+// version.
 var ErrDamaged = errors.New("the primary's answer is corrupt")
 
-// Status is what an answer to a read is.
+// Status is the outcome of a read.
 type Status uint8
 
 // The kinds of answer.
 const (
-	Entries  Status = 1 // the entries after the position, none if there are none yet
-	Purged   Status = 2 // this node has no longer what comes after the position; First is the first that it has
-	Mismatch Status = 3 // this node has another entry, or another history, at the position: Term and Hash are its own
-	Ahead    Status = 4 // this node has not come to the position yet
+	Entries  Status = 1 // success, with the entries after the position if there are any
+	Purged   Status = 2 // the node has deleted the next entries; Head.First is its oldest
+	Mismatch Status = 3 // the node has another history at the position; see Head.Term and Head.Hash
+	Ahead    Status = 4 // the position is beyond the node's applied index
 )
 
 func (s Status) String() string {
 	return [...]string{"", "entries", "purged", "mismatch", "ahead"}[min(int(s), 4)]
 }
 
-// Head begins an answer: who answers, and how far it is.
+// Head is the header of an answer, with the identity and progress of the answering node.
 type Head struct {
 	Status     Status
 	Cluster    string
@@ -51,15 +51,15 @@ type Head struct {
 	Node       uint64
 	Applied    uint64 // the newest entry of the group that this node has applied, and its stamp (Unix ms)
 	Stamp      int64
-	First      uint64 // the first entry that it has
-	Term, Hash uint64 // Mismatch: what it has at the position
+	First      uint64 // the oldest entry that the node can serve
+	Term, Hash uint64 // for Mismatch, the node's own values at the reader's position
 }
 
 // Item is one entry of a log. Raft's own entries (empty, membership) have no data: they only move
 // the position.
 type Item struct {
 	entry.Position
-	Fingerprint uint64 // of the source's state after the entry, 0 where it is not told
+	Fingerprint uint64 // the fingerprint of the primary's state after the entry, or 0 if unknown
 	Data        []byte
 }
 
@@ -97,7 +97,7 @@ func (x *Writer) Item(i Item) error {
 	return x.frame(frameEntry, b, i.Data)
 }
 
-// End makes the answer whole.
+// End writes the end frame, which completes the answer.
 func (x *Writer) End() error { return x.frame(frameEnd, nil, nil) }
 
 // frame writes kind, length, payload (two parts) and the checksum of all frames so far.
@@ -112,8 +112,8 @@ func (x *Writer) frame(kind byte, a, b []byte) error {
 	return x.err
 }
 
-// seal writes the checksum. It is no part of the next one: a CRC that covers its own value forgets
-// all before it.
+// seal writes the running checksum. Its bytes are left out of later checksums, because a CRC that
+// covers its own value no longer depends on the earlier data.
 func (x *Writer) seal() {
 	if x.err != nil {
 		return
@@ -139,7 +139,7 @@ type Reader struct {
 	ended bool
 }
 
-// NewReader reads the head. Errors: ErrDamaged, wrapped, or what reading failed with.
+// NewReader reads an answer's header. It returns an error that wraps ErrDamaged, or the error of r.
 func NewReader(r io.Reader) (*Reader, error) {
 	x := &Reader{r: r}
 	var m [len(magic)]byte
@@ -173,8 +173,8 @@ func (x *Reader) readHead(p *parser) bool {
 	return p.whole() && x.Status >= Entries && x.Status <= Ahead
 }
 
-// Next answers the next item; io.EOF once the answer is whole. The item's data is its own. Errors:
-// ErrDamaged, wrapped.
+// Next returns the next item, or io.EOF after the end frame. The caller may keep the item's data.
+// Corruption yields an error that wraps ErrDamaged.
 func (x *Reader) Next() (Item, error) {
 	if x.ended {
 		return Item{}, io.EOF
@@ -226,10 +226,11 @@ func (x *Reader) frame() (kind byte, payload []byte, err error) {
 	return head[0], payload, nil
 }
 
-// growBytes is how much memory a length that has not been checked yet can claim at once.
+// growBytes limits the memory that is allocated up front for a frame whose length is not verified
+// yet.
 const growBytes = 256 << 10
 
-// payload reads n bytes, taking memory as they come.
+// payload reads n bytes, and grows its buffer as they arrive.
 func (x *Reader) payload(n int) ([]byte, error) {
 	b := make([]byte, 0, min(n, growBytes))
 	for len(b) < n {
@@ -259,7 +260,7 @@ func appendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// parser walks a payload; after a failure it answers zeroes.
+// parser decodes a payload. After a failure its methods return zero values.
 type parser struct {
 	b      []byte
 	failed bool

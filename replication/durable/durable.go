@@ -9,7 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// SyncDir makes the names in a folder, as they are now, outlast a power cut.
+// SyncDir makes a directory's current entries survive a power loss.
 func SyncDir(fs vfs.FS, dir string) error {
 	f, err := fs.OpenDir(dir)
 	if err != nil {
@@ -18,19 +18,19 @@ func SyncDir(fs vfs.FS, dir string) error {
 	return errors.Join(OfSync(f.Sync()), f.Close())
 }
 
-// MakeDir makes a folder, and those above it that are missing, with these permissions. One that is
-// there stays as it is.
+// MakeDir durably creates a directory and its missing parents with the given permissions. Existing
+// directories are not changed.
 func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
 	missing, there, err := missingDirectories(fs, dir)
 	if err != nil {
 		return err
 	}
-	// It may be of a call that died before it had synced the name.
+	// The deepest existing directory may come from a call that crashed before syncing it.
 	if err := syncFound(fs, there); err != nil {
 		return err
 	}
-	// Each name is on disk before there is one below it: a call that dies leaves at most the lowest
-	// for the next to sync.
+	// Sync each directory before creating its child, so that a crash leaves at most the deepest one
+	// unsynced.
 	for i := len(missing) - 1; i >= 0; i-- {
 		if err := fs.MkdirAll(missing[i], perm); err != nil {
 			return err
@@ -42,8 +42,8 @@ func MakeDir(fs vfs.FS, dir string, perm os.FileMode) error {
 	return nil
 }
 
-// syncFound makes the name of what an earlier process may have made outlast a power cut. Where the
-// folder above may not be read, an operator made it.
+// syncFound syncs the directory entry of a file or directory that an earlier process may have
+// created. An unreadable parent is not an error, because then an operator created the entry.
 func syncFound(fs vfs.FS, name string) error {
 	if err := SyncDir(fs, fs.PathDir(name)); err != nil && !errors.Is(err, os.ErrPermission) {
 		return err
@@ -51,8 +51,8 @@ func syncFound(fs vfs.FS, name string) error {
 	return nil
 }
 
-// missingDirectories finds the folders from dir upwards that are not there, the lowest first, and
-// the lowest that is.
+// missingDirectories returns those of dir and its parents that do not exist, deepest first, and the
+// deepest one that does.
 func missingDirectories(fs vfs.FS, dir string) (missing []string, there string, err error) {
 	for {
 		_, err := fs.Stat(dir)
@@ -67,7 +67,7 @@ func missingDirectories(fs vfs.FS, dir string) (missing []string, there string, 
 	}
 }
 
-// Replace makes b what is in a file, whether there was one or not.
+// Replace atomically and durably sets a file's content to b, and creates the file if necessary.
 func Replace(fs vfs.FS, name string, b []byte) error {
 	next := name + ".next"
 	f, err := fs.Create(next, vfs.WriteCategoryUnspecified)
@@ -84,8 +84,8 @@ func Replace(fs vfs.FS, name string, b []byte) error {
 	return Rename(fs, next, name)
 }
 
-// Rename gives a file or a folder another name in the folder that it is in. A file of that name
-// goes.
+// Rename durably renames a file or directory within its parent directory. It replaces an existing
+// file of the new name.
 func Rename(fs vfs.FS, from, to string) error {
 	if err := fs.Rename(from, to); err != nil {
 		return err
@@ -93,7 +93,7 @@ func Rename(fs vfs.FS, from, to string) error {
 	return SyncDir(fs, fs.PathDir(to))
 }
 
-// Remove removes a file; one that is not there is an os.ErrNotExist.
+// Remove durably removes a file. If the file does not exist, the error matches os.ErrNotExist.
 func Remove(fs vfs.FS, name string) error {
 	if err := fs.Remove(name); err != nil {
 		return err
@@ -101,9 +101,9 @@ func Remove(fs vfs.FS, name string) error {
 	return SyncDir(fs, fs.PathDir(name))
 }
 
-// Read answers what Replace has put into a file of at most so many bytes. A longer one is an error:
-// it is not what was put there. The Replace may have failed, or died, with its last sync: what Read
-// answers lasts.
+// Read returns the content of a file that Replace wrote, and fails if it exceeds bytesMax. It also
+// syncs the directory, because that Replace may have been interrupted before its last sync, so the
+// returned content is durable.
 func Read(fs vfs.FS, name string, bytesMax int64) ([]byte, error) {
 	f, err := fs.Open(name)
 	if err != nil {

@@ -14,10 +14,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// cut is the disk after a power cut that takes whatever was not synced.
+// cut returns the disk after a power cut that loses all unsynced data.
 func cut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
 
-// crash is the disk after one that takes about half of it.
+// crash returns the disk after a power cut that loses about half of the unsynced data.
 func crash(mem *vfs.MemFS, seed uint64) *vfs.MemFS {
 	return mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 50, RNG: rand.New(rand.NewPCG(seed, 0))})
 }
@@ -29,7 +29,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// holds checks what is in a file; "" is for none.
+// holds checks a file's content. If want is "", the file may be missing.
 func holds(t *testing.T, fs vfs.FS, name, want string) {
 	t.Helper()
 	got, err := Read(fs, name, 100)
@@ -72,8 +72,8 @@ func TestAFileOutlastsAPowerCut(t *testing.T) {
 	}
 }
 
-// dying lets so many operations through to the disk; all later ones fail, as for a process that was
-// killed.
+// dying returns a file system that fails every operation after the given number, as if the process
+// had been killed.
 func dying(mem *vfs.MemFS, after int64) vfs.FS {
 	var done atomic.Int64
 	return errorfs.Wrap(mem, errorfs.InjectorFunc(func(errorfs.Op) error {
@@ -138,7 +138,7 @@ func holdsOneOf(t *testing.T, fs vfs.FS, name string, want ...string) {
 	t.Errorf("%s holds %q (%v), want one of %q", name, got, err, want)
 }
 
-func TestAFolderAboveThatMayNotBeReadIsTheOperators(t *testing.T) {
+func TestAnUnreadableParentDirectoryIsNoError(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	must(t, mem.MkdirAll("/data", 0o700))
 	for _, c := range []struct {

@@ -6,17 +6,16 @@ import (
 	"syscall"
 )
 
-// SyncError is what a sync failed with. Whatever the cause was, bytes written before the sync may
-// not be on the disk, though they can still be read; a second sync succeeds without them. They have
-// to be written again, into another file: some file systems do not even write the same place of the
-// same file again before they are mounted anew.
+// SyncError wraps the error of a failed sync. Data written before it may be readable and yet not on
+// disk, and a second sync succeeds without writing it. The data must be written again to another
+// file, because some file systems do not write that part of the same file until they are remounted.
 type SyncError struct{ Err error }
 
 func (e *SyncError) Error() string { return e.Err.Error() }
 
 func (e *SyncError) Unwrap() error { return e.Err }
 
-// OfSync makes a sync's error a SyncError; nil stays nil.
+// OfSync wraps a sync's error in a SyncError, and returns nil for nil.
 func OfSync(err error) error {
 	if err == nil {
 		return nil
@@ -24,17 +23,16 @@ func OfSync(err error) error {
 	return &SyncError{err}
 }
 
-// IsFull says whether err means that there was no room, on the disk or in a quota. Nothing was
-// written then, and the same may be tried again once there is room. A SyncError never means that,
-// even where its cause is a full disk.
+// IsFull reports whether err means that the disk or a quota is full, so that the operation can be
+// retried once there is room. It returns false for a SyncError, even one caused by a full disk.
 func IsFull(err error) bool {
 	var lost *SyncError
 	return !errors.As(err, &lost) && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT))
 }
 
-// OutOfFiles answers nil unless err means that a file could not be opened for want of file
-// descriptors. Nothing was done then, and the same may be tried again once there are some. The
-// answer wraps err, and names the limit that was reached.
+// OutOfFiles returns nil unless err means that file descriptors are exhausted, in which case the
+// operation had no effect and can be retried. The returned error wraps err, and names the limit
+// that was reached.
 func OutOfFiles(err error) error {
 	switch {
 	case errors.Is(err, syscall.EMFILE):

@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// benchLog is a log with real files in a folder of the test's.
+// benchLog opens a log on real files in a temporary directory.
 func benchLog(b *testing.B) *Log {
 	b.Helper()
 	l := mustOpen(b, Options{Dir: b.TempDir(), FS: vfs.Default, Fatal: func(err error) { b.Error(err) }})
@@ -24,8 +24,8 @@ func reportLog(b *testing.B, l *Log, before Stats) {
 	b.ReportMetric(float64(s.Writes-before.Writes)/float64(b.N), "writes/op")
 }
 
-// BenchmarkAppend appends entries of one group, so many of them in flight, each with Sync; segments
-// are dropped as they are sealed (so files are recycled) or kept (so each is new).
+// BenchmarkAppend measures synced appends of one group, by entry size and number in flight. Sealed
+// segments are either dropped, so that files are recycled, or kept, so that each file is new.
 func BenchmarkAppend(b *testing.B) {
 	for _, size := range []int{1 << 10, 16 << 10, 256 << 10} {
 		for _, inFlight := range []int{1, 4, 64} {
@@ -60,7 +60,7 @@ func benchAppend(b *testing.B, size, inFlight int, recycle bool) {
 		g.TruncateTo(done.Load(), 1)
 		for _, s := range l.Segments() {
 			if s.Sealed {
-				l.Drop(s.ID) //nolint:errcheck // it is needed if its last entry is not done
+				l.Drop(s.ID) //nolint:errcheck // a segment with a pending entry is refused
 			}
 		}
 	}

@@ -2,21 +2,22 @@ package log
 
 import "encoding/binary"
 
-// uncopiedBytes is the size from which on a record's data are written from where they lie.
+// uncopiedBytes is the size from which a record's data is written from the caller's memory, without
+// a copy.
 const uncopiedBytes = chunkBytes
 
-// buffer is records that are not written yet. Long data are not copied into it: nobody changes an
-// entry.
+// buffer collects the records of the next write. Large data is referenced instead of copied, which
+// is safe because entries never change.
 type buffer struct {
 	own     []byte
 	inserts []insert
-	bytes   int      // of both
-	whole   uint32   // the checksum of the last record's data, if they are several chunks
-	sums    []uint32 // of those chunks
+	bytes   int      // total size of own and inserts
+	whole   uint32   // the checksum of the last record's data, if that has several chunks
+	sums    []uint32 // the checksum of each chunk of that data
 	list    [][]byte
 }
 
-// insert is data that belong before own[at].
+// insert is uncopied data that is to be written before buffer.own[at].
 type insert struct {
 	at   int
 	data []byte
@@ -51,8 +52,8 @@ func (b *buffer) add(h *recordHeader, seed uint32, data []byte) {
 	h.put(b.own[at:], seed)
 }
 
-// pieces are all its bytes in order. The caller may change the list, which is valid until the next
-// call.
+// pieces returns the buffer's bytes as a list of slices, in order. The caller may change the list,
+// which is valid until the next call.
 func (b *buffer) pieces() [][]byte {
 	b.list = b.list[:0]
 	from := 0

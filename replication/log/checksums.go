@@ -22,7 +22,7 @@ type summed struct {
 	crc uint32
 }
 
-// summedMax is how many of them a group remembers.
+// summedMax is the number of entry checksums that a group caches.
 const summedMax = 128
 
 // Checksum returns the CRC32C of an entry's data, if the entry is larger than a chunk and was

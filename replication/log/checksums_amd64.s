@@ -1,7 +1,7 @@
 #include "go_asm.h"
 #include "textflag.h"
 
-// EIGHT takes eight bytes of each of three chunks into their sums.
+// EIGHT adds eight bytes of each of three chunks to their checksums.
 #define EIGHT(at) \
 	CRC32Q (at)(SI), AX;                   \
 	CRC32Q (at+const_chunkBytes)(SI), BX;  \

@@ -14,7 +14,7 @@ func TestTheChecksumOfALongEntryIsKnownAndNeverAnothers(t *testing.T) {
 	defer mustClose(t, l)
 	g := l.Group(1)
 	for i, size := range []int{chunkBytes + 1, 2 * chunkBytes, 100, 9*chunkBytes - 1, chunkBytes, 0} {
-		term := uint64(i + 1) // each overrides the one before
+		term := uint64(i + 1) // each round overwrites the previous round's entries
 		appendSync(t, g, Write{Entries: testEntries(1, 1, 2, term, size)})
 		for index := uint64(1); index <= 2; index++ {
 			crc, known := g.Checksum(index, term)

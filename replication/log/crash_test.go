@@ -18,11 +18,11 @@ import (
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the one run of TestCrashAtEverySync; 0 runs the usual ones")
 
-// modelGroup is a group's log, slow and obvious.
+// modelGroup is a simple reference model of a group's log.
 type modelGroup struct {
 	hard      [3]uint64 // term, vote, commit
 	truncated position
-	terms     []uint64 // of the entries after truncated
+	terms     []uint64 // the terms of the entries after the truncation point
 }
 
 func (m *modelGroup) last() uint64 { return m.truncated.index + uint64(len(m.terms)) }
@@ -33,7 +33,7 @@ func (m *modelGroup) clone() *modelGroup {
 	return &c
 }
 
-// step is one record's worth of change.
+// step is the change that one record makes to the model.
 type step struct {
 	kind        Kind
 	group       uint64
@@ -63,7 +63,7 @@ func modelSize(index, term uint64) int {
 	return n
 }
 
-// differs says how g is unlike the model, "" if it is like it.
+// differs describes how g differs from the model, or returns "" if they match.
 func (m *modelGroup) differs(g *Group) string {
 	hs, _, _ := g.InitialState()
 	if want := [3]uint64{m.hard[0], m.hard[1], min(m.hard[2], m.last())}; want != [3]uint64{hs.GetTerm(), hs.GetVote(), hs.GetCommit()} {
@@ -112,17 +112,17 @@ type crashRig struct {
 	rng    *rand.Rand
 	mem    *vfs.MemFS
 	log    *Log
-	groups []*modelGroup // as appended
-	base   []*modelGroup // as recovered at the last open
-	steps  []step        // appended since
-	acked  atomic.Int64  // of steps, a prefix
+	groups []*modelGroup // the models, with everything appended so far
+	base   []*modelGroup // the models as recovered at the last open
+	steps  []step        // the steps appended since the last open
+	acked  atomic.Int64  // the number of acknowledged steps
 
 	mu     sync.Mutex
 	images []crashImage
 	syncs  int
 }
 
-// MaybeError takes images before each sync: it is the moment at which the most is in doubt.
+// observe takes crash images before each sync, when the most data is unsynced.
 func (r *crashRig) observe(op errorfs.Op) error {
 	if op.Kind != errorfs.OpFileSync && op.Kind != errorfs.OpFileSyncData {
 		return nil
@@ -163,7 +163,7 @@ func (r *crashRig) write() {
 		g.TruncateTo(s.index, s.term)
 	case k == 3:
 		for _, s := range r.log.Segments() {
-			r.log.Drop(s.ID) //nolint:errcheck // refused where it is needed, as it should be
+			r.log.Drop(s.ID) //nolint:errcheck // segments that are still needed are refused
 		}
 	default:
 		r.append(m, g, k == 4)
@@ -181,7 +181,7 @@ func (r *crashRig) append(m *modelGroup, g *Group, snapshot bool) {
 	}
 	from, n := m.last()+1, r.rng.Uint64N(6)
 	if commit := max(m.hard[2], m.truncated.index); from > commit+1 && r.rng.IntN(8) == 0 {
-		from = commit + 1 + r.rng.Uint64N(from-commit-1) // raft overrides what is not committed
+		from = commit + 1 + r.rng.Uint64N(from-commit-1) // Raft may overwrite uncommitted entries
 	}
 	if r.rng.IntN(3) == 0 { // the commit index may be that of the last entry of this same write
 		s := step{kind: KindHardState, group: g.id, term: m.hard[0] + 1, vote: r.rng.Uint64N(3), index: m.hard[2]}
@@ -308,8 +308,8 @@ func TestCrashAtEverySyncKeepsWhatWasAcknowledged(t *testing.T) {
 	}
 }
 
-// The kernel keeps what it could not write, clean: it can be read, and a second sync does not write
-// it.
+// After a failed sync the kernel marks the unwritten pages as clean: they can still be read, and a
+// second sync does not write them.
 func TestWhatAFailedSyncHasLostIsWrittenAgain(t *testing.T) {
 	disk := pagecache.New(1)
 	o := testOptions(t, disk)
@@ -320,7 +320,7 @@ func TestWhatAFailedSyncHasLostIsWrittenAgain(t *testing.T) {
 	disk.FailWith(newFaults(syscall.EIO, errorfs.OpFileSyncData).always)
 	l.Group(1).Append(Write{Entries: testEntries(1, 2, 3, 1, 10000), Sync: true}, func() { t.Error("acknowledged") })
 	<-fatal
-	disk = disk.Restart() // the process ends; the system keeps what it wrote
+	disk = disk.Restart() // the process ends, and the page cache survives
 	mustClose(t, l)
 	o.FS = disk
 	l = mustOpen(t, o)

@@ -10,14 +10,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// readFile is a file's bytes.
+// readFile returns a file's content.
 func readFile(t testing.TB, fs vfs.FS, path string) []byte {
 	t.Helper()
 	f, err := fs.Open(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer f.Close() //nolint:errcheck // it was only read
+	defer f.Close() //nolint:errcheck // the file was only read
 	info, err := f.Stat()
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func writeFile(t testing.TB, fs vfs.FS, path string, b []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Write(append([]byte(nil), b...)); err != nil { // Write may scribble over what it is given
+	if _, err := f.Write(append([]byte(nil), b...)); err != nil { // pass a copy, because Write may modify its argument
 		t.Fatal(err)
 	}
 	if err := errors.Join(f.Sync(), f.Close()); err != nil {
@@ -43,7 +43,7 @@ func writeFile(t testing.TB, fs vfs.FS, path string, b []byte) {
 	}
 }
 
-// images makes a disk that holds the given files in /log.
+// diskOf returns a disk that holds the given files in /log.
 func diskOf(t testing.TB, files map[string][]byte) *vfs.MemFS {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -56,8 +56,8 @@ func diskOf(t testing.TB, files map[string][]byte) *vfs.MemFS {
 	return fs
 }
 
-// killed is what lies on the disk of a log that ended without Close, after the writes were synced
-// one by one.
+// killed returns the segment files of a log that synced each of the writes and then ended without
+// Close.
 func killed(t testing.TB, writes ...Write) map[string][]byte {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -69,7 +69,7 @@ func killed(t testing.TB, writes ...Write) map[string][]byte {
 	return diskFiles(t, fs)
 }
 
-// diskFiles are the segments that lie on a disk.
+// diskFiles returns the contents of a disk's segment files, by name.
 func diskFiles(t testing.TB, fs vfs.FS) map[string][]byte {
 	t.Helper()
 	found, err := list(fs, "/log")
@@ -105,7 +105,7 @@ func TestTornTailIsCutAtEveryByte(t *testing.T) {
 	records := recordsOf(t, diskOf(t, files))
 	last := records[len(records)-1]
 	end := last.Offset + int64(recordBytes(len(last.Data)))
-	from := int64(0) // of the last write
+	from := int64(0) // the offset of the last write
 	for _, r := range records {
 		if r.Kind == KindBarrier {
 			from = r.Offset
@@ -150,7 +150,8 @@ func TestCommitIndexNeverPassesTheLastEntry(t *testing.T) {
 	}
 }
 
-// wantDamage opens the log, and wants it refused for the file and an offset in from..to.
+// wantDamage checks that opening the log fails with a DamageError for the file, at an offset in
+// from..to.
 func wantDamage(t *testing.T, fs vfs.FS, file string, from, to int64) {
 	t.Helper()
 	o := testOptions(t, fs)
@@ -176,7 +177,7 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 	files := killed(t, writes...)
 	fs := diskOf(t, files)
 	records := recordsOf(t, fs)
-	last := Record{} // the barrier of the last write, which nothing vouches for
+	last := Record{} // the barrier of the last write, whose sync no later barrier proves
 	for _, r := range records {
 		if r.Kind == KindBarrier {
 			last = r
@@ -193,7 +194,7 @@ func TestFlippedBitInSyncedBytesStopsTheOpen(t *testing.T) {
 			newest++
 		}
 		for k, at := range []int64{0, 5, 9, 14, 16, 25, 33, 47, int64(recordHeaderBytes + len(r.Data)/2)} {
-			if k%3 != flips%3 { // a third of them, others for each record
+			if k%3 != flips%3 { // try a different third of the offsets for each record
 				continue
 			}
 			if len(r.Data) == 0 && at >= recordHeaderBytes {
@@ -290,7 +291,7 @@ func TestRecordOfAnOlderUseOfTheFileIsNoRecord(t *testing.T) {
 	before := records[len(records)-2].Offset
 	h, _ := parseRecordHeader(b[last:], 0)
 	h.generation++
-	h.put(b[last:], binary.LittleEndian.Uint32(b[before:])) // all else is right, its checksum too
+	h.put(b[last:], binary.LittleEndian.Uint32(b[before:])) // recompute the checksum, so that only the generation is wrong
 	l := mustOpen(t, testOptions(t, diskOf(t, files)))
 	defer mustClose(t, l)
 	wantLog(t, l.Group(1), 1, 2, always(1), 100)
@@ -305,7 +306,7 @@ func TestDroppedSegmentThatComesBackIsIgnored(t *testing.T) {
 	dropAll(t, l)
 	appendSync(t, l.Group(1), Write{Entries: testEntries(1, 101, 200, 1, 1000)})
 	mustClose(t, l)
-	writeFile(t, fs, "/log/"+segmentName(1), old) // as if its removal had not reached the disk
+	writeFile(t, fs, "/log/"+segmentName(1), old) // as if the segment's removal had not reached the disk
 	l = mustOpen(t, testOptions(t, fs))
 	defer mustClose(t, l)
 	wantLog(t, l.Group(1), 101, 200, always(1), 1000)
@@ -315,8 +316,8 @@ func TestDroppedSegmentThatComesBackIsIgnored(t *testing.T) {
 }
 
 func TestMissingNewestSegmentIsNotNoticed(t *testing.T) {
-	// A whole segment that is gone from the end leaves nothing that vouches for it: stated, not
-	// wished.
+	// This documents a limitation: no other file refers to the newest segment, so its loss cannot be
+	// detected.
 	files := killed(t, Write{Entries: testEntries(1, 1, 200, 1, 1000)})
 	delete(files, segmentName(uint64(len(files))))
 	mustClose(t, mustOpen(t, testOptions(t, diskOf(t, files))))
@@ -402,8 +403,8 @@ func TestDumpAfterDoesNotReadEarlierEntries(t *testing.T) {
 	}
 }
 
-// TestOldSegmentsAreSkimmed: of a long log only the end is read when it is opened; damage before
-// that is found when it is read, or at once where it is in what tells the records apart.
+// Open verifies the data only at the end of a long log. Damage to older data is found when it is
+// read, but damage to a record header is found at once.
 func TestOldSegmentsAreSkimmed(t *testing.T) {
 	fs := vfs.NewMem()
 	o := testOptions(t, fs)

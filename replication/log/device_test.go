@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// device is a real file system over a device that can lose its room, as a thin volume does: ext4,
-// on a loop device, on an image in a tmpfs. It needs root, and a build tag, so that no test is
-// skipped: `make device`.
+// device is a real file system whose block device can run out of space, like a thin volume: ext4 on
+// a loop device, backed by an image in a tmpfs. It needs root, so it is behind a build tag instead
+// of being skipped. Run it with `make device`.
 type device struct {
 	t                       *testing.T
 	below, image, loop, top string
@@ -39,14 +39,14 @@ func newDevice(t *testing.T) *device {
 	d := &device{t: t, below: t.TempDir(), top: t.TempDir()}
 	d.image = filepath.Join(d.below, "image")
 	run(t, "mount", "-t", "tmpfs", "-o", "size=80m", "tmpfs", d.below)
-	t.Cleanup(func() { run(t, "umount", "-l", d.below) }) // lazily: a log that failed the test is still open
+	t.Cleanup(func() { run(t, "umount", "-l", d.below) }) // unmount lazily, because a failed test leaves its log open
 	if err := os.WriteFile(d.image, make([]byte, 64<<20), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	run(t, "mkfs.ext4", "-q", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", d.image)
 	d.loop = run(t, "losetup", "--show", "-f", d.image)
 	t.Cleanup(func() { run(t, "losetup", "-d", d.loop) })
-	// A loop device calls a short write a success: no request may be longer than a page.
+	// A loop device reports a short write as a success, so limit each request to one page.
 	requests := filepath.Join("/sys/block", filepath.Base(d.loop), "queue/max_sectors_kb")
 	if err := os.WriteFile(requests, []byte("4"), 0o644); err != nil {
 		t.Fatal(err)
@@ -56,7 +56,7 @@ func newDevice(t *testing.T) *device {
 	return d
 }
 
-// remount forgets what the page cache has and the disk has not.
+// remount discards the data that is only in the page cache.
 func (d *device) remount() {
 	run(d.t, "umount", d.top)
 	run(d.t, "mount", d.loop, d.top)
@@ -64,7 +64,8 @@ func (d *device) remount() {
 
 var extent = regexp.MustCompile(`(?m)^\s*\d+:\s*(\d+)\.\.\s*(\d+):\s*(\d+)\.\.`)
 
-// exhaust takes the room below a file away, from an offset on; mend gives it back.
+// exhaust removes the backing storage of a file from an offset on. mend makes space available
+// again.
 func (d *device) exhaust(file string, from int64) (mend func()) {
 	d.t.Helper()
 	top, err := os.Open(d.top)
@@ -100,8 +101,8 @@ func (d *device) exhaust(file string, from int64) (mend func()) {
 	}
 }
 
-// What a failed sync has lost, in the middle of a segment and where it is sealed, is neither
-// acknowledged nor built on.
+// Data that a failed sync has lost, within a segment or while sealing it, must not be acknowledged,
+// and later writes must not depend on it.
 func TestALogOnADeviceThatFailsKeepsItsWord(t *testing.T) {
 	for name, last := range map[string]uint64{"in a segment": 12, "where it is sealed": 300} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +121,7 @@ func TestALogOnADeviceThatFailsKeepsItsWord(t *testing.T) {
 			}
 			mustClose(t, l)
 			mend()
-			l = mustOpen(t, o) // another process
+			l = mustOpen(t, o) // reopen, as the next process would
 			seen, _ := l.Group(1).LastIndex()
 			appendSync(t, l.Group(1), Write{Entries: testEntries(1, seen+1, seen+3, 1, 5000)})
 			mustClose(t, l)

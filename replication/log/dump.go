@@ -10,21 +10,21 @@ import (
 // Record is a record as Dump finds it. Which fields mean something depends on Kind.
 type Record struct {
 	Segment uint64
-	Offset  int64 // of the record in the segment's file; 0 for what the segment's header says
+	Offset  int64 // the record's offset in the segment file; 0 for state from the segment's header
 	Kind    Kind
 	Group   uint64
 	Index   uint64 // commit index for KindHardState, number of the write for KindBarrier
 	Term    uint64
-	Type    raftpb.EntryType // of KindEntry
-	Vote    uint64           // of KindHardState
-	Durable int64            // of KindBarrier: up to here the segment was synced when it was written
-	Data    []byte           // of KindEntry; valid during the visit
+	Type    raftpb.EntryType // set for KindEntry
+	Vote    uint64           // set for KindHardState
+	Durable int64            // for KindBarrier, the offset up to which the segment was synced at the time
+	Data    []byte           // set for KindEntry; valid only during the visit
 }
 
-// Dump visits every record of the log in dir, oldest first, without changing anything: what each
-// segment's header says of the groups, then its records. It is for a log that no process has open.
-// A torn tail is no error. At damage it goes on with the next segment; the error then joins a
-// DamageError for each. An error of visit ends it.
+// Dump visits every record of the log in dir, oldest first, and changes nothing. For each segment
+// it visits the groups' state from the header, and then the records. No process may have the log
+// open. A torn tail is not an error. After damage, Dump continues with the next segment, and
+// returns all DamageErrors joined. An error from visit stops it.
 func Dump(fs vfs.FS, dir string, visit func(Record) error) error {
 	return DumpAfter(fs, dir, nil, visit)
 }
@@ -39,7 +39,7 @@ func DumpAfter(fs vfs.FS, dir string, after map[uint64]uint64, visit func(Record
 	scanners, err := openScanners(fs, dir, found.segments)
 	defer func() {
 		for _, s := range scanners {
-			s.file.Close() //nolint:errcheck // it was only read
+			s.file.Close() //nolint:errcheck // the file was only read
 		}
 	}()
 	if err != nil {

@@ -10,8 +10,9 @@ import (
 )
 
 // On an atrest.FS the log's format is unchanged, and the file system encrypts it. That file system
-// only appends, so the log tells it about preallocated and recycled files. The log also leaves the
-// files that it still writes when the key changes. A rewrite handles the sealed segments.
+// only appends, so the log tells it about preallocated and recycled files. When the key changes,
+// the log starts a new segment and replaces its spare files. A separate rewrite handles the sealed
+// segments.
 
 // allocate reserves a new spare file's space.
 func allocate(f vfs.File, size int64) error {
@@ -41,7 +42,8 @@ func stale(f vfs.File) bool {
 	return ok && encrypted.Stale()
 }
 
-// followKey replaces the stale spare files, and then has the writer leave a stale segment.
+// followKey replaces the spare files that have an outdated encryption key, and makes the writer
+// start a new segment if the current one has too.
 func (l *Log) followKey() {
 	if _, ok := l.o.FS.(*atrest.FS); !ok {
 		return
@@ -58,7 +60,8 @@ func (l *Log) followKey() {
 	}
 }
 
-// replaceStaleSpares keeps a spare file in stock throughout, in case the disk is full.
+// replaceStaleSpares replaces the spare files if any has an outdated key. It creates the new file
+// first, so that a spare remains if the disk is full.
 func (l *Log) replaceStaleSpares() (err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
@@ -76,7 +79,8 @@ func (l *Log) replaceStaleSpares() (err error) {
 	return err
 }
 
-// rekey leaves a stale segment. Without room for another one, followKey asks again.
+// rekey starts a new segment if the current one has an outdated key. If there is no room, followKey
+// retries later.
 func (w *writer) rekey() error {
 	if !stale(w.current.file) {
 		return nil

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest/atresttest"
 )
 
-// The walk recycles segments, repeats failed writes, and rewrites torn tails.
+// The scenario of failEachCall recycles segments, repeats failed writes and rewrites torn tails,
+// each of which could reuse a keystream.
 func TestNoFailedCallLosesEntriesOrReusesAKeystreamOfAnEncryptedLog(t *testing.T) {
 	key := atrest.NewKey()
 	failEachCall(t, 1, func() func(vfs.FS) vfs.FS {
@@ -50,7 +51,7 @@ func TestALogLeavesNoPlainBytesOnceItHasFollowedANewKey(t *testing.T) {
 			}
 		}
 	}
-	if !r.read() || !r.reclaim() || !r.append(30) { // in the rewritten files
+	if !r.read() || !r.reclaim() || !r.append(30) { // the log must keep working on the rewritten files
 		t.Error("the log cannot be read or written after the rewrite")
 	}
 	r.wrap = func(disk vfs.FS) vfs.FS { return atrest.New(disk, key) }

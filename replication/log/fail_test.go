@@ -61,7 +61,7 @@ func TestFailedWriteOrSyncIsFatalAndAcknowledgesNothing(t *testing.T) {
 			if err := <-fatal; !errors.Is(err, f.err) {
 				t.Errorf("fatal: %v", err)
 			}
-			f.on.Store(false) // no retry, though it would work
+			f.on.Store(false) // the log must not retry, even though a retry would succeed
 			g.Append(Write{Entries: testEntries(1, 5, 5, 1, 100), Sync: true}, func() { acked.Add(1) })
 			if err := l.flush(); !errors.Is(err, ErrClosed) {
 				t.Errorf("flush: %v", err)
@@ -74,8 +74,8 @@ func TestFailedWriteOrSyncIsFatalAndAcknowledgesNothing(t *testing.T) {
 	}
 }
 
-// The kernel tells of a lost write once, and with the words of a full disk where the disk behind a
-// thin volume was full.
+// The kernel reports a lost write only once. If a thin volume's backing store is full, the error is
+// ENOSPC, which must not be treated as a retryable full disk.
 func TestASyncThatFailsForWantOfRoomIsFatal(t *testing.T) {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT} {
 		for name, entries := range map[string]uint64{"in a segment": 2, "where it is sealed": 100} {
@@ -137,7 +137,7 @@ func newFullRig(t *testing.T, kinds ...errorfs.OpKind) *fullRig {
 	return newWaitingRig(t, syscall.ENOSPC, kinds...)
 }
 
-// newWaitingRig is newFullRig with another reason than a full disk.
+// newWaitingRig is newFullRig with a given error instead of ENOSPC.
 func newWaitingRig(t *testing.T, reason error, kinds ...errorfs.OpKind) *fullRig {
 	r := &fullRig{faults: newFaults(reason, kinds...), told: make(chan error, 100)}
 	o := testOptions(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(r.inject)))
@@ -168,7 +168,7 @@ func TestFullDiskHoldsAppendsUntilADropMakesRoom(t *testing.T) {
 	if err := <-r.told; !errors.Is(err, ErrFull) {
 		t.Fatalf("told %v", err)
 	}
-	mustFlush(t, r.log) // what could be written is: no more is under way
+	mustFlush(t, r.log) // wait until everything that fits has been written
 	held := acked.Load()
 	if held >= 400 {
 		t.Fatalf("%d entries were acknowledged on a full disk", held)
@@ -194,7 +194,7 @@ func TestFullDiskHoldsAppendsUntilADropMakesRoom(t *testing.T) {
 	}
 }
 
-// What could not be begun is tried again: nothing was written.
+// A failure to create the next segment is retried, because no data was written.
 func TestAppendsWaitWhileTheNextSegmentCannotBeMade(t *testing.T) {
 	for _, c := range []struct {
 		reason, told error
@@ -217,7 +217,7 @@ func TestAppendsWaitWhileTheNextSegmentCannotBeMade(t *testing.T) {
 				t.Fatalf("told %v", err)
 			}
 			r.on.Store(false)
-			r.log.wakeKeeper() // as its clock would
+			r.log.wakeKeeper() // instead of waiting for the retry timer
 			<-done
 			if err := <-r.told; err != nil {
 				t.Fatalf("told %v", err)
@@ -291,7 +291,7 @@ func TestLogOpensWithLittleRoomAndADropMakesMore(t *testing.T) {
 	files := diskFiles(t, r.log.o.FS) // the last segment was not closed
 	mustClose(t, r.log)
 	o := r.log.o
-	var full atomic.Bool // of whole segments: a small file finds room
+	var full atomic.Bool // there is no room for a full segment, but a small file still fits
 	full.Store(true)
 	o.FS = errorfs.Wrap(diskOf(t, files), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if full.Load() && op.Kind == errorfs.OpFileWriteAt && op.Offset == o.SegmentBytes-1 {
@@ -313,7 +313,7 @@ func TestLogOpensWithLittleRoomAndADropMakesMore(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	full.Store(false) // the files are gone
+	full.Store(false) // the dropped segments have freed space
 	l.wakeKeeper()
 	<-done
 	wantLog(t, g, 151, 201, always(4), 1000)

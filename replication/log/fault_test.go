@@ -18,8 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 )
 
-// ways are what each call to the file system can fail with, as its manual page has it. A failed
-// write has written half.
+// ways lists the errors of each file system call, according to its manual page. A failed write
+// writes half of its data.
 var ways = map[errorfs.OpKind][]error{
 	errorfs.OpCreate: {syscall.EMFILE, syscall.ENFILE, syscall.ENOSPC, syscall.EDQUOT, syscall.EIO, syscall.ENOMEM,
 		syscall.EACCES, syscall.EROFS},
@@ -43,21 +43,22 @@ var ways = map[errorfs.OpKind][]error{
 
 const entryBytes = 5000
 
-// walkRig is a log on a disk one of whose calls fails. Nothing runs beside the writer, so that the
+// walkRig is a log on a disk on which one call fails. Only the writer's goroutine runs, so the
 // calls come in the same order each time.
 type walkRig struct {
 	t    *testing.T
 	name string
 	disk *pagecache.Disk
-	wrap func(vfs.FS) vfs.FS // for each process
+	wrap func(vfs.FS) vfs.FS // wraps the file system at each simulated process start
 	log  *Log
 	full chan error
 	dead chan error
 
-	last, term uint64 // of group 1: the last entry, and the term, that somebody was told of
+	last, term uint64 // group 1's last entry and term that were acknowledged or seen, and so must survive
 }
 
-// start is a process's: the log is opened, and whatever it shows others may be told.
+// start opens the log as a new process would. Everything that it recovers counts as acknowledged
+// from then on.
 func (r *walkRig) start() error {
 	r.full, r.dead = make(chan error, 100), make(chan error, 1)
 	o := testOptions(r.t, r.wrap(r.disk))
@@ -85,7 +86,7 @@ func (r *walkRig) start() error {
 	return nil
 }
 
-// read reads the entries. It says whether all could be read; what can be is right.
+// read verifies every readable entry, and reports whether all were readable.
 func (r *walkRig) read() bool {
 	g, whole := r.log.Group(1), true
 	for i, _ := g.FirstIndex(); i <= r.last; i++ {
@@ -98,7 +99,7 @@ func (r *walkRig) read() bool {
 	return whole
 }
 
-// append writes entries, and a vote before each fourth; it is false if the process ended.
+// append writes n entries, with a vote before every fourth. It returns false if the log has failed.
 func (r *walkRig) append(n int) bool {
 	for range n {
 		last, _ := r.log.Group(1).LastIndex()
@@ -118,7 +119,7 @@ func (r *walkRig) append(n int) bool {
 	return true
 }
 
-// await waits for what the writer does, and looks for room where it waits for that.
+// await waits for done, and makes the writer retry whenever it reports a full disk.
 func (r *walkRig) await(done <-chan struct{}) bool {
 	for {
 		select {
@@ -135,13 +136,13 @@ func (r *walkRig) await(done <-chan struct{}) bool {
 	}
 }
 
-// reclaim truncates and drops what it can.
+// reclaim truncates the log and drops the segments that are no longer needed.
 func (r *walkRig) reclaim() bool {
 	r.log.Group(1).TruncateTo(r.last-2, 4)
 	for _, s := range r.log.Segments() {
 		done := make(chan struct{})
 		go func() {
-			r.log.Drop(s.ID) //nolint:errcheck // refused where it is needed; what ends the process is seen below
+			r.log.Drop(s.ID) //nolint:errcheck // needed segments are refused, and await sees fatal errors
 			close(done)
 		}()
 		if !r.await(done) {
@@ -152,8 +153,8 @@ func (r *walkRig) reclaim() bool {
 	return true
 }
 
-// live is the life that a call fails in: the log is filled, reclaimed, filled again, closed and
-// opened.
+// live runs the scenario in which a call fails: the log is filled, reclaimed, filled again, closed
+// and reopened.
 func (r *walkRig) live() {
 	if r.start() != nil {
 		return
@@ -162,31 +163,30 @@ func (r *walkRig) live() {
 		r.log.refill()
 		r.append(2)
 	}
-	r.log.Close() //nolint:errcheck // it may have failed
+	r.log.Close() //nolint:errcheck // the log may have failed
 	if r.start() == nil {
 		r.read()
 		r.append(2)
 	}
 }
 
-// follow ends a process without ado, and starts another one on what it has left.
+// follow simulates killing the process, and starts another on the disk that left returns.
 func (r *walkRig) follow(left func() *pagecache.Disk) error {
 	r.disk = left()
 	if r.log != nil {
-		r.log.Close() //nolint:errcheck // nobody sees that disk any more
+		r.log.Close() //nolint:errcheck // the old disk is no longer used
 		r.log = nil
 	}
 	return r.start()
 }
 
-// validate starts another process on what the cache shows, and has the machine lose its power
-// before and after that has written. What the process has seen once is there also when the cache
-// forgets it.
+// validate restarts the log on the page cache's content, and cuts the power both before and after
+// new writes. Entries that the restarted process has seen must survive the eviction of the cache.
 func (r *walkRig) validate() {
 	for _, writes := range []int{0, 3} {
 		err := r.follow(r.disk.Restart)
 		r.disk.Evict()
-		if err != nil && !errors.Is(err, syscall.EROFS) { // a folder could not be synced
+		if err != nil && !errors.Is(err, syscall.EROFS) { // EROFS is expected after a directory's sync has failed
 			r.t.Fatalf("%s: the next process: %v", r.name, err)
 		} else if err == nil && !(r.read() && r.append(writes)) {
 			r.t.Fatalf("%s: the next process cannot read, or not write", r.name)
@@ -195,10 +195,11 @@ func (r *walkRig) validate() {
 			r.t.Fatalf("%s: after the power cut the log cannot be opened or read: %v", r.name, err)
 		}
 	}
-	r.log.Close() //nolint:errcheck // it was enough
+	r.log.Close() //nolint:errcheck // the checks are complete
 }
 
-// failOnce has the n-th call of a kind fail, and counts the calls where err is nil.
+// failOnce returns an injector that fails the n-th call of a kind with err, and a flag that is set
+// once it has.
 func failOnce(kind errorfs.OpKind, n int64, err error) (f func(errorfs.Op) error, failed *atomic.Bool) {
 	var seen atomic.Int64
 	failed = new(atomic.Bool)
@@ -229,11 +230,12 @@ func countCalls(t *testing.T, wrap func(vfs.FS) vfs.FS) map[errorfs.OpKind]int64
 	return counted
 }
 
-func TestNoFailedCallTakesBackWhatTheLogHasSaid(t *testing.T) {
+func TestNoFailedCallLosesAcknowledgedEntries(t *testing.T) {
 	failEachCall(t, len(ways[errorfs.OpCreate]), func() func(vfs.FS) vfs.FS { return func(fs vfs.FS) vfs.FS { return fs } })
 }
 
-// failEachCall fails each call in its first few ways. newWrap returns the file system of one case.
+// failEachCall runs the scenario once for each file system call and each of its first few errors.
+// newWrap returns the file system wrapper for one run.
 func failEachCall(t *testing.T, few int, newWrap func() func(vfs.FS) vfs.FS) {
 	cases, calls := 0, int64(0)
 	counted := countCalls(t, newWrap())

@@ -5,12 +5,13 @@ import (
 	"hash/crc32"
 )
 
-// The stored format. DESIGN.md tells it and why; a change of anything here is a new formatVersion.
+// These constants define the on-disk format, which DESIGN.md explains. Any change needs a new
+// formatVersion.
 const (
 	formatVersion = 1
 
 	recordHeaderBytes = 48
-	recordAlign       = 8 // records begin at multiples of it, so that a scan for barriers has few places to look
+	recordAlign       = 8 // alignment of records, which limits the offsets at which to search for barriers
 	barrierDataBytes  = 32
 	barrierBytes      = recordHeaderBytes + barrierDataBytes
 	dataBytesMax      = 1<<30 - 1 // a slot keeps 30 bits of length
@@ -18,12 +19,12 @@ const (
 	chunkBytes = 16 << 10
 )
 
-// Kind is what a record says.
+// Kind is the type of a record.
 type Kind uint8
 
 // The kinds of records. Their numbers are stored.
 const (
-	KindBarrier   Kind = 1 // begins a write: where it is, and up to where the segment was synced when it was made
+	KindBarrier   Kind = 1 // starts each write; has its own offset and the segment's synced offset
 	KindEntry     Kind = 2 // one raft entry
 	KindHardState Kind = 3 // index is the commit index, term the term, the data 8 bytes of vote
 	KindTruncate  Kind = 4 // nothing up to and including index is needed
@@ -46,7 +47,7 @@ func (k Kind) String() string {
 	return "unknown"
 }
 
-// A barrier's term tells whether its log was closed with it.
+// The values of a barrier's term field, which marks the last write before a clean close.
 const (
 	barrierOpen   = 0
 	barrierClosed = 1
@@ -63,8 +64,8 @@ func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 //	48 data, padded to 8
 //	   of data longer than a chunk: the crc of each chunk, padded to 8; "crc of the data" is then the crc of these
 //
-// The chain is the crc of the record before. A barrier's crc is seeded with its segment's
-// generation instead, so that it can be told by itself; it carries the chain in its data.
+// The chain is the CRC of the previous record. A barrier's CRC is seeded from its segment's nonce
+// instead, so that it can be recognized in isolation; it carries the chain in its data.
 type recordHeader struct {
 	chain      uint32 // this record's crc: the seed of the next
 	size       uint32
@@ -77,7 +78,7 @@ type recordHeader struct {
 	term       uint64
 }
 
-// put writes h at the start of b, seeded with seed, and keeps its crc as the chain.
+// put encodes h at the start of b with a CRC seeded by seed, and stores that CRC in h.chain.
 func (h *recordHeader) put(b []byte, seed uint32) {
 	_ = b[recordHeaderBytes-1]
 	binary.LittleEndian.PutUint32(b[4:], h.size)
@@ -91,7 +92,8 @@ func (h *recordHeader) put(b []byte, seed uint32) {
 	binary.LittleEndian.PutUint32(b[0:], h.chain)
 }
 
-// parseRecordHeader reads what put wrote; ok is false if its crc, seeded with seed, is not right.
+// parseRecordHeader decodes a record header, and reports whether its CRC, seeded by seed, is
+// correct.
 func parseRecordHeader(b []byte, seed uint32) (h recordHeader, ok bool) {
 	h = recordHeader{
 		chain:      binary.LittleEndian.Uint32(b[0:]),
@@ -110,9 +112,9 @@ func parseRecordHeader(b []byte, seed uint32) (h recordHeader, ok bool) {
 // barrier is the data of a KindBarrier record.
 type barrier struct {
 	nonce   uint64
-	offset  int64  // its own
+	offset  int64  // the barrier's own offset in the segment
 	durable int64  // up to here the segment was synced before this write
-	chain   uint32 // of the record before it
+	chain   uint32 // the CRC of the previous record
 }
 
 func (r barrier) put(b []byte) {
@@ -131,7 +133,7 @@ func parseBarrier(b []byte) barrier {
 	}
 }
 
-// padded is n rounded up to the alignment of records.
+// padded returns n rounded up to the alignment of records.
 func padded(n int) int { return (n + recordAlign - 1) &^ (recordAlign - 1) }
 
 // chunksOf counts the chunk checksums that follow n bytes of data: none for a single chunk.
@@ -142,13 +144,13 @@ func chunksOf(n int) int {
 	return (n + chunkBytes - 1) / chunkBytes
 }
 
-// payloadBytes is the space of n bytes of data, padding and chunk checksums included.
+// payloadBytes returns the on-disk size of n bytes of data, including padding and chunk checksums.
 func payloadBytes(n int) int { return padded(n) + padded(4*chunksOf(n)) }
 
-// recordBytes is the space of a record with n bytes of data.
+// recordBytes returns the on-disk size of a record with n bytes of data.
 func recordBytes(n int) int { return recordHeaderBytes + payloadBytes(n) }
 
-// dataChecksum is what a record's header says of its data.
+// dataChecksum returns the value of a record header's dataCRC for data.
 func dataChecksum(data []byte) uint32 {
 	if len(data) <= chunkBytes {
 		return checksum(data)
@@ -160,7 +162,7 @@ func dataChecksum(data []byte) uint32 {
 	return crc
 }
 
-// addChunk takes a chunk's checksum into the checksum of them all.
+// addChunk adds one chunk's checksum to the CRC over all chunk checksums.
 func addChunk(crc, chunk uint32) uint32 {
 	var b [4]byte
 	binary.LittleEndian.PutUint32(b[:], chunk)

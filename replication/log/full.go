@@ -7,12 +7,13 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// A full disk. One spare file, open and its space allocated, is always in stock. When it is taken
-// and no other can be made, the log says why: appends wait and only truncations, which are small,
-// are written, into the room that the current segment has. So segments can be dropped, the dropped
-// file is the new spare, and the log goes on. Used-up file descriptors are the same case.
+// To survive a full disk, the log keeps one spare file open and preallocated. When that file is
+// used and no other can be created, the log calls Options.Full. Appends then wait, and only the
+// small truncation records are written, into the rest of the current segment. That allows a segment
+// to be dropped, its file becomes the new spare, and appends resume. Running out of file
+// descriptors is handled in the same way.
 
-// wakeKeeper has the stock of spare files looked at.
+// wakeKeeper makes the keepSpare goroutine check that a spare file exists.
 func (l *Log) wakeKeeper() {
 	select {
 	case l.keeperWake <- struct{}{}:
@@ -20,7 +21,7 @@ func (l *Log) wakeKeeper() {
 	}
 }
 
-// keepSpare keeps a spare file in stock, and looks for room while there is none.
+// keepSpare keeps a spare file available, and retries periodically while the disk is full.
 func (l *Log) keepSpare() {
 	defer close(l.keeperDone)
 	tick := time.NewTicker(retryInterval)
@@ -75,7 +76,7 @@ func (l *Log) refill() {
 	l.awake.Broadcast()
 }
 
-// setFull records whether a spare file is in stock (nil) or cannot be made.
+// setFull records why no spare file can be created, or nil if one is available.
 func (l *Log) setFull(err error) {
 	l.mu.Lock()
 	l.full = err
@@ -84,7 +85,7 @@ func (l *Log) setFull(err error) {
 	l.tellFull()
 }
 
-// setStuck records that a write finds no room, or (nil) that one did.
+// setStuck records the error of a write that found the disk full, or nil after a successful write.
 func (l *Log) setStuck(err error) {
 	l.mu.Lock()
 	same := l.stuck == nil && err == nil
@@ -96,7 +97,7 @@ func (l *Log) setStuck(err error) {
 	}
 }
 
-// tellFull calls Options.Full when the answer has changed.
+// tellFull calls Options.Full if the log has become unwritable, or writable again.
 func (l *Log) tellFull() {
 	l.fullMu.Lock()
 	defer l.fullMu.Unlock()
@@ -112,10 +113,10 @@ func (l *Log) tellFull() {
 	}
 }
 
-// patiently does to a segment's file what takes room, on a full disk again until there is some:
-// nothing of it was acknowledged, and it is done again in the same place. An opening does not wait.
-// Errors: ErrClosed where the log ends first.
-func (l *Log) patiently(what string, segment uint64, do func() error) error {
+// retryWhileFull runs an operation on a segment's file, and retries it while the disk is full. That
+// is safe because nothing of it was acknowledged, and the retry writes to the same offset. During
+// Open it fails instead of waiting. It returns ErrClosed if the log closes first.
+func (l *Log) retryWhileFull(what string, segment uint64, do func() error) error {
 	for {
 		err := do()
 		if err == nil {
@@ -137,7 +138,8 @@ func (l *Log) patiently(what string, segment uint64, do func() error) error {
 	}
 }
 
-// awaitRetry blocks a stuck write until it is worth another try; it is false when the log ends.
+// awaitRetry blocks until a write that found the disk full should be retried. It returns false if
+// the log closes or fails.
 func (l *Log) awaitRetry() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

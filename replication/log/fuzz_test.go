@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// resign makes the checksums of a segment's bytes right, as far as its records can be followed, so
-// that what lies behind them is reached too.
+// resign recomputes the checksums of a segment's bytes as far as its records can be parsed, so that
+// the fuzzer reaches the code after the checksum tests.
 func resign(b []byte) {
 	if len(b) < headerBlock {
 		return
@@ -43,9 +43,9 @@ func resign(b []byte) {
 	}
 }
 
-// FuzzOpen opens a log whose one segment is any bytes: it is refused or it works, and memory stays
-// within what the file's size justifies. (Run it with -fuzzminimizetime 10x: minimizing kilobytes
-// takes long and finds nothing.)
+// FuzzOpen opens a log whose only segment has arbitrary bytes. Open must fail or yield a working
+// log, with memory proportional to the file's size. Run it with -fuzzminimizetime 10x, because
+// minimizing kilobytes takes long and finds nothing.
 func FuzzOpen(f *testing.F) {
 	image := killed(f, Write{HardState: makeHardState(3, 1, 2), Entries: testEntries(1, 1, 4, 3, 50)},
 		Write{Entries: testEntries(1, 3, 3, 4, 20)}, Write{SnapshotIndex: 9, SnapshotTerm: 4})[segmentName(1)][:8<<10]
@@ -81,7 +81,7 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// readAll reads all that a log says it has.
+// readAll reads every entry between each group's first and last index.
 func readAll(t *testing.T, l *Log) {
 	for _, g := range l.allGroups() {
 		first, _ := g.FirstIndex()

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 )
 
-// What a segment's file holds, under the number in its header.
+// The golden file pins the encoding of a segment's header and records, for formatVersion.
 func TestSegmentsLookAsTheirFormatSays(t *testing.T) {
 	var now strings.Builder
 	say := func(what string, b []byte) { fmt.Fprintf(&now, "%d %s %s\n", formatVersion, what, golden.Hex(b)) }

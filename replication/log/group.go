@@ -22,9 +22,9 @@ type Group struct {
 	snapshot func() (*raftpb.Snapshot, error)
 	pins     map[*pin]struct{}
 	verified verifiedCache
-	summed   [summedMax]summed // by index
+	summed   [summedMax]summed // checksums of recent large entries, at index % summedMax
 
-	written groupState // what the files say: the writer's own
+	written groupState // the state that is in the files; only the writer uses it
 	// durable is the truncation point that is on disk.
 	durable atomic.Uint64
 }
@@ -37,12 +37,12 @@ type pin struct{ index uint64 }
 // Write is what one Append persists, in this order: the snapshot marker, the hard state, the
 // entries.
 type Write struct {
-	// HardState, nil or empty for none.
+	// HardState is the state to store, or nil or empty if it is unchanged.
 	HardState *raftpb.HardState
-	// Entries, contiguous; they override what the group holds from their first index on. They and
-	// their Data must never change afterwards: the tail cache keeps them.
+	// Entries must be contiguous. They replace the group's entries from their first index on. They and
+	// their Data must never change afterwards, because the tail cache keeps them.
 	Entries []*raftpb.Entry
-	// SnapshotIndex, if not 0, says that the group's log is now empty and begins after it.
+	// SnapshotIndex, if not 0, empties the group's log, which then starts after that index.
 	SnapshotIndex, SnapshotTerm uint64
 	// Sync asks that done runs only once this and everything before it is on disk.
 	Sync bool
@@ -53,7 +53,7 @@ func newGroup(l *Log, id uint64) *Group {
 		written: groupState{group: id}}
 }
 
-// ID is the group's number.
+// ID returns the group's number.
 func (g *Group) ID() uint64 { return g.id }
 
 // SetConfState supplies InitialState's membership, which lives in the machine's checkpoint. Call it
@@ -64,17 +64,17 @@ func (g *Group) SetConfState(cs *raftpb.ConfState) {
 	g.conf = proto.CloneOf(raftpb.EnsureConfState(cs))
 }
 
-// SetSnapshot supplies what Snapshot calls. Call it before raft starts; without it Snapshot is
-// temporarily unavailable.
+// SetSnapshot sets the function that Snapshot calls. Call it before Raft starts; without it,
+// Snapshot reports that none is available yet.
 func (g *Group) SetSnapshot(f func() (*raftpb.Snapshot, error)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.snapshot = f
 }
 
-// Append queues w and makes it visible to the Storage methods at once; done (nil for none) runs on
-// the writer's goroutine once it is written and, with w.Sync, on disk. It never blocks on the disk.
-// A Write with neither Sync nor done waits for the next that has.
+// Append queues w and makes it visible to the Storage methods at once. It never blocks on the disk.
+// done may be nil; it runs on the writer's goroutine once w is written and, with w.Sync, synced. A
+// Write with neither Sync nor done is deferred until the next one that has either.
 func (g *Group) Append(w Write, done func()) {
 	if err := g.append(w, op{group: g, sync: w.Sync, done: done, wake: w.Sync || done != nil}); err != nil {
 		g.log.fail(err)
@@ -127,8 +127,8 @@ func (g *Group) admit(entries []*raftpb.Entry, o *op) error {
 	return nil
 }
 
-// TruncateTo says that the group needs no entry up to and including index, whose term is term. It
-// is recorded without a sync of its own. An index at or below an earlier one is ignored.
+// TruncateTo discards the group's entries up to and including index, whose term is term. The record
+// is written with the next sync. An index at or below an earlier one is ignored.
 func (g *Group) TruncateTo(index, term uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -141,7 +141,7 @@ func (g *Group) TruncateTo(index, term uint64) {
 	g.log.enqueue(op{group: g, truncate: p})
 }
 
-// trim lets go of what neither raft nor a pin needs. g.mu is held.
+// trim drops the index slots that neither Raft nor a pin needs. g.mu is held.
 func (g *Group) trim() {
 	keep := g.index.truncated.index + 1
 	for p := range g.pins {
@@ -163,9 +163,10 @@ func (g *Group) pin(index uint64) (release func()) {
 	}
 }
 
-// needs says whether an entry that is kept for raft or a pin, up to the end of r, is in the
-// segment, whose range r is, or in an older one (recovery joins what it finds there to what follows
-// by way of this one). If none is, it is by overrides and by the truncation up to point.
+// needs reports whether the group still needs the segment that holds the range r: an entry up to
+// r.Last that is kept for Raft or a pin is stored in it, or in an older segment. Older ones count
+// because recovery needs this segment to connect them to later ones. If the segment is not needed,
+// point is the truncation that must be on disk before it is dropped.
 func (g *Group) needs(r GroupRange, segment uint64) (point uint64, needed bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -177,7 +178,8 @@ func (g *Group) needs(r GroupRange, segment uint64) (point uint64, needed bool) 
 	return min(g.index.truncated.index, r.Last), false
 }
 
-// settled says whether the truncation up to point and all overrides up to the end of r are written.
+// settled reports whether the truncation up to point, and all entries that overwrite those in r,
+// have been written.
 func (g *Group) settled(r GroupRange, point uint64) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -189,8 +191,8 @@ func (g *Group) settled(r GroupRange, point uint64) bool {
 	return g.durable.Load() >= point
 }
 
-// place records where entries were written. Those overridden since have another term (or the same
-// content).
+// place records where entries were written. An entry that has been overwritten since is skipped,
+// because its term differs.
 func (g *Group) place(marks []mark) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -204,7 +206,7 @@ func (g *Group) place(marks []mark) {
 	}
 }
 
-// forget lets go of written entries in memory up to index.
+// forget evicts the written entries up to index from the tail cache.
 func (g *Group) forget(index uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -6,14 +6,14 @@ import (
 	"fmt"
 )
 
-// A segment's file begins with its header: the state of every group as written before it, so that
-// no older segment holds the only copy of anything but entries, and the ends of the sealed
-// segments, so that one that is cut short is noticed. It is on disk before the file gets its name.
+// A segment file begins with a header. It has every group's state at that point, so that older
+// segments are needed only for their entries. It also has the end of each sealed segment, so that a
+// truncated file is detected. The header is synced before the file gets its segment name.
 
 const (
 	headerMagic      = "USTDYLOG"
 	headerFixedBytes = 64
-	headerBlock      = 4096 // headers are padded to it
+	headerBlock      = 4096 // headers are padded to a multiple of this size
 	headerBytesMax   = 64 << 20
 	headerGroupBytes = 64
 	headerSealBytes  = 24
@@ -22,7 +22,7 @@ const (
 // position is an entry's index and its term.
 type position struct{ index, term uint64 }
 
-// groupState is what the log has written of a group.
+// groupState is a group's hard state and log bounds, as written to the files.
 type groupState struct {
 	group              uint64
 	term, vote, commit uint64
@@ -42,16 +42,16 @@ type seal struct {
 // header is a segment file's header.
 type header struct {
 	id     uint64
-	nonce  uint64 // random: the file's generation. No older bytes, and nothing that a client wrote, can carry it
+	nonce  uint64 // random for each use of the file, so that neither stale bytes nor client data can pass for records
 	groups []groupState
 	seals  []seal
-	bytes  int64  // its size on disk
-	chain  uint32 // its crc, which seeds the first record
+	bytes  int64  // the header's size on disk
+	chain  uint32 // the header's CRC, which seeds that of the first record
 }
 
 func newNonce() uint64 {
 	var b [8]byte
-	rand.Read(b[:]) //nolint:errcheck // it never fails
+	rand.Read(b[:]) //nolint:errcheck // rand.Read never fails
 	return binary.LittleEndian.Uint64(b[:])
 }
 
@@ -93,8 +93,8 @@ func (h *header) encode() []byte {
 	return b
 }
 
-// headerSize answers how many bytes the header takes whose first headerFixedBytes are b. available
-// bounds it: the file's size.
+// headerSize returns a header's full size, given its first headerFixedBytes in b. available is the
+// file's size, which it must not exceed.
 func headerSize(b []byte, available int64) (int64, error) {
 	if string(b[8:16]) != headerMagic {
 		return 0, fmt.Errorf("it is not a log segment")
@@ -109,7 +109,7 @@ func headerSize(b []byte, available int64) (int64, error) {
 	return int64(n), nil
 }
 
-// parseHeader reads what encode wrote.
+// parseHeader decodes a segment header and verifies its checksum.
 func parseHeader(b []byte) (*header, error) {
 	h := &header{
 		chain: binary.LittleEndian.Uint32(b),

@@ -5,14 +5,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// slot is where an entry's data is: 24 bytes an entry, without pointers. segment 0 means not
-// written yet; the entry is then in the tail.
+// slot locates an entry's data on disk, in 24 bytes without pointers. Segment 0 means that the
+// entry is not written yet, and is only in the tail cache.
 type slot struct {
 	term    uint64
 	segment uint32
-	offset  uint32 // of the data
-	size    uint32 // of the data; the entry's type in the two highest bits
-	crc     uint32 // of the data
+	offset  uint32 // the data's offset in the segment
+	size    uint32 // the data's size, with the entry's type in the two highest bits
+	crc     uint32 // the data's checksum
 }
 
 func makeSlot(term uint64, t raftpb.EntryType, size int) slot {
@@ -22,9 +22,8 @@ func makeSlot(term uint64, t raftpb.EntryType, size int) slot {
 func (s slot) bytes() int                  { return int(s.size & dataBytesMax) }
 func (s slot) entryType() raftpb.EntryType { return raftpb.EntryType(s.size >> 30) }
 
-// index is a group's log as appended: slots of the entries base..last, and the newest of the
-// entries themselves. raft sees those after truncated; those between base and truncated are kept
-// for pins.
+// index is the in-memory index of a group's log: a slot for each entry from base on, and a cache of
+// the newest entries. Raft sees only the entries after truncated; earlier ones are kept for pins.
 type index struct {
 	truncated position
 	base      uint64 // index of slots[0]; truncated.index+1 if nothing older is pinned
@@ -44,7 +43,7 @@ func (x *index) lastPosition() position {
 	return x.truncated
 }
 
-// at answers the slot of an entry that is kept for raft or for a pin.
+// at returns the slot of an entry that is kept for Raft or for a pin.
 func (x *index) at(i uint64) (slot, error) {
 	if i < x.base {
 		return slot{}, raft.ErrCompacted
@@ -55,7 +54,7 @@ func (x *index) at(i uint64) (slot, error) {
 	return x.slots[i-x.base], nil
 }
 
-// upTo answers the slots that are kept of the entries up to last.
+// upTo returns the remaining slots of the entries up to index last.
 func (x *index) upTo(last uint64) []slot {
 	end := min(last, x.last()) + 1
 	if end <= x.base {
@@ -75,7 +74,7 @@ func (x *index) term(i uint64) (uint64, error) {
 	return s.term, err
 }
 
-// entry answers an entry from the tail, nil if it is not there.
+// entry returns an entry from the tail cache, or nil.
 func (x *index) entry(i uint64) *raftpb.Entry {
 	first := x.last() - uint64(len(x.tail)) + 1
 	if i < first || i > x.last() {
@@ -104,9 +103,8 @@ func (x *index) cut(i uint64) {
 // reset empties the log; it begins after p.
 func (x *index) reset(p position) { *x = index{truncated: p, base: p.index + 1} }
 
-// put appends the slot of the entry i, overriding it and all after it. Where that leaves a gap the
-// older slots go: the entries in the gap must prove to be truncated, which recovery checks at its
-// end.
+// put stores the slot of entry i, and drops any later ones. If that leaves a gap, it drops the
+// older slots too. Recovery checks at its end that the entries in such a gap were truncated.
 func (x *index) put(i uint64, s slot) {
 	x.cut(i)
 	if i != x.last()+1 {
@@ -118,7 +116,7 @@ func (x *index) put(i uint64, s slot) {
 	x.slots = append(x.slots, s)
 }
 
-// truncate moves the point before which raft needs nothing.
+// truncate advances the truncation point, up to which Raft needs no entries.
 func (x *index) truncate(p position) {
 	if p.index <= x.truncated.index {
 		return
@@ -130,7 +128,8 @@ func (x *index) truncate(p position) {
 	x.truncated = p
 }
 
-// trim lets go of the slots below keep, but for those that raft needs: amortised O(1) a slot.
+// trim drops the slots below keep, except those that Raft needs, in amortized constant time per
+// slot.
 func (x *index) trim(keep uint64) {
 	keep = min(keep, x.truncated.index+1)
 	if keep <= x.base {
@@ -147,8 +146,8 @@ func (x *index) trim(keep uint64) {
 	}
 }
 
-// dropTail lets go of the entries up to index i in memory: those that are written, or all of them
-// if unwritten is true.
+// dropTail evicts the entries up to index i from the tail cache. It keeps those that are not
+// written yet, unless unwritten is true.
 func (x *index) dropTail(i uint64, unwritten bool) {
 	first := x.last() - uint64(len(x.tail)) + 1
 	n := 0

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// retryInterval is how often room is looked for on a full disk.
+// retryInterval is how often the log checks whether a full disk has room again.
 const retryInterval = time.Second
 
 // Log is a node's segment log. See the package's documentation.
@@ -25,13 +25,13 @@ type Log struct {
 	lock io.Closer
 	dir  vfs.File
 
-	mu      sync.Mutex // guards what follows; innermost of all but stats
+	mu      sync.Mutex // guards the fields below; no other lock is taken while it is held
 	awake   sync.Cond
 	queue   []op
 	groups  map[uint64]*Group
 	closing bool
 	failed  bool
-	woken   bool  // something in the queue must not wait
+	woken   bool  // the queue has an op that must be written now
 	full    error // no spare file can be made: only truncations are written
 	stuck   error // a write found no room: nothing is written
 	retry   bool  // a stuck write is to be tried again
@@ -45,13 +45,13 @@ type Log struct {
 	dropMu    sync.Mutex
 	sparesMu  sync.Mutex
 	spares    []spare
-	surplus   int    // how many more than sparesMax may be kept
-	spareNext uint64 // number of the last one made
+	surplus   int    // how many spare files beyond sparesMax may be kept
+	spareNext uint64 // the number of the newest spare file
 
 	keeperWake chan struct{}
 	stop       chan struct{}
-	stopped    chan struct{} // the writer has ended
-	opened     bool          // set before the writer begins: from now on a full disk is waited for
+	stopped    chan struct{} // closed when the writer has ended
+	opened     bool          // set after recovery; from then on, writes wait while the disk is full
 	keeperDone chan struct{}
 
 	stats struct {
@@ -60,9 +60,9 @@ type Log struct {
 	}
 }
 
-// Open opens the log in o.Dir, recovers it and locks the folder until Close.
+// Open opens and recovers the log in o.Dir, and locks the directory until Close.
 //
-// Errors: a DamageError where synced bytes are not what was written; the folder is in use.
+// It returns a DamageError if synced data is corrupt, and fails if the directory is in use.
 func Open(o Options) (*Log, error) {
 	o.EnsureDefaults()
 	if err := o.Validate(); err != nil {
@@ -79,7 +79,7 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// load locks and recovers the log in o.Dir; nothing runs yet.
+// load locks and recovers the log in o.Dir, without starting any goroutine.
 func load(o Options) (*Log, *writer, error) {
 	l := &Log{o: o, groups: map[uint64]*Group{}, keeperWake: make(chan struct{}, 1),
 		stop: make(chan struct{}), stopped: make(chan struct{}), keeperDone: make(chan struct{})}
@@ -102,7 +102,7 @@ func load(o Options) (*Log, *writer, error) {
 	return l, w, nil
 }
 
-// release closes the files and unlocks the folder.
+// release closes the files and unlocks the directory.
 func (l *Log) release() error {
 	var errs []error
 	l.segmentsMu.Lock()
@@ -123,8 +123,8 @@ func (l *Log) release() error {
 	return errors.Join(append(errs, l.dir.Close(), l.lock.Close())...)
 }
 
-// Close writes and syncs what is queued, stops the writer and unlocks the folder. No done runs
-// after it.
+// Close writes and syncs the queued appends, stops the writer and unlocks the directory. No
+// callback runs after it returns.
 func (l *Log) Close() error {
 	l.mu.Lock()
 	if l.closing {
@@ -140,7 +140,7 @@ func (l *Log) Close() error {
 	return l.release()
 }
 
-// Group is the part of the group id, made when first asked for.
+// Group returns a group's part of the log, and creates it on first use.
 func (l *Log) Group(id uint64) *Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -161,11 +161,12 @@ func (l *Log) allGroups() []*Group {
 	return out
 }
 
-// Pin keeps the group's entries from index on readable by Bytes, whatever is truncated, until
-// release is called. What was truncated before is not brought back; a snapshot marker ends it.
+// Pin keeps the group's entries from index on readable by Bytes, despite truncation, until release
+// is called. It does not restore entries that are already truncated, and a snapshot marker discards
+// pinned entries too.
 func (l *Log) Pin(group, index uint64) (release func()) { return l.Group(group).pin(index) }
 
-// Stats answers the counters.
+// Stats returns the log's counters and sizes.
 func (l *Log) Stats() Stats {
 	s := Stats{Bytes: l.stats.bytes.Load(), Writes: l.stats.writes.Load(), Syncs: l.stats.syncs.Load(), TailBytes: l.stats.tail.Load()}
 	l.sparesMu.Lock()
@@ -220,7 +221,7 @@ func (l *Log) enqueue(o op) {
 	}
 }
 
-// requeue gives back what the writer could not write for want of a new segment.
+// requeue puts ops back at the front of the queue after the writer failed to start a new segment.
 func (l *Log) requeue(ops []op) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,8 +244,7 @@ func (l *Log) flush() error {
 	}
 }
 
-// take waits for something to do and answers it, appended to dst; it is false when the log is to
-// end.
+// take waits for queued ops and appends them to dst. It returns false when the writer should exit.
 func (l *Log) take(dst []op) ([]op, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -266,7 +266,7 @@ func (l *Log) take(dst []op) ([]op, bool) {
 	}
 }
 
-// takeBatch takes ops from the queue's front up to a write's bound. mu is held.
+// takeBatch takes ops from the front of the queue, up to batchBytesMax. mu is held.
 func (l *Log) takeBatch(dst []op) []op {
 	n, bytes := 0, 0
 	for n < len(l.queue) && (n == 0 || bytes+l.queue[n].bytes <= batchBytesMax) {
@@ -281,8 +281,8 @@ func (l *Log) takeBatch(dst []op) []op {
 	return dst
 }
 
-// takeTruncations takes the truncations and flushes that may go ahead of what waits for room. Those
-// of a group whose snapshot marker waits must not. mu is held.
+// takeTruncations takes the truncations and flushes, which may overtake appends that wait for disk
+// space. A truncation must not overtake its group's snapshot marker. mu is held.
 func (l *Log) takeTruncations(dst []op) []op {
 	marked := map[*Group]bool{}
 	l.queue = slices.DeleteFunc(l.queue, func(o op) bool {
@@ -298,8 +298,8 @@ func (l *Log) takeTruncations(dst []op) []op {
 	return dst
 }
 
-// waits says whether err is about a file that could not be made: nothing was written, and it is
-// tried again.
+// waits reports whether err means that disk space or file descriptors ran out, so that the
+// operation is retried later.
 func waits(err error) bool { return errors.Is(err, ErrFull) || errors.Is(err, ErrNoFile) }
 
 func putVote(b []byte, vote uint64) { binary.LittleEndian.PutUint64(b, vote) }

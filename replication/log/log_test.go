@@ -43,11 +43,11 @@ func reopen(t testing.TB, l *Log) *Log {
 	return mustOpen(t, l.o)
 }
 
-// testData is n bytes that differ between entries.
+// testData returns n pseudo-random bytes that depend on the entry's group, index and term.
 func testData(group, index, term uint64, n int) []byte {
 	b := make([]byte, n)
 	r := rand.NewChaCha8([32]byte{byte(group), byte(index), byte(index >> 8), byte(term)})
-	r.Read(b) //nolint:errcheck // it never fails
+	r.Read(b) //nolint:errcheck // ChaCha8.Read never fails
 	return b
 }
 
@@ -142,7 +142,7 @@ func TestStorageAnswersBeforeTheWriteIsOnDisk(t *testing.T) {
 	l := mustOpen(t, testOptions(t, vfs.NewMem()))
 	defer mustClose(t, l)
 	g := l.Group(1)
-	g.Append(Write{Entries: testEntries(1, 1, 50, 3, 2000)}, nil) // no sync, no done: it waits in the queue
+	g.Append(Write{Entries: testEntries(1, 1, 50, 3, 2000)}, nil) // without Sync or a callback, the write stays in the queue
 	wantLog(t, g, 1, 50, always(3), 2000)
 	if s := l.Stats(); s.Writes != 0 {
 		t.Fatalf("%d writes", s.Writes)
@@ -287,7 +287,7 @@ func TestConcurrentAppendsShareSyncs(t *testing.T) {
 			}
 		})
 	}
-	queued.Wait() // all of it is queued while at most the first fdatasync is under way
+	queued.Wait() // all appends are queued before the first fdatasync completes
 	close(gate)
 	wg.Wait()
 	if s := l.Stats(); s.Syncs > 2 || s.Writes > 2 {
@@ -298,7 +298,7 @@ func TestConcurrentAppendsShareSyncs(t *testing.T) {
 func TestOverriddenEntryIsNotTakenForItsSuccessor(t *testing.T) {
 	arrived, gate := make(chan struct{}), make(chan struct{})
 	var gated atomic.Bool
-	last := testOptions(t, nil).SegmentBytes - 1 // where the maker of spare segments writes, at any moment
+	last := testOptions(t, nil).SegmentBytes - 1 // the offset that preallocating a spare file writes to, in the background
 	o := testOptions(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
 		if op.Kind == errorfs.OpFileWriteAt && op.Offset != last && gated.Load() {
 			arrived <- struct{}{}
@@ -313,8 +313,8 @@ func TestOverriddenEntryIsNotTakenForItsSuccessor(t *testing.T) {
 	appendSync(t, g, Write{HardState: makeHardState(1, 0, 0)})
 	gated.Store(true)
 	g.Append(Write{Entries: testEntries(1, 1, 1, 1, 100), Sync: true}, nil)
-	<-arrived                                                               // it is being written
-	g.Append(Write{Entries: testEntries(1, 1, 1, 2, 100), Sync: true}, nil) // and overridden
+	<-arrived                                                               // the first entry is being written
+	g.Append(Write{Entries: testEntries(1, 1, 1, 2, 100), Sync: true}, nil) // overwrite it meanwhile
 	gate <- struct{}{}
 	<-arrived // the first is on disk and the tail was evicted; the second is not written yet
 	wantLog(t, g, 1, 1, always(2), 100)

@@ -10,7 +10,7 @@ import (
 
 // Options configure a Log.
 type Options struct {
-	Dir string // its folder, made if it is not there
+	Dir string // the log's directory, created if necessary
 	FS  vfs.FS // vfs.Default if nil
 
 	// SegmentBytes is the size at which a segment is sealed and the next one begun; 64 MiB if 0. A
@@ -19,24 +19,24 @@ type Options struct {
 	// TailBytes bounds the newest entries kept in memory, all groups together; 32 MiB if 0. Entries
 	// that are not written yet are always in memory.
 	TailBytes int64
-	// CheckBytes of the log, from its end back, are read and checked when it is opened; 256 MiB if 0.
-	// Of sealed segments before that only the records' heads are: the data in them is checked when it
-	// is read. What is held for a standby can be much.
+	// CheckBytes is how much of the log's end Open verifies in full; 256 MiB if 0. In older segments
+	// it verifies only the record headers, and the data is verified when it is read. That keeps Open
+	// fast when much log is retained for a standby.
 	CheckBytes int64
 
 	// Fatal is called once when a write or an fsync failed: nothing further is acknowledged, and the
 	// process must end. It may run on the writer's goroutine, so it must not call Close. Required.
 	Fatal func(error)
-	// Full is told, from a goroutine of the log's, that the disk is full (err wraps ErrFull) or that
-	// the next segment's file cannot be opened (ErrNoFile) and, with nil, that the log goes on. Until
-	// then appends wait, unacknowledged; truncations are still written. It must not block. May be nil.
+	// Full is called from one of the log's goroutines when the disk is full (err wraps ErrFull) or the
+	// next segment cannot be opened (ErrNoFile), and with nil when the log recovers. In between,
+	// appends wait unacknowledged, and truncations are still written. It must not block. May be nil.
 	Full func(err error)
-	// Synced is told how long each fdatasync took. May be nil.
+	// Synced is called with the duration of each fdatasync. May be nil.
 	Synced func(seconds float64)
-	Logger *slog.Logger // discards if nil
+	Logger *slog.Logger // nil discards the output
 }
 
-// EnsureDefaults fills in what was left zero.
+// EnsureDefaults sets the options that are zero to their defaults.
 func (o *Options) EnsureDefaults() {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -61,7 +61,7 @@ func (o *Options) EnsureDefaults() {
 	}
 }
 
-// Validate lists every fault of o.
+// Validate returns an error that lists every invalid option, or nil.
 func (o *Options) Validate() error {
 	var faults []error
 	if o.Dir == "" {
@@ -85,30 +85,30 @@ func (o *Options) Validate() error {
 // SegmentInfo describes one segment.
 type SegmentInfo struct {
 	ID     uint64       // ascending in the order of writing
-	Bytes  int64        // written so far, header included
+	Bytes  int64        // bytes written so far, including the header
 	Sealed bool         // no longer written to; only a sealed segment can be dropped
-	Groups []GroupRange // what entries it holds, ascending by group
+	Groups []GroupRange // the entries in the segment, sorted by group
 }
 
 // GroupRange is the entries of one group in a segment: the lowest and the highest index ever
 // written there.
 type GroupRange struct{ Group, First, Last uint64 }
 
-// Stats are counters since Open, but for SegmentBytes and Segments.
+// Stats has the log's counters since Open (Bytes, Writes, Syncs) and its current sizes.
 type Stats struct {
-	Bytes        uint64 // written, headers and padding included
-	Writes       uint64 // positioned writes
-	Syncs        uint64 // fdatasyncs of entries' segments
+	Bytes        uint64 // bytes written, including headers and padding
+	Writes       uint64 // number of writes of records
+	Syncs        uint64 // number of fdatasync calls on segments
 	Segments     int
-	SegmentBytes int64 // of all segments' files, allocated space included, spare files excluded
-	SpareBytes   int64 // of the spare files
-	TailBytes    int64 // held by the tail cache
+	SegmentBytes int64 // size of all segment files, including preallocated space
+	SpareBytes   int64 // size of the spare files
+	TailBytes    int64 // size of the entries in the tail cache
 }
 
-// ErrFull says that the disk, or a quota, has no room.
+// ErrFull means that the disk, or a quota, has no room.
 var ErrFull = errors.New("disk is full")
 
-// ErrNoFile says that file descriptors are used up.
+// ErrNoFile means that file descriptors are exhausted.
 var ErrNoFile = errors.New("no file can be opened")
 
 // ErrClosed is returned by a Log that is closed or has failed.
@@ -121,7 +121,7 @@ var ErrNeeded = errors.New("segment is still needed")
 // ErrBounds is returned by Bytes for a piece that lies outside its entry's data.
 var ErrBounds = errors.New("range is outside the entry")
 
-// DamageError says where synced bytes are not what was written.
+// DamageError reports the file and offset at which synced data is corrupt.
 type DamageError struct {
 	File   string
 	Offset int64

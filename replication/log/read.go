@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	readSpanBytes = 1 << 20 // adjacent entries are read together up to it
+	readSpanBytes = 1 << 20 // adjacent entries are fetched in one read of up to this size
 	readSpanGap   = 4 << 10
-	entryOverhead = 24             // of an entry in a message, for Entries' maxSize
-	readAhead     = 7 * chunkBytes // of an entry that is read in order, beyond what is asked for
+	entryOverhead = 24             // an entry's overhead in a Raft message, counted against the maxSize of Entries
+	readAhead     = 7 * chunkBytes // extra bytes to fetch when an entry is read sequentially
 )
 
-// Bytes is size bytes at offset of the entry's data, from memory or from disk, checked. The slice
-// aliases what is kept in memory: it must not be changed, and who keeps it long should copy it.
-// Safe from any goroutine.
+// Bytes returns size bytes at offset in an entry's data, from memory, or from disk with their
+// checksum verified. The slice shares the cache's memory: the caller must not change it, and should
+// copy it to keep it for long. Safe from any goroutine.
 //
 // Errors: raft.ErrCompacted below the first entry kept, raft.ErrUnavailable above the last,
 // ErrBounds, DamageError.
@@ -60,8 +60,8 @@ func (g *Group) Bytes(index uint64, offset, size int) ([]byte, error) {
 	return data[offset-from : offset-from+size : offset-from+size], nil
 }
 
-// readPiece reads the chunks of an entry's data that size bytes at offset, and ahead bytes more,
-// lie in, checked, and answers where they begin in it.
+// readPiece reads and verifies the chunks of an entry's data that cover size+ahead bytes at offset.
+// It returns them, and their offset in the entry's data.
 func (g *Group) readPiece(index uint64, s slot, offset, size, ahead int) (data []byte, from int, err error) {
 	from = offset / chunkBytes * chunkBytes
 	to := min((offset+size+ahead+chunkBytes-1)/chunkBytes*chunkBytes, s.bytes())
@@ -85,7 +85,8 @@ func (g *Group) readPiece(index uint64, s slot, offset, size, ahead int) (data [
 	return data, from, g.check(index, s, ok)
 }
 
-// check makes a failed comparison with what was written an error.
+// check returns a DamageError for an entry unless ok, the result of its checksum comparison, is
+// true.
 func (g *Group) check(index uint64, s slot, ok bool) error {
 	if ok {
 		return nil
@@ -94,7 +95,8 @@ func (g *Group) check(index uint64, s slot, ok bool) error {
 		Reason: fmt.Sprintf("the data of group %d entry %d has a wrong checksum", g.id, index)}
 }
 
-// Entries implements raft.Storage: from memory where it can, else from disk, checked.
+// Entries implements raft.Storage. Entries that are not in the tail cache are read from disk and
+// verified.
 func (g *Group) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	g.mu.Lock()
 	if lo <= g.index.truncated.index {
@@ -113,8 +115,8 @@ func (g *Group) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	return out, nil
 }
 
-// choose answers as many of the entries from lo on as maxSize allows, at least one. The first
-// len(old) of them are not in memory: they are nil in out and their slots in old. g.mu is held.
+// choose returns as many entries from lo on as maxSize allows, and at least one. The first len(old)
+// are not in memory: they are nil in out, and old has their slots. g.mu is held.
 func (g *Group) choose(lo, hi, maxSize uint64) (out []*raftpb.Entry, old []slot) {
 	total := uint64(0)
 	for i := lo; i < hi; i++ {
@@ -173,7 +175,7 @@ func span(slots []slot) int {
 
 func makeEntry(i uint64, s slot, data []byte) *raftpb.Entry {
 	if len(data) == 0 {
-		data = nil // as it was proposed
+		data = nil // an empty entry was appended with nil data
 	}
 	t := s.entryType()
 	return &raftpb.Entry{Index: new(i), Term: new(s.term), Type: &t, Data: data}
@@ -182,7 +184,7 @@ func makeEntry(i uint64, s slot, data []byte) *raftpb.Entry {
 // Reads returns the number of reads from the log's files so far. It is safe from any goroutine.
 func (l *Log) Reads() uint64 { return l.stats.reads.Load() }
 
-// read fills b from a segment's file. A segment that is gone answers raft.ErrCompacted.
+// read fills b from a segment's file. It returns raft.ErrCompacted if the segment was dropped.
 func (l *Log) read(id uint32, offset int64, b []byte) error {
 	if len(b) == 0 {
 		return nil

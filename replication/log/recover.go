@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// listing is what lies in a log's folder.
+// listing has the numbers of the segment files and spare files in a log's directory.
 type listing struct{ segments, spares []uint64 }
 
 func list(fs vfs.FS, dir string) (listing, error) {
@@ -30,14 +30,14 @@ func list(fs vfs.FS, dir string) (listing, error) {
 	return out, nil
 }
 
-// recover reads the folder's segments and answers a writer that goes on after them, in a new one:
-// what an earlier process has written to is not written to again.
+// recover reads the directory's segments, and returns a writer that continues in a new segment.
+// Files of an earlier process are never written again.
 func (l *Log) recover() (*writer, error) {
 	found, err := list(l.o.FS, l.o.Dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := l.syncDir(); err != nil { // an earlier process may have died before it had
+	if err := l.syncDir(); err != nil { // an earlier process may have crashed before syncing the directory
 		return nil, err
 	}
 	if err := l.removeSpares(found.spares); err != nil {
@@ -69,7 +69,7 @@ func (w *writer) follow(scanners []*scanner) error {
 	}
 	ends[newest.header.id] = tail.seal
 	skim(scanners, ends, l.o.CheckBytes)
-	newest.skims = true // it has just been read
+	newest.skims = true // findTail has just verified this segment's data
 	for _, s := range scanners {
 		if err := l.replaySegment(l.segment(s.header.id), s, ends[s.header.id]); err != nil {
 			return err
@@ -79,7 +79,7 @@ func (w *writer) follow(scanners []*scanner) error {
 		_, live := ends[s.id]
 		return !live
 	}); err != nil {
-		return err // a crash may have kept an earlier process from dropping them
+		return err
 	}
 	w.next = newest.header.id + 1
 	w.number = tail.number
@@ -87,13 +87,13 @@ func (w *writer) follow(scanners []*scanner) error {
 		return err
 	}
 	if err := l.removeSegments(func(s *segment) bool { return s.sealed && len(s.ranges) == 0 }); err != nil {
-		return err // all that they said is in the header of the new one
+		return err
 	}
 	return l.settleGroups()
 }
 
-// removeSpares removes the spare files of an earlier process. It may have failed to write in one,
-// and some file systems write nothing there any more though they say so.
+// removeSpares removes the spare files of an earlier process. A write to one of them may have
+// failed, after which some file systems silently drop further writes to it.
 func (l *Log) removeSpares(numbers []uint64) error {
 	for _, n := range numbers {
 		l.spareNext = n
@@ -104,7 +104,8 @@ func (l *Log) removeSpares(numbers []uint64) error {
 	return nil
 }
 
-// openScanners opens the segments; on an error it answers those opened so far, to be closed.
+// openScanners opens the segments. On an error it also returns those opened so far, which the
+// caller must close.
 func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
 	var out []*scanner
 	for _, id := range ids {
@@ -117,8 +118,9 @@ func openScanners(fs vfs.FS, dir string, ids []uint64) ([]*scanner, error) {
 	return out, nil
 }
 
-// live answers the segments that the newest one's header names, that one itself last, and where
-// they were sealed. The others were dropped.
+// live returns the segments that the newest segment's header lists, followed by the newest itself,
+// and the recorded ends of the sealed ones. Any other file is a dropped segment whose removal a
+// crash interrupted.
 func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
 	if len(scanners) == 0 {
 		return nil, nil
@@ -137,8 +139,8 @@ func live(scanners []*scanner) ([]*scanner, map[uint64]seal) {
 	return out, ends
 }
 
-// skim has the scanners of sealed segments pass over data, but for those in the last bytes of the
-// log.
+// skim makes the scanners of sealed segments skip the entries' data, except within the given number
+// of bytes from the log's end.
 func skim(scanners []*scanner, ends map[uint64]seal, bytes int64) {
 	for _, s := range slices.Backward(scanners) {
 		end, sealed := ends[s.header.id]
@@ -147,7 +149,8 @@ func skim(scanners []*scanner, ends map[uint64]seal, bytes int64) {
 	}
 }
 
-// removeSegments removes segments that nobody needs.
+// removeSegments removes the segments for which needless returns true. A segment without entries is
+// safe to remove once a newer header has the groups' state.
 func (l *Log) removeSegments(needless func(s *segment) bool) error {
 	for _, s := range slices.Clone(l.segments) {
 		if !needless(s) {
@@ -177,8 +180,8 @@ func (l *Log) replaySegment(seg *segment, s *scanner, end seal) error {
 	return nil
 }
 
-// walk visits a segment's records up to its end. Damage to what was synced is a DamageError; a torn
-// tail is not an error: the scanner stands at it.
+// walk visits a segment's records up to its end. It returns a DamageError if synced data is
+// corrupt. A torn tail is not an error, and leaves the scanner at the start of the torn record.
 func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 	for !sealed || s.offset < end.end {
 		r, err := s.next()
@@ -201,8 +204,8 @@ func walk(s *scanner, end seal, sealed bool, visit func(record) error) error {
 	return nil
 }
 
-// endOrDamage decides what the first bytes that are no record mean, in a segment that was not
-// sealed.
+// endOrDamage classifies the first invalid record of an unsealed segment. It returns a DamageError
+// if a later barrier proves that the record was synced, and nil for a torn write.
 func (s *scanner) endOrDamage(reason string) error {
 	at, err := s.vouched()
 	if err != nil {
@@ -218,7 +221,7 @@ func (s *scanner) endOrDamage(reason string) error {
 	return nil
 }
 
-// replay takes a record into its group.
+// replay applies a recovered record to its group's in-memory state.
 func (l *Log) replay(seg *segment, r record) {
 	if r.kind == KindBarrier {
 		return
@@ -247,16 +250,15 @@ func (l *Log) replay(seg *segment, r record) {
 	}
 }
 
-// replayState takes a group's state in a segment's header: what was written before it. Entries in
-// segments since dropped are missing here; they must prove to be truncated, which settleGroups
-// checks.
+// replayState applies the group's state from a segment's header. The entries of dropped segments
+// are missing at this point; settleGroups later checks that they were truncated.
 func (g *Group) replayState(s groupState) {
 	if s.term != 0 || s.vote != 0 || s.commit != 0 {
 		g.hard = makeHardState(s.term, s.vote, s.commit)
 	}
 	g.index.truncate(s.truncated)
 	g.trim()
-	if g.index.last() != s.last.index { // what is known is stale: its override, or its continuation, was dropped
+	if g.index.last() != s.last.index { // the slots are stale: a dropped segment overwrote or continued them
 		g.index.slots = nil
 		g.index.base = s.last.index + 1
 	}
@@ -278,7 +280,7 @@ func (l *Log) settleGroups() error {
 	return nil
 }
 
-// replayed is the group's state as far as the log was replayed.
+// replayed returns the group's state as recovered so far.
 func (g *Group) replayed() groupState {
 	return groupState{group: g.id, term: g.hard.GetTerm(), vote: g.hard.GetVote(), commit: g.hard.GetCommit(),
 		truncated: g.index.truncated, last: g.index.lastPosition()}

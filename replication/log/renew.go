@@ -2,25 +2,25 @@ package log
 
 import "fmt"
 
-// A process that ends without Close leaves a tail in the newest segment: what follows the last sync
-// that a barrier tells of. It may have been synced and acknowledged. Or a sync of it may have
-// failed: then it can still be read, since the kernel keeps the pages, but neither a second sync
-// nor a write to the same place need bring it to the disk. So the next process writes it again,
-// into a file of its own, and trusts the old one only up to the tail.
+// A process that ends without Close leaves a tail in the newest segment: the records after the last
+// sync that a barrier proves. The tail may have been synced and acknowledged. Or its sync may have
+// failed: it is then still readable from the page cache, but neither another sync nor a rewrite in
+// place is sure to put it on disk. So the next process copies the tail into a new file, and trusts
+// the old file only up to the tail's start.
 
-// truncationRoom is allocated behind the tail: on a disk that is full when the log is opened,
-// truncations are written there.
+// truncationRoom is extra space after the copied tail, so that truncations can be written even if
+// the disk is full when the log is opened.
 const truncationRoom = 64 << 10
 
-// tail is where a segment that was not sealed has one.
+// tail describes the possibly unsynced records at the end of an unsealed segment.
 type tail struct {
-	seal          // the end of what is surely on disk
-	end    int64  // of its last record
-	number uint64 // of its last write
+	seal          // the end of the data that is known to be synced
+	end    int64  // the end of the last valid record
+	number uint64 // the number of the last write
 }
 
-// findTail reads a segment to the first bytes that are no record, and goes back to its beginning.
-// Errors: a DamageError.
+// findTail scans a segment up to its first invalid record, and then rewinds the scanner. It returns
+// a DamageError if synced data is corrupt.
 func (s *scanner) findTail() (tail, error) {
 	t := tail{seal: seal{id: s.header.id, end: s.offset, chain: s.chain}}
 	err := walk(s, seal{}, false, func(r record) error {
@@ -37,8 +37,9 @@ func (s *scanner) findTail() (tail, error) {
 	return t, err
 }
 
-// renew begins the next segment with the tail of the one before, whose scanner stands there, and
-// replays it. The new segment has its name once that is on disk: until then the old one holds it.
+// renew copies the previous segment's tail into a new segment, and replays it. The scanner must be
+// at the tail's start. The new file gets its segment name only once it is synced, so after a crash
+// the old segment still supplies the tail.
 func (w *writer) renew(s *scanner, t tail) error {
 	for _, g := range w.log.allGroups() {
 		g.written = g.replayed()
@@ -63,7 +64,7 @@ func (w *writer) renew(s *scanner, t tail) error {
 	return err
 }
 
-// again writes the next record once more.
+// again copies the scanner's next record into the current segment.
 func (w *writer) again(s *scanner) error {
 	at := s.offset
 	r, err := s.next()

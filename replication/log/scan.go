@@ -15,37 +15,37 @@ import (
 
 const scanBufferBytes = 256 << 10
 
-// badRecord says why the bytes at a scanner's offset are not the next record.
+// badRecord is the error for bytes at a scanner's offset that are not a valid next record.
 type badRecord struct{ reason string }
 
 func (e *badRecord) Error() string { return e.reason }
 
-// scanner reads a segment's records in order, each checked. Its memory is bounded whatever the file
-// says.
+// scanner reads and verifies a segment's records in order. Its memory use is bounded, whatever the
+// file contains.
 type scanner struct {
 	file   vfs.File
 	path   string
 	header *header
-	limit  int64 // nothing beyond is read
-	offset int64 // of the next record
+	limit  int64 // the file's size
+	offset int64 // the offset of the next record
 	chain  uint32
-	skims  bool              // entries' data is passed over unread
-	after  map[uint64]uint64 // so is that of entries up to these indexes, by group
+	skims  bool              // skip the data of all entries
+	after  map[uint64]uint64 // by group: skip the data of the entries up to this index
 	buf    []byte
-	// barrier is the last one seen.
+	// barrier is the last barrier record that was read.
 	barrier record
 }
 
-// record is what a scanner found.
+// record is a record as decoded by a scanner.
 type record struct {
 	recordHeader
-	offset  int64 // of its data
+	offset  int64 // the offset of the record's data
 	barrier barrier
 	vote    uint64
 }
 
-// openScanner opens a segment's file and reads its header. A header that is not right is damage: it
-// was on disk before the file had its name.
+// openScanner opens a segment's file and reads its header. An invalid header is always damage,
+// because the header was synced before the file got its name.
 func openScanner(fs vfs.FS, path string, id uint64) (*scanner, error) {
 	f, err := fs.Open(path)
 	if err != nil {
@@ -102,8 +102,8 @@ func (s *scanner) read(b []byte, offset int64) error {
 	return nil
 }
 
-// next reads the next record and steps over it. At bytes that are no record it answers a *badRecord
-// and stays.
+// next reads the next record and advances past it. At invalid bytes it returns a *badRecord and
+// does not advance.
 func (s *scanner) next() (record, error) {
 	if s.limit-s.offset < recordHeaderBytes {
 		return record{}, &badRecord{"the file ends"}
@@ -178,7 +178,7 @@ func (s *scanner) checkData(r *record) error {
 	return s.checkShape(r)
 }
 
-// chunkSums answers a function that reads the checksums stored after a record's data, one by one.
+// chunkSums returns a function that reads the checksums stored after a record's data, one by one.
 func (s *scanner) chunkSums(r *record) func() (uint32, error) {
 	at := r.offset + int64(padded(int(r.size)))
 	in := bufio.NewReaderSize(io.NewSectionReader(s.file, at, int64(4*chunksOf(int(r.size)))), 512)
@@ -191,13 +191,13 @@ func (s *scanner) chunkSums(r *record) func() (uint32, error) {
 	}
 }
 
-// impossible answers a record that is whole, its checksums right, but that cannot be: no crash
-// makes one.
+// impossible returns a DamageError for a record with correct checksums and invalid content, which
+// no crash can produce.
 func (s *scanner) impossible(format string, args ...any) error {
 	return &DamageError{File: s.path, Offset: s.offset, Reason: fmt.Sprintf(format, args...)}
 }
 
-// parse takes out of a record's data what recovery needs.
+// parse decodes the barrier or the vote from a record's data.
 func (r *record) parse(data []byte) {
 	switch {
 	case r.kind == KindBarrier && len(data) >= barrierDataBytes:
@@ -207,7 +207,7 @@ func (r *record) parse(data []byte) {
 	}
 }
 
-// checkShape refuses records that are whole but cannot be in this place.
+// checkShape validates the fields of a record whose checksums are correct.
 func (s *scanner) checkShape(r *record) error {
 	switch r.kind {
 	case KindBarrier:
@@ -236,8 +236,9 @@ func (s *scanner) checkShape(r *record) error {
 	return nil
 }
 
-// vouched looks, after the scanner's offset, for a barrier that says the segment was synced beyond
-// it: then the bytes there are damaged, not torn. It answers that barrier's offset, or 0.
+// vouched searches the rest of the file for a barrier that proves a sync beyond the scanner's
+// offset, in which case the bytes there are damaged rather than torn. It returns that barrier's
+// offset, or 0.
 func (s *scanner) vouched() (int64, error) {
 	const overlap = barrierBytes - recordAlign
 	for at := s.offset; s.limit-at >= barrierBytes; at += int64(len(s.buf) - overlap) {
@@ -257,8 +258,8 @@ func (s *scanner) vouched() (int64, error) {
 	return 0, nil
 }
 
-// vouches says whether b, at an offset, is a barrier of this segment that names a durable offset
-// beyond the scanner's.
+// vouches reports whether b, found at offset at, is a barrier of this segment whose synced offset
+// is beyond the scanner's.
 func (s *scanner) vouches(b []byte, at int64) bool {
 	if Kind(b[16]) != KindBarrier || binary.LittleEndian.Uint32(b[12:]) != s.header.generation() {
 		return false

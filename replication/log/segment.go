@@ -18,8 +18,8 @@ const (
 	segmentSuffix = ".seg"
 	spareSuffix   = ".spare"
 	lockName      = "LOCK"
-	sparesMax     = 2 // files kept to be overwritten; the last one is what a full disk is survived with
-	surplusMax    = 4 // are kept besides while much is written
+	sparesMax     = 2 // files kept for reuse; the last one is the reserve for a full disk
+	surplusMax    = 4 // additional spare files kept under heavy writing
 	category      = vfs.DiskWriteCategory("understudy-log")
 )
 
@@ -28,11 +28,11 @@ type segment struct {
 	id     uint64
 	header *header
 	ranges map[uint64]GroupRange // guarded by Log.segmentsMu
-	end    int64                 // after the last record; guarded by Log.segmentsMu
-	chain  uint32                // at end, once sealed
+	end    int64                 // the offset after the last record; guarded by Log.segmentsMu
+	chain  uint32                // the CRC of the last record, once the segment is sealed
 	sealed bool                  // guarded by Log.segmentsMu
-	size   int64                 // of the file when it was begun or found
-	own    bool                  // begun by this process in a file of the usual size, which may be used again
+	size   int64                 // the file's size when it was created or recovered
+	own    bool                  // this process created the file with the standard size, so it may be recycled
 
 	readers sync.RWMutex // held for reading during reads, for writing to close
 	file    vfs.File     // nil once dropped
@@ -60,7 +60,7 @@ func (s *segment) info() SegmentInfo {
 
 func segmentName(id uint64) string { return fmt.Sprintf("%016d%s", id, segmentSuffix) }
 
-// parseName answers the number in a name that ends in suffix.
+// parseName returns the number in a file name that ends in suffix.
 func parseName(name, suffix string) (uint64, bool) {
 	digits, ok := strings.CutSuffix(name, suffix)
 	if !ok {
@@ -76,7 +76,7 @@ func (l *Log) sparePath(number uint64) string {
 	return l.path(fmt.Sprintf("%016d%s", number, spareSuffix))
 }
 
-// segment answers a segment by its number, nil if it is gone.
+// segment returns the segment with the given id, or nil if it was dropped.
 func (l *Log) segment(id uint64) *segment {
 	l.segmentsMu.RLock()
 	defer l.segmentsMu.RUnlock()
@@ -105,14 +105,14 @@ func (l *Log) syncDir() error {
 	return nil
 }
 
-// spare is a file that is to be a segment, its space allocated.
+// spare is a preallocated file that will become a segment.
 type spare struct {
 	number uint64
 	file   vfs.File
 	size   int64
 }
 
-// takeSpare answers a spare file, made now if there is none.
+// takeSpare returns a spare file, and creates one if none is available.
 func (l *Log) takeSpare() (spare, error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
@@ -131,8 +131,8 @@ func (l *Log) giveBack(s spare) {
 	l.spares = append(l.spares, s)
 }
 
-// makeSpare makes a spare file. Whatever goes wrong, a sync too, costs nothing but that file.
-// l.sparesMu is held.
+// makeSpare creates a spare file. No failure here is fatal, not even that of the sync, because the
+// file has no data yet. l.sparesMu is held.
 func (l *Log) makeSpare(size int64) (spare, error) {
 	l.spareNext++
 	name := l.sparePath(l.spareNext)
@@ -146,7 +146,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 		}
 		err = errors.Join(err, f.Close())
 	}
-	l.o.FS.Remove(name) //nolint:errcheck // it holds nothing; the error above is the one to tell
+	l.o.FS.Remove(name) //nolint:errcheck // the file has no data, and err is the error to report
 	if why := durable.OutOfFiles(err); why != nil {
 		err = fmt.Errorf("%w: %w", ErrNoFile, why)
 	} else if durable.IsFull(err) {
@@ -159,7 +159,7 @@ func (l *Log) makeSpare(size int64) (spare, error) {
 // fdatasync has no new size to record.
 func reserve(f vfs.File, size int64) error {
 	err := f.Preallocate(0, size)
-	for errors.Is(err, unix.EINTR) { // a signal came, as the Go runtime sends itself many
+	for errors.Is(err, unix.EINTR) { // retry after a signal, of which the Go runtime sends many
 		err = f.Preallocate(0, size)
 	}
 	if err == nil {
@@ -204,8 +204,8 @@ func (l *Log) Drop(id uint64) error {
 	return err
 }
 
-// settle is nil once no group needs an entry of a segment, and the truncations and overrides that
-// say so are on disk.
+// settle returns nil once no group needs an entry of the segment, and the truncations and
+// overwrites that made them obsolete are on disk.
 func (l *Log) settle(s SegmentInfo) error {
 	points := make([]uint64, len(s.Groups))
 	durable := true
@@ -231,18 +231,18 @@ func (l *Log) settle(s SegmentInfo) error {
 	return nil
 }
 
-// remove takes s out of the log; its file becomes a spare one or goes. Where the disk has no room
-// even for that, nothing has changed.
+// remove takes a segment out of the log, and recycles or deletes its file. If the disk is too full
+// even for that, nothing changes.
 func (l *Log) remove(s *segment) error {
 	gone, err := l.takeOut(s)
 	if gone != nil {
-		gone.Close() //nolint:errcheck // nobody needs what was in it
+		gone.Close() //nolint:errcheck // the file is already deleted
 	}
 	return err
 }
 
-// takeOut is remove but for closing a file that is gone: that takes milliseconds, in which the
-// writer may want a spare one.
+// takeOut does the part of remove that needs sparesMu, and returns a deleted file for the caller to
+// close. Closing takes milliseconds, during which the writer may need a spare file.
 func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	l.sparesMu.Lock()
 	defer l.sparesMu.Unlock()
@@ -256,8 +256,8 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("log: removing segment %d: %w", s.id, err)
 	}
-	// The name must be gone for good before the file is overwritten, or a crash brings back a segment
-	// with another's header.
+	// The rename must be durable before the file is overwritten. Otherwise a crash could bring back
+	// the old segment name with another segment's header.
 	if err := l.syncDir(); err != nil {
 		return nil, err
 	}
@@ -277,9 +277,10 @@ func (l *Log) takeOut(s *segment) (gone vfs.File, err error) {
 	return gone, nil
 }
 
-// fitSpares is told once a second how many bytes were written. A busy log gets its segments back
-// several at once, and would remove files only to make new ones a moment later. So it keeps a
-// second's worth more, and lets go of those one by one.
+// fitSpares adapts the number of spare files to the bytes written in the last second. A busy log
+// drops several segments at once, and would delete files only to create new ones a moment later. So
+// it keeps about a second's worth of extra files, and deletes those one per second when the load
+// falls.
 func (l *Log) fitSpares(written int64) {
 	l.sparesMu.Lock()
 	l.surplus = max(l.surplus-1, int(min((written+l.o.SegmentBytes*3/4)/l.o.SegmentBytes, surplusMax)))

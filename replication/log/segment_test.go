@@ -32,8 +32,8 @@ func TestDropIsRefusedWhileAGroupNeedsTheSegment(t *testing.T) {
 	a.TruncateTo(segments[0].Groups[0].Last-1, 1)
 	want(1, ErrNeeded)
 	a.TruncateTo(200, 1)
-	want(1, ErrNeeded) // group 2 still
-	want(2, nil)       // one between others may go
+	want(1, ErrNeeded) // group 2 still needs segment 1
+	want(2, nil)       // a segment in the middle may be dropped
 	b.TruncateTo(1, 1)
 	want(1, nil)
 	want(newest.ID, ErrNeeded)
@@ -64,7 +64,7 @@ func TestHardStateAndTruncationSurviveTheSegmentsThatHeldThem(t *testing.T) {
 	mustClose(t, l)
 }
 
-// dropAll drops what can be dropped, and wants it to be something.
+// dropAll drops every segment that is not needed, and fails if there is none.
 func dropAll(t *testing.T, l *Log) {
 	t.Helper()
 	n := 0
@@ -87,7 +87,7 @@ func TestDropMakesTheTruncationDurableFirst(t *testing.T) {
 	l := mustOpen(t, o)
 	defer mustClose(t, l)
 	appendSync(t, l.Group(1), Write{Entries: testEntries(1, 1, 200, 4, 1000)})
-	l.Group(1).TruncateTo(150, 4) // not synced by itself
+	l.Group(1).TruncateTo(150, 4) // a truncation causes no sync
 	dropAll(t, l)
 	o.FS = mem.CrashClone(vfs.CrashCloneCfg{})
 	l2 := mustOpen(t, o)
@@ -100,7 +100,7 @@ func TestStaleSuffixStaysDeadWhenItsOverrideIsDropped(t *testing.T) {
 	g, other := l.Group(1), l.Group(2)
 	appendSync(t, other, Write{Entries: testEntries(2, 1, 1, 1, 100)}) // keeps segment 1
 	appendSync(t, g, Write{Entries: testEntries(1, 1, 20, 1, 1000)})
-	appendSync(t, other, Write{Entries: testEntries(2, 2, 60, 1, 1000)}) // fills it
+	appendSync(t, other, Write{Entries: testEntries(2, 2, 60, 1, 1000)}) // fills segment 1
 	appendSync(t, g, Write{Entries: testEntries(1, 11, 12, 2, 1000)})    // in segment 2
 	appendSync(t, other, Write{Entries: testEntries(2, 61, 130, 1, 1000)})
 	g.TruncateTo(12, 2)
@@ -127,11 +127,11 @@ func TestRecycledFileNeverShowsItsOldRecords(t *testing.T) {
 		g.TruncateTo(next-1, 4)
 		appendSync(t, g, Write{HardState: makeHardState(next, 1, next-1)})
 		for _, s := range l.Segments() {
-			l.Drop(s.ID) //nolint:errcheck // the newest is refused
+			l.Drop(s.ID) //nolint:errcheck // the newest segment is refused
 		}
 	}
 	appendSync(t, g, Write{Entries: testEntries(1, next, next+2, 4, 100)})
-	files := diskFiles(t, mem) // as kill -9 leaves it
+	files := diskFiles(t, mem) // the files as kill -9 would leave them
 	segments := l.Segments()
 	mustClose(t, l)
 	newest := segmentName(segments[len(segments)-1].ID)
@@ -151,7 +151,7 @@ func TestFilesAreRecycledAndSparesBounded(t *testing.T) {
 		appendSync(t, g, Write{Entries: testEntries(1, i*60+1, i*60+60, 4, 1000)})
 		g.TruncateTo(i*60+60, 4)
 		for _, s := range l.Segments() {
-			l.Drop(s.ID) //nolint:errcheck // the newest is refused
+			l.Drop(s.ID) //nolint:errcheck // the newest segment is refused
 		}
 	}
 	l.sparesMu.Lock()
@@ -165,7 +165,7 @@ func TestFilesAreRecycledAndSparesBounded(t *testing.T) {
 	}
 	appendSync(t, g, Write{Entries: testEntries(1, 1201, 1900, 4, 1000)})
 	g.TruncateTo(1900, 4)
-	dropAll(t, l) // more than are kept
+	dropAll(t, l) // drops more files than may be kept as spares
 	mustClose(t, l)
 	found, err := list(mem, "/log")
 	if err != nil || len(found.spares) > sparesMax+surplusMax || len(found.segments) > 2 {
@@ -204,8 +204,8 @@ func TestABusyLogKeepsMoreSparesAndAQuietOneLetsThemGo(t *testing.T) {
 	})
 }
 
-// What an earlier process has written, closed in good order or not, is behind nothing that this one
-// writes: a torn write there could bring it back.
+// A process must not overwrite the files of an earlier one, even after a clean close, because a
+// torn write could expose their old records.
 func TestAProcessWritesOnlyIntoFilesThatItHasMade(t *testing.T) {
 	mem := vfs.NewMem()
 	fill := func(l *Log, from uint64) {
@@ -264,7 +264,7 @@ func TestFilesOfAnotherSizeAreNotUsedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range found.spares { // what was dropped went there at once, or not at all
+	for _, n := range found.spares { // Drop recycles a file at once or never, so no wait is needed
 		if info, err := mem.Stat(l.sparePath(n)); err != nil || info.Size() != o.SegmentBytes {
 			t.Errorf("a spare file has %d bytes, want %d (%v)", info.Size(), o.SegmentBytes, err)
 		}
@@ -325,14 +325,15 @@ func TestReadersAreSafeBesideAppendsAndDrops(t *testing.T) {
 			g.TruncateTo((i-8)*20, 4)
 		}
 		for _, s := range l.Segments() {
-			l.Drop(s.ID) //nolint:errcheck // most are needed
+			l.Drop(s.ID) //nolint:errcheck // most segments are still needed
 		}
 	}
 	close(stop)
 	readers.Wait()
 }
 
-// readUntil reads all over the log; what it gets must be right or compacted.
+// readUntil reads entries all over the log until stop is closed. Each read must return the right
+// data or ErrCompacted.
 func readUntil(t *testing.T, g *Group, stop chan struct{}) {
 	for n := uint64(0); ; n++ {
 		select {
@@ -463,7 +464,7 @@ func TestRestartsLeaveNoSegmentsWithoutEntries(t *testing.T) {
 			l = reopen(t, l)
 			continue
 		}
-		files := diskFiles(t, fs) // as kill -9 leaves it
+		files := diskFiles(t, fs) // the files as kill -9 would leave them
 		mustClose(t, l)
 		fs = diskOf(t, files)
 		l = mustOpen(t, testOptions(t, fs))
@@ -486,7 +487,7 @@ func TestOverriddenEntriesDoNotHoldTheirSegment(t *testing.T) {
 	g := l.Group(1)
 	appendSync(t, g, Write{Entries: testEntries(1, 1, 50, 1, 1000)})
 	appendSync(t, l.Group(2), Write{Entries: testEntries(2, 1, 60, 1, 1000)})
-	g.Append(Write{Entries: testEntries(1, 31, 32, 2, 1000)}, nil) // not synced by itself; the group is idle after it
+	g.Append(Write{Entries: testEntries(1, 31, 32, 2, 1000)}, nil) // an unsynced overwrite, after which the group stays idle
 	g.TruncateTo(30, 1)
 	l.Group(2).TruncateTo(60, 1)
 	if err := l.Drop(1); err != nil {
@@ -498,7 +499,7 @@ func TestOverriddenEntriesDoNotHoldTheirSegment(t *testing.T) {
 	wantLog(t, l2.Group(1), 31, 32, always(2), 1000)
 }
 
-// readCounter counts what is read of files.
+// readCounter is a file system that counts reads and their bytes.
 type readCounter struct {
 	vfs.FS
 	reads, bytes int
@@ -540,7 +541,7 @@ func TestWhatIsReadInOrderIsReadAheadAndNothingElseIs(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		do           func(i uint64)
-		reads, bytes int // at most, per entry
+		reads, bytes int // the allowed reads and bytes per entry
 	}{
 		{"in order", func(i uint64) {
 			for at := 0; at+piece <= size; at += piece {

@@ -8,9 +8,9 @@ import (
 // A goroutine keeps its processor during a short system call. Releasing it wakes a thread, which
 // pays only if other goroutines have work.
 const (
-	// A sync of busySyncBytes indicates that they have.
+	// A sync of at least busySyncBytes indicates that other goroutines have work.
 	busySyncBytes = 128 << 10
-	// Beside syncs of slowSync, waking a thread costs little.
+	// Compared with a sync that takes slowSync or longer, waking a thread costs little.
 	slowSync = time.Millisecond
 	// A process with one processor spends at most 1/syncLoadParts of its time blocked in syncs.
 	syncLoadParts = 3
@@ -22,8 +22,8 @@ func soleProcessor() bool { return runtime.GOMAXPROCS(0) == 1 }
 
 // syncLoad measures the share of its time that the writer has recently spent in syncs.
 type syncLoad struct {
-	ended         time.Time     // the last sync
-	syncing, idle time.Duration // moving averages of a sync and of the time before it
+	ended         time.Time     // when the last sync ended
+	syncing, idle time.Duration // moving averages of a sync's duration and of the pause before it
 }
 
 func (d *syncLoad) synced(begun time.Time, took time.Duration) {

@@ -49,7 +49,7 @@ func TestOnASoleProcessorWhatIsReadyToRunGoesAheadOfASync(t *testing.T) {
 	for index := uint64(1); index <= rounds; index++ {
 		done := make(chan struct{})
 		var wg sync.WaitGroup
-		wg.Go(func() { sent.Store(index) }) // as a leader wakes the senders to its peers first; the runtime prefers who was woken last
+		wg.Go(func() { sent.Store(index) }) // like a leader's senders, woken before the writer; Go prefers the goroutine woken last
 		l.Group(1).Append(Write{Entries: testEntries(1, index, index, 1, 10), Sync: true}, func() {
 			if sent.Load() == index {
 				ahead.Add(1)
@@ -59,7 +59,7 @@ func TestOnASoleProcessorWhatIsReadyToRunGoesAheadOfASync(t *testing.T) {
 		<-done
 		wg.Wait()
 	}
-	if ahead.Load() < rounds*7/8 { // the scheduler makes an exception now and then
+	if ahead.Load() < rounds*7/8 { // the scheduler occasionally picks another order
 		t.Errorf("%d of %d went ahead", ahead.Load(), rounds)
 	}
 }

@@ -1,15 +1,15 @@
 package log
 
 const (
-	verifiedMax   = 64 // pieces
+	verifiedMax   = 64 // maximum number of cached pieces
 	verifiedBytes = 8 << 20
 )
 
-// verifiedCache keeps the last pieces of entries read from disk and checked, so that who reads
-// messages in order reads each chunk once, and so do dozens of readers at different places. Its
-// owner locks it.
+// verifiedCache keeps the pieces of entries that were last read from disk and verified. A consumer
+// that reads messages in order thus reads each chunk once, even with dozens of consumers at
+// different positions. Group.mu guards it.
 type verifiedCache struct {
-	pieces []verifiedPiece // a ring, once it has verifiedMax
+	pieces []verifiedPiece // used as a ring once it has verifiedMax elements
 	newest int
 	bytes  int
 }
@@ -21,7 +21,8 @@ type verifiedPiece struct {
 	data  []byte
 }
 
-// get answers size bytes at offset of an entry's data if one piece holds them all.
+// get returns size bytes at offset in an entry's data if one cached piece has them all, and
+// otherwise nil.
 func (c *verifiedCache) get(index uint64, offset, size int) []byte {
 	for k := range c.pieces {
 		p := &c.pieces[(c.newest-k+len(c.pieces))%len(c.pieces)]
@@ -32,13 +33,12 @@ func (c *verifiedCache) get(index uint64, offset, size int) []byte {
 	return nil
 }
 
-// leadsTo says whether what comes before an offset has been read: who asks for that now reads in
-// order.
+// leadsTo reports whether the byte before offset is cached, which indicates a sequential read.
 func (c *verifiedCache) leadsTo(index uint64, offset int) bool {
 	return offset > 0 && c.get(index, offset-1, 1) != nil
 }
 
-// put keeps a piece; the oldest ones go as the bounds demand.
+// put caches a piece, and evicts the oldest ones to stay within the limits.
 func (c *verifiedCache) put(index uint64, from int, data []byte) {
 	if len(data) > verifiedBytes/4 {
 		return

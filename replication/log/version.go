@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Format answers the newest format among the segments in dir, 0 where there are none, and the
-// newest that this code reads. It changes nothing.
+// Format returns the newest format version among the segments in dir (0 if there are none), and the
+// newest version that this code can read. It changes nothing.
 func Format(disk vfs.FS, dir string) (written, reads uint64, err error) {
 	files, err := list(disk, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,8 +30,8 @@ func Format(disk vfs.FS, dir string) (written, reads uint64, err error) {
 	return written, formatVersion, nil
 }
 
-// formatOf answers a segment's format, 0 for a file that is none: opening the log says what is
-// wrong with it.
+// formatOf returns a segment's format version, or 0 if the file is not a segment. Open reports such
+// a file.
 func formatOf(disk vfs.FS, path string) (uint64, error) {
 	f, err := disk.Open(path)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	batchBytesMax  = 8 << 20 // of one write, not counting its last record
-	tailRangesMax  = 2048    // a tiny cached entry takes several times its data in memory
+	batchBytesMax  = 8 << 20 // maximum size of one write, not counting its last record
+	tailRangesMax  = 2048    // limits the tail cache by count, because tiny entries have a large memory overhead
 	segmentIDLimit = 1<<32 - 1
 )
 
@@ -28,9 +28,9 @@ type op struct {
 	bytes    int // approximate size of the entries' records
 	sync     bool
 	wake     bool // false if the op may wait for another
-	rekey    bool // without a group: leave the segment if its encryption key is outdated
+	rekey    bool // start a new segment if the current one's encryption key is outdated
 	done     func()
-	result   chan<- error // of a flush
+	result   chan<- error // receives the result of a flush
 }
 
 // mark is the future location of an entry that is in the writer's buffer.
@@ -38,7 +38,7 @@ type mark struct {
 	group *Group
 	index uint64
 	slot  slot
-	whole uint32 // checksum of all its data, if that is several chunks
+	whole uint32 // checksum of the entry's whole data, if that has several chunks
 }
 
 // tailRange is a run of entries in the tail cache. The writer queues them oldest first.
@@ -56,7 +56,7 @@ type writer struct {
 	offset   int64  // end of the written data
 	durable  int64  // end of the synced data
 	chain    uint32 // crc of the last record, in the buffer or written
-	number   uint64 // of writes
+	number   uint64 // the sequence number of the last write
 	syncLoad syncLoad
 
 	buf   buffer // records not yet written; they begin at offset
@@ -337,7 +337,7 @@ func (w *writer) begin(s spare) error {
 	}
 	b := h.encode()
 	recycle(s.file)
-	if err := w.log.patiently("writing the header of", h.id, func() error {
+	if err := w.log.retryWhileFull("writing the header of", h.id, func() error {
 		_, err := s.file.WriteAt(b, 0)
 		return err
 	}); err != nil {
@@ -359,7 +359,7 @@ func (w *writer) name(spare uint64) error {
 	if err := s.file.Sync(); err != nil {
 		return fmt.Errorf("log: fsync of the new segment %d: %w", s.id, durable.OfSync(err))
 	}
-	if err := w.log.patiently("naming", s.id, func() error {
+	if err := w.log.retryWhileFull("naming", s.id, func() error {
 		return w.log.o.FS.Rename(w.log.sparePath(spare), w.log.segmentPath(s.id))
 	}); err != nil {
 		return err
@@ -383,7 +383,7 @@ func (w *writer) flush() error {
 	if w.buf.bytes == 0 {
 		return nil
 	}
-	if err := w.log.patiently("writing", w.current.id, func() error {
+	if err := w.log.retryWhileFull("writing", w.current.id, func() error {
 		return writeAt(w.log.o.FS, w.current.file, w.buf.pieces(), w.offset)
 	}); err != nil {
 		return err

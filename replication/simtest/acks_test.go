@@ -18,8 +18,8 @@ func TestAFollowerTellsItsLeaderOnceWhatItHas(t *testing.T) {
 	if s.err != nil {
 		t.Fatal(s.err)
 	}
-	// Two followers. Once in a while the word how far to apply comes so late that it is answered
-	// again.
+	// Each of the two followers acknowledges each entry once, and occasionally again if the commit
+	// index arrives late.
 	if n := s.net.acks - before; n < 2*values || n > 3*values {
 		t.Errorf("%d entries were acknowledged %d times", values, n)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// check holds what was applied against what was submitted.
+// check verifies that all nodes have applied the submitted values once and in order.
 func (s *Sim) check() error {
 	first := s.nodes[s.ids[0]]
 	values := first.machine.Values()
@@ -39,8 +39,8 @@ func (s *Sim) check() error {
 	return nil
 }
 
-// checkRegistration: of a registration that was lost a first part may be applied, of one in force
-// everything must be; both in order.
+// checkRegistration verifies that a registration's values were applied in order: all of them if it
+// is still in force, and any prefix if it was lost.
 func checkRegistration(r *registration, whole bool, place map[uint64]int) error {
 	last, ended := -1, false
 	for i, v := range r.values {

@@ -41,7 +41,7 @@ func TestOneWrongClockDoesNotDecideTheTimeAfterAStartOrAnElection(t *testing.T) 
 						s.settle(600)
 						s.leader().node.Change(0, replication.Transfer, next, "", func(error) {})
 						s.until(100, "the leader does not change", func() bool { return s.leader() == s.nodes[next] })
-						if next == wrong && by != 0 { // it has only its peers' readings, which are late
+						if next == wrong && by != 0 { // a leader with a wrong clock relies on its peers' readings, which are delayed
 							s.stampsAreTrue(t, tickTime)
 						} else {
 							s.stampsAreTrue(t, 0)

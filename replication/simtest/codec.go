@@ -9,22 +9,22 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// The commands of the test machine; each is a kind and varints.
+// The commands of the test state machine. Each is encoded as a kind byte and varints.
 const (
 	cmdNodeUp = iota + 1
 	cmdNodeDown
 	cmdLeaderUp
 	cmdTick
-	cmdValue  // a value that is remembered, and live until settled
-	cmdSettle // what is live up to now is settled, but for entries of fewer bytes
-	cmdBytes  // a value of many bytes, of which only the length counts
+	cmdValue  // records a value, which stays live until it is settled
+	cmdSettle // settles the live content of all entries of at least a given size
+	cmdBytes  // a large value, of which only the length is recorded
 	cmdAttach
 	cmdPromote
 )
 
 var errMalformed = errors.New("malformed test entry")
 
-// Codec is the test machine's framing of entries.
+// Codec returns the entry encoding of the test state machine.
 func Codec() replication.Codec {
 	return replication.Codec{
 		AppendHeader: func(dst []byte, stamp int64) []byte { return binary.BigEndian.AppendUint64(dst, uint64(stamp)) },
@@ -44,7 +44,7 @@ func appendBatchHead(dst []byte, node, incarnation, seq uint64, bytes int) []byt
 	return appendVarints(dst, node, incarnation, seq, uint64(bytes))
 }
 
-// hashEntry is what an entry counts in the rolling hash of its log.
+// hashEntry returns an entry's contribution to the log's rolling hash.
 func hashEntry(index, term uint64, data []byte) uint64 {
 	const prime = 0x9e3779b97f4a7c15
 	sum := uint64(crc32.Checksum(data, castagnoli))
@@ -53,17 +53,17 @@ func hashEntry(index, term uint64, data []byte) uint64 {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// Replay encodes an entry of a standby: one of the source's at position, to be applied if that is
-// the next.
+// Replay wraps the primary's entry at position for a standby, which applies it only if it is the
+// next in sequence.
 func Replay(position uint64, inner []byte) []byte {
 	return append(binary.BigEndian.AppendUint64([]byte{replayMark}, position), inner...)
 }
 
-// replayMark begins a replay; no stamp does.
+// replayMark is the first byte of a replayed entry. No timestamp begins with it.
 const replayMark = 0xff
 
-// Attach encodes the command that makes the machine a standby whose source is at position; Promote
-// ends that.
+// Attach encodes the command that makes the state machine a standby, which replays its primary's
+// entries after position.
 func Attach(position uint64) []byte { return appendVarints([]byte{cmdAttach}, position) }
 
 // Promote encodes the command that makes a standby an ordinary machine.
@@ -75,8 +75,8 @@ func Value(v uint64) []byte { return appendVarints([]byte{cmdValue}, v) }
 // Settle encodes the command after which nothing applied before it is live.
 func Settle() []byte { return SettleFrom(0) }
 
-// SettleFrom encodes a command that settles what is live in entries with at least so many bytes of
-// it. A value has 8.
+// SettleFrom encodes a command that settles every entry with at least the given number of live
+// bytes. A Value counts as 8 bytes.
 func SettleFrom(bytes uint64) []byte { return binary.AppendUvarint([]byte{cmdSettle}, bytes) }
 
 // Bytes encodes a command of size bytes.
@@ -92,7 +92,7 @@ func appendVarints(b []byte, vs ...uint64) []byte {
 	return b
 }
 
-// decoder walks an entry.
+// decoder parses an entry of the test state machine.
 type decoder struct {
 	b   []byte
 	err error

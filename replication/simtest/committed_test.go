@@ -6,7 +6,7 @@ import (
 	"testing/cryptotest"
 )
 
-// formed is a cluster whose nodes have registered, and its leader.
+// formed returns a cluster whose nodes have registered, and its leader.
 func formed(t *testing.T, n int) (*Sim, *simNode) {
 	t.Helper()
 	cryptotest.SetGlobalRandom(t, 1)
@@ -19,7 +19,7 @@ func formed(t *testing.T, n int) (*Sim, *simNode) {
 	return s, leader
 }
 
-// quiet is a formed cluster that has settled after a value, and its leader.
+// quiet returns an idle cluster that has applied one value, and its leader.
 func quiet(t *testing.T, n int) (*Sim, *simNode) {
 	t.Helper()
 	s, leader := formed(t, n)
@@ -37,7 +37,8 @@ func (s *Sim) cutOff(id uint64) {
 
 func (n *simNode) leads() bool { return n.node.Group(0).Status().Role == "leader" }
 
-// othersGoOn lets time pass until one of the other nodes leads, and has committed something more.
+// othersGoOn runs the simulation until another node than the given one leads and has committed a
+// new entry.
 func (s *Sim) othersGoOn(t *testing.T, but uint64) {
 	t.Helper()
 	before := s.known
@@ -54,8 +55,8 @@ func (s *Sim) othersGoOn(t *testing.T, but uint64) {
 	}
 }
 
-// isAnsweredOnceHealed heals the cluster and waits until what was asked is answered; ask has looked
-// at what with.
+// isAnsweredOnceHealed heals the cluster, and waits for the answer to a read-index request.
+// simNode.ask checks the value.
 func (s *Sim) isAnsweredOnceHealed(t *testing.T, answered *bool) {
 	t.Helper()
 	s.heal()
@@ -70,7 +71,7 @@ func TestALeaderThatIsCutOffFromItsClusterProvesNothing(t *testing.T) {
 	s.cutOff(old.id)
 	answered, ticks := false, 0
 	old.ask(func() { answered = true })
-	for ; old.leads() && ticks < 100; ticks++ { // until CheckQuorum deposes it
+	for ; old.leads() && ticks < 100; ticks++ { // until CheckQuorum deposes the old leader
 		s.tick(0)
 		if answered {
 			t.Fatalf("it proved something, %d ticks after it was cut off", ticks)
@@ -117,9 +118,9 @@ func TestALeaderThatWasStoppedProvesNothingOfWhatItSleptThrough(t *testing.T) {
 	s.isAnsweredOnceHealed(t, &again)
 }
 
-// Words of a majority that were under way all the time, in a connection that stood still, answer
-// what was asked before them, and nothing that was asked since.
-func TestAMajoritysWordThatWasHeldUpAnswersNothingThatWasAskedLater(t *testing.T) {
+// Heartbeat responses that were delayed in a stalled connection confirm only the read-index
+// requests made before they were sent, and no later ones.
+func TestDelayedHeartbeatResponsesConfirmNoLaterRequest(t *testing.T) {
 	s, old := quiet(t, 3)
 	first, second := false, false
 	old.ask(func() { first = true })

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// twin forms the same cluster twice, and returns one with a node of the other: an older copy.
+// twin forms the same cluster twice. It returns one of them, and a node of the other that serves as
+// an outdated copy of a data directory.
 func twin(t *testing.T) (s *Sim, leader, older, third *simNode) {
 	past, _ := formed(t, 3)
 	s, leader = formed(t, 3)

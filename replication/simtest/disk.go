@@ -11,16 +11,17 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Disk is one group's log in memory. What was appended is visible at once and durable after Sync; a
-// crash keeps what is durable and, at will, some of the writes after it, in order.
+// Disk is one group's log in memory. Appends are visible at once, and durable after Sync. A crash
+// keeps the durable writes and a chosen prefix of the later ones.
 type Disk struct {
 	seen, durable contents
 	waiting       []operation
 	conf          *pb.ConfState
 	snapshot      func() (*pb.Snapshot, error)
-	// Immediate syncs every append at once: while a node starts, which waits for its disk.
+	// Immediate makes every append sync at once. It is needed during a node's start, which waits for
+	// the disk.
 	Immediate bool
-	// Syncs counts.
+	// Syncs counts the calls of Sync.
 	Syncs int
 }
 
@@ -33,7 +34,7 @@ type operation struct {
 	done     func()
 }
 
-// contents are entries after (index, term).
+// contents is a log: the hard state, and the entries after the truncation point (index, term).
 type contents struct {
 	index, term uint64
 	entries     []*pb.Entry
@@ -70,13 +71,14 @@ func (d *Disk) put(o operation) {
 	}
 }
 
-// Append makes w visible.
+// Append makes w readable at once, and calls done at the next Sync.
 func (d *Disk) Append(w log.Write, done func()) { d.put(operation{write: w, done: done}) }
 
 // TruncateTo drops the entries up to index.
 func (d *Disk) TruncateTo(index, term uint64) { d.put(operation{truncate: index, term: term}) }
 
-// Sync makes everything durable and says so; false if there was nothing to do.
+// Sync makes all pending writes durable and runs their callbacks. It reports whether there were
+// any.
 func (d *Disk) Sync() bool {
 	ops := d.waiting
 	d.waiting = nil
@@ -105,25 +107,25 @@ func (d *Disk) Crash(keep int) {
 	d.seen.entries = slices.Clone(d.durable.entries)
 }
 
-// SetConfState and the rest carry out replication.GroupLog.
+// SetConfState sets the membership that InitialState returns.
 func (d *Disk) SetConfState(cs *pb.ConfState) { d.conf = cs }
 
-// SetSnapshot supplies what Snapshot calls.
+// SetSnapshot sets the function that Snapshot calls.
 func (d *Disk) SetSnapshot(f func() (*pb.Snapshot, error)) { d.snapshot = f }
 
-// Snapshot calls it.
+// Snapshot calls the function given to SetSnapshot.
 func (d *Disk) Snapshot() (*pb.Snapshot, error) { return d.snapshot() }
 
-// InitialState is what was appended last.
+// InitialState returns the last hard state that was appended, and the membership.
 func (d *Disk) InitialState() (*pb.HardState, *pb.ConfState, error) { return d.seen.hard, d.conf, nil }
 
-// FirstIndex is the first entry kept.
+// FirstIndex returns the index of the first entry that is not truncated.
 func (d *Disk) FirstIndex() (uint64, error) { return d.seen.index + 1, nil }
 
-// LastIndex is the last entry.
+// LastIndex returns the index of the last entry.
 func (d *Disk) LastIndex() (uint64, error) { return d.seen.last(), nil }
 
-// Term is an entry's term.
+// Term returns an entry's term.
 func (d *Disk) Term(i uint64) (uint64, error) {
 	switch c := &d.seen; {
 	case i < c.index:
@@ -137,7 +139,7 @@ func (d *Disk) Term(i uint64) (uint64, error) {
 	}
 }
 
-// Entries are those from lo up to hi, at most maxSize bytes of them but at least one.
+// Entries returns the entries in [lo, hi), up to maxSize bytes but at least one.
 func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	c := &d.seen
 	if lo <= c.index {
@@ -158,7 +160,7 @@ func (d *Disk) Entries(lo, hi, maxSize uint64) ([]*pb.Entry, error) {
 	return out, nil
 }
 
-// Bytes is a piece of an entry.
+// Bytes returns a range of an entry's data.
 func (d *Disk) Bytes(index uint64, offset, size int) ([]byte, error) {
 	es, err := d.Entries(index, index+1, 0)
 	if err != nil {

@@ -2,11 +2,11 @@ package simtest
 
 import "testing"
 
-// electionTicks is an election's time in the simulation.
+// electionTicks is the simulation's election timeout.
 const electionTicks = 15
 
-// served has the nodes but the one submit a value each tick, and answers how many of them one of
-// those nodes has applied.
+// served submits a value each tick on all nodes except the given one, and returns how many values
+// one of those nodes has applied.
 func (s *Sim) served(but *simNode, ticks int) (applied int) {
 	other := s.nodes[but.id%3+1]
 	before := len(other.machine.Values())
@@ -58,8 +58,8 @@ func TestAFollowerWhoseDiskHangsDisturbsNobodyAndLetsItsClientsGo(t *testing.T) 
 	s.endsWell(t)
 }
 
-// TestWhereAllDisksHangNobodyGivesWay: no other node would do better, and once they answer
-// everything goes on as it was.
+// If all disks hang, no other node would be a better leader. The cluster must continue unchanged
+// once the disks respond.
 func TestWhereAllDisksHangNobodyGivesWay(t *testing.T) {
 	s, leader := formed(t, 3)
 	term := leader.node.Group(0).Status().Term

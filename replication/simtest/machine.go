@@ -16,20 +16,20 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Machine is a state machine to test replication with: it remembers the values that it was given,
-// by node, and what it was told to keep on disk survives Crash. It satisfies replication.Machine.
+// Machine is a replication.Machine for tests. It records the values that it applies, and only its
+// last checkpoint survives Crash.
 type Machine struct {
 	mu      sync.Mutex
 	state   state
 	disk    state  // the newest checkpoint
-	staged  *state // on disk as well
+	staged  *state // the staged snapshot, which also survives Crash
 	rounds  int
 	Keep    bool  // remember every value; off for benchmarks
-	Refuse  error // the next Apply fails with it
+	Refuse  error // if set, Apply returns this error
 	applied chan struct{}
 	// Evacuated counts calls of Evacuate.
 	Evacuated int
-	// Installed counts installs.
+	// Installed counts the snapshots that were installed.
 	Installed int
 	// ConfWrites counts membership changes forced to disk.
 	ConfWrites int
@@ -53,8 +53,8 @@ type state struct {
 	Standby     bool
 	Position    uint64
 	Since       uint64
-	Own         int // entries of a standby's own that carry more than local facts
-	OutOfTurn   int // batches of a node's present incarnation whose number was not the next
+	Own         int // counts the commands and timestamps that a standby originated, which it must not
+	OutOfTurn   int // counts the batches of a current incarnation that arrived out of sequence
 }
 
 type standing struct {
@@ -71,20 +71,20 @@ func (s *state) clone() state {
 	return c
 }
 
-// NewMachine is an empty machine that remembers every value.
+// NewMachine returns an empty state machine that records every value.
 func NewMachine() *Machine {
 	empty := state{Nodes: map[uint64]standing{}, Live: map[uint64]int64{}}
 	return &Machine{state: empty, disk: empty.clone(), Keep: true, applied: make(chan struct{}, 1)}
 }
 
-// Crash forgets what no checkpoint has.
+// Crash resets the state to the last checkpoint.
 func (m *Machine) Crash() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state = m.disk.clone()
 }
 
-// Apply applies an entry of Codec's.
+// Apply applies an entry in the encoding of Codec.
 func (m *Machine) Apply(index, term uint64, data []byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -103,7 +103,8 @@ func (m *Machine) Apply(index, term uint64, data []byte) error {
 	return m.state.applyEntry(index, data, m.Keep)
 }
 
-// applyEntry tells what a standby's source has sent from what the cluster itself has.
+// applyEntry applies one of the cluster's own entries, or unwraps and applies a replayed entry of
+// its primary.
 func (s *state) applyEntry(index uint64, data []byte, keep bool) error {
 	if data[0] != replayMark {
 		return s.apply(index, data, keep)
@@ -116,7 +117,7 @@ func (s *state) applyEntry(index uint64, data []byte, keep bool) error {
 	if !s.Standby || position != s.Position+1 {
 		return nil
 	}
-	// the inner entry is an ordinary one
+	// Apply the wrapped entry as a primary would.
 	s.Position = position
 	s.Standby = false
 	defer func() { s.Standby = true }()
@@ -126,7 +127,8 @@ func (s *state) applyEntry(index uint64, data []byte, keep bool) error {
 	return s.apply(index, inner, keep)
 }
 
-// mute carries out what counts of a standby's own entries.
+// mute applies a standby's own commands. Only attach and promote are allowed; others are counted in
+// Own.
 func (s *state) mute(index uint64, commands []byte) error {
 	d := decoder{b: commands}
 	for len(d.b) > 0 && d.err == nil {
@@ -152,7 +154,7 @@ func (s *state) apply(index uint64, data []byte, keep bool) error {
 	if stamp := int64(binary.BigEndian.Uint64(data)); !s.Standby {
 		s.Stamp = max(s.Stamp, stamp)
 	} else if stamp > s.Stamp {
-		s.Own++ // its time is the source's
+		s.Own++ // a standby's time may advance only through its primary's entries
 	}
 	d := decoder{b: data[8:]}
 	for len(d.b) > 0 && d.err == nil {
@@ -224,7 +226,7 @@ func (s *state) run(index uint64, commands []byte, keep bool) error {
 				s.Live[index] += int64(size)
 			}
 		case cmdAttach:
-			if at := d.uvarint(); s.Since == 0 { // as in core, whose command names the state that it is for
+			if at := d.uvarint(); s.Since == 0 { // as in core, a late attach command is ignored after a promotion
 				s.Standby = true
 				s.Position = at
 			}
@@ -234,7 +236,7 @@ func (s *state) run(index uint64, commands []byte, keep bool) error {
 	return d.err
 }
 
-// nodeUp registers a node, once per nonce: a word that comes late must not bring back what was
+// nodeUp registers a node once per nonce, so that a delayed NodeUp cannot revive a node that was
 // marked down since.
 func (s *state) nodeUp(node, nonce uint64) {
 	n := s.Nodes[node]
@@ -267,7 +269,7 @@ func (m *Machine) ApplyConf(index, term uint64, conf []byte) error {
 	return nil
 }
 
-// Round wakes those that wait for something to be applied.
+// Round signals the channel that Rounds returns.
 func (m *Machine) Round() {
 	m.mu.Lock()
 	m.rounds++
@@ -278,31 +280,31 @@ func (m *Machine) Round() {
 	}
 }
 
-// Rounds is signalled after each run of applies.
+// Rounds returns a channel that is signalled after each run of Apply calls.
 func (m *Machine) Rounds() <-chan struct{} { return m.applied }
 
-// Applied is the last entry applied.
+// Applied returns the last entry applied.
 func (m *Machine) Applied() (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Index, m.state.Term
 }
 
-// Durable is the newest checkpoint.
+// Durable returns the entry of the newest checkpoint.
 func (m *Machine) Durable() (index, term uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.disk.Index, m.disk.Term
 }
 
-// Conf is the membership.
+// Conf returns the encoded membership.
 func (m *Machine) Conf() []byte {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Conf
 }
 
-// Checkpoint takes effect at once.
+// Checkpoint saves the state, and calls done before it returns.
 func (m *Machine) Checkpoint(done func(error)) bool {
 	m.mu.Lock()
 	m.disk = m.state.clone()
@@ -311,7 +313,7 @@ func (m *Machine) Checkpoint(done func(error)) bool {
 	return true
 }
 
-// Incarnation is a node's registration.
+// Incarnation returns a node's registration.
 func (m *Machine) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -322,35 +324,36 @@ func (m *Machine) Incarnation(node uint64) (incarnation, nonce, seq uint64) {
 	return n.Incarnation, n.Nonce, n.Seq
 }
 
-// Stamp is the newest stamp.
+// Stamp returns the newest timestamp applied.
 func (m *Machine) Stamp() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Stamp
 }
 
-// NextDeadline is what SetDeadline set, until a Tick has passed it.
+// NextDeadline returns the time given to SetDeadline, or 0 once a Tick has passed it.
 func (m *Machine) NextDeadline() int64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Deadline
 }
 
-// SetDeadline lets something be due at a stamp.
+// SetDeadline requests a Tick at the given timestamp.
 func (m *Machine) SetDeadline(stamp int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.Deadline = stamp
 }
 
-// Fingerprint hashes all that was applied.
+// Fingerprint returns a hash of the applied commands.
 func (m *Machine) Fingerprint() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Hash
 }
 
-// Standing is the machine's part in the standby link.
+// Standing returns whether the state machine is a standby, its replay position, and the index of
+// its promotion.
 func (m *Machine) Standing() (standby bool, position, since uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -371,14 +374,14 @@ func (m *Machine) LeaderTerm() uint64 {
 	return m.state.LeaderTerm
 }
 
-// Own counts entries that a standby made of its own will: there must be none.
+// Own returns the number of entries that a standby originated by itself, which must be 0.
 func (m *Machine) Own() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.state.Own
 }
 
-// valueBytes is what a value counts as.
+// valueBytes is the size that Live reports for one Value.
 const valueBytes = 8
 
 // Live counts values that were not settled, and their bytes.
@@ -394,7 +397,8 @@ func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	return references, bytes
 }
 
-// Evacuate takes the values out of the log.
+// Evacuate marks the entries in [from, to) as no longer live, as if their values were copied out of
+// the log.
 func (m *Machine) Evacuate(from, to uint64, done func(error)) {
 	m.mu.Lock()
 	m.Evacuated++
@@ -446,7 +450,7 @@ const pieceBytes = 64
 // WriteWhole implements replication.Snapshot.
 func (s *snapshot) WriteWhole(w io.Writer) (int64, error) { return s.WriteTo(w) }
 
-// WriteTo streams it: length, bytes, CRC.
+// WriteTo writes the snapshot as its length, the encoded state and a CRC.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 	var b bytes.Buffer
 	if err := gob.NewEncoder(&b).Encode(s.state); err != nil {
@@ -466,14 +470,14 @@ func (s *snapshot) WriteTo(w io.Writer) (int64, error) {
 	return written, nil
 }
 
-// Snapshot cuts one.
+// Snapshot returns a copy of the current state.
 func (m *Machine) Snapshot() (replication.Snapshot, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return &snapshot{m.state.clone()}, nil
 }
 
-// Stage keeps a snapshot aside.
+// Stage reads and verifies a snapshot, and keeps it for Install.
 func (m *Machine) Stage(_ context.Context, r io.Reader) (index, term uint64, conf []byte, err error) {
 	var head [8]byte
 	if _, err := io.ReadFull(r, head[:]); err != nil {

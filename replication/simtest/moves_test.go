@@ -24,16 +24,17 @@ const (
 type growth struct {
 	*Sim
 	hosts   map[uint64]*host
-	owners  map[uint64]*account // by value
-	leaders map[uint64]uint64   // of the data group, by term
+	owners  map[uint64]*account // the registration that submitted each value
+	leaders map[uint64]uint64   // the data group's leader, by term
 	applied map[uint64]uint64   // fingerprints by index
 	memory  bool
 	lossy   bool   // a majority has lost power, so entries may be lost
-	reason  string // of the last lost registration
+	reason  string // why the last registration was lost
 	met     map[string]int
 }
 
-// account is one registration in the data group. Each value is its own effect.
+// account tracks one registration in the data group. The effect of applying a value is the value
+// itself.
 type account struct {
 	node      uint64
 	submitted []uint64
@@ -48,7 +49,7 @@ type host struct {
 	disk       *Disk
 	fs         vfs.FS
 	boot       int
-	neverSyncs bool // unless an append asks for it
+	neverSyncs bool // the disk syncs only when an append requests it
 
 	open    *account
 	voters  []uint64
@@ -130,7 +131,7 @@ func (h *host) Vacate(index, term uint64) error {
 	return nil
 }
 
-// ApplyConf and Checkpoint write the state, which waits for the log.
+// ApplyConf syncs the log before it persists the state, as Checkpoint does.
 func (h *host) ApplyConf(index, term uint64, conf []byte) error {
 	h.syncLog()
 	return h.Machine.ApplyConf(index, term, conf)
@@ -177,7 +178,9 @@ func newGrowth(seed uint64, memory bool, met map[string]int) *growth {
 		o.Groups = []uint64{0, dataGroup}
 		o.Machines[dataGroup] = h
 		logs[dataGroup] = h.disk
-		o.FS, o.Boot, o.Memory = h.fs, fmt.Sprint(h.boot), func(uint64) bool { return memory }
+		o.FS = h.fs
+		o.Boot = fmt.Sprint(h.boot)
+		o.Memory = func(uint64) bool { return memory }
 		o.Dir, o.Observer = "/", h.observer()
 	}
 	s.form(hostCount)
@@ -212,12 +215,12 @@ func (h *host) observer() replication.Observer {
 
 func (h *host) status() replication.Status { return h.node.node.Group(dataGroup).Status() }
 
-// crash kills the process, and with power also the host.
+// crash kills the node's process. If power is set, the host loses power too.
 func (h *host) crash(power bool) {
 	if h.node.node != nil {
 		h.node.crash()
 	}
-	keep := h.disk.Unsynced() // the next process syncs what the kernel has
+	keep := h.disk.Unsynced() // without a power loss, unsynced writes survive in the page cache
 	if power {
 		keep = h.sim.rng.IntN(keep + 1)
 		h.boot++
@@ -441,7 +444,7 @@ func (s *growth) live(ticks int, faults bool) {
 	}
 }
 
-func TestGrowthCase05NoTermHasTwoLeadersWhileReplicasLeaveAndReturn(t *testing.T) {
+func TestNoTermHasTwoLeadersWhileReplicasLeaveAndReturn(t *testing.T) {
 	simulate(t, false, func(s *growth) { s.live(200, true) },
 		"swaps", "retirements", "effects fed", "replicas gained with clients", "replicas discarded with clients", "registrations lost")
 }

@@ -18,33 +18,33 @@ import (
 
 var errCut = errors.New("the simulated network is cut")
 
-// link is one direction between two nodes on one connection: in order, or cut. What is on it when
-// it is cut is lost.
+// link is one direction of a connection between two nodes. It delivers frames in order, and loses
+// those in flight when it is cut.
 type link struct {
 	from, to uint64
 	urgent   bool
 	up       bool
-	blocked  bool // a partition: it does not come up
+	blocked  bool // a partition keeps the link from reconnecting
 	queue    []parcel
 }
 
 type parcel struct {
 	frame transport.Frame
-	due   int // step at which it arrives
+	due   int // the step at which the frame arrives
 }
 
 // network is the links of a cluster.
 type network struct {
 	rng   *rand.Rand
 	links map[[3]uint64]*link
-	order []*link // in the order of their making, for determinism
+	order []*link // the links in order of creation, for deterministic iteration
 	step  int
 	rush  bool // links come up at once
-	torn  int  // the next streams of snapshots that fail
-	slow  int  // the most steps that a frame takes
-	acks  int  // acknowledgements of entries sent
-	pace  int  // pieces of snapshots that arrive in a step
-	taken int  // in this step
+	torn  int  // number of upcoming snapshot streams that will fail
+	slow  int  // a frame's maximum delay in steps
+	acks  int  // counts the MsgAppResp messages sent
+	pace  int  // maximum number of snapshot pieces delivered per step
+	taken int  // snapshot pieces delivered in this step
 	sim   *Sim
 
 	transfers []*transfer
@@ -80,7 +80,7 @@ func (w wire) Send(to uint64, f transport.Frame) bool {
 		return false
 	}
 	due := w.step
-	if f.Group != math.MaxUint64 { // else a beacon, which waits only for the frames before it
+	if f.Group != math.MaxUint64 { // beacons get no random delay, and wait only for earlier frames
 		due += w.rng.IntN(w.slow + 1)
 	}
 	if n := len(l.queue); n > 0 {
@@ -95,7 +95,8 @@ func (w wire) Send(to uint64, f transport.Frame) bool {
 	return true
 }
 
-// Stream hands a snapshot over piece by piece, or fails. It is one of the errands of its node.
+// Stream delivers a snapshot piece by piece, or fails at random. It runs inside a transfer of the
+// sending node.
 func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
 	if w.torn > 0 {
 		w.torn--
@@ -120,10 +121,11 @@ func (w wire) Stream(ctx context.Context, to, group uint64, header []byte, body 
 	return target.node.ReceiveSnapshot(w.self, group, header, r)
 }
 
-// pieces are what is written, a piece for each write. Whoever writes waits for each to be taken.
+// pieces yields the bytes of each Write that body makes. Each Write blocks until its piece is
+// consumed.
 func pieces(body io.WriterTo) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
-		_, _ = body.WriteTo(writerFunc(func(b []byte) (int, error) { // its end shows: there is a checksum in it
+		_, _ = body.WriteTo(writerFunc(func(b []byte) (int, error) { // the receiver detects a failure by the snapshot's checksum
 			if !yield(b) {
 				return 0, errCut
 			}
@@ -136,7 +138,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
-// pieceReader is a snapshot as it arrives.
+// pieceReader is the receiving end of a simulated snapshot stream.
 type pieceReader struct {
 	ctx      context.Context
 	net      *network
@@ -144,7 +146,7 @@ type pieceReader struct {
 	node     *simNode
 	at       *replication.Manual // the process that receives
 	next     func() ([]byte, bool)
-	transfer *transfer // the sender's
+	transfer *transfer // the sender's background task
 	left     []byte
 }
 
@@ -185,10 +187,10 @@ func (w wire) SetPeer(id uint64, _ string) {
 	w.link(w.self, id, true)
 }
 
-// RemovePeer does nothing: a removed node is no more spoken to.
+// RemovePeer does nothing, because nothing is sent to a removed node anyway.
 func (w wire) RemovePeer(uint64) {}
 
-// advance delivers what is due and brings links up again.
+// advance delivers the frames that are due, and reconnects broken links.
 func (n *network) advance() {
 	n.step++
 	n.taken = 0
@@ -206,7 +208,7 @@ func (n *network) advance() {
 				continue
 			}
 			l.up = true
-			n.link(l.to, l.from, l.urgent) // who is called knows where to answer
+			n.link(l.to, l.from, l.urgent) // create the reverse link, as a node learns the address of a peer that dials it
 			if !l.urgent {
 				from.node.Connected(l.to)
 			}
@@ -221,7 +223,7 @@ func (n *network) advance() {
 	}
 }
 
-// cut breaks a link: what is on it is lost.
+// cut breaks a link, and drops the frames in flight.
 func (l *link) cut() {
 	l.up = false
 	l.queue = nil

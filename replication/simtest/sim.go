@@ -15,7 +15,7 @@ import (
 
 const (
 	tickTime  = 100 * time.Millisecond
-	turnsTick = 6 // rounds of steps in which each node may move, per tick
+	turnsTick = 6 // scheduling rounds per tick; each node may run once per round
 	paceMax   = 1 << 20
 )
 
@@ -29,15 +29,15 @@ type Sim struct {
 	err   error
 	next  uint64 // the next value to submit
 
-	change struct { // of the fourth member
+	change struct { // the progress of adding, promoting and removing a fourth member
 		id    uint64
 		stage int
 	}
-	lastID  uint64     // of the members removed
-	gone    []*simNode // removed
+	lastID  uint64     // the id of the last member that was removed
+	gone    []*simNode // the removed members
 	healing bool
 	ticks   int
-	source  *source // of a standby; nil for a cluster of its own
+	source  *source // the simulated primary if this cluster is a standby, otherwise nil
 
 	// configure, if set, may change a node's options and logs before it starts.
 	configure func(*simNode, *replication.Options, map[uint64]replication.GroupLog)
@@ -45,11 +45,11 @@ type Sim struct {
 	wrongClock uint64 // the node whose wall clock is wrong, 0 for none
 	wrongBy    time.Duration
 
-	prints map[uint64]print // by index: what every machine must be there
+	prints map[uint64]print // by index: the fingerprint that every state machine must have there
 	known  uint64           // the newest entry that any node has ever known to be committed
 	debug  *slog.Logger
 
-	// Counters of what a run has met with, to see that it met with it.
+	// Counters of the faults and events in a run, with which tests check their coverage.
 	Crashes, Cuts, Partitions, Snapshots, Broken, Submitted, Unregistered, MemberChanges, Asked, Proven, Full, Hung int
 }
 
@@ -64,27 +64,28 @@ type simNode struct {
 	machine *Machine
 	peers   map[uint64]string
 	join    bool
-	speed   int  // of ten rounds, in how many it moves
-	full    bool // nothing more comes to its disk, which says so
-	hung    bool // likewise, and it says nothing
-	busy    bool // its machine gets nothing done
+	speed   int  // the node runs in this many of ten rounds
+	full    bool // the disk completes no writes, and reports that it is full
+	hung    bool // the disk completes no writes, and reports no error
+	busy    bool // the state machine applies nothing
 	reads   bool
 	reader  reader
 
-	// The registration in force, nil for none, and all that ever were.
+	// open is the current registration, or nil. all lists every registration of the node.
 	open *registration
 	all  []*registration
-	// The one that was in force when a snapshot was installed: it has to end.
+	// stale is the registration that was current when a snapshot was installed. It must end in the
+	// next turn.
 	stale *registration
 }
 
-// registration is what one registration of a node submitted, in order.
+// registration records the values that a node submitted under one registration, in order.
 type registration struct {
 	node   uint64
 	values []uint64
 }
 
-// New makes a cluster of n voters, moved by a seed.
+// New returns a simulated cluster of n voters, whose random choices come from seed.
 func New(seed uint64, n int) *Sim {
 	s := newSim(seed)
 	s.form(n)
@@ -103,7 +104,7 @@ func newSim(seed uint64) *Sim {
 	return s
 }
 
-// form makes the first members.
+// form starts the n founding members.
 func (s *Sim) form(n int) {
 	peers := map[uint64]string{}
 	for i := range n {
@@ -163,7 +164,7 @@ func (n *simNode) start() {
 	n.node = node
 }
 
-// crash stops a node at once; of its unsynced writes some stay.
+// crash stops a node at once. A random prefix of its unsynced writes survives.
 func (n *simNode) crash() {
 	n.sim.Crashes++
 	n.node = nil
@@ -181,7 +182,7 @@ func (n *simNode) crash() {
 	}
 }
 
-// hangUp lets the receiver of a link see that it ends.
+// hangUp cuts a link, and notifies its receiver of the disconnect.
 func (s *Sim) hangUp(l *link) {
 	l.cut()
 	if to := s.nodes[l.to]; to != nil && to.node != nil {
@@ -203,7 +204,7 @@ func (n *simNode) submit() {
 	s.Submitted++
 }
 
-// move lets a node do something: a turn, some applying, a sync.
+// move runs one turn of a node's group, and at random syncs its disk and applies entries.
 func (n *simNode) move() {
 	n.node.Turn(0)
 	n.sim.known = max(n.sim.known, n.node.Group(0).Status().Commit)
@@ -220,13 +221,13 @@ func (n *simNode) move() {
 		if n.machine.Installed > installed {
 			n.stale = n.open
 		}
-		n.look()
+		n.checkFingerprint()
 		n.checkStamp()
 	}
 }
 
-// look compares the machine with what others were at the same entry.
-func (n *simNode) look() {
+// checkFingerprint fails the run if another node had a different state at the same entry.
+func (n *simNode) checkFingerprint() {
 	index, _ := n.machine.Applied()
 	hash := n.machine.Fingerprint()
 	if p, ok := n.sim.prints[index]; ok && p.hash != hash {
@@ -235,8 +236,8 @@ func (n *simNode) look() {
 	n.sim.prints[index] = print{hash, n.id}
 }
 
-// ask asks a node what is committed. Whenever it answers, what anybody knew when it was asked is
-// within that.
+// ask requests a read index from a node, and checks that the answer covers every commit that any
+// node knew of at the time of the request.
 func (n *simNode) ask(answer func()) {
 	s := n.sim
 	known, asked := s.known, s.now
@@ -251,7 +252,8 @@ func (n *simNode) ask(answer func()) {
 	})
 }
 
-// tick lets one tick's time pass, submitting values with odds of one in quiet per node and round.
+// tick simulates one tick. In each round, each node submits values with probability 1/quiet, or
+// never if quiet is 0.
 func (s *Sim) tick(quiet int) {
 	s.now += tickTime
 	s.ticks++
@@ -289,8 +291,8 @@ func (s *Sim) shuffled() []uint64 {
 	return ids
 }
 
-// Run lets the cluster live through ticks of trouble, then heals it and checks. The error says what
-// is wrong.
+// Run injects faults for the given number of ticks, heals the cluster, and checks the result. It
+// returns the first violation.
 func (s *Sim) Run(ticks int) error {
 	s.settle(300)
 	for range ticks {
@@ -308,7 +310,7 @@ func (s *Sim) Run(ticks int) error {
 	return s.check()
 }
 
-// injectFault brings about faults, and ends some.
+// injectFault starts or ends a random fault, or does nothing.
 func (s *Sim) injectFault() {
 	n := s.nodes[s.ids[s.rng.IntN(len(s.ids))]]
 	switch s.rng.IntN(60) {
@@ -346,7 +348,7 @@ func (s *Sim) injectFault() {
 	case 17, 18:
 		s.changeMembers()
 	case 19:
-		if n.node != nil { // its checkpoint is newer than the commit index that its log has on disk
+		if n.node != nil { // crash with a checkpoint that is ahead of the commit index on disk
 			n.node.Turn(0)
 			n.node.Apply(0)
 			n.machine.Checkpoint(func(error) {})
@@ -385,7 +387,7 @@ func (n *simNode) fill(full bool) {
 	n.node.Full(errNoSpace)
 }
 
-// hang makes a node's disk neither answer nor fail, or has it answer again.
+// hang starts or ends a stall in which a node's disk neither completes nor fails writes.
 func (n *simNode) hang(hung bool) {
 	if hung && !n.hung {
 		n.sim.Hung++
@@ -393,7 +395,7 @@ func (n *simNode) hang(hung bool) {
 	n.hung = hung
 }
 
-// changeMembers takes the next step in the life of a fourth member: it is made, added, promoted and
+// changeMembers requests the next step for a fourth member, which is started, added, promoted and
 // removed.
 func (s *Sim) changeMembers() {
 	c := &s.change
@@ -417,7 +419,8 @@ func (s *Sim) changeMembers() {
 	}
 }
 
-// changed: the step was taken. A removed node goes for good.
+// changed records a completed membership change, and shuts the fourth member down after its
+// removal.
 func (s *Sim) changed() {
 	c := &s.change
 	c.stage++
@@ -430,7 +433,9 @@ func (s *Sim) changed() {
 	s.gone = append(s.gone, s.nodes[c.id])
 	s.ids = s.ids[:len(s.ids)-1]
 	delete(s.nodes, c.id)
-	c.id, c.stage, s.lastID = 0, 0, c.id
+	s.lastID = c.id
+	c.stage = 0
+	c.id = 0
 }
 
 // partition cuts a node off from the others: both ways, or one way only.
@@ -465,7 +470,7 @@ func (s *Sim) heal() {
 // under way.
 func (s *Sim) settle(ticks int) {
 	for range ticks {
-		if s.healing && s.change.id != 0 { // a node that is to be a member, or no more, never settles
+		if s.healing && s.change.id != 0 { // the cluster cannot settle until the fourth member's changes are complete
 			s.changeMembers()
 		}
 		s.tick(0)

@@ -14,8 +14,8 @@ var (
 	runsFlag = flag.Uint64("runs", 40, "how many seeds to run")
 )
 
-// TestSimulatedClusterAppliesEverythingOnceAndInOrder is the whole of replication under crashes,
-// partitions, broken connections, slow nodes, leader transfers and snapshots.
+// This test runs package replication under crashes, partitions, broken connections, slow nodes,
+// leader transfers and snapshots.
 func TestSimulatedClusterAppliesEverythingOnceAndInOrder(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
@@ -55,7 +55,7 @@ func runSeed(t *testing.T, seed uint64) (s *Sim) {
 			replay(p)
 		}
 	}()
-	cryptotest.SetGlobalRandom(t, seed) // raft draws its election time-outs from there
+	cryptotest.SetGlobalRandom(t, seed) // Raft takes its random election timeouts from crypto/rand
 	s = New(seed, 3)
 	if err := s.Run(400); err != nil {
 		replay(err)
@@ -63,8 +63,7 @@ func runSeed(t *testing.T, seed uint64) (s *Sim) {
 	return s
 }
 
-// TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing is the same for a standby, which is
-// promoted at the end.
+// This test runs a standby under random faults, and promotes it at the end.
 func TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing(t *testing.T) {
 	from, to := uint64(1), *runsFlag+1
 	if *seedFlag != 0 {
@@ -89,7 +88,7 @@ func TestSimulatedStandbyFollowsItsSourceAndOriginatesNothing(t *testing.T) {
 	}
 }
 
-// leader is the node that leads, when all is quiet.
+// leader returns the leader of a settled cluster.
 func (s *Sim) leader() *simNode {
 	for _, id := range s.ids {
 		if n := s.nodes[id]; n.node.Group(0).Status().Role == "leader" {
@@ -103,7 +102,7 @@ func TestBatchesThatRaftDropsMoveNoExpectation(t *testing.T) {
 	s, leader := formed(t, 3)
 	term := leader.node.Group(0).Status().Term
 	to := leader.id%3 + 1
-	for _, l := range s.net.order { // its successor hears nothing: raft drops proposals until it gives the transfer up
+	for _, l := range s.net.order { // isolate the transfer's target, so that Raft drops proposals until the transfer times out
 		l.blocked = l.to == to || l.from == to
 	}
 	leader.node.Change(0, replication.Transfer, to, "", func(error) {})
@@ -208,8 +207,8 @@ func TestNodesThatMeetElectALeaderAtOnce(t *testing.T) {
 	}
 }
 
-// TestCheckerFindsWhatItIsFor: a checker that finds nothing proves nothing.
-func TestCheckerFindsWhatItIsFor(t *testing.T) {
+// The simulation's checker must detect planted violations, or its passing would prove nothing.
+func TestTheCheckerFindsPlantedViolations(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		spoil func(place map[uint64]int)
@@ -230,8 +229,8 @@ func TestCheckerFindsWhatItIsFor(t *testing.T) {
 	}
 }
 
-// TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn: it still leads afterwards, and must propose
-// what it is handed.
+// The partition is shorter than an election timeout, so the leader stays, and must resume proposing
+// the primary's entries.
 func TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)
 	s := NewStandby(1, 3)
@@ -261,7 +260,7 @@ func TestAStandbysLeaderThatLostItsQuorumForAWhileGoesOn(t *testing.T) {
 	}
 }
 
-// endsWell lets the cluster settle and judges what it has done.
+// endsWell lets the cluster settle, and checks the applied values.
 func (s *Sim) endsWell(t *testing.T) {
 	t.Helper()
 	s.settle(1500)

@@ -12,16 +12,17 @@ import (
 )
 
 const (
-	// lagBytes is what a log is kept for a slow follower (Sim's options), retentionLags how many times
-	// that for one that was sent a snapshot (replication.Options), entryBytes less than an entry with
-	// one value takes.
-	lagBytes, retentionLags, entryBytes = 2048, 8, 16
-	// loadBytes a tick are written by write; a stream of pace 1 takes pieceBytes in each of a tick's
-	// turnsTick, which is somewhat more.
+	// lagBytes is the simulation's FollowerLagBytes, and retentionLags the multiple of it that is kept
+	// after a snapshot. entryBytes is a lower bound of the size of an entry with one value.
+	lagBytes      = 2048
+	retentionLags = 8
+	entryBytes    = 16
+	// loadBytes is how much write appends per tick. A snapshot stream at pace 1 is slightly faster, at
+	// pieceBytes times turnsTick per tick.
 	loadBytes = 300
 )
 
-// goOn lets a leader append so many bytes while it gives back what it may of its log.
+// goOn makes the leader append at least the given bytes, truncating its log as far as allowed.
 func (s *Sim) goOn(leader *simNode, bytes int) {
 	before := last(leader)
 	for step := 0; s.err == nil && last(leader)-before < uint64(bytes/entryBytes); step++ {
@@ -34,7 +35,7 @@ func (s *Sim) goOn(leader *simNode, bytes int) {
 	}
 }
 
-// write lets a leader append loadBytes in a tick, likewise.
+// write makes the leader append loadBytes in one tick, truncating its log as far as allowed.
 func (s *Sim) write(leader *simNode) {
 	if err := leader.node.Group(0).Submit(Bytes(loadBytes), 1); err != nil {
 		s.fail("node %d leads but submits with %v", leader.id, err)
@@ -43,13 +44,13 @@ func (s *Sim) write(leader *simNode) {
 	leader.reclaim()
 }
 
-// reclaim gives back what a node may of its log.
+// reclaim makes a checkpoint, and truncates the node's log as far as allowed.
 func (n *simNode) reclaim() {
 	n.machine.Checkpoint(func(error) {})
 	n.node.Truncate(0)
 }
 
-// kept is how many bytes of entries a node's log has.
+// kept returns the total size of the entries in a node's log.
 func (n *simNode) kept() (sum int) {
 	for _, e := range n.disk.seen.entries {
 		sum += len(e.GetData())
@@ -57,8 +58,8 @@ func (n *simNode) kept() (sum int) {
 	return sum
 }
 
-// sendSnapshot leaves a follower behind while so much is written, and lets it come back and get a
-// snapshot. The follower begins to install it and does not come to an end.
+// sendSnapshot isolates a follower while the given bytes are written, and then reconnects it so
+// that it is sent a snapshot. The follower is kept from completing the installation.
 func (s *Sim) sendSnapshot(t *testing.T, leader, follower *simNode, bytes int) {
 	t.Helper()
 	s.cutOff(follower.id)
@@ -82,8 +83,8 @@ func (s *Sim) uncut() {
 	}
 }
 
-// gets says whether the follower has come by with so many snapshots sent to it, of which it has
-// installed one.
+// gets checks that the follower catches up after the given number of snapshots were sent, and
+// installs exactly one.
 func (s *Sim) gets(t *testing.T, follower *simNode, snapshots int) {
 	t.Helper()
 	s.settle(1500)
@@ -132,7 +133,7 @@ func TestFollowerThatInstallsWhileTheLeaderChangesNeedsNoOtherSnapshot(t *testin
 			if follower.machine.Installed != 0 {
 				t.Fatal("the snapshot was installed too early: this tests nothing")
 			}
-			if s.known < before+writes/2 { // without the former leader that takes the follower
+			if s.known < before+writes/2 { // without the former leader, commits need the installing follower
 				t.Errorf("%d entries were committed while the follower installs", s.known-before)
 			}
 			if leader.node == nil {
@@ -155,7 +156,7 @@ func TestLogBehindAFollowerThatDoesNotTakeItsSnapshotIsBounded(t *testing.T) {
 			t.Fatalf("the log has %d bytes, not at most %d", n, limit)
 		}
 	}
-	if s.Snapshots > 7 { // half of the time goes into them
+	if s.Snapshots > 7 { // snapshots may use at most half of the time
 		t.Errorf("%d snapshots were begun meanwhile", s.Snapshots)
 	}
 	s.net.pace, follower.busy = paceMax, false
@@ -213,7 +214,7 @@ func TestSnapshotOfALeaderThatIsFollowedByAnotherIsNotInTheWay(t *testing.T) {
 	}
 }
 
-// unread is a snapshot that nobody is to read.
+// unread is a snapshot stream that fails the test if it is read.
 type unread struct{ t *testing.T }
 
 func (u unread) Read([]byte) (int, error) {

@@ -10,24 +10,24 @@ import (
 )
 
 const (
-	attachAt    = 1  // where the source's log begins
+	attachAt    = 1  // the index after which the primary's log begins
 	readMax     = 20 // entries that a reader hands over at once
-	readerPause = 12 // ticks without progress after which a reader begins again from what is applied
+	readerPause = 12 // ticks without progress after which a reader restarts from the applied position
 	ownValues   = 1_000_000
 )
 
-// source is the log of another cluster, made up as time passes. Entry i of it has index
+// source is the log of a simulated primary, which grows during the run. entries[i] has index
 // attachAt+1+i.
 type source struct {
-	entries [][]byte // nil for raft's own
+	entries [][]byte // a nil element is one of Raft's empty entries
 	values  []uint64
 	stamp   int64
 }
 
-// last is the index of its newest entry.
+// last returns the index of the primary's newest entry.
 func (s *source) last() uint64 { return attachAt + uint64(len(s.entries)) }
 
-// grow makes the source commit an entry.
+// grow appends an entry to the primary's log.
 func (s *source) grow(n int) {
 	if n%7 == 0 {
 		s.entries = append(s.entries, nil)
@@ -40,14 +40,14 @@ func (s *source) grow(n int) {
 	s.entries = append(s.entries, Codec().AppendBatch(e, 0, 0, 0, Value(v)))
 }
 
-// reader is a node's reading of the source.
+// reader is one node's progress in reading the primary's log.
 type reader struct {
-	sent     uint64 // last entry handed over
-	position uint64 // when it was last seen to move,
-	at       int    // at this tick
+	sent     uint64 // the last entry forwarded to the leader
+	position uint64 // the replay position at the last check
+	at       int    // the tick at which the position last advanced, or the reader restarted
 }
 
-// read lets a node hand the source's next entries to its group's leader.
+// read forwards the primary's next entries to the group's leader.
 func (n *simNode) read() {
 	s, r := n.sim.source, &n.reader
 	_, position, _ := n.machine.Standing()
@@ -74,8 +74,8 @@ func (n *simNode) read() {
 	}
 }
 
-// live is what a node of a standby does beside raft: it attaches the group, reads, and tries what
-// it must not.
+// live does a standby node's work outside Raft: it attaches the group and reads from the primary.
+// It also sends commands that a standby must refuse.
 func (n *simNode) live() {
 	g := n.node.Group(0)
 	standby, _, since := n.machine.Standing()
@@ -98,7 +98,7 @@ func (n *simNode) live() {
 	}
 }
 
-// NewStandby makes a cluster of n voters that is the standby of a made-up source.
+// NewStandby returns a cluster of n voters that is the standby of a simulated primary.
 func NewStandby(seed uint64, n int) *Sim {
 	s := newSim(seed)
 	s.source = &source{stamp: 1_000_000}
@@ -107,8 +107,8 @@ func NewStandby(seed uint64, n int) *Sim {
 	return s
 }
 
-// RunStandby lets a standby live through ticks of trouble while its source grows, heals it, checks
-// it, promotes it, and has it serve.
+// RunStandby injects faults for the given number of ticks while the primary's log grows. It then
+// heals and checks the standby, promotes it, and checks that it accepts commands.
 func (s *Sim) RunStandby(ticks int) error {
 	for range ticks {
 		if s.err != nil {
@@ -117,7 +117,7 @@ func (s *Sim) RunStandby(ticks int) error {
 		for range s.rng.IntN(8) {
 			s.source.grow(s.rng.IntN(1000))
 		}
-		if s.rng.IntN(20) == 0 { // another one reads
+		if s.rng.IntN(20) == 0 { // change which nodes read from the primary
 			for _, id := range s.ids {
 				s.nodes[id].reads = s.rng.IntN(2) == 0
 			}
@@ -194,9 +194,9 @@ func (s *Sim) checkStandby() error {
 	return nil
 }
 
-// promote has one node ask for the promotion until it is one.
+// promote repeats the promotion command on one node until it takes effect.
 func (s *Sim) promote() {
-	n := s.nodes[s.ids[s.rng.IntN(3)]] // the fourth comes and goes
+	n := s.nodes[s.ids[s.rng.IntN(3)]] // not the fourth member, which may be removed
 	s.until(300, "the standby is not promoted", func() bool {
 		_ = n.node.Group(0).ControlLocal(Promote())
 		_, _, since := n.machine.Standing()

@@ -7,18 +7,18 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// transfer is what a node does beside its groups: on a goroutine of its own, of which only one
-// moves at a time, a step each.
+// transfer is a node's background task, such as sending a snapshot. It is a coroutine, which the
+// simulation resumes once per step.
 type transfer struct {
 	node  *simNode
-	at    *replication.Manual // the process whose errand it is
+	at    *replication.Manual // the process that started the task
 	next  func() (struct{}, bool)
 	stop  func()
-	yield func(struct{}) bool // ends the errand's step; false if its process is no more
-	freed bool                // whoever waits for it waits no more: it moves even if its process is stopped
+	yield func(struct{}) bool // suspends the task until the next step; returns false if its process has crashed
+	freed bool                // the receiver has closed the stream, so the task runs even if its node is paused
 }
 
-// transfer takes up something that n does from the next step on.
+// transfer starts a background task of the node, which first runs in the next step.
 func (n *simNode) transfer(do func()) {
 	e := &transfer{node: n, at: n.node}
 	e.next, e.stop = iter.Pull(func(yield func(struct{}) bool) {
@@ -28,7 +28,7 @@ func (n *simNode) transfer(do func()) {
 	n.sim.net.transfers = append(n.sim.net.transfers, e)
 }
 
-// runTransfers lets every errand take a step.
+// runTransfers resumes every background task for one step.
 func (n *network) runTransfers() {
 	for _, e := range slices.Clone(n.transfers) {
 		more := e.node.node == e.at

@@ -79,7 +79,7 @@ func TestANodeThatHasDiscardedItsReplicaElectsNoOutdatedVoter(t *testing.T) {
 		s.step(replication.Retire, 2, 0)
 		s.await("node 2 discards its replica", func() bool { return s.hosts[2].status().Remote })
 		s.isolate(2, 3)
-		s.nodes[3].start() // it knows only the voters 1, 2 and 3
+		s.nodes[3].start() // node 3 knows only the old voters 1, 2 and 3
 		s.electNobody(2, 3)
 	})
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// errCrowded is told where more connect than the node has room for.
+// errCrowded is logged when incoming connections exceed Options.ConnectionsMax.
 var errCrowded = errors.New("the open file limit is reached; raise it (ulimit -n, or LimitNOFILE= of a systemd service)")
 
 func (t *Transport) accept() {
@@ -21,8 +21,8 @@ func (t *Transport) accept() {
 			if t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
 			}
-			if unsaid, say := t.knocking(0).tell(err, time.Now()); say {
-				t.opts.Logger.Warn("cannot accept a peer", "error", err, "failures_before", unsaid)
+			if suppressed, say := t.incomingErrors(0).tell(err, time.Now()); say {
+				t.opts.Logger.Warn("cannot accept a peer", "error", err, "failures_before", suppressed)
 			}
 			select {
 			case <-time.After(backoffMin):
@@ -33,8 +33,9 @@ func (t *Transport) accept() {
 		select {
 		case t.slots <- struct{}{}:
 		default:
-			if unsaid, say := t.knocking(0).tell(errCrowded, time.Now()); say {
-				t.opts.Logger.Warn("peer connection refused", "error", errCrowded, "remote", conn.RemoteAddr(), "failures_before", unsaid)
+			if suppressed, say := t.incomingErrors(0).tell(errCrowded, time.Now()); say {
+				t.opts.Logger.Warn("peer connection refused", "error", errCrowded,
+					"remote", conn.RemoteAddr(), "failures_before", suppressed)
 			}
 			_ = conn.Close()
 			continue
@@ -72,10 +73,10 @@ func (t *Transport) incoming(conn net.Conn) {
 	if err == nil || t.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 		return
 	}
-	failures, now := t.knocking(h.From), time.Now()
-	if unsaid, say := failures.tell(err, now); say {
+	failures, now := t.incomingErrors(h.From), time.Now()
+	if suppressed, say := failures.tell(err, now); say {
 		t.opts.Logger.Log(t.ctx, failures.level(err, now), "peer connection closed",
-			"peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", unsaid)
+			"peer", h.From, "remote", conn.RemoteAddr(), "error", err, "failures_before", suppressed)
 	}
 }
 

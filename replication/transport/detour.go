@@ -18,8 +18,8 @@ import (
 // greet each other as on a direct connection, so every check and guarantee applies.
 
 const (
-	// The pause before an attempt at a detour doubles from the first to the last, because most
-	// unreachable peers are simply down.
+	// The pause between attempts at a detour doubles from firstDetourPause to lastDetourPause, because
+	// most unreachable peers are simply down.
 	firstDetourPause = 500 * time.Millisecond
 	lastDetourPause  = 8 * time.Second
 	// forwardAfter is how long a node must have reached a peer before it forwards to it. After the
@@ -60,7 +60,8 @@ func (t *Transport) forwarders(to uint64) []uint64 {
 	return slices.DeleteFunc(ids, func(id uint64) bool { return id == to || !t.reachesDirectly(id) })
 }
 
-// beginDetours serves the pipe through other nodes until end is called, which waits for that.
+// beginDetours connects the pipe through other nodes in the background. end stops that and waits
+// for it.
 func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup

@@ -12,41 +12,41 @@ import (
 )
 
 const (
-	// tellEvery is how often the log tells of the same trouble with a peer while it lasts: connections
-	// are tried every second.
+	// tellEvery is how often a persistent error with a peer is logged. Connections are retried every
+	// second.
 	tellEvery = 30 * time.Second
-	// causesMax are told in that time, where causes take turns.
+	// causesMax limits the distinct errors that are logged for a peer within tellEvery.
 	causesMax = 4
-	// soundAfter is how long a connection has to stand for the next trouble to be news.
+	// soundAfter is how long a connection must last for its next failure to be logged as a new one.
 	soundAfter = silenceMax
-	// upWithin is how long a peer that is new to this node may take to listen: the nodes of a cluster
-	// are not started in one moment.
+	// upWithin is how long dial errors for a new peer are not logged, because the nodes of a cluster
+	// do not start at the same moment.
 	upWithin = 5 * time.Second
-	// errorLogsMax bounds the peers whose incoming connections' troubles are told apart: who knocks
-	// says himself who he is.
+	// errorLogsMax limits the peers whose errors on incoming connections are tracked separately,
+	// because a caller can claim any id.
 	errorLogsMax = 64
 )
 
-// errorLog decides what the log tells of failures with one peer: each cause when it is new, and
-// then now and then. The zero value is ready; any goroutine may use it.
+// errorLog limits the logging of one peer's connection failures: each cause is logged when it is
+// new, and then once per tellEvery. The zero value is ready to use. It is safe from any goroutine.
 type errorLog struct {
 	begun time.Time // when the peer became known
 
-	mu      sync.Mutex
-	told    map[string]time.Time // by cause
-	unsaid  int                  // failures since one was told
-	foreign time.Time            // when a refusal of another cluster was last logged
-	last    bool                 // whether the last word was of a failure
+	mu         sync.Mutex
+	told       map[string]time.Time // when each cause was last logged
+	suppressed int                  // failures suppressed since the last one logged
+	foreign    time.Time            // when a refusal of another cluster was last logged
+	last       bool                 // the last message logged was a failure
 }
 
-// tell says whether a failure is to be told, and how many before it were not.
-func (x *errorLog) tell(err error, now time.Time) (unsaid int, say bool) {
+// tell reports whether to log a failure, and how many were suppressed before it.
+func (x *errorLog) tell(err error, now time.Time) (suppressed int, say bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.told, func(_ string, at time.Time) bool { return now.Sub(at) >= tellEvery })
 	c := cause(err)
 	if _, ok := x.told[c]; ok || len(x.told) == causesMax || x.starting(err, now) || errors.Is(err, ErrUndecided) {
-		x.unsaid++
+		x.suppressed++
 		return 0, false
 	}
 	if x.told == nil {
@@ -54,9 +54,9 @@ func (x *errorLog) tell(err error, now time.Time) (unsaid int, say bool) {
 	}
 	x.told[c] = now
 	x.last = true
-	unsaid = x.unsaid
-	x.unsaid = 0
-	return unsaid, true
+	suppressed = x.suppressed
+	x.suppressed = 0
+	return suppressed, true
 }
 
 // level returns the level at which to log a failure. The nodes of a rejoining site change their
@@ -74,13 +74,14 @@ func (x *errorLog) level(err error, now time.Time) slog.Level {
 	return slog.LevelInfo
 }
 
-// starting says that a failure is one of a peer that is not up yet.
+// starting reports whether err is a dial error for a peer that may still be starting.
 func (x *errorLog) starting(err error, now time.Time) bool {
 	var op *net.OpError
 	return now.Sub(x.begun) < upWithin && errors.As(err, &op) && op.Op == "dial"
 }
 
-// connected says whether it is to be told that a connection stands: when a failure was told before.
+// connected reports whether to log a successful connection, which is so only after a logged
+// failure.
 func (x *errorLog) connected() bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -89,17 +90,17 @@ func (x *errorLog) connected() bool {
 	return say
 }
 
-// over says that a connection that stood well has ended. What was told a moment ago, of the peer's
-// other one, stays told.
+// over resets the suppression after a long-lived connection has ended. Very recent causes stay
+// suppressed, because the peer's other connection has just logged them.
 func (x *errorLog) over(now time.Time) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	maps.DeleteFunc(x.told, func(_ string, at time.Time) bool { return now.Sub(at) >= soundAfter })
-	x.unsaid = 0
+	x.suppressed = 0
 }
 
-// cause is an error's text without the numbers that differ each time: a network error's has this
-// end's port in it.
+// cause returns an error's text without the addresses of a network error, whose local port differs
+// each time.
 func cause(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) {
@@ -108,12 +109,12 @@ func cause(err error) string {
 	return err.Error()
 }
 
-// knocking is the trouble with connections from a peer.
-func (t *Transport) knocking(from uint64) *errorLog {
+// incomingErrors returns the errorLog for the incoming connections of a peer.
+func (t *Transport) incomingErrors(from uint64) *errorLog {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.errorLogs[from] == nil && len(t.errorLogs) >= errorLogsMax {
-		from = 0 // as those who did not come to say who they are
+		from = 0 // share the errorLog of callers that never identified themselves
 	}
 	if t.errorLogs[from] == nil {
 		t.errorLogs[from] = &errorLog{}

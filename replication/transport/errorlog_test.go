@@ -18,23 +18,23 @@ func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
 	refused := errors.New("refused")
 	reset := &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4711}, Err: errors.New("reset")}
 	for _, c := range []struct {
-		at     time.Duration
-		err    error
-		say    bool
-		unsaid int
+		at         time.Duration
+		err        error
+		say        bool
+		suppressed int
 	}{
 		{0, refused, true, 0},
 		{time.Second, refused, false, 0},
 		{2 * time.Second, fmt.Errorf("no welcome: %w", reset), true, 1}, // another cause
 		{3 * time.Second, refused, false, 0},
-		// from another port
+		// The same error from another local port counts as the same cause.
 		{4 * time.Second, &net.OpError{Op: "read", Source: &net.TCPAddr{Port: 4712}, Err: errors.New("reset")}, false, 0},
 		{tellEvery - 1, refused, false, 0},
 		{tellEvery, refused, true, 3},
 		{tellEvery + 1, refused, false, 0},
 	} {
-		if unsaid, say := x.tell(c.err, start.Add(c.at)); say != c.say || unsaid != c.unsaid {
-			t.Errorf("at %v of %v: told %v after %d, not %v after %d", c.at, c.err, say, unsaid, c.say, c.unsaid)
+		if suppressed, say := x.tell(c.err, start.Add(c.at)); say != c.say || suppressed != c.suppressed {
+			t.Errorf("at %v of %v: told %v after %d, not %v after %d", c.at, c.err, say, suppressed, c.say, c.suppressed)
 		}
 	}
 	x.over(start.Add(tellEvery + soundAfter - 1))
@@ -42,7 +42,7 @@ func TestTroubleIsToldWhenItChangesAndThenNowAndThenWithACount(t *testing.T) {
 		t.Error("what was told of the other connection a moment ago is told again")
 	}
 	x.over(start.Add(tellEvery + soundAfter))
-	if unsaid, say := x.tell(refused, start.Add(tellEvery+soundAfter)); !say || unsaid != 0 {
+	if suppressed, say := x.tell(refused, start.Add(tellEvery+soundAfter)); !say || suppressed != 0 {
 		t.Error("what fails after all was well is not news")
 	}
 }
@@ -57,7 +57,7 @@ func TestPeerThatIsNotUpYetIsNoTroubleForAMoment(t *testing.T) {
 	}{
 		{0, refused, false},
 		{upWithin - 1, refused, false},
-		{upWithin - 1, errors.New("another cluster"), true}, // it is up
+		{upWithin - 1, errors.New("another cluster"), true}, // a refusal shows that the peer is running
 		{upWithin, refused, true},
 	} {
 		x := errorLog{begun: start}
@@ -67,7 +67,7 @@ func TestPeerThatIsNotUpYetIsNoTroubleForAMoment(t *testing.T) {
 	}
 }
 
-func TestConnectionIsToldOfOnceAfterATroubleThatWas(t *testing.T) {
+func TestAReconnectIsLoggedOnceAfterALoggedFailure(t *testing.T) {
 	var x errorLog
 	if x.connected() {
 		t.Error("a first connection is told of")
@@ -119,7 +119,7 @@ func TestPeerThatHangsUpAtEachAttemptIsToldOfOnce(t *testing.T) {
 				return
 			}
 			attempts.Add(1)
-			_ = conn.(*net.TCPConn).SetLinger(0) // a reset: the error names the port that the attempt was made from
+			_ = conn.(*net.TCPConn).SetLinger(0) // close with a reset, whose error text includes the dialler's changing port
 			_ = conn.Close()
 		}
 	}()
@@ -127,13 +127,14 @@ func TestPeerThatHangsUpAtEachAttemptIsToldOfOnce(t *testing.T) {
 	a.start(t)
 	a.SetPeer(2, l.Addr().String())
 	eventually(t, "some attempts", func() bool { return attempts.Load() > 8 })
-	// The reset comes while the hello is written or while the welcome is awaited.
+	// The error varies, because the reset arrives while the hello is written or while the reply is
+	// awaited.
 	if n := strings.Count(a.logged(), "no connection to a peer"); n == 0 || n > causesMax {
 		t.Errorf("told %d times of %d attempts:\n%s", n, attempts.Load(), a.logged())
 	}
 }
 
-func TestRefusedPeerIsToldOfOnceWhereItKnocks(t *testing.T) {
+func TestTheListenerLogsARefusedPeerOnce(t *testing.T) {
 	var knocks atomic.Int64
 	_, b := pair(t, func(_, b *end) {
 		b.opts.Admit = func(Hello) error {
@@ -159,11 +160,11 @@ func TestARefusalOfAnotherClusterIsAWarningOnlyIfItLasts(t *testing.T) {
 	}
 }
 
-func TestPeersWhoseTroublesAreToldApartAreBounded(t *testing.T) {
+func TestErrorLogsOfIncomingPeersAreBounded(t *testing.T) {
 	a := newEnd(1)
 	a.start(t)
 	for id := range uint64(10 * errorLogsMax) {
-		a.knocking(id + 1)
+		a.incomingErrors(id + 1)
 	}
 	if n := len(a.errorLogs); n > errorLogsMax+1 {
 		t.Errorf("%d peers are remembered", n)

@@ -8,46 +8,46 @@ import (
 	"io"
 )
 
-// Kind says what a frame's payload is.
+// Kind is the type of a frame's payload.
 type Kind uint8
 
 // The kinds of frame. Those below 16 are the transport's own.
 const (
 	kindHello   Kind = iota + 1
-	kindRefusal      // of a hello or of a snapshot: the reason
-	kindTaken        // a snapshot is on disk
+	kindRefusal      // refuses a hello or a snapshot; the payload is the reason
+	kindTaken        // confirms that a snapshot is on the receiver's disk
 	kindPing
 	kindPong
-	kindStream // begins a snapshot: its header
+	kindStream // begins a snapshot; the payload is its header
 	kindChunk
 	kindEnd
 	kindDetour // requests a detour to the node in Group, or grants it
 
 	Raft     Kind = iota + 16 - 9 // a raft message
-	Append                        // a raft message with entries, their data behind
+	Append                        // a raft message with entries, followed by their data
 	Batch                         // a node's commands for a group's leader
-	Expect                        // a leader's word which batch it takes next
-	Request                       // a change asked of a group's leader
-	Response                      // its answer
+	Expect                        // a leader's announcement of the batch that it expects next
+	Request                       // a membership request to a group's leader
+	Response                      // the answer to a Request
 	Ask                           // a question to a node
-	Tell                          // its answer
-	Replay                        // a source's entry for a standby group's leader
-	Covered                       // how far a standby is in a group
+	Tell                          // the answer to an Ask
+	Replay                        // an entry of the primary, for the leader of a standby's group
+	Covered                       // a standby's position in a group
 	Retained                      // a leader's notice of the log that it keeps for a follower
 	kindsEnd
 )
 
-// Frame is one unit between nodes. Payload belongs to the transport from Send on. The receiver gets
-// Rest as the end of Payload.
+// Frame is one message between nodes. Payload belongs to the transport once Send is called. The
+// receiver gets Payload and Rest joined in Payload.
 type Frame struct {
 	Kind    Kind
 	Group   uint64
-	Urgent  bool // goes past bulk data, on the other connection
+	Urgent  bool // use the connection that bypasses bulk data
 	Payload []byte
-	Rest    [][]byte // sent behind Payload without being copied; nobody may change it
+	Rest    [][]byte // sent after Payload without being copied; must not be changed
 }
 
-// size is the length of the payload and its rest.
+// size returns the total length of Payload and Rest.
 func (f *Frame) size() int {
 	n := len(f.Payload)
 	for _, r := range f.Rest {
@@ -59,26 +59,26 @@ func (f *Frame) size() int {
 const (
 	// frameBytesMax bounds a frame.
 	frameBytesMax = 64 << 20
-	// readFirst is the size of a reader's buffer until a frame is bigger.
+	// readFirst is the initial size of a reader's buffer.
 	readFirst = 64 << 10
-	// readStep is how much memory a frame is given before the bytes to fill it have come.
+	// readStep is how much memory may be allocated for a frame ahead of the arrival of its bytes.
 	readStep = 1 << 20
-	// prefixBytes: length of what follows (4), its CRC32C (4), kind (1), group (8); length and CRC
-	// cover the last two.
+	// A frame's prefix is its length (4 bytes), CRC32C (4), kind (1) and group (8). The length and the
+	// CRC cover the kind, the group and the payload.
 	prefixBytes = 17
 	coveredHead = 9
 )
 
-// ErrDamaged says that a frame's bytes are not what was sent.
+// ErrDamaged means that a frame's checksum is wrong.
 var ErrDamaged = errors.New("a frame is damaged (checksum)")
 
-// errTooLong says that a frame announces more than it may.
+// errTooLong means that a frame's announced length exceeds the limit.
 var errTooLong = errors.New("a frame is too long")
 
-// castagnoli is a table, built once; hash/crc32 uses the processor's instruction for it.
+// castagnoli is the CRC32C table, for which hash/crc32 uses the processor's instruction.
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// appendPrefix writes what goes before f's payload.
+// appendPrefix appends the frame's length, checksum, kind and group to dst.
 func appendPrefix(dst []byte, f *Frame) []byte {
 	at := len(dst)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(coveredHead+f.size()))
@@ -97,13 +97,12 @@ func writeFrame(w io.Writer, f Frame) error {
 	return err
 }
 
-// frameReader reads as much as has come into a buffer that it uses again, and hands frames out
-// where they lie.
+// frameReader reads into a reusable buffer, and returns frames that point into it.
 type frameReader struct {
 	r          io.Reader
 	limit      int
 	buf        []byte
-	start, end int // of what is read and not handed out
+	start, end int // the range of buf that is read and not yet returned
 }
 
 func newFrameReader(r io.Reader) *frameReader {
@@ -133,7 +132,8 @@ func (fr *frameReader) next() (Frame, error) {
 	return Frame{Kind: Kind(b[8]), Group: binary.BigEndian.Uint64(b[9:]), Payload: b[prefixBytes:]}, nil
 }
 
-// peek waits for the next n bytes. Memory grows with what has come, not with what was announced.
+// peek waits for the next n bytes, and returns them. The buffer grows with the bytes received, not
+// with the announced length.
 func (fr *frameReader) peek(n int) ([]byte, error) {
 	for fr.end-fr.start < n {
 		if fr.end == len(fr.buf) {

@@ -8,8 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/golden"
 )
 
-// How every connection between nodes begins, and what goes before each payload, under the number in
-// the hello.
+// The golden file pins the handshake and the frame prefixes, for the protocol's Version.
 func TestAConnectionLooksAsItsFormatSays(t *testing.T) {
 	var now strings.Builder
 	fmt.Fprintf(&now, "%d magic %q\n", Version, magic)
@@ -19,7 +18,7 @@ func TestAConnectionLooksAsItsFormatSays(t *testing.T) {
 	}
 	for k := kindHello; k < kindsEnd; k++ {
 		if k > kindEnd && k < Raft {
-			continue // for kinds to come
+			continue // the range for later kinds of the transport's own
 		}
 		f := Frame{Kind: k, Group: 300, Payload: []byte("payload"), Rest: [][]byte{[]byte("rest")}}
 		fmt.Fprintf(&now, "%d before the payload of kind %d %x\n", Version, k, appendPrefix(nil, &f))

@@ -9,12 +9,11 @@ import (
 	"time"
 )
 
-// magic begins every connection, so that a client that has come to the wrong port is told apart at
-// once.
+// magic begins every connection, so that a client on the wrong port is detected at once.
 const magic = "USPEER\r\n"
 
-// Version is the protocol's: of the hello, the frames and what the users of this package put into
-// them. A peer of another one is refused.
+// Version is the version of the peer protocol, which covers the hello, the frames and their
+// payloads. A peer with another version is refused.
 const Version = 1
 
 const (
@@ -22,7 +21,7 @@ const (
 	helloBytes    = 4096
 )
 
-// role is what a connection is for.
+// role is the purpose of a connection.
 type role uint8
 
 const (
@@ -34,20 +33,21 @@ const (
 
 // Hello is how a node introduces itself on a connection.
 type Hello struct {
-	Cluster  string // its cluster's UUID, "" while forming
+	Cluster  string // the sender's cluster UUID, or "" while the cluster is forming
 	From, To uint64
 	Address  string // where the sender listens
 	Fresh    bool   // the sender has no data
 	role     role
 }
 
-// ErrRefused is what a refusal at the hello wraps.
+// ErrRefused is wrapped by the error with which this node refuses a handshake.
 var ErrRefused = errors.New("refused")
 
 // ErrUndecided from Options.Admit closes a connection without a refusal. The dialler tries again.
 var ErrUndecided = errors.New("the handshake may be outdated")
 
-// otherCluster ends the refusal of another cluster's node. The peer receives it as text.
+// otherCluster is the suffix of the error that refuses a node of another cluster. The peer receives
+// it as text.
 const otherCluster = "this is normal for a moment during a rejoin; otherwise check the members' addresses"
 
 // errPeerRefuses is wrapped by a peer's refusal of this node's hello.
@@ -87,9 +87,8 @@ func decodeHello(b []byte) (Hello, error) {
 	return h, nil
 }
 
-// validate says why a hello is refused. Two that both know their cluster must agree on it; while
-// one is forming it takes the other's word. What members and data have to do with it is Admit's to
-// say.
+// validate returns an error if a hello must be refused. The cluster ids must match, unless one side
+// has none yet. Options.Admit checks the peer's membership and data.
 func (t *Transport) validate(h *Hello) error {
 	if h.To != t.opts.Self {
 		return fmt.Errorf("%w: this is node %d, but the peer (node %d) expected node %d: check the members' addresses",
@@ -111,7 +110,8 @@ func (t *Transport) validate(h *Hello) error {
 	return nil
 }
 
-// greet opens an outgoing connection: our hello, then the peer's or its refusal.
+// greet performs the handshake on an outgoing connection: it sends this node's hello, and reads the
+// peer's hello or refusal.
 func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTime)); err != nil {
 		return nil, err
@@ -129,7 +129,7 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 		return nil, fmt.Errorf("no reply to the handshake: %w", err)
 	}
 	switch f.Kind {
-	case kindHello: // its welcome: the peer is judged as it has judged us
+	case kindHello: // the peer has accepted this node, which now validates the peer
 		peer, err := decodeHello(f.Payload)
 		if err == nil && peer.From != to {
 			err = fmt.Errorf("%w: the peer is node %d, not node %d", ErrRefused, peer.From, to)
@@ -147,13 +147,13 @@ func (t *Transport) greet(conn net.Conn, to uint64, r role) (*frameReader, error
 	return nil, fmt.Errorf("no reply to the handshake: %w", errUnexpected)
 }
 
-// hello is this node's.
+// hello returns this node's encoded Hello.
 func (t *Transport) hello(to uint64, r role) []byte {
 	h := Hello{Cluster: t.opts.ClusterID(), From: t.opts.Self, To: to, Address: t.opts.Advertise, Fresh: t.opts.Fresh(), role: r}
 	return h.encode()
 }
 
-// receive opens an incoming connection.
+// receive performs the handshake on an incoming connection.
 func (t *Transport) receive(conn net.Conn) (Hello, *frameReader, error) {
 	if err := conn.SetDeadline(time.Now().Add(handshakeTime)); err != nil {
 		return Hello{}, nil, err

@@ -14,7 +14,7 @@ const (
 	urgentBytesMax = 4 << 20
 )
 
-// peer is another node, as this one sends to it.
+// peer holds the outgoing connections to another node.
 type peer struct {
 	id     uint64
 	ctx    context.Context
@@ -61,7 +61,7 @@ type pipe struct {
 	role  role
 	limit int
 
-	errorLog *errorLog // of both of a peer's
+	errorLog *errorLog // shared by the peer's two pipes
 
 	mu     sync.Mutex
 	up     bool
@@ -161,18 +161,19 @@ func sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// log tells of a failure, unless it did so a moment ago.
+// log logs a connection failure, unless the same one was logged recently.
 func (p *pipe) log(err error) {
 	if err == nil {
 		return
 	}
-	if unsaid, say := p.errorLog.tell(err, time.Now()); say {
+	if suppressed, say := p.errorLog.tell(err, time.Now()); say {
 		p.t.opts.Logger.Log(p.t.ctx, p.errorLog.level(err, time.Now()), "no connection to a peer",
-			"peer", p.to, "error", err, "failures_before", unsaid)
+			"peer", p.to, "error", err, "failures_before", suppressed)
 	}
 }
 
-// stand is serve. One connection that stood for a while makes the next failure news.
+// stand serves a direct connection. If it lasted for soundAfter, its failure is logged as a new
+// one.
 func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error {
 	begun := time.Now()
 	err := p.serve(ctx, conn, fr, 0)
@@ -182,8 +183,8 @@ func (p *pipe) stand(ctx context.Context, conn net.Conn, fr *frameReader) error 
 	return err
 }
 
-// serve sends what is queued until the connection fails. The peer's pongs are awaited: one that no
-// longer reads, or a line that swallows everything, ends the connection.
+// serve sends the queued frames until the connection fails. It also fails if pongs stop arriving,
+// which detects a peer that no longer reads and a network that drops everything.
 func (p *pipe) serve(ctx context.Context, conn net.Conn, fr *frameReader, via uint64) error {
 	failed := make(chan error, 1)
 	go func() {
@@ -228,8 +229,8 @@ func readPongs(conn net.Conn, fr *frameReader) error {
 	}
 }
 
-// send writes everything that waits at each wake, in one vectored write. It answers nil when the
-// reader has failed.
+// send writes all queued frames in one vectored write each time it is woken. It returns nil if the
+// goroutine that reads pongs has failed.
 func (p *pipe) send(conn net.Conn, failed chan error) error {
 	ping := time.NewTicker(pingEvery)
 	defer ping.Stop()
@@ -261,7 +262,8 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 // smallBytes is the payload up to which copying is cheaper than one more piece in a vectored write.
 const smallBytes = 4096
 
-// writer gathers frames: prefixes and small payloads in one buffer, big payloads as they are.
+// writer assembles frames for a vectored write. It copies prefixes and small payloads into one
+// buffer, and references large payloads.
 type writer struct {
 	buf    []byte
 	pieces net.Buffers
@@ -275,7 +277,7 @@ func (w *writer) write(conn net.Conn, frames []Frame) error {
 			need += n
 		}
 	}
-	if cap(w.buf) < need { // grown ahead: pieces must stay views into one array
+	if cap(w.buf) < need { // grow the buffer first, because the pieces must point into one array
 		w.buf = make([]byte, 0, 2*need)
 	}
 	b, from := w.buf[:0], 0

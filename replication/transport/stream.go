@@ -11,14 +11,14 @@ import (
 
 const (
 	chunkBytes = 256 << 10
-	// stallMax is how long one chunk of a snapshot may take, either way; stageMax how long the
-	// receiver may take to bring the last of it to disk.
+	// stallMax is the timeout for sending or receiving one chunk of a snapshot. stageMax is how long
+	// the receiver may take to sync the snapshot after its last chunk.
 	stallMax = 30 * time.Second
 	stageMax = 5 * time.Minute
 )
 
-// Stream sends a snapshot over a connection of its own: header, then what body writes. It answers
-// nil once the receiver says that it has it on disk.
+// Stream sends a snapshot's header and body over a separate connection. It returns nil once the
+// receiver confirms that the snapshot is on disk.
 func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte, body io.WriterTo) error {
 	conn, fr, err := t.dial(ctx, to, t.Detour(to), roleStream)
 	if err != nil {
@@ -50,7 +50,7 @@ func (t *Transport) Stream(ctx context.Context, to, group uint64, header []byte,
 	return nil
 }
 
-// chunkWriter cuts what is written into frames.
+// chunkWriter splits a snapshot's bytes into frames.
 type chunkWriter struct {
 	conn  net.Conn
 	group uint64
@@ -88,7 +88,7 @@ func (w *chunkWriter) frame(k Kind, payload []byte) error {
 	return writeFrame(w.conn, Frame{Kind: k, Group: w.group, Payload: payload})
 }
 
-// takeStream receives a snapshot and answers how it went.
+// takeStream receives a snapshot, and replies with a confirmation or a refusal.
 func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) error {
 	if err := conn.SetDeadline(time.Time{}); err != nil {
 		return err
@@ -104,7 +104,7 @@ func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) erro
 	}
 	header := append([]byte(nil), f.Payload...)
 	if err = t.opts.Snapshot(t.ctx, from, f.Group, header, r); err == nil {
-		_, err = io.Copy(io.Discard, r) // to the end: a stream without one is cut off
+		_, err = io.Copy(io.Discard, r) // read up to the end frame, without which the stream is truncated
 	}
 	answer := Frame{Kind: kindTaken}
 	if err != nil {
@@ -117,7 +117,7 @@ func (t *Transport) takeStream(conn net.Conn, from uint64, fr *frameReader) erro
 	return errors.Join(err, writeFrame(conn, answer))
 }
 
-// chunkReader is a snapshot's bytes; io.EOF only after the end frame.
+// chunkReader reads a snapshot's bytes from its frames. It returns io.EOF only after the end frame.
 type chunkReader struct {
 	conn net.Conn
 	fr   *frameReader
@@ -136,7 +136,7 @@ func (r *chunkReader) next() (Frame, error) {
 	return f, err
 }
 
-// Close ends the stream, also for who reads it. Safe from any goroutine.
+// Close closes the connection, which interrupts a blocked Read. Safe from any goroutine.
 func (r *chunkReader) Close() error { return r.conn.Close() }
 
 func (r *chunkReader) Read(p []byte) (int, error) {

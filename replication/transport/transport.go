@@ -16,11 +16,11 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// Options configure a Transport. Functions are called from its goroutines and must not be nil but
-// where it says so.
+// Options configure a Transport. The functions are called from its goroutines, and must not be nil
+// unless their comments allow it.
 type Options struct {
 	Self      uint64
-	Listen    string // "" listens nowhere
+	Listen    string // the address to listen on; "" disables listening
 	Advertise string // where others reach this node; Listen if ""
 	TLS       *tls.Config
 	Network   platform.Network // nil is the operating system's
@@ -31,19 +31,20 @@ type Options struct {
 
 	// Receive takes a frame; an error closes the connection.
 	Receive func(from uint64, f Frame) error
-	// Connected is told of each new bulk connection to a peer.
+	// Connected is called for each new bulk connection to a peer.
 	Connected func(peer uint64)
-	// HungUp is told when a peer has ended its urgent connection to this node, as a process that dies
-	// does; may be nil.
+	// HungUp is called when a peer closes its urgent connection to this node, as happens when its
+	// process dies. May be nil.
 	HungUp func(peer uint64)
-	// Snapshot receives a snapshot; nil means that it is on disk.
+	// Snapshot receives a snapshot, and returns nil once it is on disk.
 	Snapshot func(ctx context.Context, from, group uint64, header []byte, r io.ReadCloser) error
-	// PeerAddr overrides a peer's address where it answers one; may be nil.
+	// PeerAddr overrides a peer's address unless it returns "". May be nil.
 	PeerAddr func(peer uint64) string
 	// Detours reports whether all peers can forward connections. A peer that cannot be dialled is then
 	// reached through another. Nil means never.
 	Detours func() bool
-	// ConnectionsMax bounds those that are served at once: beyond it they are closed; 1024.
+	// ConnectionsMax limits the concurrent incoming connections; further ones are closed. The default
+	// is 1024.
 	ConnectionsMax int
 
 	Logger *slog.Logger
@@ -71,7 +72,7 @@ type Transport struct {
 
 	mu        sync.Mutex
 	peers     map[uint64]*peer
-	errorLogs map[uint64]*errorLog // with incoming connections
+	errorLogs map[uint64]*errorLog // for incoming connections, by peer
 	closed    bool
 }
 
@@ -102,7 +103,7 @@ func Start(o Options) (*Transport, error) {
 	return t, nil
 }
 
-// Addr is where the transport listens; nil if nowhere.
+// Addr returns the listener's address, or nil if there is no listener.
 func (t *Transport) Addr() net.Addr {
 	if t.listener == nil {
 		return nil
@@ -119,7 +120,7 @@ func (t *Transport) Send(to uint64, f Frame) bool {
 	return p.pipe(f.Urgent).put(f)
 }
 
-// SetPeer says where a peer listens, and begins to connect to it.
+// SetPeer sets a peer's address, and starts connecting to it.
 func (t *Transport) SetPeer(id uint64, address string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// end is a transport with what it was told.
+// end is a transport that records its callbacks and log output.
 type end struct {
 	*Transport
 	opts Options
@@ -38,7 +38,7 @@ type end struct {
 	stageErr  error
 }
 
-// Write gathers the log.
+// Write collects the transport's log output.
 func (e *end) Write(p []byte) (int, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -107,7 +107,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// pair is two ends, the first sending to the second.
+// pair starts two transports, and connects the first to the second.
 func pair(t *testing.T, change func(a, b *end)) (a, b *end) {
 	a, b = newEnd(1), newEnd(2)
 	if change != nil {
@@ -225,7 +225,7 @@ func TestHelloRefusalsAreLoggedOnBothSides(t *testing.T) {
 	}
 }
 
-func TestDialerJudgesWhomItHasReached(t *testing.T) {
+func TestTheDiallerValidatesThePeer(t *testing.T) {
 	a, _ := pair(t, func(a, b *end) {
 		a.opts.Admit = func(h Hello) error {
 			if h.From != 2 || !h.Fresh {
@@ -241,13 +241,13 @@ func TestDialerJudgesWhomItHasReached(t *testing.T) {
 	}
 }
 
-func TestFormingNodeTakesAnyClustersWord(t *testing.T) {
+func TestAFormingNodeAcceptsAnyClusterID(t *testing.T) {
 	a, b := pair(t, func(a, _ *end) { a.opts.ClusterID = func() string { return "" } })
 	a.send(t, Frame{Kind: Raft})
 	eventually(t, "received", func() bool { return len(b.frames()) == 1 })
 }
 
-// raw dials an end and introduces itself as node 1.
+// raw opens a plain connection to a transport, and performs the handshake as node 1.
 func raw(t *testing.T, e *end) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", e.Addr().String())
@@ -386,8 +386,8 @@ func TestStreamThatNobodyReadsEndsWithItsContext(t *testing.T) {
 	}
 }
 
-// endless is a snapshot that calls off its own stream when it has filled what lies between the two
-// ends.
+// endless is a snapshot without an end, which cancels its own stream once the connection's buffers
+// are full.
 type endless struct{ cancel func() }
 
 func (e endless) WriteTo(w io.Writer) (n int64, err error) {
@@ -436,7 +436,7 @@ func (f writes) WriteTo(w io.Writer) (int64, error) {
 	return 0, nil
 }
 
-// authority makes mutual TLS configurations.
+// authority creates a CA, and returns a function that makes mutual TLS configurations signed by it.
 func authority(t *testing.T) func() *tls.Config {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

@@ -20,7 +20,7 @@ const Protocol = "understudy-link/2"
 // Ack acknowledges all entries up to a position.
 type Ack struct {
 	entry.Position
-	Level uint64 // as in wire.ReadRequest
+	Level uint64 // the feature level that all members of the standby support
 }
 
 const ackBytes = 4*8 + 4
