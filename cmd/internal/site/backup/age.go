@@ -21,7 +21,7 @@ import (
 const (
 	// recipientsMax keeps the manifest and the headers of files small.
 	recipientsMax = 20
-	// keyFileBytes is the most that is read of a file with age keys.
+	// keyFileBytes limits the number of bytes read from a file with age keys.
 	keyFileBytes = 1 << 20
 	// An age file's payload has an authentication tag for each chunk.
 	ageChunkBytes = 64 << 10
@@ -32,10 +32,11 @@ const (
 // Recipients are the age public keys to which a backup is encrypted. The zero value has none.
 type Recipients struct {
 	keys  []age.Recipient
-	names []string // sorted
+	names []string // the keys in text form, sorted
 }
 
-// ParseRecipients takes public keys, and the paths of files that list some.
+// ParseRecipients parses values that are each an age public key or the path of a file with such
+// keys.
 func ParseRecipients(values []string) (r Recipients, err error) {
 	for _, value := range values {
 		text := value
@@ -48,7 +49,7 @@ func ParseRecipients(values []string) (r Recipients, err error) {
 			return r, errors.New("a private key was given: only its public key (age1...) belongs on the host that takes backups")
 		}
 		keys, err := age.ParseRecipients(strings.NewReader(text))
-		if err != nil { // it may quote the text
+		if err != nil { // err is not returned, because it may quote a secret
 			return r, errors.New("a value is not an age public key (age1...), or a file with one a line: create one with understudy backup generate-key")
 		}
 		for _, k := range keys {
@@ -62,7 +63,7 @@ func ParseRecipients(values []string) (r Recipients, err error) {
 		return r, fmt.Errorf("%d public keys were given, and at most %d are allowed", len(r.keys), recipientsMax)
 	}
 	if len(r.keys) > 0 {
-		_, err = age.Encrypt(io.Discard, r.keys...) // post-quantum keys do not mix with others
+		_, err = age.Encrypt(io.Discard, r.keys...) // fails if post-quantum keys are mixed with other keys
 	}
 	return r, err
 }
@@ -82,7 +83,8 @@ func readKeys(path string) (string, error) {
 // Identities are age private keys.
 type Identities struct{ keys []age.Identity }
 
-// ReadIdentities reads a file with private keys, as age-keygen writes it. "" has none.
+// ReadIdentities reads a file with private keys, as age-keygen writes it. An empty path gives no
+// keys.
 func ReadIdentities(path string) (ids Identities, err error) {
 	if path == "" {
 		return ids, nil
@@ -94,7 +96,7 @@ func ReadIdentities(path string) (ids Identities, err error) {
 	if err != nil {
 		return ids, err
 	}
-	if ids.keys, err = age.ParseIdentities(strings.NewReader(text)); err != nil { // it may quote the text
+	if ids.keys, err = age.ParseIdentities(strings.NewReader(text)); err != nil { // err is not returned, because it may quote a key
 		return ids, fmt.Errorf("%s is not a list of age private keys (%s...)", path, secretPrefix)
 	}
 	return ids, nil
@@ -115,7 +117,7 @@ type encryption struct {
 	Snapshots  []stored `json:"snapshots"`
 }
 
-// stored describes a file as it is in the place.
+// stored holds the size and checksum of a file as it is stored, after any encryption.
 type stored struct {
 	Bytes  int64  `json:"bytes"`
 	SHA256 string `json:"sha256"`
@@ -129,7 +131,8 @@ func (m *manifest) recipients() []string {
 	return m.Encryption.Recipients
 }
 
-// encrypt returns a reader of the ciphertext of size bytes, and its length, which S3 needs first.
+// encrypt returns a reader that encrypts size bytes of plain. It also returns the length of the
+// ciphertext, which S3 needs before the upload.
 func (r Recipients) encrypt(plain io.Reader, size int64) (io.Reader, int64, error) {
 	e := &encrypter{plain: plain}
 	var err error
@@ -137,7 +140,7 @@ func (r Recipients) encrypt(plain io.Reader, size int64) (io.Reader, int64, erro
 		return nil, 0, err
 	}
 	chunks := max(1, (size+ageChunkBytes-1)/ageChunkBytes)
-	return e, int64(e.ready.Len()) + size + chunks*ageTagBytes, nil // the header is written by now
+	return e, int64(e.ready.Len()) + size + chunks*ageTagBytes, nil // e.ready already holds the age header
 }
 
 // encrypter turns age's writer into a reader.
@@ -176,8 +179,8 @@ func (t *taking) putSnapshot(ctx context.Context, name string, from io.Reader, s
 	return err
 }
 
-// encryptPiece leaves the first line plain. It has only positions, which a run needs to resume
-// without a private key.
+// encryptPiece encrypts a log piece except for its first line. That line has only log positions,
+// which a run needs in order to resume without a private key.
 func (r Recipients) encryptPiece(piece []byte) ([]byte, error) {
 	if len(r.keys) == 0 {
 		return piece, nil
@@ -198,7 +201,8 @@ var ErrLocked = errors.New("a private key is missing")
 // Locked reports whether the backup is encrypted and Unlock has not succeeded.
 func (b *Backup) Locked() bool { return b.manifest.Encryption != nil && b.identities == nil }
 
-// Unlock makes an encrypted backup readable. Errors: ErrLocked, with the public keys.
+// Unlock makes an encrypted backup readable. If no key in ids fits, it returns ErrLocked with the
+// backup's public keys in the text.
 func (b *Backup) Unlock(ids Identities) error {
 	if !b.Locked() {
 		return nil
@@ -247,12 +251,13 @@ func (b *Backup) decryptPiece(name string, piece []byte) ([]byte, error) {
 	return out.Bytes(), nil
 }
 
-// decrypter reads a snapshot's plain text. It tells damage from a failure of the place.
+// decrypter decrypts a snapshot while it is read. Its errors distinguish a corrupt file from a
+// failure of the storage.
 type decrypter struct {
 	name   string
 	keys   []age.Identity
 	from   io.Reader
-	failed error // of from
+	failed error // the error from reading the ciphertext, if any
 	plain  io.Reader
 }
 

@@ -84,7 +84,8 @@ func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *
 	ch := nodetest.Dial(t, start(t, c))
 	to, ids := keyPair(t)
 	other, wrong := keyPair(t)
-	o.EncryptTo, o.Pace.Mark = to, 50*time.Millisecond
+	o.EncryptTo = to
+	o.Pace.Mark = 50 * time.Millisecond
 	nodetest.Send(t, ch, "work", "in the snapshot")
 	take(t, o)
 	nodetest.Send(t, ch, "work", "in the log")

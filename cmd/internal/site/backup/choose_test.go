@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// made is a backup of a cluster that reaches from an hour to another one of a day.
+// made returns a complete backup that covers the given hours of a fixed day.
 func made(id, cluster, former string, from, until int) *Backup {
 	at := func(hour int) time.Time { return time.Date(2027, 3, 1, hour, 0, 0, 0, time.UTC) }
 	return &Backup{
@@ -24,7 +24,7 @@ func made(id, cluster, former string, from, until int) *Backup {
 func TestTheNewestBackupThatHasTheMomentIsRestored(t *testing.T) {
 	list := []*Backup{
 		made("a1", "a", "", 1, 6), made("a2", "a", "", 5, 8),
-		made("b1", "b", "a", 10, 12), // was promoted in a's place
+		made("b1", "b", "a", 10, 12), // cluster b was promoted to replace cluster a
 		{ID: "torn", State: Unfinished, Fault: "it has no manifest"},
 	}
 	hour := func(h int) time.Time { return list[0].From.Add(time.Duration(h-1) * time.Hour) }

@@ -24,7 +24,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// narrow is a place with a volume that is full while its room is used up.
+// narrow is a Place that fails with ENOSPC when a file exceeds the remaining room, in bytes.
 type narrow struct {
 	Place
 	room atomic.Int64
@@ -82,7 +82,8 @@ func TestABackupThatIsFollowedWaitsForRoomAndLacksNothing(t *testing.T) {
 	}
 }
 
-// between stands before a node's link port. Where change answers true it has answered itself.
+// between starts a proxy in front of a node's link port, and returns its address. A request is not
+// forwarded if change returns true.
 func between(t *testing.T, link string, change func(w http.ResponseWriter, r *http.Request) bool) string {
 	t.Helper()
 	through := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: link})
@@ -95,7 +96,8 @@ func between(t *testing.T, link string, change func(w http.ResponseWriter, r *ht
 	return s.Listener.Addr().String()
 }
 
-// The source has dropped its log, or has another one than before.
+// A new backup starts when the cluster reports that its log is purged, or differs from the
+// backup's.
 func TestWhereABackupCannotGoOnAnotherBegins(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)
@@ -157,7 +159,7 @@ func TestASnapshotThatIsDamagedOnTheWayIsTakenAgain(t *testing.T) {
 	}
 }
 
-// stuck is a place that takes nothing until the run is interrupted.
+// stuck is a Place whose Put blocks until the run is interrupted.
 type stuck struct {
 	Place
 	reached chan struct{}
@@ -200,7 +202,7 @@ func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
 	o.Pace.Mark = 30 * time.Millisecond
 	other := o
 	other.Pace.Mark = 47 * time.Millisecond
-	ends := []func(){follow(t, o), follow(t, other)} // both continue the newest
+	ends := []func(){follow(t, o), follow(t, other)} // both runs continue the newest backup
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "2")
 	nodetest.Eventually(t, "both runs have written a piece with the same number", func() bool {
 		pieces := reaches(t, o.To).pieces
@@ -255,7 +257,7 @@ func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
 	into.Data = c.Data
 	refused("in use by another process")
 
-	into = nodetest.Settings(t, 1) // as a restore leaves it that was killed
+	into = nodetest.Settings(t, 1) // this directory gets the files that a killed restore leaves
 	for _, name := range []string{"restoring", "log/remains"} {
 		at := filepath.Join(into.Data, name)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(at), 0o700), os.WriteFile(at, nil, 0o600)); err != nil {
@@ -321,7 +323,7 @@ func TestAFolderThatIsNotThereIsNotMade(t *testing.T) {
 	}
 }
 
-// A power cut leaves files that are whole, or none.
+// After a power cut, each file is either complete or absent.
 func TestWhatAPlaceHasTakenOutlastsAPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	if err := mem.MkdirAll("/b", 0o700); err != nil {

@@ -19,14 +19,15 @@ import (
 // partSuffix ends the names of files that are being written.
 const partSuffix = ".part"
 
-// folder is a Place on a file system. Who may read its files is the process's umask.
+// folder is a Place in a directory of a file system. The process's umask decides who may read its
+// files.
 type folder struct {
 	fs   vfs.FS
 	path string
 }
 
-// openFolder takes a folder that is there: one that is made by mistake, where a volume should be
-// mounted, fills another disk.
+// openFolder opens an existing directory. It does not create a missing one: the backup volume may
+// be unmounted, and the backups would then fill another disk.
 func openFolder(fs vfs.FS, path string) (Place, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -94,7 +95,7 @@ func asPlace(err error) error {
 	return placeError{err}
 }
 
-// fill writes a file, which lasts once it returns.
+// fill creates a file with exactly size bytes from the reader, and syncs it.
 func (f folder) fill(name string, from io.Reader, size int64) error {
 	to, err := f.fs.Create(name, vfs.WriteCategoryUnspecified)
 	if err != nil {
@@ -110,7 +111,8 @@ func (f folder) fill(name string, from io.Reader, size int64) error {
 	return errors.Join(err, asPlace(to.Close()))
 }
 
-// written tells the trouble of writing from that of reading.
+// written marks write errors as placeError, so that the caller of io.Copy can distinguish them from
+// read errors.
 type written struct{ w io.Writer }
 
 func (x written) Write(b []byte) (int, error) {
@@ -123,7 +125,7 @@ func (f folder) Open(_ context.Context, name string) (io.ReadCloser, error) {
 	return f.fs.Open(f.at(name))
 }
 
-// List implements Place. Backups lie in folders of one level.
+// List implements Place. It lists only the direct subdirectories whose names are backup IDs.
 func (f folder) List(ctx context.Context) (list []File, err error) {
 	dirs, err := f.fs.List(f.path)
 	for _, dir := range dirs {
@@ -134,7 +136,7 @@ func (f folder) List(ctx context.Context) (list []File, err error) {
 			continue
 		}
 		var names []string
-		if names, err = f.fs.List(f.at(dir)); errors.Is(err, os.ErrNotExist) { // meanwhile
+		if names, err = f.fs.List(f.at(dir)); errors.Is(err, os.ErrNotExist) { // the backup was removed concurrently
 			err = nil
 		}
 		for _, name := range names {
@@ -151,7 +153,7 @@ func (f folder) List(ctx context.Context) (list []File, err error) {
 	return list, err
 }
 
-// Remove implements Place. With the last file of a backup its folder goes too.
+// Remove implements Place. It also removes a backup's directory once that is empty.
 func (f folder) Remove(ctx context.Context, names ...string) (err error) {
 	for _, name := range names {
 		if ctx.Err() != nil {
@@ -167,7 +169,7 @@ func (f folder) remove(name string) error {
 		return err
 	}
 	if dir, _, below := strings.Cut(name, "/"); below {
-		_ = f.fs.Remove(f.at(dir)) // it fails while something is in it
+		_ = f.fs.Remove(f.at(dir)) // fails unless the directory is empty
 	}
 	return nil
 }

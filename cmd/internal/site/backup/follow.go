@@ -8,13 +8,13 @@ import (
 	"time"
 )
 
-// follow keeps a backup up to date until ctx ends, and begins another one where that is due, or the
-// only way to go on.
+// follow keeps a backup up to date until ctx ends. It starts a new backup when the current one is
+// older than Pace.Renew or cannot be continued.
 func (r *run) follow(ctx context.Context) error {
 	defer r.startPruner(ctx)()
 	t, err := r.resume(ctx)
 	if t == nil && err == nil {
-		t, err = r.anew(ctx, 1) // what is wrong at the very start is told at once
+		t, err = r.anew(ctx, 1) // a single attempt, so that a wrong setup is reported at once
 	}
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (r *run) follow(ctx context.Context) error {
 		}
 		if fresh, over := next.outcome(); over {
 			next = nil
-			if fresh != nil { // until then the former one goes on
+			if fresh != nil { // the previous backup continued until the new one was complete
 				t.retire()
 				t = fresh
 				r.o.Logger.Info("the next backup is complete, and continues with new entries", "backup", t.id, "until", t.until)
@@ -40,8 +40,8 @@ func (r *run) follow(ctx context.Context) error {
 		case errors.Is(err, errGap), errors.Is(err, errHistory), errors.Is(err, errReplaced):
 			r.o.Logger.Warn("this backup cannot continue; starting a new one", "backup", t.id, "until", t.until, "reason", err)
 			t.retire()
-			// Not too soon after the last beginning: where they always break off, snapshots would be all
-			// that the source does.
+			// Wait between starts. If every backup fails, the cluster would otherwise take snapshots
+			// continuously.
 			pause(ctx, r.o.Pace.Again-time.Since(r.began))
 			if t, err = r.anew(ctx, 0); err != nil { // ctx has ended
 				return nil
@@ -54,17 +54,17 @@ func (r *run) follow(ctx context.Context) error {
 	return t.suspend()
 }
 
-// old says whether a backup that began then is to be replaced. One that is to begin yet was written
-// while the clock was wrong.
+// old reports whether a backup with this start time is due to be replaced. That includes a start
+// time more than an hour in the future, which a wrong clock has written.
 func (r *run) old(began time.Time) bool {
 	age := time.Since(began)
 	return age > r.o.Pace.Renew || age < -time.Hour
 }
 
-// step is one look, and a piece if one is due.
+// step polls the cluster once for new entries, and writes a log piece if one is due.
 func (t *taking) step(ctx context.Context) error {
-	if t.piece.bytes < pieceBytes { // else it could not be written, and is tried again
-		more, err := t.look(ctx)
+	if t.piece.bytes < pieceBytes { // a piece that is still full has failed to be written, and is retried first
+		more, err := t.poll(ctx)
 		if more || err != nil {
 			return err
 		}
@@ -76,7 +76,7 @@ func (t *taking) step(ctx context.Context) error {
 			return err
 		}
 	}
-	t.tell()
+	t.logReachability()
 	if _, a := t.watch.serving(""); a.Cluster != t.m.Seed.Cluster && a.Generation.Over(t.m.Seed.Generation) {
 		return fmt.Errorf("%w: %s", errReplaced, a.Cluster)
 	}
@@ -84,8 +84,8 @@ func (t *taking) step(ctx context.Context) error {
 	return nil
 }
 
-// tell says when the source cannot be read any more, and when it can be again.
-func (t *taking) tell() {
+// logReachability logs when the cluster becomes unreachable, and when it becomes reachable again.
+func (t *taking) logReachability() {
 	list, _ := t.watch.serving(t.m.Seed.Cluster)
 	switch {
 	case len(list) == 0 && !t.alone:
@@ -97,13 +97,14 @@ func (t *taking) tell() {
 	t.alone = len(list) == 0
 }
 
-// conclude reads and writes what there is by now: nothing that has come is to be in no backup.
+// conclude reads the cluster's latest entries and writes a final log piece, so that every entry
+// received is stored.
 func (t *taking) conclude() error {
 	ctx, cancel := context.WithTimeout(context.Background(), writeLast)
 	defer cancel()
 	for more, end := true, time.Now().Add(readLast); more && time.Now().Before(end); {
 		var err error
-		if more, err = t.look(ctx); err != nil {
+		if more, err = t.poll(ctx); err != nil {
 			t.o.Logger.Debug("the last entries could not be read", "backup", t.id, "error", err)
 			break
 		}
@@ -114,14 +115,15 @@ func (t *taking) conclude() error {
 	return nil
 }
 
-// suspend ends a run. The source goes on keeping its log, as its hold says: the next run may go on
-// from here.
+// suspend writes the last entries and stops reading. The cluster keeps retaining its log, within
+// its retention limits, so that the next run can resume this backup.
 func (t *taking) suspend() error {
 	defer t.stop()
 	return t.conclude()
 }
 
-// retire ends a backup, in whose place another one comes.
+// retire finishes a backup that a new one replaces, and releases the log that the cluster retains
+// for it.
 func (t *taking) retire() {
 	if err := t.conclude(); err != nil {
 		t.o.Logger.Warn("the backup ended before the cluster's last entry", "error", err)
@@ -129,7 +131,8 @@ func (t *taking) retire() {
 	t.leave()
 }
 
-// anew begins a backup in so many tries, 0 for no end of them.
+// anew takes a new backup in at most tries attempts, and then requests pruning. 0 means unlimited
+// attempts.
 func (r *run) anew(ctx context.Context, tries int) (*taking, error) {
 	r.began = time.Now()
 	t, err := r.begin(ctx, tries)
@@ -141,10 +144,10 @@ func (r *run) anew(ctx context.Context, tries int) (*taking, error) {
 	return t, err
 }
 
-// beginning is a backup that begins while the former one goes on.
+// beginning is a new backup that is taken in the background while the previous one continues.
 type beginning struct {
 	stop  context.CancelFunc
-	whole chan *taking // nil where it came to nothing
+	whole chan *taking // receives the complete backup, or nil if it has failed
 }
 
 func (r *run) aside(ctx context.Context) *beginning {
@@ -161,8 +164,8 @@ func (r *run) aside(ctx context.Context) *beginning {
 	return b
 }
 
-// outcome is the backup that has begun, nil if it came to nothing; nothing is over where none
-// begins.
+// outcome reports, without waiting, whether the background backup is over. It returns that backup,
+// or nil if it has failed. A nil receiver is never over.
 func (b *beginning) outcome() (t *taking, over bool) {
 	if b == nil {
 		return nil, false
@@ -176,7 +179,7 @@ func (b *beginning) outcome() (t *taking, over bool) {
 	}
 }
 
-// end waits until nothing of it is under way.
+// end cancels the background backup, and waits until its goroutines have stopped.
 func (b *beginning) end() {
 	if b == nil {
 		return
@@ -187,8 +190,8 @@ func (b *beginning) end() {
 	}
 }
 
-// resume takes up the newest backup of the cluster that serves, if there is one that is not due to
-// be replaced; nil if not.
+// resume continues the current primary's newest complete backup. It skips backups that are due to
+// be replaced or have other encryption keys, and returns nil if none is left.
 func (r *run) resume(ctx context.Context) (*taking, error) {
 	list, err := List(ctx, r.o.To)
 	if err != nil || len(list) == 0 {
@@ -207,8 +210,12 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 			return nil, err
 		}
 		t := r.taking(b.ID)
-		t.m, t.number, t.until, t.written, t.newest = b.manifest, b.pieces[len(b.pieces)-1].number, b.Until, time.Now(), b.manifest.from()
-		t.begins(h.At)
+		t.m = b.manifest
+		t.number = b.pieces[len(b.pieces)-1].number
+		t.until = b.Until
+		t.written = time.Now()
+		t.newest = b.manifest.from()
+		t.readFrom(h.At)
 		t.whole = true
 		t.watch.restorable(t.until)
 		r.pruneSoon(b.Cluster) // the last run may have been stopped while it pruned
@@ -218,7 +225,7 @@ func (r *run) resume(ctx context.Context) (*taking, error) {
 	return nil, nil
 }
 
-// serving is the cluster that the source's nodes are of.
+// serving returns the cluster ID of the current primary among the nodes in RunOptions.Sources.
 func (r *run) serving(ctx context.Context) (string, error) {
 	t := r.taking(newID(time.Now()))
 	defer t.leave()

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// follow has a run go on until the answer is called.
+// follow runs a continuous backup until the returned function is called.
 func follow(t *testing.T, o RunOptions) (end func()) {
 	t.Helper()
 	o.Follow = true
@@ -43,7 +43,8 @@ func follow(t *testing.T, o RunOptions) (end func()) {
 	return end
 }
 
-// reaches waits until a backup has all that was committed at some moment after now, and answers it.
+// reaches waits until the newest backup's recovery point is later than the time of the call, and
+// returns that backup.
 func reaches(t *testing.T, p Place) (b *Backup) {
 	t.Helper()
 	now := time.Now()
@@ -68,7 +69,7 @@ func TestAQueueThatWasDeletedIsBackWithItsMessagesAtTheMomentBefore(t *testing.T
 	end := follow(t, o)
 	reaches(t, o.To)
 	nodetest.Send(t, client, "orders", "late")
-	time.Sleep(2 * time.Millisecond) // the stamps of what comes next are later
+	time.Sleep(2 * time.Millisecond) // separates the restore time from the entries' millisecond timestamps
 	before := time.Now()
 	time.Sleep(2 * time.Millisecond)
 	nodetest.Call(t, n, "DELETE", "/api/queues/%2F/orders", "", 204)
@@ -129,7 +130,8 @@ func TestABackupGoesOnWhereItWasStopped(t *testing.T) {
 	}
 }
 
-// What was read and not written yet is in the former backup when the next one takes its place.
+// When a new backup replaces the previous one, the buffered entries are still written to the
+// previous one.
 func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)
@@ -148,7 +150,7 @@ func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
 		}
 		return n
 	}
-	nodetest.Eventually(t, "a backup", func() bool { return whole() > 0 }) // the next one may have begun
+	nodetest.Eventually(t, "a backup", func() bool { return whole() > 0 }) // a second backup may already have begun
 	nodetest.Send(t, client, "work", "1")
 	had := whole()
 	nodetest.Eventually(t, "another backup", func() bool { return whole() > had })

@@ -18,36 +18,38 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// format is the newest form of a backup that this code reads. It writes that only with encryption.
+// Versions of the backup format. format is the newest that this code reads. Unencrypted backups are
+// still written as formatPlain.
 const (
 	format          = formatEncrypted
 	formatPlain     = 1
 	formatEncrypted = 2
 )
 
-// Bounds of what is read into memory.
+// Size limits of the files that are read into memory.
 const (
 	manifestBytesMax = 4 << 20
 	pieceBytesMax    = pieceBytes + 2*wire.FrameBytesMax
 )
 
-// manifest says what a backup begins with. It is written last: without one there is no backup.
+// manifest describes a backup's snapshots. It is written after them and after the first log piece;
+// a backup without a manifest is unfinished.
 type manifest struct {
 	Format  int    `json:"format"`
-	Version string `json:"version"` // of the program that wrote it
-	Began   int64  `json:"began"`   // Unix ms, by the clock of the machine that wrote it
-	// Former is the cluster in whose place the source was promoted.
+	Version string `json:"version"` // version of the program that wrote the backup
+	Began   int64  `json:"began"`   // Unix ms, by the clock of the host that took the backup
+	// Former is the ID of the previous primary, if the backed-up cluster is a promoted standby.
 	Former string    `json:"former,omitempty"`
-	Seed   wire.Seed `json:"seed"` // as the source told of it
+	Seed   wire.Seed `json:"seed"` // the cluster's description of the snapshots
 	// Encryption is nil in a plain backup.
 	Encryption *encryption `json:"encryption,omitempty"`
 }
 
-// pieceHead begins a piece of log, in a line of JSON. The groups' entries follow, each group's as
-// an answer of the link (wire.Writer).
+// pieceHead is the first line of a log piece, in JSON. Each Raft group's entries follow it, in the
+// format of wire.Writer.
 type pieceHead struct {
-	At      []wire.Position `json:"at"`      // every group's place after the piece
-	Lengths []int           `json:"lengths"` // of the groups' entries, in bytes
+	At      []wire.Position `json:"at"`      // each group's log position at the end of the piece
+	Lengths []int           `json:"lengths"` // size of each group's entries, in bytes
 }
 
 const (
@@ -55,10 +57,10 @@ const (
 	pieceTime = "20060102T150405.000Z"
 )
 
-// newID names a backup: names are in the order of their beginnings.
+// newID returns a unique backup ID. IDs sort by start time, to the second.
 func newID(now time.Time) string {
 	var b [4]byte
-	_, _ = rand.Read(b[:]) // it never fails
+	_, _ = rand.Read(b[:]) // rand.Read never fails
 	return now.UTC().Format(idTime) + "-" + hex.EncodeToString(b[:])
 }
 
@@ -76,7 +78,8 @@ const (
 
 func snapshotName(id string, i int) string { return fmt.Sprintf("%s/snapshot-%d", id, i) }
 
-// sealed is the name of a small file: it ends with the SHA-256 of what is in it.
+// sealed returns a file name that consists of name, the SHA-256 of the content b, and the extension
+// end.
 func sealed(name, end string, b []byte) string { return name + seal(b) + end }
 
 func seal(b []byte) string {
@@ -84,7 +87,8 @@ func seal(b []byte) string {
 	return "-" + hex.EncodeToString(sum[:])
 }
 
-// unseal reads a file with such a name. Errors: damaged.
+// unseal reads a file whose name contains its SHA-256. It returns a damaged error if the checksum
+// differs or the file exceeds bytesMax.
 func unseal(name string, from io.Reader, bytesMax int64) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(from, bytesMax+1))
 	if err != nil {
@@ -96,23 +100,23 @@ func unseal(name string, from io.Reader, bytesMax int64) ([]byte, error) {
 	return b, nil
 }
 
-// damaged is a file that is not what was written, or is missing.
+// damaged is the error for a file of a backup that is corrupt or missing.
 type damaged struct{ Name, What string }
 
 func (d damaged) Error() string { return d.Name + ": " + d.What }
 
-// pieceFile is a piece of log by its name.
+// pieceFile is a stored log piece, with the values parsed from its file name.
 type pieceFile struct {
 	File
 	number int
-	until  time.Time // everything up to then is in the backup
+	until  time.Time // the recovery point: the backup has everything committed up to this time
 }
 
 func pieceName(id string, number int, until time.Time, b []byte) string {
 	return sealed(fmt.Sprintf("%s/%08d-%s", id, number, until.UTC().Format(pieceTime)), pieceEnd, b)
 }
 
-// asPiece reads a name without the backup's id.
+// asPiece parses a file name without its directory, and reports whether it names a log piece.
 func asPiece(f File, name string) (p pieceFile, ok bool) {
 	number, rest, _ := strings.Cut(name, "-")
 	if len(rest) < len(pieceTime) || !strings.HasSuffix(name, pieceEnd) {
@@ -123,12 +127,12 @@ func asPiece(f File, name string) (p pieceFile, ok bool) {
 	return pieceFile{f, n, until}, err1 == nil && err2 == nil && n > 0
 }
 
-// piece is what has been read and is not written yet.
+// piece buffers the entries that have been read from the cluster but not stored yet.
 type piece struct {
 	items map[uint64][]wire.Item
 	bytes int
-	stamp int64     // of the newest entry
-	since time.Time // when the first one came
+	stamp int64     // timestamp of the newest entry, in Unix ms
+	since time.Time // when the first entry arrived
 }
 
 func (p *piece) add(group uint64, item wire.Item, now time.Time) {
@@ -141,10 +145,11 @@ func (p *piece) add(group uint64, item wire.Item, now time.Time) {
 	p.stamp = max(p.stamp, entry.Stamp(item.Data))
 }
 
-// itemBytes is about what an entry takes beside its data.
+// itemBytes estimates the size of an entry apart from its data.
 const itemBytes = 64
 
-// encode writes a piece down. at are all groups' places after it, in order.
+// encode returns the content of the piece's file. at has every group's log position at the end of
+// the piece, in group order.
 func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 	var body bytes.Buffer
 	h := pieceHead{At: at, Lengths: make([]int, len(at))}
@@ -171,10 +176,11 @@ func (p *piece) encode(m *manifest, at []wire.Position) ([]byte, error) {
 	return append(append(head, '\n'), body.Bytes()...), nil
 }
 
-// errHead is a piece whose head does not fit it.
+// errHead means that the header line of a log piece is invalid or does not match the rest.
 var errHead = errors.New("its header does not match its content")
 
-// decodePiece hands on a piece's entries, the groups' in turn.
+// decodePiece returns the header of a log piece. Unless each is nil, it also calls each for every
+// entry, one group after the other.
 func decodePiece(b []byte, each func(group uint64, item wire.Item) error) (h pieceHead, err error) {
 	line, rest, ok := bytes.Cut(b, []byte("\n"))
 	if !ok || json.Unmarshal(line, &h) != nil || len(h.At) != len(h.Lengths) {

@@ -10,7 +10,8 @@ import (
 func TestAGroupThatIsAddedWhileABackupIsStoppedIsRestoredWithoutANewSnapshot(t *testing.T) {
 	t.Parallel()
 	c, o := source(t)
-	c.Groups, o.Pace.Mark = 1, 200*time.Millisecond
+	c.Groups = 1
+	o.Pace.Mark = 200 * time.Millisecond
 	n := start(t, c)
 	end := follow(t, o)
 	before := reaches(t, o.To)

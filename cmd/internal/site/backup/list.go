@@ -17,31 +17,31 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// State is what a backup is good for.
+// State describes whether a backup can be restored.
 type State string
 
 // The states of a backup.
 const (
 	Whole      State = "whole"
-	Short      State = "short"      // a piece of its log is missing: what comes before is good
-	Unfinished State = "unfinished" // it is being taken, or was broken off
+	Short      State = "short"      // a log piece is missing; times before the gap can be restored
+	Unfinished State = "unfinished" // the backup is in progress, or was interrupted
 	Damaged    State = "damaged"
-	Newer      State = "newer" // of a form that this version does not read
+	Newer      State = "newer" // the backup's format is too new for this version
 )
 
-// Backup is one of a place.
+// Backup describes one stored backup.
 type Backup struct {
 	ID      string    `json:"id"`
-	Cluster string    `json:"cluster"` // whose it is, "" where that is not known
-	Version string    `json:"version"` // of the program that wrote it
+	Cluster string    `json:"cluster"` // ID of the backed-up cluster; empty if unknown
+	Version string    `json:"version"` // version of the program that wrote the backup
 	Began   time.Time `json:"began"`
-	// From and Until are the moments that it can be restored to, both included.
+	// From and Until are the earliest and the latest time to which the backup can be restored.
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until"`
 	Bytes int64     `json:"bytes"`
 	Files int       `json:"files"`
 	State State     `json:"state"`
-	// Fault says more of a State that is not Whole.
+	// Fault explains any State other than Whole.
 	Fault string `json:"trouble,omitempty"`
 	// EncryptedTo are the public keys of an encrypted backup.
 	EncryptedTo []string `json:"encrypted_to,omitempty"`
@@ -54,19 +54,20 @@ type Backup struct {
 	identities []age.Identity // set by Unlock
 }
 
-// place is where the backup stands among others: by its source's clock, as far as that is known.
-func (b *Backup) place() time.Time {
+// sortTime returns the time by which backups are ordered: the earliest restorable time, which is by
+// the cluster's clock, or the start time if that is unknown.
+func (b *Backup) sortTime() time.Time {
 	if b.From.IsZero() {
 		return b.Began
 	}
 	return b.From
 }
 
-// usable says whether it can be restored, to some moment at least.
+// usable reports whether the backup can be restored to at least one point in time.
 func (b *Backup) usable() bool { return b.State == Whole || b.State == Short }
 
-// of says whether a file is of a backup, rank which of its files go first.
-func of(f File, id string) bool { return strings.HasPrefix(f.Name, id+"/") }
+// belongsTo reports whether a file belongs to the backup with this ID.
+func belongsTo(f File, id string) bool { return strings.HasPrefix(f.Name, id+"/") }
 
 func rank(f File) int {
 	if strings.HasPrefix(path.Base(f.Name), manifestName) {
@@ -75,8 +76,8 @@ func rank(f File) int {
 	return 1
 }
 
-// List has the backups of a place, the oldest first. It reads their manifests; Verify reads all
-// else.
+// List returns the backups in p, oldest first. It reads only their manifests; Verify reads the
+// other files.
 func List(ctx context.Context, p Place) ([]*Backup, error) {
 	files, err := p.List(ctx)
 	if err != nil {
@@ -96,19 +97,20 @@ func List(ctx context.Context, p Place) ([]*Backup, error) {
 		b := list[len(list)-1]
 		b.Files++
 		b.Bytes += f.Bytes
-		if err := b.take(ctx, f, name); err != nil {
+		if err := b.addFile(ctx, f, name); err != nil {
 			return nil, err
 		}
 	}
 	for _, b := range list {
 		b.validate()
 	}
-	slices.SortStableFunc(list, func(a, b *Backup) int { return a.place().Compare(b.place()) })
+	slices.SortStableFunc(list, func(a, b *Backup) int { return a.sortTime().Compare(b.sortTime()) })
 	return list, nil
 }
 
-// take notes one of the backup's files. The pieces come in their order.
-func (b *Backup) take(ctx context.Context, f File, name string) error {
+// addFile records a file as the backup's manifest, a log piece or a snapshot. Files must be added
+// in the order of their names.
+func (b *Backup) addFile(ctx context.Context, f File, name string) error {
 	switch x, ok := asPiece(f, name); {
 	case ok:
 		b.pieces = append(b.pieces, x)
@@ -120,7 +122,8 @@ func (b *Backup) take(ctx context.Context, f File, name string) error {
 			return err
 		}
 		if err != nil {
-			b.State, b.Fault = Damaged, err.Error()
+			b.State = Damaged
+			b.Fault = err.Error()
 		}
 	default:
 		b.seeds = append(b.seeds, f)
@@ -128,7 +131,7 @@ func (b *Backup) take(ctx context.Context, f File, name string) error {
 	return nil
 }
 
-// read reads a small file whole.
+// read returns the content of a manifest or a log piece, after verifying its checksum.
 func (b *Backup) read(ctx context.Context, name string, bytesMax int64) ([]byte, error) {
 	in, err := b.in.Open(ctx, name)
 	if err != nil {
@@ -138,10 +141,12 @@ func (b *Backup) read(ctx context.Context, name string, bytesMax int64) ([]byte,
 	return unseal(name, in, bytesMax)
 }
 
-// validate says what the backup is good for.
+// validate sets the backup's State and restorable time range from its manifest and file names.
 func (b *Backup) validate() {
 	m := &b.manifest
-	b.Cluster, b.Version, b.EncryptedTo = m.Seed.Cluster, m.Version, m.recipients()
+	b.Cluster = m.Seed.Cluster
+	b.Version = m.Version
+	b.EncryptedTo = m.recipients()
 	switch {
 	case b.State == Damaged:
 		return
@@ -159,9 +164,10 @@ func (b *Backup) validate() {
 		b.Fault = "its manifest does not list its encrypted snapshots"
 		return
 	}
-	b.State, b.From = Whole, time.UnixMilli(m.from()).UTC()
+	b.State = Whole
+	b.From = time.UnixMilli(m.from()).UTC()
 	last := 0
-	for i, x := range b.pieces { // two runs that went on with one backup have written some twice
+	for i, x := range b.pieces { // numbers repeat if two runs have continued this backup at once
 		if x.number > last+1 {
 			b.pieces = b.pieces[:i]
 			b.State, b.Fault = Short, fmt.Sprintf("piece %d of its log is missing", last+1)
@@ -177,7 +183,7 @@ func (b *Backup) validate() {
 	b.Until = b.pieces[len(b.pieces)-1].until
 }
 
-// end is where the backup's log ends.
+// end returns the header of the last log piece, which has the positions at which the backup ends.
 func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 	x := b.pieces[len(b.pieces)-1]
 	text, err := b.read(ctx, x.Name, pieceBytesMax)
@@ -194,7 +200,7 @@ func (b *Backup) end(ctx context.Context) (pieceHead, error) {
 	return h, nil
 }
 
-// describe is what Run has made.
+// describe returns the description of the new backup, which is Run's result.
 func (t *taking) describe() *Backup {
 	return &Backup{
 		ID:          t.id,
@@ -209,8 +215,8 @@ func (t *taking) describe() *Backup {
 	}
 }
 
-// places are where the log begins that follows the snapshots.
-func (m *manifest) places() map[uint64]wire.Position {
+// positions returns the log position of each Raft group's snapshot.
+func (m *manifest) positions() map[uint64]wire.Position {
 	at := map[uint64]wire.Position{}
 	for _, f := range m.Seed.Files {
 		at[f.Position.Group] = f.Position

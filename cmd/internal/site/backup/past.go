@@ -20,18 +20,18 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// clocksApart is by how much the clocks of the source's nodes and of the machine that took the
-// backup may differ, for what comes later in the log to be left unread.
+// clocksApart is the margin for differences between clocks. A point-in-time restore reads log
+// pieces until their recovery point is this much later than the requested time.
 const clocksApart = time.Hour
 
-// Past is what a backup has up to a moment: standby.Past.
+// Past is the content of a backup up to a point in time. It implements standby.Past.
 type Past struct {
 	b     *Backup
-	at    time.Time // zero is the end
+	at    time.Time // the time to restore; zero means the end of the backup
 	meter *meter
 }
 
-// meter tells how much has been read of a backup.
+// meter counts the bytes read from a backup, and reports them to a progress callback.
 type meter struct {
 	done, total int64
 	tell        func(done, total int64)
@@ -47,8 +47,8 @@ func (m *meter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Choose finds what is to be restored: the backup called id, or the newest that has the moment at;
-// zero is for the latest there is.
+// Choose selects the newest backup that covers the time at. A zero time selects the latest recovery
+// point. If id is not empty, only that backup is considered.
 func Choose(list []*Backup, id string, at time.Time, progress func(done, total int64)) (*Past, *Backup, error) {
 	b, err := choose(list, id, at)
 	if err != nil {
@@ -91,7 +91,7 @@ func nothing(list []*Backup, id string) error {
 	return errors.New("there is no backup")
 }
 
-// ranges names the moments that there are.
+// ranges formats the time ranges that the backups cover.
 func ranges(list []*Backup) string {
 	var all []string
 	for _, b := range list {
@@ -125,8 +125,8 @@ func (p *Past) Fetch(ctx context.Context, fs vfs.FS, dir string) error {
 	return nil
 }
 
-// snapshot copies a group's snapshot, or the ciphertext of a locked one. Errors: damaged, among
-// others.
+// snapshot copies snapshot i to a writer and verifies its checksum. If the backup is locked it
+// copies the ciphertext. A missing or corrupt file gives a damaged error.
 func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 	name := snapshotName(b.ID, i)
 	f := b.manifest.Seed.Files[i]
@@ -156,7 +156,7 @@ func (b *Backup) snapshot(ctx context.Context, i int, to io.Writer) error {
 	return nil
 }
 
-// reading ends with its ctx.
+// reading is a reader that fails once its context has ended.
 type reading struct {
 	ctx context.Context
 	r   io.Reader
@@ -191,10 +191,11 @@ func (p *Past) Entries(ctx context.Context, each func(group uint64, item wire.It
 	return err
 }
 
-// log hands on the entries that follow the snapshots, each group's in order and once. It ends with
-// the first piece that is not wanted. Errors: damaged, among others.
+// log calls each once for every entry after the snapshots, in log order within a group. The last
+// log piece that it reads is the first for which more returns false. A corrupt piece or a gap gives
+// a damaged error.
 func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(group uint64, item wire.Item) error, m *meter) error {
-	at := b.manifest.places()
+	at := b.manifest.positions()
 	pieces := b.pieces
 	if last := slices.IndexFunc(pieces, func(x pieceFile) bool { return !more(x) }); last >= 0 {
 		pieces = pieces[:last+1]
@@ -206,13 +207,13 @@ func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(g
 		}
 		_, err = decodePiece(text, func(group uint64, item wire.Item) error {
 			place, known := at[group]
-			if !known { // it was added after the snapshots
+			if !known { // the group was added after the snapshots
 				place.Position = entry.Origin()
 			}
 			if group > placement.GroupsMax {
 				return errUnfit{fmt.Errorf("there is no group %d", group)}
 			}
-			if item.Index <= place.Index { // another run has written it too
+			if item.Index <= place.Index { // a duplicate entry, written by a concurrent run
 				return nil
 			}
 			next, err := link.Follows(place.Position, item)
@@ -233,7 +234,7 @@ func (b *Backup) log(ctx context.Context, more func(pieceFile) bool, each func(g
 	return nil
 }
 
-// errUnfit is an entry that does not continue its log.
+// errUnfit is the error for an entry that does not continue its group's log.
 type errUnfit struct{ error }
 
 func (e errUnfit) Unwrap() error { return e.error }

@@ -12,27 +12,29 @@ import (
 	"github.com/understudy-mq/understudy/internal/platform"
 )
 
-// Place is where backups lie. Names have slashes.
+// Place is the storage for backups: a directory or an S3 bucket. File names are separated by
+// slashes.
 type Place interface {
-	// Put writes a file of size bytes, which is there only once it is whole and lasts.
+	// Put writes a file of size bytes. The file appears under its name only once it is complete, and
+	// is durable when Put returns.
 	Put(ctx context.Context, name string, from io.Reader, size int64) error
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
-	// List has every file, in no order. What is no backup's may be among them.
+	// List returns the files in no particular order. It may include files that belong to no backup.
 	List(ctx context.Context) ([]File, error)
 	// Remove removes files, in no order. A file that does not exist is no error.
 	Remove(ctx context.Context, names ...string) error
-	// String is the place for people.
+	// String returns the directory or URL, for use in messages.
 	String() string
 }
 
-// File is one of a place.
+// File describes a file in a Place.
 type File struct {
 	Name    string
 	Bytes   int64
 	Written time.Time
 }
 
-// placeError is the trouble of a place, not of the source.
+// placeError marks a failure of the backup storage, as opposed to one of the cluster.
 type placeError struct{ error }
 
 func (e placeError) Unwrap() error { return e.error }
@@ -44,16 +46,15 @@ const DefaultStallTimeout = time.Minute
 
 // PlaceOptions configure the access to an S3 store. Zero fields take defaults.
 type PlaceOptions struct {
-	StallTimeout time.Duration // after which a request that moves no byte is retried
+	StallTimeout time.Duration // a request that transfers no data for this long is retried
 	Logger       *slog.Logger
-	Host         platform.Host // has the folder, or the network to the S3 store
+	Host         platform.Host // provides the file system, and the network to the S3 store
 }
 
-// Open is the place that a command line names: s3://BUCKET/PATH, or a folder, which has to be
-// there.
+// Open calls PlaceOptions.Open with the default options.
 func Open(ctx context.Context, where string) (Place, error) { return PlaceOptions{}.Open(ctx, where) }
 
-// Open is the function Open with these options.
+// Open opens the backup storage at where, which is s3://BUCKET/PATH or an existing directory.
 func (o PlaceOptions) Open(ctx context.Context, where string) (Place, error) {
 	if !strings.HasPrefix(where, s3Scheme) {
 		return openFolder(o.Host.Disk(), where)

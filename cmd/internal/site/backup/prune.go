@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// forsaken is for how long nothing may have been written of a backup without a manifest before it
-// counts as broken off.
-const forsaken = 24 * time.Hour
+// unfinishedExpiry is the time without a write after which a backup that has no manifest counts as
+// abandoned.
+const unfinishedExpiry = 24 * time.Hour
 
 // pruneEvery is the longest time between two rounds of the pruner.
 const pruneEvery = 6 * time.Hour
 
-// startPruner prunes beside a run that follows: on request, and regularly for uploads that were too
-// young before. It returns the function that stops it.
+// startPruner prunes in the background of a continuous backup: on request, and periodically for
+// uploads that were too recent to remove before. It returns the function that stops the pruner.
 func (r *run) startPruner(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	r.due = make(chan string, 1)
@@ -37,7 +37,7 @@ func (r *run) startPruner(ctx context.Context) (stop func()) {
 	}
 }
 
-// pruneSoon asks the pruner for a round, in place of any request that still waits.
+// pruneSoon requests a pruning of the cluster's backups, replacing any pending request.
 func (r *run) pruneSoon(cluster string) {
 	select {
 	case <-r.due:
@@ -46,9 +46,9 @@ func (r *run) pruneSoon(cluster string) {
 	r.due <- cluster
 }
 
-// prune removes abandoned uploads. With Keep it also removes the usable backups of a cluster, and
-// of those in whose place it was promoted, beyond the newest Keep, and backups that were broken
-// off.
+// prune removes abandoned S3 uploads. If Keep is set, it also removes abandoned unfinished backups,
+// and all but the newest Keep usable backups of the cluster and of the clusters related to it by
+// promotions.
 func (r *run) prune(ctx context.Context, cluster string) {
 	store, isStore := r.o.To.(*bucket)
 	if r.o.Keep <= 0 && !isStore {
@@ -75,13 +75,13 @@ func (r *run) prune(ctx context.Context, cluster string) {
 	}
 }
 
-// surplus are the backups that are to go. What is damaged, or newer than this version, is for
-// people to judge.
+// surplus returns the backups to remove. Damaged backups and those of a newer format are left to
+// the operator.
 func surplus(list []*Backup, cluster string, keep int, now time.Time) (gone []*Backup) {
 	kin, kept := family(list, cluster), 0
 	for _, b := range slices.Backward(list) {
 		switch {
-		case b.State == Unfinished && now.Sub(b.last()) > forsaken:
+		case b.State == Unfinished && now.Sub(b.last()) > unfinishedExpiry:
 			gone = append(gone, b)
 		case !b.usable() || !kin[b.Cluster]:
 		case kept < keep:
@@ -102,7 +102,7 @@ func lastWritten(list []*Backup) (at time.Time) {
 	return at
 }
 
-// last is when something was written of the backup.
+// last returns the time at which the backup's newest snapshot or log piece was written.
 func (b *Backup) last() (at time.Time) {
 	for _, f := range b.seeds {
 		at = latest(at, f.Written)
@@ -113,10 +113,10 @@ func (b *Backup) last() (at time.Time) {
 	return at
 }
 
-// family are the clusters that were promoted in one another's place, of which cluster is one.
+// family returns the IDs of cluster and of all clusters related to it by a chain of promotions.
 func family(list []*Backup, cluster string) map[string]bool {
 	kin := map[string]bool{cluster: true}
-	for range list { // each round finds at least one more, or there is none
+	for range list { // no chain of promotions is longer than the list
 		for _, b := range list {
 			if former := b.manifest.Former; former != "" && (kin[b.Cluster] || kin[former]) {
 				kin[b.Cluster], kin[former] = true, true

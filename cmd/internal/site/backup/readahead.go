@@ -25,7 +25,7 @@ func (b *Backup) readPieces(ctx context.Context, pieces []pieceFile) iter.Seq2[p
 		defer fetching.Wait()
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		var ahead []chan fetched // of pieces[i:]
+		var ahead []chan fetched // the started fetches, beginning with that of pieces[i]
 		var bytes int64
 		for i, x := range pieces {
 			for _, next := range pieces[i+len(ahead):] {

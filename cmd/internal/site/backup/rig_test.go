@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
-// quick is a pace for tests: what takes days takes moments.
+// quick has short intervals, for tests.
 var quick = Pace{
 	Look: 20 * time.Millisecond, Piece: 50 * time.Millisecond, Mark: time.Minute, Renew: time.Hour, Again: time.Millisecond,
 	Timeout: 5 * time.Second, Retry: 50 * time.Millisecond,
@@ -49,7 +49,7 @@ func start(t *testing.T, c config.Config) *node.Node {
 	return n
 }
 
-// source are settings of a node whose link can be read, and what reads it.
+// source returns the settings of a node that serves its link port, and the options to back it up.
 func source(t *testing.T) (config.Config, RunOptions) {
 	t.Helper()
 	c := nodetest.Settings(t, 1)
@@ -88,7 +88,8 @@ func list(t *testing.T, p Place) []*Backup {
 	return l
 }
 
-// restoreTo makes a folder out of a backup, and answers settings for a node on it.
+// restoreTo restores a backup into a new data directory, and returns the settings of a node that
+// uses it.
 func restoreTo(t *testing.T, p Place, at time.Time) (config.Config, standby.Restored) {
 	t.Helper()
 	c := nodetest.Settings(t, 1)
@@ -108,7 +109,7 @@ func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Res
 	return node.Restore(t.Context(), node.RestoreOptions{Options: options(t, c), Past: past})
 }
 
-// stopped says whether a node was stopped by the test itself.
+// stopped reports whether the test has already stopped the node.
 func stopped(n *node.Node) bool {
 	err := n.Ready()
 	return err != nil && err.Error() == "node is stopping"

@@ -13,46 +13,47 @@ import (
 	"github.com/understudy-mq/understudy/link"
 )
 
-// RunOptions say what is backed up, and where to.
+// RunOptions name the cluster to back up and the destination.
 type RunOptions struct {
-	Host      platform.Host // has the network to the source, and the token file
-	Sources   []string      // HOST:LINKPORT of the source's nodes
+	Host      platform.Host // provides the network to the cluster, and the token file
+	Sources   []string      // HOST:LINKPORT of the cluster's nodes
 	TokenFile string
-	TLS       *tls.Config // nil is plain
+	TLS       *tls.Config // nil means no TLS
 	To        Place
 	EncryptTo Recipients
 	Follow    bool
-	Keep      int // whole backups that are kept; 0 keeps all
+	Keep      int // number of usable backups to keep; 0 keeps all
 	Version   string
 	Logger    *slog.Logger
-	// Progress is told how many bytes of how many have come of the snapshots; may be nil.
+	// Progress is called with the received and the total bytes of the snapshots. It may be nil.
 	Progress func(done, total int64)
 	Pace     Pace // zero is DefaultPace
 }
 
-// Pace is when things are due.
+// Pace holds the intervals and timeouts of a backup run.
 type Pace struct {
-	Look    time.Duration // between looks for new entries
-	Piece   time.Duration // in which an entry is written at the latest, but for the time that a look and the writing take
-	Mark    time.Duration // after which it is noted that nothing has come
-	Renew   time.Duration // of a backup that is followed, until the next one begins
-	Again   time.Duration // from one beginning to the next at least, where backups break off
-	Timeout time.Duration // for a source that does not answer, and for its proof of what is committed
-	Retry   time.Duration // after a failure of the place, or of the source
+	Look    time.Duration // interval between polls for new entries
+	Piece   time.Duration // age of the oldest buffered entry at which a log piece is written
+	Mark    time.Duration // idle time after which an empty log piece advances the recovery point
+	Renew   time.Duration // age at which a continuous backup is replaced by a new one
+	Again   time.Duration // minimum time between the starts of two continuous backups
+	Timeout time.Duration // how long to wait for the cluster to respond, and to prove its commit index
+	Retry   time.Duration // delay after a failure of the storage or of the cluster
 }
 
-// DefaultPace is Run's.
+// DefaultPace is the pace that Run uses if RunOptions.Pace is zero.
 var DefaultPace = Pace{
 	Look: time.Second, Piece: 8 * time.Second, Mark: 5 * time.Minute, Renew: 7 * 24 * time.Hour, Again: 10 * time.Minute,
 	Timeout: 15 * time.Second, Retry: 5 * time.Second,
 }
 
-// beginTries is how often a backup is begun anew, where it is not to follow.
+// beginTries is the number of attempts at a backup that is not continuous.
 const beginTries = 5
 
-// Run takes a backup. With Follow it goes on until ctx ends, which is no error then: later it goes
-// on from there, while the source has its log, or begins another backup. Errors: the source cannot
-// be read, or the place not be written.
+// Run takes a backup and returns its description. It fails if the cluster cannot be read or the
+// storage cannot be written. With Follow it keeps storing new entries until ctx ends, and then
+// returns no backup and no error. A later call with Follow resumes that backup if the cluster still
+// has the log, and otherwise starts a new one.
 func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 	if o.Pace == (Pace{}) {
 		o.Pace = DefaultPace
@@ -73,15 +74,15 @@ func Run(ctx context.Context, o RunOptions) (*Backup, error) {
 	return t.describe(), nil
 }
 
-// run is one of Run's.
+// run is the state of one call of Run.
 type run struct {
 	o     RunOptions
-	began time.Time   // the newest beginning
+	began time.Time   // when the latest backup was started
 	due   chan string // the cluster whose backups the pruner is to prune next
 }
 
-// begin takes a whole backup, if need be in several tries; 0 is for no end of them. What a try
-// leaves goes.
+// begin takes a complete backup in at most tries attempts; 0 means unlimited attempts. It removes
+// the files of each failed attempt.
 func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 	for try := 1; ; try++ {
 		t := r.taking(newID(time.Now()))

@@ -21,10 +21,10 @@ import (
 
 const (
 	s3Scheme = "s3://"
-	// wholeBytes is the size up to which a file is gathered before it is sent, so that sending can be
-	// tried again. Of a longer one each part is.
+	// wholeBytes is the size up to which a file is buffered in memory, so that its upload can be
+	// retried. A larger file is uploaded and retried in parts.
 	wholeBytes = 16 << 20
-	s3Tries    = 5 // of each request, with pauses that grow
+	s3Tries    = 5 // attempts per request, with growing delays
 )
 
 // s3DialTimeout is the limit that the S3 client's own dialer has.
@@ -39,8 +39,8 @@ type bucket struct {
 	log    *slog.Logger
 }
 
-// openBucket takes s3://BUCKET/PATH. The store, its region and who asks come from AWS' own
-// variables and files.
+// openBucket opens s3://BUCKET/PATH. The endpoint, region and credentials come from the standard
+// AWS environment variables and files.
 func openBucket(ctx context.Context, where string, o PlaceOptions) (Place, error) {
 	name, path, _ := strings.Cut(strings.TrimPrefix(where, s3Scheme), "/")
 	if strings.Contains(where, "@") && strings.ContainsAny(name, ":@") { // a secret key may contain a slash
@@ -105,13 +105,13 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 		}
 		from = bytes.NewReader(all)
 	}
-	came := &noting{r: from}
+	came := &errorRecorder{r: from}
 	var body io.Reader = came
 	if size <= wholeBytes {
-		body = from // it can be read again
+		body = from // a seekable reader lets the S3 client retry
 	}
 	_, err := b.client.Client.PutObject(ctx, b.name, b.prefix+name, body, size, minio.PutObjectOptions{
-		ContentType: "application/octet-stream", SendContentMd5: true, // buckets with Object Lock require it
+		ContentType: "application/octet-stream", SendContentMd5: true, // buckets with Object Lock require the MD5
 	})
 	if err != nil && size > wholeBytes {
 		b.abortOwn(ctx, name)
@@ -125,13 +125,14 @@ func (b *bucket) Put(ctx context.Context, name string, from io.Reader, size int6
 	return nil
 }
 
-// noting remembers why it could not be read: that is no trouble of the place.
-type noting struct {
+// errorRecorder is a reader that records its error, so that a failure of an upload's input is not
+// blamed on the storage.
+type errorRecorder struct {
 	r   io.Reader
 	err error
 }
 
-func (s *noting) Read(p []byte) (int, error) {
+func (s *errorRecorder) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
@@ -145,7 +146,7 @@ func (b *bucket) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 	return d, d.open()
 }
 
-// download reads a file, and goes on where a connection broke off.
+// download reads a file from S3, and resumes at the same offset after a broken connection.
 type download struct {
 	ctx   context.Context
 	b     *bucket

@@ -131,7 +131,8 @@ func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
 	n := start(t, c)
 	take(t, o)
 	newest := take(t, o)
-	o.Follow, o.Keep = true, 1
+	o.Follow = true
+	o.Keep = 1
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()

@@ -21,14 +21,14 @@ import (
 
 const secretKey = "a-secret-that-is-nowhere"
 
-// store is an S3 store in this process with a bucket "kept". Where trouble answers true it has
-// answered a request itself.
+// store starts an in-memory S3 server with the bucket "kept", and points the AWS variables at it.
+// The server skips a request if fault, which may be nil, has handled it and returns true.
 func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
 	storeOn(t, platform.Host{}, "127.0.0.1:0", fault)
 }
 
-// storeOn is store at an address of a host.
+// storeOn is like store, but listens on the given host and address.
 func storeOn(t *testing.T, host platform.Host, address string, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
 	listener, err := host.Listen("tcp", address)
@@ -68,7 +68,8 @@ func open(t *testing.T, where string) Place {
 	return p
 }
 
-// Every tenth request is refused for the moment, and downloads break off.
+// The S3 server refuses every tenth request with 503, and cuts off the first download of each
+// snapshot.
 func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
 	var asked atomic.Int64
 	var broken sync.Map
@@ -83,7 +84,7 @@ func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
 			w.Header().Set("Content-Length", "1000")
 			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
 			w.WriteHeader(http.StatusOK)
-			return true // and nothing comes
+			return true // the announced body is never sent
 		}
 		return false
 	})

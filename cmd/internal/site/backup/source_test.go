@@ -20,7 +20,7 @@ func TestNoConfirmWaitsForABackup(t *testing.T) {
 		`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`, 201)
 	o.Pace.Mark = 50 * time.Millisecond
 	end := follow(t, o)
-	for range 3 { // a standby would have come to hold the gate within a second
+	for range 3 { // with a standby, confirms would begin to wait within a second
 		reaches(t, o.To)
 		time.Sleep(500 * time.Millisecond)
 	}
@@ -28,7 +28,7 @@ func TestNoConfirmWaitsForABackup(t *testing.T) {
 	nodetest.Send(t, nodetest.Dial(t, n), "work", "nobody has to have it")
 }
 
-// Both clusters are named: whoever serves is backed up.
+// The run has the addresses of both clusters, and backs up whichever is the primary.
 func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)

@@ -80,7 +80,7 @@ func (t *transfer) end() {
 	t.timer.Stop()
 }
 
-// explain replaces the error that a stall has caused by the stall.
+// explain returns the error that describes the stall if a stall has caused err, and otherwise err.
 func (t *transfer) explain(err error) error {
 	if cause := context.Cause(t.ctx); err != nil && !errors.Is(err, io.EOF) && errors.Is(cause, errStalled) {
 		return cause
@@ -88,7 +88,8 @@ func (t *transfer) explain(err error) error {
 	return err
 }
 
-// requestBody restarts the timer whenever the connection has taken more. Bodies are in memory.
+// requestBody restarts the stall timer whenever the connection reads more of the request. Bodies
+// are in memory, so reading them cannot be the cause of a stall.
 type requestBody struct {
 	io.ReadCloser
 	t *transfer

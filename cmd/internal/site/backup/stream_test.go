@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// Some messages are in the snapshot, others in the log behind it.
+// Some of the stream's messages are in the snapshot, and the others in the log after it.
 func TestARestoredStreamIsReadFromItsFirstMessageOn(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	c, o := source(t)

@@ -16,16 +16,16 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// pieceBytes of entries are written as a piece, without waiting for more.
+// pieceBytes is the size at which the buffered entries are written as a log piece without delay.
 const pieceBytes = 8 << 20
 
-// What a run that is ended may take for the last entries.
+// Time limits for reading and for writing the last entries when a run ends.
 const (
 	readLast  = 5 * time.Second
 	writeLast = 30 * time.Second
 )
 
-// taking is a backup under way.
+// taking is a backup in progress.
 type taking struct {
 	o     *RunOptions
 	id    string
@@ -34,32 +34,32 @@ type taking struct {
 	stop  func()
 
 	m      manifest
-	at     []wire.Position // by group: what has been read
-	node   []int           // by group: the address that is read from
-	lost   []time.Time     // by group: since when no node is as far as that; zero while one is
-	first  int             // the group that is read first: each has its turn
+	at     []wire.Position // by group: the position of the last entry read
+	node   []int           // by group: the index in Sources of the node last read from
+	lost   []time.Time     // by group: since when all nodes have lagged behind the backup; zero if they do not
+	first  int             // the group to read first; it rotates so that no group starves
 	piece  piece
-	number int   // of the last piece
-	newest int64 // stamp of the newest entry that is on disk
-	// until is a moment up to which everything is on disk, by the source's clocks: when nothing more
-	// was committed, or the newest entry's, whichever is later.
+	number int   // number of the last log piece written
+	newest int64 // timestamp of the newest stored entry, in Unix ms
+	// until is the recovery point, by the cluster's clocks. It is the latest time at which the backup
+	// provably had every committed entry, or the newest entry's timestamp if that is later.
 	until    time.Time
-	unproven bool      // the source has no majority that could say what is committed
-	written  time.Time // when the last piece was
+	unproven bool      // the cluster had no quorum to prove its commit index
+	written  time.Time // when the last log piece was written
 	bytes    int64
 	whole    bool // the manifest is written
-	alone    bool // no node of the source can be read from
+	alone    bool // no node of the cluster is available
 }
 
-// Errors that end a backup for good: another one has to begin.
+// Errors after which a backup cannot be continued, so that a new one must be started.
 var (
 	errGap      = errors.New("the cluster no longer retains the log entries that the backup needs")
 	errReplaced = errors.New("another cluster has become the primary")
 	errHistory  = errors.New("the cluster's history differs from the backup's: its data was restored, or it is another cluster")
 )
 
-// begin takes the snapshots, and what the source has come to since. With the manifest it is a
-// backup.
+// begin stores the snapshots, the entries committed since, and finally the manifest, which
+// completes the backup.
 func (t *taking) begin(ctx context.Context) error {
 	source, err := t.watch.await(ctx, t.o.Pace.Timeout)
 	if err != nil {
@@ -91,7 +91,7 @@ func (t *taking) begin(ctx context.Context) error {
 		positions[i] = f.Position
 	}
 	t.newest = t.m.from()
-	t.begins(positions)
+	t.readFrom(positions)
 	if err := t.snapshots(ctx, t.o.Sources[at[0]]); err != nil {
 		return err
 	}
@@ -110,8 +110,9 @@ func (t *taking) begin(ctx context.Context) error {
 	return nil
 }
 
-// begins has the log read from these places on.
-func (t *taking) begins(at []wire.Position) {
+// readFrom sets the log positions after which reading continues, and has the cluster retain its log
+// from there.
+func (t *taking) readFrom(at []wire.Position) {
 	t.at = at
 	t.node = make([]int, len(at))
 	t.lost = make([]time.Time, len(at))
@@ -123,7 +124,7 @@ func (t *taking) put(ctx context.Context, name string, b []byte) error {
 	return t.o.To.Put(ctx, name, bytes.NewReader(b), int64(len(b)))
 }
 
-// snapshots copies the seed's files.
+// snapshots copies every Raft group's snapshot from the node at address to the storage.
 func (t *taking) snapshots(ctx context.Context, address string) error {
 	total, done := int64(0), int64(0)
 	for _, f := range t.m.Seed.Files {
@@ -139,7 +140,8 @@ func (t *taking) snapshots(ctx context.Context, address string) error {
 	return nil
 }
 
-// snapshot has a file go through, without a copy in between.
+// snapshot streams one snapshot from a node to the storage without a local copy, and verifies its
+// checksum.
 func (t *taking) snapshot(ctx context.Context, address string, i int, progress func(int64)) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -165,12 +167,13 @@ func (t *taking) snapshot(ctx context.Context, address string, i int, progress f
 	return <-came
 }
 
-// catchUp reads until everything is there that was committed at some moment since the snapshots. A
-// source that has no majority proves nothing: it gives what it has.
+// catchUp stores entries until the backup has everything that was committed at some time after the
+// snapshots. A cluster without a quorum cannot prove that, so after Pace.Timeout the entries of its
+// reachable nodes are accepted.
 func (t *taking) catchUp(ctx context.Context) error {
 	end := time.Now().Add(t.o.Pace.Timeout)
 	for {
-		more, err := t.look(ctx)
+		more, err := t.poll(ctx)
 		if err != nil {
 			return err
 		}
@@ -193,9 +196,9 @@ func (t *taking) catchUp(ctx context.Context) error {
 	}
 }
 
-// look reads what there is in every group, and writes a piece where one is full; more says that
-// there may be more at once.
-func (t *taking) look(ctx context.Context) (more bool, err error) {
+// poll reads the new entries of every group. If the log piece becomes full, poll writes it and
+// returns true, because more entries may be waiting.
+func (t *taking) poll(ctx context.Context) (more bool, err error) {
 	t.grow()
 	for n := range t.at {
 		i := (t.first + n) % len(t.at)
@@ -210,7 +213,7 @@ func (t *taking) look(ctx context.Context) (more bool, err error) {
 	return false, ctx.Err()
 }
 
-// grow takes up the groups that the cluster has added. They need no snapshot: their logs are
+// grow adds the cluster's new Raft groups to the backup. They need no snapshot: their logs are
 // retained and read from the start.
 func (t *taking) grow() {
 	for _, at := range t.watch.grow() {
@@ -220,8 +223,8 @@ func (t *taking) grow() {
 	}
 }
 
-// read reads what there is in a group, up to a piece's size. Trouble that may pass is none: it
-// shows by how far the backup is.
+// read buffers the new entries of group i, until the log piece is full. A temporary failure is not
+// returned as an error; it only keeps the recovery point from advancing.
 func (t *taking) read(ctx context.Context, i int) error {
 	nodes := t.watch.furthest(t.m.Seed.Cluster, t.at[i], t.node[i])
 	tally := map[wire.Status]int{}
@@ -256,7 +259,7 @@ func (t *taking) read(ctx context.Context, i int) error {
 	return nil
 }
 
-// write writes what has been read.
+// write stores the buffered entries as the next log piece, and advances the recovery point.
 func (t *taking) write(ctx context.Context) error {
 	t.newest = max(t.newest, t.piece.stamp)
 	t.grow()
@@ -285,7 +288,8 @@ func (t *taking) write(ctx context.Context) error {
 
 func latest(times ...time.Time) time.Time { return slices.MaxFunc(times, time.Time.Compare) }
 
-// from is the stamp of the newest entry in the snapshots: there is no earlier state of the whole.
+// from returns the timestamp of the newest entry in the snapshots, in Unix ms. It is the earliest
+// time to which all groups can be restored.
 func (m *manifest) from() (stamp int64) {
 	for _, f := range m.Seed.Files {
 		stamp = max(stamp, f.Stamp)
@@ -293,7 +297,7 @@ func (m *manifest) from() (stamp int64) {
 	return stamp
 }
 
-// leave ends the reading; the source keeps nothing for it any more.
+// leave stops reading, and releases the log that the cluster retains for this backup.
 func (t *taking) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
@@ -301,22 +305,23 @@ func (t *taking) leave() {
 	t.stop()
 }
 
-// discard removes what there is of a backup that has come to nothing.
+// discard removes the files of a failed backup.
 func (t *taking) discard() error {
 	ctx, cancel := context.WithTimeout(context.Background(), writeLast)
 	defer cancel()
 	return remove(ctx, t.o.To, t.id)
 }
 
-// remove removes a backup, its manifest first: what is left if that breaks off is none.
+// remove deletes a backup's files. The manifest is deleted first, so that the files left by an
+// interruption do not count as a usable backup.
 func remove(ctx context.Context, p Place, id string) error {
 	list, err := p.List(ctx)
 	if err != nil {
 		return err
 	}
-	var names [2][]string // by rank
+	var names [2][]string // the manifest, and the other files
 	for _, f := range list {
-		if of(f, id) {
+		if belongsTo(f, id) {
 			names[rank(f)] = append(names[rank(f)], f.Name)
 		}
 	}

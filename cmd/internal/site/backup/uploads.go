@@ -54,7 +54,7 @@ func (b *bucket) abortIfIdle(ctx context.Context, u minio.ObjectMultipartInfo, b
 	name, below := strings.CutPrefix(u.Key, b.prefix)
 	id, file, _ := strings.Cut(name, "/")
 	if !below || !isID(id) || strings.Contains(file, "/") {
-		return nil // not a backup of this place
+		return nil // the upload does not belong to a backup under this prefix
 	}
 	active := u.Initiated
 	for page := (minio.ListObjectPartsResult{IsTruncated: true}); page.IsTruncated && active.Before(before); {

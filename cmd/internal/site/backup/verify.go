@@ -8,15 +8,16 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Fault is a file of a backup that is not what was written, or is missing.
+// Fault describes a file of a backup that is corrupt or missing.
 type Fault struct {
 	Backup string `json:"backup"`
 	File   string `json:"file"`
 	What   string `json:"what"`
 }
 
-// Verify reads all that a backup has, and compares it with what was written; it answers the faults.
-// Errors: the place cannot be read. Of a locked backup it checks the ciphertext.
+// Verify reads all files of a backup, checks their checksums and the continuity of the log, and
+// returns the faults. For a locked backup it checks only the ciphertext. An error means that the
+// storage cannot be read.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
 		var d damaged
@@ -52,7 +53,7 @@ func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (f
 	if err != nil || len(faults) == known {
 		return faults, err
 	}
-	first := faults[known].File // others may be damaged too
+	first := faults[known].File // b.log stops at the first damaged piece, so check the others too
 	for _, x := range b.pieces {
 		if x.Name == first {
 			continue

@@ -18,36 +18,38 @@ import (
 
 const (
 	beatEvery = time.Second
-	fresh     = 5 * time.Second // for which an answer says something of now
+	fresh     = 5 * time.Second // how long a node's heartbeat response counts as current
 )
 
-// watch asks every node of the source how far it is, and tells it from where on its log is needed.
+// watch sends heartbeats to every node of the cluster. They query the node's log positions, and
+// report from which positions the backup needs the log to be retained.
 type watch struct {
 	tap       *link.Tap
 	addresses []string
-	encrypted bool // the backup is
+	encrypted bool // whether the backup is encrypted
 	now       func() time.Time
 
 	mu      sync.Mutex
-	nodes   []sight         // by address
-	cluster string          // that is backed up, "" while that is open
-	kept    []wire.Position // what is on disk here, by group
-	until   int64           // Unix ms up to which the backup can be restored, 0 while it is not whole
+	nodes   []nodeStatus    // in the order of addresses
+	cluster string          // ID of the backed-up cluster; empty until it is known
+	kept    []wire.Position // by group: the position up to which the backup is stored
+	until   int64           // the recovery point in Unix ms; 0 until the backup is complete
 	proofs  map[uint64]proof
-	changed chan struct{} // closed at the next answer
+	changed chan struct{} // closed when the next heartbeat returns
 }
 
-// sight is a node as it answered last.
-type sight struct {
+// nodeStatus is the result of the latest heartbeat to a node.
+type nodeStatus struct {
 	wire.BeatAnswer
 	err   error
-	asked time.Time // when that was asked for
+	asked time.Time // when the heartbeat was sent
 }
 
-// proof is an entry beyond which nothing was committed at a moment of the source's clock.
+// proof records that a group had committed nothing beyond index at the time at, by the cluster's
+// clock.
 type proof struct {
 	index uint64
-	asked time.Time // by this machine's
+	asked time.Time // when the heartbeat was sent, by this host's clock
 	at    time.Time
 }
 
@@ -56,13 +58,13 @@ func newWatch(tap *link.Tap, addresses []string) *watch {
 		tap:       tap,
 		addresses: addresses,
 		now:       time.Now,
-		nodes:     make([]sight, len(addresses)),
+		nodes:     make([]nodeStatus, len(addresses)),
 		proofs:    map[uint64]proof{},
 		changed:   make(chan struct{}),
 	}
 }
 
-// run beats until ctx ends.
+// run sends heartbeats to all nodes until ctx ends.
 func (w *watch) run(ctx context.Context) {
 	var wait sync.WaitGroup
 	for i := range w.addresses {
@@ -92,7 +94,7 @@ func (w *watch) beat(ctx context.Context, i int) {
 	a, err := w.tap.Beat(ctx, w.addresses[i], b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.nodes[i] = sight{a, err, asked}
+	w.nodes[i] = nodeStatus{a, err, asked}
 	for _, g := range a.Groups {
 		if g.Group == 0 && g.Applied < g.Committed { // the node may not know every group yet
 			continue
@@ -105,7 +107,7 @@ func (w *watch) beat(ctx context.Context, i int) {
 	w.changed = make(chan struct{})
 }
 
-// done tells every node that nothing is needed any more.
+// done notifies every node that it need not retain its log for this backup any longer.
 func (w *watch) done(ctx context.Context) {
 	var wait sync.WaitGroup
 	for i, a := range w.addresses {
@@ -114,13 +116,14 @@ func (w *watch) done(ctx context.Context) {
 		last := wire.Beat{Done: true, Cluster: w.cluster, Restorable: w.until}
 		w.mu.Unlock()
 		if knows {
-			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, last) }) // who does not hear of it keeps the log for as long as its hold says
+			wait.Go(func() { _, _ = w.tap.Beat(ctx, a, last) }) // a node that misses this retains its log up to its limits
 		}
 	}
 	wait.Wait()
 }
 
-// keep notes what is on disk here.
+// keep records the positions up to which the backup is stored. Later heartbeats ask the cluster to
+// retain its log from there.
 func (w *watch) keep(cluster string, at []wire.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -128,8 +131,8 @@ func (w *watch) keep(cluster string, at []wire.Position) {
 	w.kept = slices.Clone(at)
 }
 
-// grow returns the first positions of the groups that the nodes have and that keep has not named,
-// and counts them as kept.
+// grow returns the initial log positions of the groups that the cluster has added since the last
+// call of keep or grow, and requests the retention of their logs.
 func (w *watch) grow() (added []wire.Position) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -142,15 +145,16 @@ func (w *watch) grow() (added []wire.Position) {
 	return added
 }
 
-// restorable notes the moment up to which the backup can be restored, for the source to show.
+// restorable records the backup's recovery point, which heartbeats pass to the cluster for its
+// status.
 func (w *watch) restorable(until time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.until = max(w.until, until.UnixMilli())
 }
 
-// unfit says why a node cannot be backed up from, "" if it can.
-func (s *sight) unfit() string {
+// unfit returns the reason why a backup cannot read from the node, or "" if it can.
+func (s *nodeStatus) unfit() string {
 	switch {
 	case s.err != nil:
 		return s.err.Error()
@@ -164,8 +168,9 @@ func (s *sight) unfit() string {
 	return ""
 }
 
-// serving are the addresses of the nodes that are of a cluster, "" for the one of the newest
-// generation that serves.
+// serving returns the indexes in w.addresses of a cluster's available nodes, and the heartbeat
+// response of one of them. An empty cluster selects the available cluster with the newest
+// generation.
 func (w *watch) serving(cluster string) (list []int, answer wire.BeatAnswer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -187,7 +192,8 @@ func (w *watch) serving(cluster string) (list []int, answer wire.BeatAnswer) {
 
 var errNobody = errors.New("no node of the cluster is available for a backup")
 
-// why says what is wrong with each node, and whether any of that may pass.
+// why returns an error with the reason why each node is unavailable, and reports whether any of the
+// reasons may be temporary.
 func (w *watch) why() (err error, passes bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -202,8 +208,8 @@ func (w *watch) why() (err error, passes bool) {
 	return fmt.Errorf("%w: %s", errNobody, strings.Join(all, "; ")), passes
 }
 
-// await waits until a node can be backed up from; for no longer than patience, and not where
-// nothing of what is wrong may pass.
+// await waits until a node is available for a backup, and returns its heartbeat response. It fails
+// after timeout, or at once if all nodes are unavailable for permanent reasons.
 func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -224,9 +230,10 @@ func (w *watch) await(ctx context.Context, timeout time.Duration) (wire.BeatAnsw
 	}
 }
 
-// furthest are the nodes of a cluster, the one first that is to be asked what follows a place: the
-// one at address last, as long as it has something, or who has most. A replica with new entries
-// precedes the nodes that relay.
+// furthest returns a cluster's available nodes in the order in which to try them for the entries
+// after at. Replicas with new entries precede the other nodes, such as those that only relay.
+// Within each class, the previously used node last comes first if it has new entries, and the rest
+// are ordered by descending applied index.
 func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	list, _ := w.serving(cluster)
 	w.mu.Lock()
@@ -248,8 +255,8 @@ func (w *watch) furthest(cluster string, at wire.Position, last int) []int {
 	return list
 }
 
-// complete is the newest moment, by the source's clocks, at which nothing was committed beyond
-// these places; zero if none is known.
+// complete returns the latest time, by the cluster's clocks, at which provably nothing was
+// committed beyond the given positions. It returns zero if no such time is known.
 func (w *watch) complete(at []wire.Position) (moment time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
