@@ -48,19 +48,21 @@ func TestTheLengthOfACiphertextIsKnownInAdvance(t *testing.T) {
 }
 
 func TestAnEncryptedBackupGoesToAnS3StoreAndBack(t *testing.T) {
-	store(t, nil)
-	c, o := source(t)
-	start(t, c)
-	to, ids := keyPair(t)
-	o.To, o.EncryptTo = open(t, "s3://kept"), to
-	take(t, o)
-	for _, keys := range []Identities{{}, ids} {
-		b := list(t, o.To)[0]
-		locked := b.Unlock(keys) != nil
-		if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || locked != (keys.keys == nil) {
-			t.Errorf("locked %v: %v, %v", locked, faults, err)
+	nodetest.Simulate(t, func(t *testing.T) {
+		store(t, nil)
+		c, o := source(t)
+		start(t, c)
+		to, ids := keyPair(t)
+		o.To, o.EncryptTo = open(t, "s3://kept"), to
+		take(t, o)
+		for _, keys := range []Identities{{}, ids} {
+			b := list(t, o.To)[0]
+			locked := b.Unlock(keys) != nil
+			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || locked != (keys.keys == nil) {
+				t.Errorf("locked %v: %v, %v", locked, faults, err)
+			}
 		}
-	}
+	})
 }
 
 func TestKeysOfTheWrongKindAreRefusedAndNotShown(t *testing.T) {
@@ -79,67 +81,68 @@ func TestKeysOfTheWrongKindAreRefusedAndNotShown(t *testing.T) {
 }
 
 func TestAnEncryptedBackupIsResumedAndVerifiedWithoutItsKeyAndRestoredWithIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	ch := nodetest.Dial(t, start(t, c))
-	to, ids := keyPair(t)
-	other, wrong := keyPair(t)
-	o.EncryptTo = to
-	o.Pace.Mark = 50 * time.Millisecond
-	nodetest.Send(t, ch, "work", "in the snapshot")
-	take(t, o)
-	nodetest.Send(t, ch, "work", "in the log")
-	end := follow(t, o)
-	reaches(t, o.To)
-	end()
-	all := list(t, o.To)
-	if len(all) != 1 || len(all[0].EncryptedTo) != 1 {
-		t.Fatalf("the run did not resume: %+v", all)
-	}
-	files, _ := filepath.Glob(filepath.Join(o.To.String(), "*", "*"))
-	for _, name := range files {
-		text, _ := os.ReadFile(name)
-		if bytes.Contains(text, []byte("in the ")) || bytes.Contains(text, []byte("work")) && !strings.Contains(name, manifestName) {
-			t.Errorf("%s has plain text", name)
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		ch := nodetest.Dial(t, start(t, c))
+		to, ids := keyPair(t)
+		other, wrong := keyPair(t)
+		o.EncryptTo = to
+		o.Pace.Mark = 50 * time.Millisecond
+		nodetest.Send(t, ch, "work", "in the snapshot")
+		take(t, o)
+		nodetest.Send(t, ch, "work", "in the log")
+		end := follow(t, o)
+		reaches(t, o.To)
+		end()
+		all := list(t, o.To)
+		if len(all) != 1 || len(all[0].EncryptedTo) != 1 {
+			t.Fatalf("the run did not resume: %+v", all)
 		}
-		if !strings.Contains(name, "snapshot-0") && !strings.Contains(name, "00000001-") {
-			continue
-		}
-		damaged := bytes.Clone(text)
-		damaged[len(text)-1] ^= 1
-		_ = os.WriteFile(name, damaged, 0o600)
-		for _, keys := range []Identities{{}, ids} {
-			b := list(t, o.To)[0]
-			_ = b.Unlock(keys)
-			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil ||
-				len(faults) != 1 || !strings.HasSuffix(name, faults[0].File) {
-				t.Errorf("%s is damaged, locked %v: %v, %v", name, b.Locked(), faults, err)
+		files, _ := filepath.Glob(filepath.Join(o.To.String(), "*", "*"))
+		for _, name := range files {
+			text, _ := os.ReadFile(name)
+			if bytes.Contains(text, []byte("in the ")) || bytes.Contains(text, []byte("work")) && !strings.Contains(name, manifestName) {
+				t.Errorf("%s has plain text", name)
 			}
+			if !strings.Contains(name, "snapshot-0") && !strings.Contains(name, "00000001-") {
+				continue
+			}
+			damaged := bytes.Clone(text)
+			damaged[len(text)-1] ^= 1
+			_ = os.WriteFile(name, damaged, 0o600)
+			for _, keys := range []Identities{{}, ids} {
+				b := list(t, o.To)[0]
+				_ = b.Unlock(keys)
+				if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil ||
+					len(faults) != 1 || !strings.HasSuffix(name, faults[0].File) {
+					t.Errorf("%s is damaged, locked %v: %v, %v", name, b.Locked(), faults, err)
+				}
+			}
+			_ = os.WriteFile(name, text, 0o600)
 		}
-		_ = os.WriteFile(name, text, 0o600)
-	}
 
-	into := nodetest.Settings(t, 1)
-	past, b, _ := Choose(all, "", time.Time{}, func(int64, int64) {})
-	_, err := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past})
-	if unlock := b.Unlock(wrong); !errors.Is(err, ErrLocked) || !errors.Is(unlock, ErrLocked) ||
-		!strings.Contains(unlock.Error(), to.names[0]) {
-		t.Errorf("without the key: %v; with another: %v", err, unlock)
-	}
-	err = b.Unlock(ids)
-	if _, restoreErr := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past}); errors.Join(err,
-		restoreErr) != nil {
-		t.Fatal(err, restoreErr)
-	}
-	restored := nodetest.Dial(t, start(t, into))
-	if a, b := nodetest.Take(t, restored, "work"), nodetest.Take(t, restored, "work"); a != "in the snapshot" || b != "in the log" {
-		t.Errorf("got %q and %q", a, b)
-	}
+		into := nodetest.Settings(t, 1)
+		past, b, _ := Choose(all, "", time.Time{}, func(int64, int64) {})
+		_, err := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past})
+		if unlock := b.Unlock(wrong); !errors.Is(err, ErrLocked) || !errors.Is(unlock, ErrLocked) ||
+			!strings.Contains(unlock.Error(), to.names[0]) {
+			t.Errorf("without the key: %v; with another: %v", err, unlock)
+		}
+		err = b.Unlock(ids)
+		if _, restoreErr := node.Restore(t.Context(), node.RestoreOptions{Options: options(t, into), Past: past}); errors.Join(err,
+			restoreErr) != nil {
+			t.Fatal(err, restoreErr)
+		}
+		restored := nodetest.Dial(t, start(t, into))
+		if a, b := nodetest.Take(t, restored, "work"), nodetest.Take(t, restored, "work"); a != "in the snapshot" || b != "in the log" {
+			t.Errorf("got %q and %q", a, b)
+		}
 
-	o.EncryptTo = other
-	end = follow(t, o)
-	nodetest.Eventually(t, "other recipients start another backup", func() bool {
-		return len(list(t, o.To)) == 2 && list(t, o.To)[1].State == Whole
+		o.EncryptTo = other
+		end = follow(t, o)
+		nodetest.Eventually(t, "other recipients start another backup", func() bool {
+			return len(list(t, o.To)) == 2 && list(t, o.To)[1].State == Whole
+		})
+		end()
 	})
-	end()
 }

@@ -40,123 +40,131 @@ func (n *narrow) Put(ctx context.Context, name string, from io.Reader, size int6
 }
 
 func TestAFullVolumeEndsABackupAndLeavesNothingOfIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	start(t, c)
-	full := &narrow{Place: o.To}
-	full.room.Store(100)
-	o.To = full
-	if _, err := Run(t.Context(), o); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("it ended with %v", err)
-	}
-	if files, err := o.To.List(t.Context()); err != nil || len(files) > 0 {
-		t.Errorf("it has left %v, %v", files, err)
-	}
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		start(t, c)
+		full := &narrow{Place: o.To}
+		full.room.Store(100)
+		o.To = full
+		if _, err := Run(t.Context(), o); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("it ended with %v", err)
+		}
+		if files, err := o.To.List(t.Context()); err != nil || len(files) > 0 {
+			t.Errorf("it has left %v, %v", files, err)
+		}
+	})
 }
 
 func TestABackupThatIsFollowedWaitsForRoomAndLacksNothing(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = 50 * time.Millisecond
-	n := start(t, c)
-	client := nodetest.Dial(t, n)
-	place := &narrow{Place: o.To}
-	place.room.Store(1 << 40)
-	o.To = place
-	end := follow(t, o)
-	first := reaches(t, o.To)
-	place.room.Store(0)
-	nodetest.Send(t, client, "work", "1")
-	time.Sleep(10 * o.Pace.Look)
-	if b := list(t, o.To)[0]; b.ID != first.ID {
-		t.Errorf("another backup has begun: %+v", b)
-	}
-	place.room.Store(1 << 40)
-	if b := reaches(t, o.To); b.ID != first.ID {
-		t.Errorf("another backup has begun: %+v", b)
-	}
-	end()
-	to, _ := restoreTo(t, o.To, time.Time{})
-	if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-		t.Errorf("got %q", body)
-	}
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		n := start(t, c)
+		client := nodetest.Dial(t, n)
+		place := &narrow{Place: o.To}
+		place.room.Store(1 << 40)
+		o.To = place
+		end := follow(t, o)
+		first := reaches(t, o.To)
+		place.room.Store(0)
+		nodetest.Send(t, client, "work", "1")
+		time.Sleep(10 * o.Pace.Look)
+		if b := list(t, o.To)[0]; b.ID != first.ID {
+			t.Errorf("another backup has begun: %+v", b)
+		}
+		place.room.Store(1 << 40)
+		if b := reaches(t, o.To); b.ID != first.ID {
+			t.Errorf("another backup has begun: %+v", b)
+		}
+		end()
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("got %q", body)
+		}
+	})
 }
 
 // between starts a proxy in front of a node's link port, and returns its address. A request is not
 // forwarded if change returns true.
 func between(t *testing.T, link string, change func(w http.ResponseWriter, r *http.Request) bool) string {
 	t.Helper()
-	through := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: link})
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	return serveHTTP(t, nodetest.Host(), "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
 		if !change(w, r) {
-			through.ServeHTTP(w, r)
+			forward(link, w, r)
 		}
-	}))
-	t.Cleanup(s.Close)
-	return s.Listener.Addr().String()
+	})
+}
+
+// forward sends a request to a node's link port, and copies the response to w.
+func forward(link string, w http.ResponseWriter, r *http.Request) {
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: link})
+	proxy.Transport = nodetest.WebClient().Transport
+	proxy.ServeHTTP(w, r)
 }
 
 // A new backup starts when the cluster reports that its log is purged, or differs from the
 // backup's.
 func TestWhereABackupCannotGoOnAnotherBegins(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = 50 * time.Millisecond
-	n := start(t, c)
-	var answer atomic.Uint32
-	o.Sources = []string{between(t, c.Link, func(w http.ResponseWriter, r *http.Request) bool {
-		status := wire.Status(answer.Load())
-		if r.URL.Path != wire.PathRead || status == 0 {
-			return false
-		}
-		answer.Store(0)
-		_ = wire.NewWriter(w, wire.Head{Status: status, Cluster: n.ClusterID()}).End()
-		return true
-	})}
-	end := follow(t, o)
-	before := reaches(t, o.To)
-	for _, status := range []wire.Status{wire.Purged, wire.Mismatch} {
-		answer.Store(uint32(status))
-		nodetest.Eventually(t, "another backup", func() bool {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		n := start(t, c)
+		var answer atomic.Uint32
+		o.Sources = []string{between(t, c.Link, func(w http.ResponseWriter, r *http.Request) bool {
+			status := wire.Status(answer.Load())
+			if r.URL.Path != wire.PathRead || status == 0 {
+				return false
+			}
+			answer.Store(0)
+			_ = wire.NewWriter(w, wire.Head{Status: status, Cluster: n.ClusterID()}).End()
+			return true
+		})}
+		end := follow(t, o)
+		before := reaches(t, o.To)
+		for _, status := range []wire.Status{wire.Purged, wire.Mismatch} {
+			answer.Store(uint32(status))
+			nodetest.Eventually(t, "another backup", func() bool {
+				l := list(t, o.To)
+				last := l[len(l)-1]
+				return last.ID != before.ID && last.State == Whole
+			})
 			l := list(t, o.To)
-			last := l[len(l)-1]
-			return last.ID != before.ID && last.State == Whole
-		})
-		l := list(t, o.To)
-		if before.ID == l[len(l)-1].ID || list(t, o.To)[0].State != Whole {
-			t.Errorf("after %v: %+v", status, l)
+			if before.ID == l[len(l)-1].ID || list(t, o.To)[0].State != Whole {
+				t.Errorf("after %v: %+v", status, l)
+			}
+			before = l[len(l)-1]
 		}
-		before = l[len(l)-1]
-	}
-	end()
+		end()
+	})
 }
 
 func TestASnapshotThatIsDamagedOnTheWayIsTakenAgain(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	var spoiled atomic.Bool
-	o.Sources = []string{between(t, c.Link, func(w http.ResponseWriter, r *http.Request) bool {
-		if r.Method != http.MethodGet || spoiled.Swap(true) {
-			return false
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		var spoiled atomic.Bool
+		o.Sources = []string{between(t, c.Link, func(w http.ResponseWriter, r *http.Request) bool {
+			if r.Method != http.MethodGet || spoiled.Swap(true) {
+				return false
+			}
+			real := httptest.NewRecorder()
+			forward(c.Link, real, r)
+			for name, value := range real.Header() {
+				w.Header()[name] = value
+			}
+			w.WriteHeader(real.Code)
+			b := real.Body.Bytes()
+			b[len(b)/2] ^= 1
+			_, _ = w.Write(b)
+			return true
+		})}
+		take(t, o)
+		l := list(t, o.To)
+		if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); len(l) != 1 || !spoiled.Load() || err != nil || len(faults) > 0 {
+			t.Errorf("%+v: %v, %v", l, faults, err)
 		}
-		real := httptest.NewRecorder()
-		httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: c.Link}).ServeHTTP(real, r)
-		for name, value := range real.Header() {
-			w.Header()[name] = value
-		}
-		w.WriteHeader(real.Code)
-		b := real.Body.Bytes()
-		b[len(b)/2] ^= 1
-		_, _ = w.Write(b)
-		return true
-	})}
-	take(t, o)
-	l := list(t, o.To)
-	if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); len(l) != 1 || !spoiled.Load() || err != nil || len(faults) > 0 {
-		t.Errorf("%+v: %v, %v", l, faults, err)
-	}
+	})
 }
 
 // stuck is a Place whose Put blocks until the run is interrupted.
@@ -172,139 +180,143 @@ func (s *stuck) Put(ctx context.Context, _ string, _ io.Reader, _ int64) error {
 }
 
 func TestAnInterruptedBackupIsNone(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	start(t, c)
-	s := &stuck{o.To, make(chan struct{})}
-	o.To = s
-	ctx, interrupt := context.WithCancel(t.Context())
-	go func() {
-		<-s.reached
-		interrupt()
-	}()
-	if _, err := Run(ctx, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
-		t.Errorf("it ended with %v", err)
-	}
-	if l := list(t, s.Place); len(l) > 0 {
-		t.Errorf("it has left %+v", l)
-	}
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		start(t, c)
+		s := &stuck{o.To, make(chan struct{})}
+		o.To = s
+		ctx, interrupt := context.WithCancel(t.Context())
+		go func() {
+			<-s.reached
+			interrupt()
+		}()
+		if _, err := Run(ctx, o); err == nil || !strings.Contains(err.Error(), "interrupted") {
+			t.Errorf("it ended with %v", err)
+		}
+		if l := list(t, s.Place); len(l) > 0 {
+			t.Errorf("it has left %+v", l)
+		}
+	})
 }
 
 func TestTwoRunsIntoOneFolderMakeOneGoodBackupEach(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	end := follow(t, o)
-	first := reaches(t, o.To)
-	take(t, o)
-	end()
-	o.Pace.Mark = 30 * time.Millisecond
-	other := o
-	other.Pace.Mark = 47 * time.Millisecond
-	ends := []func(){follow(t, o), follow(t, other)} // both runs continue the newest backup
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "2")
-	nodetest.Eventually(t, "both runs have written a piece with the same number", func() bool {
-		pieces := reaches(t, o.To).pieces
-		return len(pieces) > 0 && len(pieces) > int(pieces[len(pieces)-1].number)
-	})
-	for _, end := range ends {
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		end := follow(t, o)
+		first := reaches(t, o.To)
+		take(t, o)
 		end()
-	}
-	l := list(t, o.To)
-	if len(l) != 2 || l[0].ID != first.ID {
-		t.Errorf("%+v", l)
-	}
-	twice := 0
-	for i, x := range l[1].pieces {
-		if i > 0 && x.number == l[1].pieces[i-1].number {
-			twice++
+		o.Pace.Mark = 30 * time.Millisecond
+		other := o
+		other.Pace.Mark = 47 * time.Millisecond
+		ends := []func(){follow(t, o), follow(t, other)} // both runs continue the newest backup
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "2")
+		nodetest.Eventually(t, "both runs have written a piece with the same number", func() bool {
+			pieces := reaches(t, o.To).pieces
+			return len(pieces) > 0 && len(pieces) > int(pieces[len(pieces)-1].number)
+		})
+		for _, end := range ends {
+			end()
 		}
-	}
-	if twice == 0 {
-		t.Error("no two runs have gone on with one backup: this tests nothing")
-	}
-	for _, b := range l {
-		if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || b.State != Whole {
-			t.Errorf("%+v: %v, %v", b, faults, err)
+		l := list(t, o.To)
+		if len(l) != 2 || l[0].ID != first.ID {
+			t.Errorf("%+v", l)
 		}
-	}
+		twice := 0
+		for i, x := range l[1].pieces {
+			if i > 0 && x.number == l[1].pieces[i-1].number {
+				twice++
+			}
+		}
+		if twice == 0 {
+			t.Error("no two runs have gone on with one backup: this tests nothing")
+		}
+		for _, b := range l {
+			if faults, err := Verify(t.Context(), b, func(int64, int64) {}); err != nil || len(faults) > 0 || b.State != Whole {
+				t.Errorf("%+v: %v, %v", b, faults, err)
+			}
+		}
+	})
 }
 
 func TestARestoreIntoAFolderThatIsInUseIsRefused(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	start(t, c)
-	take(t, o)
-	into := nodetest.Settings(t, 1)
-	refused := func(says string) {
-		t.Helper()
-		if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("%v, want %q", err, says)
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		start(t, c)
+		take(t, o)
+		into := nodetest.Settings(t, 1)
+		refused := func(says string) {
+			t.Helper()
+			if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), says) {
+				t.Errorf("%v, want %q", err, says)
+			}
 		}
-	}
-	if err := os.MkdirAll(into.Data, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	letter := filepath.Join(into.Data, "letter")
-	if err := os.WriteFile(letter, []byte("dear"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	refused("is not empty, it contains letter")
-	if b, err := os.ReadFile(letter); string(b) != "dear" {
-		t.Errorf("the letter is gone: %v", err)
-	}
-	into.Data = c.Data
-	refused("in use by another process")
-
-	into = nodetest.Settings(t, 1) // this directory gets the files that a killed restore leaves
-	for _, name := range []string{"restoring", "log/remains"} {
-		at := filepath.Join(into.Data, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(at), 0o700), os.WriteFile(at, nil, 0o600)); err != nil {
+		if err := os.MkdirAll(into.Data, 0o700); err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := node.Start(t.Context(), options(t, into)); err == nil || !strings.Contains(err.Error(), "is half restored") {
-		t.Errorf("a node starts on it: %v", err)
-	}
-	if _, err := restored(t, o.To, time.Time{}, into); err != nil {
-		t.Error(err)
-	}
-	start(t, into)
+		letter := filepath.Join(into.Data, "letter")
+		if err := os.WriteFile(letter, []byte("dear"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		refused("is not empty, it contains letter")
+		if b, err := os.ReadFile(letter); string(b) != "dear" {
+			t.Errorf("the letter is gone: %v", err)
+		}
+		into.Data = c.Data
+		refused("in use by another process")
+
+		into = nodetest.Settings(t, 1) // this directory gets the files that a killed restore leaves
+		for _, name := range []string{"restoring", "log/remains"} {
+			at := filepath.Join(into.Data, name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(at), 0o700), os.WriteFile(at, nil, 0o600)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := node.Start(t.Context(), options(t, into)); err == nil || !strings.Contains(err.Error(), "is half restored") {
+			t.Errorf("a node starts on it: %v", err)
+		}
+		if _, err := restored(t, o.To, time.Time{}, into); err != nil {
+			t.Error(err)
+		}
+		start(t, into)
+	})
 }
 
 func TestABackupOfANewerFormIsLeftAloneAndSaysWhoReadsIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	start(t, c)
-	b := take(t, o)
-	dir := filepath.Join(o.To.String(), b.ID)
-	found, err := filepath.Glob(filepath.Join(dir, manifestName+"*"))
-	if err != nil || len(found) != 1 {
-		t.Fatal(found, err)
-	}
-	text, err := os.ReadFile(found[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	text = bytes.Replace(text, []byte(`"format": 1,`), []byte(`"format": 3,`), 1)
-	text = bytes.Replace(text, []byte(`"version": "test"`), []byte(`"version": "9.1.0"`), 1)
-	if err := errors.Join(os.Remove(found[0]),
-		os.WriteFile(sealed(filepath.Join(dir, manifestName), manifestEnd, text), text, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if l := list(t, o.To); l[0].State != Newer || !strings.Contains(l[0].Fault, "written by 9.1.0 (format 3)") {
-		t.Errorf("%+v", l[0])
-	}
-	if _, err := restored(t, o.To, time.Time{}, nodetest.Settings(t, 1)); err == nil ||
-		!strings.Contains(err.Error(), "use 9.1.0 or later") {
-		t.Errorf("restored: %v", err)
-	}
-	o.Keep = 1
-	take(t, o)
-	if l := list(t, o.To); len(l) != 2 {
-		t.Errorf("beside it there are %+v", l)
-	}
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		start(t, c)
+		b := take(t, o)
+		dir := filepath.Join(o.To.String(), b.ID)
+		found, err := filepath.Glob(filepath.Join(dir, manifestName+"*"))
+		if err != nil || len(found) != 1 {
+			t.Fatal(found, err)
+		}
+		text, err := os.ReadFile(found[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		text = bytes.Replace(text, []byte(`"format": 1,`), []byte(`"format": 3,`), 1)
+		text = bytes.Replace(text, []byte(`"version": "test"`), []byte(`"version": "9.1.0"`), 1)
+		if err := errors.Join(os.Remove(found[0]),
+			os.WriteFile(sealed(filepath.Join(dir, manifestName), manifestEnd, text), text, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if l := list(t, o.To); l[0].State != Newer || !strings.Contains(l[0].Fault, "written by 9.1.0 (format 3)") {
+			t.Errorf("%+v", l[0])
+		}
+		if _, err := restored(t, o.To, time.Time{}, nodetest.Settings(t, 1)); err == nil ||
+			!strings.Contains(err.Error(), "use 9.1.0 or later") {
+			t.Errorf("restored: %v", err)
+		}
+		o.Keep = 1
+		take(t, o)
+		if l := list(t, o.To); len(l) != 2 {
+			t.Errorf("beside it there are %+v", l)
+		}
+	})
 }
 
 func TestAFolderThatIsNotThereIsNotMade(t *testing.T) {
@@ -355,5 +367,27 @@ func TestAFolderTakesAFileAgainOnlyWithTheSameContent(t *testing.T) {
 		if err := p.Put(t.Context(), "piece", strings.NewReader(content), 3); (err == nil) != (content == "one") {
 			t.Errorf("storing %q: %v", content, err)
 		}
+	}
+}
+
+func TestTwoRunsCanStoreTheSamePieceAtOnce(t *testing.T) {
+	const content = "entries"
+	p := open(t, t.TempDir())
+	name := newID(time.Now()) + "/piece"
+	put := func(from io.Reader) {
+		if err := p.Put(t.Context(), name, from, int64(len(content))); err != nil {
+			t.Error(err)
+		}
+	}
+	secondRun := readerFunc(func([]byte) (int, error) {
+		put(strings.NewReader(content))
+		return 0, io.EOF
+	})
+	put(io.MultiReader(strings.NewReader(content[:3]), secondRun, strings.NewReader(content[3:])))
+	if got, err := os.ReadFile(filepath.Join(p.String(), name)); string(got) != content {
+		t.Errorf("the piece has %q, %v", got, err)
+	}
+	if files, err := p.List(t.Context()); len(files) != 1 {
+		t.Errorf("want only the piece, got %v, %v", files, err)
 	}
 }

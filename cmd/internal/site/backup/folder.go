@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -78,12 +79,14 @@ func (f folder) Put(_ context.Context, name string, from io.Reader, size int64) 
 	if err := durable.MakeDir(f.fs, f.fs.PathDir(at), 0o700); err != nil {
 		return placeError{err}
 	}
-	err := f.fill(at+partSuffix, from, size)
+	// Two runs can store the same log piece at once, so each call has its own temporary file.
+	part := at + "." + rand.Text() + partSuffix
+	err := f.fill(part, from, size)
 	if err == nil {
-		err = asPlace(durable.Rename(f.fs, at+partSuffix, at))
+		err = asPlace(durable.Rename(f.fs, part, at))
 	}
 	if err != nil {
-		return errors.Join(err, asPlace(f.fs.RemoveAll(at+partSuffix)))
+		return errors.Join(err, asPlace(f.fs.RemoveAll(part)))
 	}
 	return nil
 }

@@ -60,143 +60,147 @@ func reaches(t *testing.T, p Place) (b *Backup) {
 }
 
 func TestAQueueThatWasDeletedIsBackWithItsMessagesAtTheMomentBefore(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = 50 * time.Millisecond
-	n := start(t, c)
-	client := nodetest.Dial(t, n)
-	nodetest.Send(t, client, "orders", "early")
-	end := follow(t, o)
-	reaches(t, o.To)
-	nodetest.Send(t, client, "orders", "late")
-	time.Sleep(2 * time.Millisecond) // separates the restore time from the entries' millisecond timestamps
-	before := time.Now()
-	time.Sleep(2 * time.Millisecond)
-	nodetest.Call(t, n, "DELETE", "/api/queues/%2F/orders", "", 204)
-	nodetest.Send(t, client, "other", "later")
-	reaches(t, o.To)
-	end()
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		n := start(t, c)
+		client := nodetest.Dial(t, n)
+		nodetest.Send(t, client, "orders", "early")
+		end := follow(t, o)
+		reaches(t, o.To)
+		nodetest.Send(t, client, "orders", "late")
+		time.Sleep(2 * time.Millisecond) // separates the restore time from the entries' millisecond timestamps
+		before := time.Now()
+		time.Sleep(2 * time.Millisecond)
+		nodetest.Call(t, n, "DELETE", "/api/queues/%2F/orders", "", 204)
+		nodetest.Send(t, client, "other", "later")
+		reaches(t, o.To)
+		end()
 
-	to, _ := restoreTo(t, o.To, before)
-	m := start(t, to)
-	other := nodetest.Dial(t, m)
-	for _, want := range []string{"early", "late"} {
-		if body := nodetest.Take(t, other, "orders"); body != want {
-			t.Errorf("got %q, want %q", body, want)
+		to, _ := restoreTo(t, o.To, before)
+		m := start(t, to)
+		other := nodetest.Dial(t, m)
+		for _, want := range []string{"early", "late"} {
+			if body := nodetest.Take(t, other, "orders"); body != want {
+				t.Errorf("got %q, want %q", body, want)
+			}
 		}
-	}
-	if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/other"); status != 404 {
-		t.Errorf("a queue is there that was made later: %d", status)
-	}
-	nodetest.Stop(t, m)
-	to, _ = restoreTo(t, o.To, time.Time{})
-	m = start(t, to)
-	if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/orders"); status != 404 {
-		t.Errorf("at the end the queue is there: %d", status)
-	}
+		if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/other"); status != 404 {
+			t.Errorf("a queue is there that was made later: %d", status)
+		}
+		nodetest.Stop(t, m)
+		to, _ = restoreTo(t, o.To, time.Time{})
+		m = start(t, to)
+		if status, _ := nodetest.Ask(t, m, "/api/queues/%2F/orders"); status != 404 {
+			t.Errorf("at the end the queue is there: %d", status)
+		}
 
-	for at, says := range map[time.Time]string{
-		before.Add(-time.Hour): "no backup covers", before.Add(time.Hour): "no backup covers",
-	} {
-		if _, err := restored(t, o.To, at, nodetest.Settings(t, 1)); err == nil || !strings.Contains(err.Error(), says) {
-			t.Errorf("restored to %v: %v", at, err)
+		for at, says := range map[time.Time]string{
+			before.Add(-time.Hour): "no backup covers", before.Add(time.Hour): "no backup covers",
+		} {
+			if _, err := restored(t, o.To, at, nodetest.Settings(t, 1)); err == nil || !strings.Contains(err.Error(), says) {
+				t.Errorf("restored to %v: %v", at, err)
+			}
 		}
-	}
+	})
 }
 
 func TestABackupGoesOnWhereItWasStopped(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	client := nodetest.Dial(t, n)
-	nodetest.Send(t, client, "work", "1")
-	end := follow(t, o)
-	first := reaches(t, o.To)
-	end()
-	nodetest.Send(t, client, "work", "2")
-	o.Pace.Mark = 50 * time.Millisecond
-	end = follow(t, o)
-	if b := reaches(t, o.To); b.ID != first.ID || b.State != Whole {
-		t.Errorf("%+v does not go on with %s", b, first.ID)
-	}
-	end()
-	to, _ := restoreTo(t, o.To, time.Time{})
-	m := start(t, to)
-	other := nodetest.Dial(t, m)
-	for _, want := range []string{"1", "2"} {
-		if body := nodetest.Take(t, other, "work"); body != want {
-			t.Errorf("got %q, want %q", body, want)
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		client := nodetest.Dial(t, n)
+		nodetest.Send(t, client, "work", "1")
+		end := follow(t, o)
+		first := reaches(t, o.To)
+		end()
+		nodetest.Send(t, client, "work", "2")
+		o.Pace.Mark = 50 * time.Millisecond
+		end = follow(t, o)
+		if b := reaches(t, o.To); b.ID != first.ID || b.State != Whole {
+			t.Errorf("%+v does not go on with %s", b, first.ID)
 		}
-	}
+		end()
+		to, _ := restoreTo(t, o.To, time.Time{})
+		m := start(t, to)
+		other := nodetest.Dial(t, m)
+		for _, want := range []string{"1", "2"} {
+			if body := nodetest.Take(t, other, "work"); body != want {
+				t.Errorf("got %q, want %q", body, want)
+			}
+		}
+	})
 }
 
 // When a new backup replaces the previous one, the buffered entries are still written to the
 // previous one.
 func TestEveryMomentIsInABackupWhileTheNextOneBegins(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = time.Minute
-	o.Pace.Piece = time.Minute
-	o.Pace.Renew = 500 * time.Millisecond
-	o.Pace.Again = time.Millisecond
-	n := start(t, c)
-	client := nodetest.Dial(t, n)
-	end := follow(t, o)
-	whole := func() (n int) {
-		for _, b := range list(t, o.To) {
-			if b.State == Whole {
-				n++
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = time.Minute
+		o.Pace.Piece = time.Minute
+		o.Pace.Renew = 500 * time.Millisecond
+		o.Pace.Again = time.Millisecond
+		n := start(t, c)
+		client := nodetest.Dial(t, n)
+		end := follow(t, o)
+		whole := func() (n int) {
+			for _, b := range list(t, o.To) {
+				if b.State == Whole {
+					n++
+				}
+			}
+			return n
+		}
+		nodetest.Eventually(t, "a backup", func() bool { return whole() > 0 }) // a second backup may already have begun
+		nodetest.Send(t, client, "work", "1")
+		had := whole()
+		nodetest.Eventually(t, "another backup", func() bool { return whole() > had })
+		end()
+		l := list(t, o.To)
+		for i := range l[1:] {
+			if l[i].Until.Before(l[i+1].From) {
+				t.Errorf("no backup has what was between %v and %v", l[i].Until, l[i+1].From)
 			}
 		}
-		return n
-	}
-	nodetest.Eventually(t, "a backup", func() bool { return whole() > 0 }) // a second backup may already have begun
-	nodetest.Send(t, client, "work", "1")
-	had := whole()
-	nodetest.Eventually(t, "another backup", func() bool { return whole() > had })
-	end()
-	l := list(t, o.To)
-	for i := range l[1:] {
-		if l[i].Until.Before(l[i+1].From) {
-			t.Errorf("no backup has what was between %v and %v", l[i].Until, l[i+1].From)
-		}
-	}
+	})
 }
 
 func TestEveryChangedByteIsNamedAndNothingIsRestoredOfIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	take(t, o)
-	files, err := o.To.List(t.Context())
-	if err != nil || len(files) < 5 {
-		t.Fatalf("%v, %v", files, err)
-	}
-	for _, f := range files {
-		at := filepath.Join(o.To.String(), f.Name)
-		was, err := os.ReadFile(at)
-		if err != nil {
-			t.Fatal(err)
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		take(t, o)
+		files, err := o.To.List(t.Context())
+		if err != nil || len(files) < 5 {
+			t.Fatalf("%v, %v", files, err)
 		}
-		now := append([]byte(nil), was...)
-		now[len(now)/2] ^= 1
-		if err := os.WriteFile(at, now, 0o600); err != nil {
-			t.Fatal(err)
+		for _, f := range files {
+			at := filepath.Join(o.To.String(), f.Name)
+			was, err := os.ReadFile(at)
+			if err != nil {
+				t.Fatal(err)
+			}
+			now := append([]byte(nil), was...)
+			now[len(now)/2] ^= 1
+			if err := os.WriteFile(at, now, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			faults, err := Verify(t.Context(), list(t, o.To)[0], func(int64, int64) {})
+			if err != nil || len(faults) != 1 || !strings.Contains(faults[0].File+faults[0].What, f.Name) {
+				t.Errorf("%s was changed: %v, %v", f.Name, faults, err)
+			}
+			into := nodetest.Settings(t, 1)
+			if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), f.Name) {
+				t.Errorf("%s was changed, and restored: %v", f.Name, err)
+			}
+			if left, err := os.ReadDir(into.Data); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 1 {
+				t.Errorf("a refused restore has left %v, %v", left, err)
+			}
+			if err := os.WriteFile(at, was, 0o600); err != nil {
+				t.Fatal(err)
+			}
 		}
-		faults, err := Verify(t.Context(), list(t, o.To)[0], func(int64, int64) {})
-		if err != nil || len(faults) != 1 || !strings.Contains(faults[0].File+faults[0].What, f.Name) {
-			t.Errorf("%s was changed: %v, %v", f.Name, faults, err)
-		}
-		into := nodetest.Settings(t, 1)
-		if _, err := restored(t, o.To, time.Time{}, into); err == nil || !strings.Contains(err.Error(), f.Name) {
-			t.Errorf("%s was changed, and restored: %v", f.Name, err)
-		}
-		if left, err := os.ReadDir(into.Data); err != nil && !errors.Is(err, os.ErrNotExist) || len(left) > 1 {
-			t.Errorf("a refused restore has left %v, %v", left, err)
-		}
-		if err := os.WriteFile(at, was, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	})
 }

@@ -3,12 +3,12 @@ package backup
 import (
 	"context"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/platform"
 )
 
 // quick has short intervals, for tests.
@@ -26,7 +27,8 @@ var quick = Pace{
 
 func options(t *testing.T, c config.Config) node.Options {
 	return node.Options{
-		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler), FS: nodetest.Host().FS,
+		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
+		Network: nodetest.Host().Network, FS: nodetest.Host().FS,
 		Fatal: func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
 		Gauges: func() alarm.Reading {
 			return alarm.Reading{MemoryTotal: 1 << 40, DiskTotal: 1 << 40, DiskFree: 1 << 40}
@@ -59,9 +61,10 @@ func source(t *testing.T) (config.Config, RunOptions) {
 		t.Fatal(err)
 	}
 	return c, RunOptions{
+		Host:      nodetest.Host(),
 		Sources:   []string{c.Link},
 		TokenFile: c.LinkServeTokenFile,
-		To:        folder{vfs.Default, t.TempDir()},
+		To:        folder{nodetest.Host().FS, t.TempDir()},
 		Version:   "test",
 		Pace:      quick,
 		Logger:    slog.New(slog.DiscardHandler),
@@ -113,4 +116,17 @@ func restored(t *testing.T, p Place, at time.Time, c config.Config) (standby.Res
 func stopped(n *node.Node) bool {
 	err := n.Ready()
 	return err != nil && err.Error() == "node is stopping"
+}
+
+// serveHTTP serves handler at an address of host until the test ends, and returns the bound address.
+func serveHTTP(t *testing.T, host platform.Host, address string, handler http.HandlerFunc) string {
+	t.Helper()
+	listener, err := host.Listen("tcp", address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler}}
+	s.Start()
+	t.Cleanup(s.Close)
+	return listener.Addr().String()
 }

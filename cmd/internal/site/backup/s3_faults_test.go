@@ -90,73 +90,77 @@ func stallEveryKindOfTransfer(t *testing.T) {
 }
 
 func TestOnlyAbandonedUploadsAreRemoved(t *testing.T) {
-	store(t, nil)
-	b := open(t, "s3://kept/here").(*bucket)
-	ours := "here/" + snapshotName(newID(time.Now()), 1)
-	for _, key := range []string{ours, "here/not-a-backup/file", "elsewhere/" + snapshotName(newID(time.Now()), 1)} {
-		if _, err := b.client.NewMultipartUpload(t.Context(), b.name, key, minio.PutObjectOptions{}); err != nil {
-			t.Fatal(err)
+	nodetest.Simulate(t, func(t *testing.T) {
+		store(t, nil)
+		b := open(t, "s3://kept/here").(*bucket)
+		ours := "here/" + snapshotName(newID(time.Now()), 1)
+		for _, key := range []string{ours, "here/not-a-backup/file", "elsewhere/" + snapshotName(newID(time.Now()), 1)} {
+			if _, err := b.client.NewMultipartUpload(t.Context(), b.name, key, minio.PutObjectOptions{}); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, step := range []struct {
-		after time.Duration
-		left  int
-	}{{abandonedAfter / 2, 3}, {2 * abandonedAfter, 2}} {
-		newest := &Backup{seeds: []File{{Written: time.Now().Add(step.after)}}}
-		if err := b.abortAbandoned(t.Context(), []*Backup{newest}); err != nil {
-			t.Fatal(err)
+		for _, step := range []struct {
+			after time.Duration
+			left  int
+		}{{abandonedAfter / 2, 3}, {2 * abandonedAfter, 2}} {
+			newest := &Backup{seeds: []File{{Written: time.Now().Add(step.after)}}}
+			if err := b.abortAbandoned(t.Context(), []*Backup{newest}); err != nil {
+				t.Fatal(err)
+			}
+			page, err := b.client.ListMultipartUploads(t.Context(), b.name, "", "", "", "", 10)
+			if err != nil || len(page.Uploads) != step.left {
+				t.Errorf("after %v there are %+v, want %d: %v", step.after, page.Uploads, step.left, err)
+			}
 		}
-		page, err := b.client.ListMultipartUploads(t.Context(), b.name, "", "", "", "", 10)
-		if err != nil || len(page.Uploads) != step.left {
-			t.Errorf("after %v there are %+v, want %d: %v", step.after, page.Uploads, step.left, err)
-		}
-	}
+	})
 }
 
 func TestFollowingGoesOnWhileOldBackupsAreDeletedInBulk(t *testing.T) {
-	var deletes atomic.Int64
-	resume := make(chan struct{})
-	store(t, func(_ http.ResponseWriter, r *http.Request) bool {
-		if r.Method == http.MethodDelete || r.URL.Query().Has("delete") {
-			deletes.Add(1)
-			select {
-			case <-resume:
-			case <-t.Context().Done():
+	nodetest.Simulate(t, func(t *testing.T) {
+		var deletes atomic.Int64
+		resume := make(chan struct{})
+		store(t, func(_ http.ResponseWriter, r *http.Request) bool {
+			if r.Method == http.MethodDelete || r.URL.Query().Has("delete") {
+				deletes.Add(1)
+				select {
+				case <-resume:
+				case <-t.Context().Done():
+				}
 			}
-		}
-		return false
-	})
-	c, o := source(t)
-	o.To = open(t, "s3://kept")
-	n := start(t, c)
-	take(t, o)
-	newest := take(t, o)
-	o.Follow = true
-	o.Keep = 1
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	running.Go(func() { _, _ = Run(ctx, o) })
-	nodetest.Eventually(t, "pruning has begun", func() bool { return deletes.Load() > 0 })
-	files := list(t, o.To)[1].Files
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	nodetest.Eventually(t, "the backup has resumed", func() bool {
-		for _, b := range list(t, o.To) {
-			if b.ID == newest.ID {
-				return b.Files > files
+			return false
+		})
+		c, o := source(t)
+		o.To = open(t, "s3://kept")
+		n := start(t, c)
+		take(t, o)
+		newest := take(t, o)
+		o.Follow = true
+		o.Keep = 1
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		defer running.Wait()
+		defer stop()
+		running.Go(func() { _, _ = Run(ctx, o) })
+		nodetest.Eventually(t, "pruning has begun", func() bool { return deletes.Load() > 0 })
+		files := list(t, o.To)[1].Files
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		nodetest.Eventually(t, "the backup has resumed", func() bool {
+			for _, b := range list(t, o.To) {
+				if b.ID == newest.ID {
+					return b.Files > files
+				}
 			}
+			return false
+		})
+		close(resume)
+		nodetest.Eventually(t, "the old backup is gone", func() bool {
+			files, err := List(t.Context(), o.To)
+			return err == nil && len(files) == 1
+		})
+		if deletes.Load() != 2 {
+			t.Errorf("%d requests deleted the backup, want one for the manifest and one for the rest", deletes.Load())
 		}
-		return false
 	})
-	close(resume)
-	nodetest.Eventually(t, "the old backup is gone", func() bool {
-		files, err := List(t.Context(), o.To)
-		return err == nil && len(files) == 1
-	})
-	if deletes.Load() != 2 {
-		t.Errorf("%d requests deleted the backup, want one for the manifest and one for the rest", deletes.Load())
-	}
 }
 
 // countingPlace has empty files and counts how many were opened.
@@ -191,44 +195,46 @@ func TestPiecesAreFetchedAheadWithinBounds(t *testing.T) {
 }
 
 func TestEveryNodeShowsTheAgeOfTheLastBackupAlsoAfterARestart(t *testing.T) {
-	first, o := source(t)
-	settings := nodetest.Together(t, 2)
-	settings[0].Link, settings[0].LinkServeTokenFile = first.Link, first.LinkServeTokenFile
-	halt := func(n *node.Node, c config.Config) { // without a majority an orderly stop would wait in vain
-		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-		defer cancel()
-		if stopped(n) {
-			return
+	nodetest.Simulate(t, func(t *testing.T) {
+		first, o := source(t)
+		settings := nodetest.Together(t, 2)
+		settings[0].Link, settings[0].LinkServeTokenFile = first.Link, first.LinkServeTokenFile
+		halt := func(n *node.Node, c config.Config) { // without a majority an orderly stop would wait in vain
+			ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+			defer cancel()
+			if stopped(n) {
+				return
+			}
+			_ = n.Stop(ctx)
+			nodetest.Eventually(t, "the node has released its directory", func() bool { // Stop may return earlier
+				dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: entry.Level})
+				return err == nil && dir.Close() == nil
+			})
 		}
-		_ = n.Stop(ctx)
-		nodetest.Eventually(t, "the node has released its directory", func() bool { // Stop may return earlier
-			dir, err := datadir.Open(nil, c.Data, datadir.Program{Level: entry.Level})
-			return err == nil && dir.Close() == nil
-		})
-	}
-	launch := func(c config.Config) *node.Node {
-		n, err := node.Start(t.Context(), options(t, c))
-		if err != nil {
-			t.Fatal(err)
+		launch := func(c config.Config) *node.Node {
+			n, err := node.Start(t.Context(), options(t, c))
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { halt(n, c) })
+			return n
 		}
-		t.Cleanup(func() { halt(n, c) })
-		return n
-	}
-	knows := func(n *node.Node) bool { return n.Management().Cluster().BackupAge != nil }
-	asked, other := launch(settings[0]), launch(settings[1])
-	nodetest.Ready(t, asked, other)
-	if knows(asked) {
-		t.Error("a backup is known before the first")
-	}
-	take(t, o)
-	nodetest.Eventually(t, "both nodes know the backup", func() bool { return knows(asked) && knows(other) })
-	if _, metrics := nodetest.Ask(t, other, "/metrics"); !strings.Contains(metrics, "\nunderstudy_backup_age_seconds ") ||
-		strings.Contains(metrics, "backup_age_seconds +Inf") {
-		t.Error("the metric has no age")
-	}
-	halt(other, settings[1])
-	halt(asked, settings[0])
-	if !knows(launch(settings[1])) {
-		t.Error("a restart forgets the backup")
-	}
+		knows := func(n *node.Node) bool { return n.Management().Cluster().BackupAge != nil }
+		asked, other := launch(settings[0]), launch(settings[1])
+		nodetest.Ready(t, asked, other)
+		if knows(asked) {
+			t.Error("a backup is known before the first")
+		}
+		take(t, o)
+		nodetest.Eventually(t, "both nodes know the backup", func() bool { return knows(asked) && knows(other) })
+		if _, metrics := nodetest.Ask(t, other, "/metrics"); !strings.Contains(metrics, "\nunderstudy_backup_age_seconds ") ||
+			strings.Contains(metrics, "backup_age_seconds +Inf") {
+			t.Error("the metric has no age")
+		}
+		halt(other, settings[1])
+		halt(asked, settings[0])
+		if !knows(launch(settings[1])) {
+			t.Error("a restart forgets the backup")
+		}
+	})
 }

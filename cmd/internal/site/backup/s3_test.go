@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/http/httptest"
 	"os"
 	"strings"
 	"sync"
@@ -25,30 +24,24 @@ const secretKey = "a-secret-that-is-nowhere"
 // The server skips a request if fault, which may be nil, has handled it and returns true.
 func store(t *testing.T, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
-	storeOn(t, platform.Host{}, "127.0.0.1:0", fault)
+	storeOn(t, nodetest.Host(), "127.0.0.1:0", fault)
 }
 
 // storeOn is like store, but listens on the given host and address.
 func storeOn(t *testing.T, host platform.Host, address string, fault func(w http.ResponseWriter, r *http.Request) bool) {
 	t.Helper()
-	listener, err := host.Listen("tcp", address)
-	if err != nil {
-		t.Fatal(err)
-	}
 	back := s3mem.New()
 	if err := back.CreateBucket("kept"); err != nil {
 		t.Fatal(err)
 	}
 	serve := gofakes3.New(back).Server()
-	s := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	address = serveHTTP(t, host, address, func(w http.ResponseWriter, r *http.Request) {
 		if fault == nil || !fault(w, r) {
 			serve.ServeHTTP(w, r)
 		}
-	})}}
-	s.Start()
-	t.Cleanup(s.Close)
+	})
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL":            s.URL,
+		"AWS_ENDPOINT_URL":            "http://" + address,
 		"AWS_ENDPOINT_URL_S3":         "",
 		"AWS_REGION":                  "us-east-1",
 		"AWS_ACCESS_KEY_ID":           "who",
@@ -61,7 +54,7 @@ func storeOn(t *testing.T, host platform.Host, address string, fault func(w http
 
 func open(t *testing.T, where string) Place {
 	t.Helper()
-	p, err := Open(t.Context(), where)
+	p, err := PlaceOptions{Host: nodetest.Host()}.Open(t.Context(), where)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -71,79 +64,85 @@ func open(t *testing.T, where string) Place {
 // The S3 server refuses every tenth request with 503, and cuts off the first download of each
 // snapshot.
 func TestABackupGoesToAnS3StoreAndBackThroughItsTroubles(t *testing.T) {
-	var asked atomic.Int64
-	var broken sync.Map
-	store(t, func(w http.ResponseWriter, r *http.Request) bool {
-		n := asked.Add(1)
-		_, before := broken.LoadOrStore(r.Method+r.URL.Path, true)
-		switch {
-		case n%10 == 0:
-			http.Error(w, "slow down", http.StatusServiceUnavailable)
-			return true
-		case r.Method == http.MethodGet && strings.Contains(r.URL.Path, "snapshot") && !before:
-			w.Header().Set("Content-Length", "1000")
-			w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
-			w.WriteHeader(http.StatusOK)
-			return true // the announced body is never sent
+	nodetest.Simulate(t, func(t *testing.T) {
+		var asked atomic.Int64
+		var broken sync.Map
+		store(t, func(w http.ResponseWriter, r *http.Request) bool {
+			n := asked.Add(1)
+			_, before := broken.LoadOrStore(r.Method+r.URL.Path, true)
+			switch {
+			case n%10 == 0:
+				http.Error(w, "slow down", http.StatusServiceUnavailable)
+				return true
+			case r.Method == http.MethodGet && strings.Contains(r.URL.Path, "snapshot") && !before:
+				w.Header().Set("Content-Length", "1000")
+				w.Header().Set("Last-Modified", time.Now().UTC().Format(http.TimeFormat))
+				w.WriteHeader(http.StatusOK)
+				return true // the announced body is never sent
+			}
+			return false
+		})
+		c, o := source(t)
+		o.To = open(t, "s3://kept/some/where/")
+		n := start(t, c)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		b := take(t, o)
+		l := list(t, open(t, "s3://kept/some/where"))
+		if len(l) != 1 || l[0].ID != b.ID || l[0].State != Whole {
+			t.Fatalf("%+v", l)
 		}
-		return false
+		if others := list(t, open(t, "s3://kept")); len(others) != 0 {
+			t.Errorf("elsewhere there are %+v", others)
+		}
+		if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); err != nil || len(faults) > 0 {
+			t.Errorf("%v, %v", faults, err)
+		}
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("got %q", body)
+		}
 	})
-	c, o := source(t)
-	o.To = open(t, "s3://kept/some/where/")
-	n := start(t, c)
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	b := take(t, o)
-	l := list(t, open(t, "s3://kept/some/where"))
-	if len(l) != 1 || l[0].ID != b.ID || l[0].State != Whole {
-		t.Fatalf("%+v", l)
-	}
-	if others := list(t, open(t, "s3://kept")); len(others) != 0 {
-		t.Errorf("elsewhere there are %+v", others)
-	}
-	if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); err != nil || len(faults) > 0 {
-		t.Errorf("%v, %v", faults, err)
-	}
-	to, _ := restoreTo(t, o.To, time.Time{})
-	if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-		t.Errorf("got %q", body)
-	}
 }
 
 func TestAnS3StoreThatCannotBeUsedIsToldAboutWithoutItsSecret(t *testing.T) {
-	store(t, nil)
-	refused := func(where string, says string) {
-		t.Helper()
-		_, err := Open(t.Context(), where)
-		if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), secretKey) {
-			t.Errorf("%s: %v, want %q", where, err, says)
+	nodetest.Simulate(t, func(t *testing.T) {
+		store(t, nil)
+		refused := func(where string, says string) {
+			t.Helper()
+			_, err := PlaceOptions{Host: nodetest.Host()}.Open(t.Context(), where)
+			if err == nil || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), secretKey) {
+				t.Errorf("%s: %v, want %q", where, err, says)
+			}
 		}
-	}
-	refused("s3://", "names no bucket")
-	refused("s3://who:"+secretKey+"@kept/x", "takes no credentials")
-	refused("s3://who:a/"+secretKey+"@kept", "takes no credentials")
-	refused("s3://missing/x", "the bucket missing does not exist")
-	t.Setenv("AWS_ENDPOINT_URL", "host:9000")
-	refused("s3://kept", "AWS_ENDPOINT_URL must have")
-	t.Setenv("AWS_ACCESS_KEY_ID", "")
-	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
-	refused("s3://kept", "AWS_ACCESS_KEY_ID")
+		refused("s3://", "names no bucket")
+		refused("s3://who:"+secretKey+"@kept/x", "takes no credentials")
+		refused("s3://who:a/"+secretKey+"@kept", "takes no credentials")
+		refused("s3://missing/x", "the bucket missing does not exist")
+		t.Setenv("AWS_ENDPOINT_URL", "host:9000")
+		refused("s3://kept", "AWS_ENDPOINT_URL must have")
+		t.Setenv("AWS_ACCESS_KEY_ID", "")
+		t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+		refused("s3://kept", "AWS_ACCESS_KEY_ID")
+	})
 }
 
 func TestAStoreThatTakesNothingEndsTheBackupAndSaysWhich(t *testing.T) {
-	store(t, func(w http.ResponseWriter, r *http.Request) bool {
-		if r.Method == http.MethodPut {
-			http.Error(w, `<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>`, http.StatusForbidden)
+	nodetest.Simulate(t, func(t *testing.T) {
+		store(t, func(w http.ResponseWriter, r *http.Request) bool {
+			if r.Method == http.MethodPut {
+				http.Error(w, `<Error><Code>AccessDenied</Code><Message>Access Denied</Message></Error>`, http.StatusForbidden)
+			}
+			return r.Method == http.MethodPut
+		})
+		c, o := source(t)
+		o.To = open(t, "s3://kept")
+		start(t, c)
+		if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "s3://kept/") ||
+			!strings.Contains(err.Error(), "Access Denied") {
+			t.Errorf("%v", err)
 		}
-		return r.Method == http.MethodPut
+		if _, err := o.To.Open(context.Background(), "nothing"); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("a file that is not there: %v", err)
+		}
 	})
-	c, o := source(t)
-	o.To = open(t, "s3://kept")
-	start(t, c)
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "s3://kept/") ||
-		!strings.Contains(err.Error(), "Access Denied") {
-		t.Errorf("%v", err)
-	}
-	if _, err := o.To.Open(context.Background(), "nothing"); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("a file that is not there: %v", err)
-	}
 }

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -13,83 +12,87 @@ import (
 )
 
 func TestNoConfirmWaitsForABackup(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	nodetest.Call(t, n, "PUT", "/api/policies/%2F/safe",
-		`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`, 201)
-	o.Pace.Mark = 50 * time.Millisecond
-	end := follow(t, o)
-	for range 3 { // with a standby, confirms would begin to wait within a second
-		reaches(t, o.To)
-		time.Sleep(500 * time.Millisecond)
-	}
-	end()
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "nobody has to have it")
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		nodetest.Call(t, n, "PUT", "/api/policies/%2F/safe",
+			`{"pattern":".*","apply-to":"vhost","definition":{"link-confirm":"sync","link-on-loss":"block"}}`, 201)
+		o.Pace.Mark = 50 * time.Millisecond
+		end := follow(t, o)
+		for range 3 { // with a standby, confirms would begin to wait within a second
+			reaches(t, o.To)
+			time.Sleep(500 * time.Millisecond)
+		}
+		end()
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "nobody has to have it")
+	})
 }
 
 // The run has the addresses of both clusters, and backs up whichever is the primary.
 func TestABackupFollowsATakeOverWithAnotherBackup(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = 50 * time.Millisecond
-	c.LinkFenceTokenFile = c.LinkServeTokenFile
-	s := nodetest.Settings(t, 1)
-	s.Data += "-standby"
-	s.Link, s.LinkServeTokenFile = loopback.Addresses(t, 1)[0], c.LinkServeTokenFile
-	s.LinkSource = c.Link
-	s.LinkTokenFile = c.LinkServeTokenFile
-	s.Standby = true
-	n, m := start(t, c), start(t, s)
-	nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
-	o.Sources = append(o.Sources, s.Link)
-	end := follow(t, o)
-	before := reaches(t, o.To)
-	if before.Cluster != n.ClusterID() {
-		t.Errorf("%+v is of a standby", before)
-	}
-	nodetest.Call(t, m, "POST", "/api/link/switchover", "{}", 200)
-	nodetest.Eventually(t, "the cluster that serves is backed up", func() bool {
-		l := list(t, o.To)
-		last := l[len(l)-1]
-		return last.State == Whole && last.Cluster == m.ClusterID() && last.manifest.Former == before.Cluster
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		c.LinkFenceTokenFile = c.LinkServeTokenFile
+		s := nodetest.Settings(t, 1)
+		s.Data += "-standby"
+		s.Link, s.LinkServeTokenFile = loopback.Addresses(t, 1)[0], c.LinkServeTokenFile
+		s.LinkSource = c.Link
+		s.LinkTokenFile = c.LinkServeTokenFile
+		s.Standby = true
+		n, m := start(t, c), start(t, s)
+		nodetest.Send(t, nodetest.Dial(t, n), "work", "1")
+		o.Sources = append(o.Sources, s.Link)
+		end := follow(t, o)
+		before := reaches(t, o.To)
+		if before.Cluster != n.ClusterID() {
+			t.Errorf("%+v is of a standby", before)
+		}
+		nodetest.Call(t, m, "POST", "/api/link/switchover", "{}", 200)
+		nodetest.Eventually(t, "the cluster that serves is backed up", func() bool {
+			l := list(t, o.To)
+			last := l[len(l)-1]
+			return last.State == Whole && last.Cluster == m.ClusterID() && last.manifest.Former == before.Cluster
+		})
+		end()
+		to, _ := restoreTo(t, o.To, time.Time{})
+		if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
+			t.Errorf("got %q", body)
+		}
 	})
-	end()
-	to, _ := restoreTo(t, o.To, time.Time{})
-	if body := nodetest.Take(t, nodetest.Dial(t, start(t, to)), "work"); body != "1" {
-		t.Errorf("got %q", body)
-	}
 }
 
 func TestASourceKeepsNothingForABackupThatIsWhole(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	n := start(t, c)
-	end := follow(t, o)
-	reaches(t, o.To)
-	if l := n.Site().Link(); len(l.Holds) != 1 || !wire.IsBackup(l.Holds[0].Name) || !l.Holds[0].Holding || l.Level.HeldBy != "" {
-		t.Errorf("while it follows: %+v, %+v", l.Holds, l.Level)
-	}
-	end()
-	followed := n.Site().Link().Holds
-	take(t, o)
-	if l := n.Site().Link(); len(l.Holds) != 1 || l.Holds[0].Name != followed[0].Name {
-		t.Errorf("a backup that is whole has left %+v", l.Holds)
-	}
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		n := start(t, c)
+		end := follow(t, o)
+		reaches(t, o.To)
+		if l := n.Site().Link(); len(l.Holds) != 1 || !wire.IsBackup(l.Holds[0].Name) || !l.Holds[0].Holding || l.Level.HeldBy != "" {
+			t.Errorf("while it follows: %+v, %+v", l.Holds, l.Level)
+		}
+		end()
+		followed := n.Site().Link().Holds
+		take(t, o)
+		if l := n.Site().Link(); len(l.Holds) != 1 || l.Holds[0].Name != followed[0].Name {
+			t.Errorf("a backup that is whole has left %+v", l.Holds)
+		}
+	})
 }
 
 func TestASourceThatDoesNotKnowBackupsIsToldNothingAndRefused(t *testing.T) {
-	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var b wire.Beat
-		if err := wire.ReadJSON(r.Body, &b); err != nil || r.URL.Path != wire.PathBeat || len(b.Positions) > 0 {
-			t.Errorf("%s with %+v, %v", r.URL.Path, b, err)
+	nodetest.Simulate(t, func(t *testing.T) {
+		old := serveHTTP(t, nodetest.Host(), "127.0.0.1:0", func(w http.ResponseWriter, r *http.Request) {
+			var b wire.Beat
+			if err := wire.ReadJSON(r.Body, &b); err != nil || r.URL.Path != wire.PathBeat || len(b.Positions) > 0 {
+				t.Errorf("%s with %+v, %v", r.URL.Path, b, err)
+			}
+			wire.WriteJSON(w, 200, wire.BeatAnswer{Cluster: "old", Node: 1, Role: "primary"})
+		})
+		_, o := source(t)
+		o.Sources = []string{old}
+		if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "upgrade the cluster first") {
+			t.Errorf("it was backed up: %v", err)
 		}
-		wire.WriteJSON(w, 200, wire.BeatAnswer{Cluster: "old", Node: 1, Role: "primary"})
-	}))
-	defer old.Close()
-	_, o := source(t)
-	o.Sources = []string{old.Listener.Addr().String()}
-	if _, err := Run(t.Context(), o); err == nil || !strings.Contains(err.Error(), "upgrade the cluster first") {
-		t.Errorf("it was backed up: %v", err)
-	}
+	})
 }

@@ -13,38 +13,39 @@ import (
 
 // Some of the stream's messages are in the snapshot, and the others in the log after it.
 func TestARestoredStreamIsReadFromItsFirstMessageOn(t *testing.T) {
-	t.Parallel() // it waits for the most part
-	c, o := source(t)
-	o.Pace.Mark = 50 * time.Millisecond
-	n := start(t, c)
-	client := nodetest.Dial(t, n)
-	ch, err := client.Channel()
-	if err == nil {
-		_, err = ch.QueueDeclare("log", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
-	}
-	if err == nil {
-		err = ch.Confirm(false)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	send := func(from, to int) {
-		t.Helper()
-		for i := from; i < to; i++ {
-			d, err := ch.PublishWithDeferredConfirm("", "log", false, false, amqp.Publishing{Body: fmt.Append(nil, i)})
-			if err != nil || !d.Wait() {
-				t.Fatalf("message %d: %v", i, err)
+	nodetest.Simulate(t, func(t *testing.T) {
+		c, o := source(t)
+		o.Pace.Mark = 50 * time.Millisecond
+		n := start(t, c)
+		client := nodetest.Dial(t, n)
+		ch, err := client.Channel()
+		if err == nil {
+			_, err = ch.QueueDeclare("log", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
+		}
+		if err == nil {
+			err = ch.Confirm(false)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		send := func(from, to int) {
+			t.Helper()
+			for i := from; i < to; i++ {
+				d, err := ch.PublishWithDeferredConfirm("", "log", false, false, amqp.Publishing{Body: fmt.Append(nil, i)})
+				if err != nil || !d.Wait() {
+					t.Fatalf("message %d: %v", i, err)
+				}
 			}
 		}
-	}
-	send(0, 20)
-	end := follow(t, o)
-	reaches(t, o.To)
-	send(20, 40)
-	end()
+		send(0, 20)
+		end := follow(t, o)
+		reaches(t, o.To)
+		send(20, 40)
+		end()
 
-	to, _ := restoreTo(t, o.To, time.Time{})
-	reads(t, start(t, to), 40)
+		to, _ := restoreTo(t, o.To, time.Time{})
+		reads(t, start(t, to), 40)
+	})
 }
 
 func reads(t *testing.T, n *node.Node, messages int) {
