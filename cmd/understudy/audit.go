@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func auditCommand() *cobra.Command {
@@ -16,7 +17,7 @@ func auditCommand() *cobra.Command {
 			columns := []string{"TIME", "NODE", "EVENT", "BY", "ABOUT", "VHOST", "FROM", "PRINCIPAL", "TEXT"}
 			return list(c, fmt.Sprintf("/api/audit?count=%d&changes=%v", count, changes), columns, func(x api.AuditLine) []any {
 				return []any{
-					moment(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer),
+					console.Time(x.Time.UnixMilli()), x.Node, x.Event, orDash(x.By), orDash(x.User), orDash(x.Vhost), orDash(x.Peer),
 					orDash(x.Principal), orDash(x.Text),
 				}
 			})

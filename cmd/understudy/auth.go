@@ -15,6 +15,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/internal/textfile"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -67,14 +68,14 @@ func explainLogin() *cobra.Command {
 				return err
 			}
 			if x.Password = secretOf(raw, x.Username == ""); x.Password == "" {
-				return usageError{errors.New("standard input is empty: pipe in a token, or the password of USER")}
+				return console.Usagef("standard input is empty: pipe in a token, or the password of USER")
 			}
-			response, err := c.do(http.MethodPost, "/api/auth/explain", x)
+			response, err := c.Do(http.MethodPost, "/api/auth/explain", x)
 			if err != nil {
 				return err
 			}
 			var e api.Explanation
-			if err := c.decode(response, &e); err != nil {
+			if err := c.Decode(response, &e); err != nil {
 				return err
 			}
 			if c.json {
@@ -151,7 +152,7 @@ func setRules() *cobra.Command {
 		2, func(c *client, path string, args []string) error {
 			from := cmd.InOrStdin()
 			if strings.HasPrefix(strings.TrimSpace(args[1]), "{") {
-				return usageError{errors.New("the rules may contain secrets: give a file, or - and standard input")}
+				return console.Usagef("the rules may contain secrets: give a file, or - and standard input")
 			} else if args[1] != "-" {
 				f, err := os.Open(args[1])
 				if err != nil {
@@ -167,7 +168,7 @@ func setRules() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%s: %w", args[1], err)
 			}
-			return put(c, path, api.GlobalParameter{Name: args[0], Value: raw})
+			return c.Put(path, api.GlobalParameter{Name: args[0], Value: raw})
 		})
 	cmd.Long = "Set the global parameter with a backend's rules. They are replicated, also to a standby, and apply to open connections at once."
 	cmd.Example = `  echo '{"resource_server_id":"rabbitmq","issuer":"https://id.example.com/realms/main"}' | understudy auth set oauth2 -`
@@ -178,7 +179,7 @@ func showRules() *cobra.Command {
 	return rulesVerb("show oauth2|ldap", "Print a backend's rules, without their secrets",
 		1, func(c *client, _ string, args []string) error {
 			var all []api.GlobalParameter
-			if err := c.fetch("/api/global-parameters", &all); err != nil {
+			if err := c.Fetch("/api/global-parameters", &all); err != nil {
 				return err
 			}
 			for _, p := range all {
@@ -196,6 +197,6 @@ func showRules() *cobra.Command {
 func clearRules() *cobra.Command {
 	return rulesVerb("clear oauth2|ldap", "Remove a backend's rules, which closes the connections of its users",
 		1, func(c *client, path string, _ []string) error {
-			return remove(c, path)
+			return c.Delete(path)
 		})
 }

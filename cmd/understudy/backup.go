@@ -7,20 +7,17 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/signal"
 	"slices"
-	"syscall"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
-	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
 
 func backupCommand() *cobra.Command {
@@ -40,11 +37,8 @@ from age-keygen work too. Keep the private key away from the cluster and from it
 		if err != nil {
 			return err
 		}
-		if *asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"public_key": public, "private_key": private})
-		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "# public key: %s\n%s\n", public, private)
-		return err
+		return printResult(cmd.OutOrStdout(), *asJSON, map[string]string{"public_key": public, "private_key": private},
+			"# public key: %s\n%s", public, private)
 	}
 	return cmd
 }
@@ -55,15 +49,10 @@ func identityFlag(cmd *cobra.Command) func() (backup.Identities, error) {
 	return func() (backup.Identities, error) {
 		ids, err := backup.ReadIdentities(*path)
 		if err != nil {
-			err = usageError{fmt.Errorf("--identity-file: %w", err)}
+			err = console.Usagef("--identity-file: %w", err)
 		}
 		return ids, err
 	}
-}
-
-// interruptible returns a context that a signal cancels.
-func interruptible(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	return signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM)
 }
 
 func backupRunCommand() *cobra.Command {
@@ -105,43 +94,38 @@ the cluster encrypts its own files.`,
 		}
 		switch {
 		case err != nil:
-			return usageError{fmt.Errorf("--source: %w", err)}
+			return console.Usagef("--source: %w", err)
 		case *to == "":
-			return usageError{errors.New("--to must name the destination directory, or s3://BUCKET/PATH")}
+			return console.Usagef("--to must name the destination directory, or s3://BUCKET/PATH")
 		case o.Keep < 0:
-			return usageError{errors.New("--keep: expected a number of backups, or 0 to keep all")}
+			return console.Usagef("--keep: expected a number of backups, or 0 to keep all")
 		case f.Changed("encrypt-to") && len(*recipients) == 0:
-			return usageError{errors.New("--encrypt-to is empty: name an age public key, or leave the flag out for an unencrypted backup")}
+			return console.Usagef("--encrypt-to is empty: name an age public key, or leave the flag out for an unencrypted backup")
 		}
 		if o.EncryptTo, err = backup.ParseRecipients(*recipients); err != nil {
-			return usageError{fmt.Errorf("--encrypt-to: %w", err)}
+			return console.Usagef("--encrypt-to: %w", err)
 		}
-		ctx, stop := interruptible(cmd)
+		ctx, stop := console.Interruptible(cmd.Context())
 		defer stop()
 		if o.To, err = open(ctx, *to); err != nil {
-			return usageError{fmt.Errorf("--to: %w", err)}
+			return console.Usagef("--to: %w", err)
 		}
 		level := "warn"
 		if o.Follow {
 			level = "info"
 		}
-		if o.Logger, err = telemetry.NewLogger(os.Stderr, level, "text"); err != nil {
-			return err
-		}
+		o.Logger = stderrLogger(level)
 		if o.TLS, err = standby.ClientTLS(files, o.Logger); err != nil {
-			return usageError{err}
+			return console.Usage(err)
 		}
-		o.Progress = progress(os.Stderr, "snapshots")
+		o.Progress = console.Progress(os.Stderr, "snapshots")
 		b, err := backup.Run(ctx, o)
 		if err != nil || b == nil {
 			return err
 		}
-		if asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(b)
-		}
-		_, err = fmt.Fprintf(cmd.OutOrStdout(), "Backup %s of cluster %s is in %s: %s, recovery point %s.\n",
-			b.ID, b.Cluster, o.To, inBytes(b.Bytes), instant(b.Until))
-		return err
+		return printResult(cmd.OutOrStdout(), asJSON, b,
+			"Backup %s of cluster %s is in %s: %s, recovery point %s.",
+			b.ID, b.Cluster, o.To, console.Bytes(b.Bytes), instant(b.Until))
 	}
 	return cmd
 }
@@ -158,13 +142,11 @@ func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (bac
 	var o backup.PlaceOptions
 	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout,
 		"retry an S3 request that transfers no data for this long")
-	return func(ctx context.Context, where string) (_ backup.Place, err error) {
+	return func(ctx context.Context, where string) (backup.Place, error) {
 		if o.StallTimeout <= 0 || o.StallTimeout > stallTimeoutMax {
 			return nil, fmt.Errorf("--s3-stall-timeout must be above 0 and at most %v", stallTimeoutMax)
 		}
-		if o.Logger, err = telemetry.NewLogger(os.Stderr, "info", "text"); err != nil {
-			return nil, err
-		}
+		o.Logger = stderrLogger("info")
 		return o.Open(ctx, where)
 	}
 }
@@ -187,11 +169,11 @@ func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*ba
 	open := placeFlags(cmd)
 	return func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 		if *from == "" {
-			return nil, nil, usageError{errors.New("--from must name the directory with the backups, or s3://BUCKET/PATH")}
+			return nil, nil, console.Usagef("--from must name the directory with the backups, or s3://BUCKET/PATH")
 		}
 		p, err := open(ctx, *from)
 		if err != nil {
-			return nil, nil, usageError{fmt.Errorf("--from: %w", err)}
+			return nil, nil, console.Usagef("--from: %w", err)
 		}
 		list, err := backup.List(ctx, p)
 		return p, list, err
@@ -205,7 +187,7 @@ func backupListCommand() *cobra.Command {
 	from := fromFlag(cmd)
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		ctx, stop := interruptible(cmd)
+		ctx, stop := console.Interruptible(cmd.Context())
 		defer stop()
 		_, list, err := from(ctx)
 		if err != nil {
@@ -220,7 +202,7 @@ func backupListCommand() *cobra.Command {
 			if len(b.EncryptedTo) > 0 {
 				state += ",encrypted"
 			}
-			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), inBytes(b.Bytes), state, b.Fault}
+			rows[i] = []any{b.ID, b.Cluster, instant(b.From), instant(b.Until), console.Bytes(b.Bytes), state, b.Fault}
 		}
 		return table(cmd.OutOrStdout(), []string{"BACKUP", "CLUSTER", "FROM", "UNTIL", "SIZE", "STATE", "WHY"}, rows)
 	}
@@ -248,7 +230,7 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 		if err != nil {
 			return err
 		}
-		ctx, stop := interruptible(cmd)
+		ctx, stop := console.Interruptible(cmd.Context())
 		defer stop()
 		p, list, err := from(ctx)
 		if err != nil {
@@ -261,7 +243,7 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 		}
 		for _, b := range list {
 			if err := b.Unlock(ids); err != nil && (*replay || f.Changed("identity-file")) {
-				return usageError{err}
+				return console.Usage(err)
 			}
 		}
 		return verify(ctx, cmd.OutOrStdout(), list, *replay, *asJSON)
@@ -278,9 +260,10 @@ type verified struct {
 func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, asJSON bool) error {
 	wrong, all := 0, []verified{}
 	for _, b := range list {
-		faults, err := backup.Verify(ctx, b, progress(os.Stderr, b.ID))
+		faults, err := backup.Verify(ctx, b, console.Progress(os.Stderr, b.ID))
 		if err == nil && len(faults) == 0 && replay {
-			if err = rehearse(ctx, b); err != nil && ctx.Err() == nil {
+			o := nodeOptions(config.Default(), stderrLogger("warn"))
+			if err = offline.TryRestore(ctx, b, o, console.Progress(os.Stderr, "replaying "+b.ID)); err != nil && ctx.Err() == nil {
 				faults = append(faults, backup.Fault{Backup: b.ID, File: b.ID, What: err.Error()})
 				err = nil
 			}
@@ -294,12 +277,12 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 			continue
 		}
 		for _, x := range faults {
-			fmt.Fprintf(out, "%s: %s\n", cell(x.File), cell(x.What))
+			fmt.Fprintf(out, "%s: %s\n", console.Cell(x.File), console.Cell(x.What))
 		}
 		if len(faults) == 0 && b.Locked() {
-			fmt.Fprintf(out, "%s has intact ciphertext: %s, %d files. It was not decrypted.\n", b.ID, inBytes(b.Bytes), b.Files)
+			fmt.Fprintf(out, "%s has intact ciphertext: %s, %d files. It was not decrypted.\n", b.ID, console.Bytes(b.Bytes), b.Files)
 		} else if len(faults) == 0 {
-			fmt.Fprintf(out, "%s is intact: %s, %d files.\n", b.ID, inBytes(b.Bytes), b.Files)
+			fmt.Fprintf(out, "%s is intact: %s, %d files.\n", b.ID, console.Bytes(b.Bytes), b.Files)
 		}
 	}
 	if asJSON {
@@ -308,25 +291,7 @@ func verify(ctx context.Context, out io.Writer, list []*backup.Backup, replay, a
 		}
 	}
 	if wrong > 0 {
-		return fmt.Errorf("verification found %s: take a new backup", counted(wrong, "fault"))
+		return fmt.Errorf("verification found %s: take a new backup", console.Counted(wrong, "fault"))
 	}
 	return nil
-}
-
-// rehearse restores a backup to a temporary directory. That of an encrypted backup is encrypted
-// with a key that is never stored.
-func rehearse(ctx context.Context, b *backup.Backup) error {
-	dir, err := os.MkdirTemp("", "understudy-verify-")
-	if err != nil {
-		return err
-	}
-	past, _, err := backup.Choose([]*backup.Backup{b}, b.ID, time.Time{}, progress(os.Stderr, "replaying "+b.ID))
-	cfg, fs := config.Default(), vfs.Default
-	if cfg.Data = dir; len(b.EncryptedTo) > 0 {
-		fs = atrest.New(fs, atrest.NewKey())
-	}
-	if err == nil {
-		_, err = restore(ctx, past, cfg, fs)
-	}
-	return errors.Join(err, os.RemoveAll(dir))
 }

@@ -2,40 +2,26 @@ package main
 
 import (
 	"context"
-	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"math"
-	"os"
-	"os/signal"
-	"strings"
-	"sync"
-	"syscall"
 	"time"
 
-	amqp "github.com/rabbitmq/amqp091-go"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/bench"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/internal/loadgen"
 )
 
 const (
-	// benchQueueExpiry removes the queues of a benchmark that was killed.
-	benchQueueExpiry = 10 * time.Minute
 	// benchMemoryMax limits the bodies that may be in flight, in bytes.
 	benchMemoryMax = 4 << 30
 	benchQueuesMax = 10_000
 )
-
-// benchmark is one run of understudy bench.
-type benchmark struct {
-	url, queueType   string
-	queues           int
-	warmup, duration time.Duration
-	traffic          loadgen.Traffic
-	status           reporter
-}
 
 func benchCommand() *cobra.Command {
 	cmd := &cobra.Command{
@@ -49,130 +35,83 @@ To measure latency, give a --rate that the broker sustains. Latency then counts 
 		Example: "  understudy bench --queues 4\n  understudy bench --rate 500 --duration 1m --json",
 		Args:    arguments(cobra.NoArgs),
 	}
-	var b benchmark
+	var b bench.Benchmark
 	f, url := cmd.Flags(), amqpFlags(cmd)
-	f.IntVar(&b.queues, "queues", 1, "number of queues")
-	f.StringVar(&b.queueType, "queue-type", "quorum", "quorum or classic; only RabbitMQ stores them differently")
-	f.DurationVar(&b.duration, "duration", 10*time.Second, "how long to measure")
-	f.DurationVar(&b.warmup, "warmup", 2*time.Second, "how long to run before measuring")
-	f.IntVar(&b.traffic.Rate, "rate", 0, "messages per second and queue (default: as many as the broker confirms)")
-	f.IntVar(&b.traffic.Window, "unconfirmed", 1000, "most unconfirmed messages per publisher")
-	f.IntVar(&b.traffic.Prefetch, "prefetch", 1000, "most unacknowledged messages per consumer")
+	f.IntVar(&b.Queues, "queues", 1, "number of queues")
+	f.StringVar(&b.QueueType, "queue-type", "quorum", "quorum or classic; only RabbitMQ stores them differently")
+	f.DurationVar(&b.Duration, "duration", 10*time.Second, "how long to measure")
+	f.DurationVar(&b.Warmup, "warmup", 2*time.Second, "how long to run before measuring")
+	f.IntVar(&b.Traffic.Rate, "rate", 0, "messages per second and queue (default: as many as the broker confirms)")
+	f.IntVar(&b.Traffic.Window, "unconfirmed", 1000, "most unconfirmed messages per publisher")
+	f.IntVar(&b.Traffic.Prefetch, "prefetch", 1000, "most unacknowledged messages per consumer")
 	size := f.String("size", "256", "size of a message's body, such as 256 or 4KiB")
 	asJSON := f.Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		b.url, b.status, b.traffic.AckEvery = *url, reporterFor(cmd), 1
-		if err := b.validate(*size); err != nil {
-			return usageError{err}
+		b.URL = *url
+		b.Status = reporterFor(cmd)
+		b.Traffic.AckEvery = 1
+		if err := validateBench(&b, *size); err != nil {
+			return console.Usage(err)
 		}
-		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+		ctx, stop := console.Interruptible(context.Background())
 		defer stop()
 		context.AfterFunc(ctx, stop) // a second signal ends the process at once
-		return withChannel(b.url, func(ch *amqp.Channel) error {
-			names, err := b.declare(ch)
-			if err == nil {
-				var result *benchResult
-				if result, err = b.run(ctx, names); err == nil {
-					err = result.print(cmd.OutOrStdout(), *asJSON)
-				}
-			}
-			warn(cmd.ErrOrStderr(), b.remove(names))
-			return err
-		})
+		warnings, err := b.Run(ctx, func(r *bench.Result) error { return printBench(cmd.OutOrStdout(), r, *asJSON) })
+		warn(cmd.ErrOrStderr(), warnings)
+		return err
 	}
 	return cmd
 }
 
-func (b *benchmark) validate(size string) error {
+func validateBench(b *bench.Benchmark, size string) error {
 	bytes, ok := units.Size(size)
 	if !ok || bytes < loadgen.StampBytes || bytes > benchMemoryMax {
 		return fmt.Errorf("--size: %q is not a size of at least %d bytes, such as 256 or 4KiB", size, loadgen.StampBytes)
 	}
-	b.traffic.Bytes = int(bytes)
+	b.Traffic.Bytes = int(bytes)
 	for _, f := range []struct {
 		name             string
 		value, low, high int
 	}{
-		{"queues", b.queues, 1, benchQueuesMax}, {"rate", b.traffic.Rate, 0, 10_000_000},
-		{"unconfirmed", b.traffic.Window, 1, math.MaxUint16}, {"prefetch", b.traffic.Prefetch, 1, math.MaxUint16},
+		{"queues", b.Queues, 1, benchQueuesMax}, {"rate", b.Traffic.Rate, 0, 10_000_000},
+		{"unconfirmed", b.Traffic.Window, 1, math.MaxUint16}, {"prefetch", b.Traffic.Prefetch, 1, math.MaxUint16},
 	} {
 		if f.value < f.low || f.value > f.high {
 			return fmt.Errorf("--%s must be from %d to %d", f.name, f.low, f.high)
 		}
 	}
 	const overhead = 64 // bytes that the client keeps per message
-	switch inFlight := int64(b.queues) * int64(b.traffic.Window+b.traffic.Prefetch) * (bytes + overhead); {
-	case b.queueType != "quorum" && b.queueType != "classic":
-		return fmt.Errorf("--queue-type: %q is neither quorum nor classic", b.queueType)
-	case b.duration <= 0 || b.warmup < 0:
+	switch inFlight := int64(b.Queues) * int64(b.Traffic.Window+b.Traffic.Prefetch) * (bytes + overhead); {
+	case b.QueueType != "quorum" && b.QueueType != "classic":
+		return fmt.Errorf("--queue-type: %q is neither quorum nor classic", b.QueueType)
+	case b.Duration <= 0 || b.Warmup < 0:
 		return errors.New("--duration must be above 0, and --warmup 0 or more")
 	case inFlight > benchMemoryMax:
 		return fmt.Errorf("%s of messages could be in flight, more than %s: lower --size, --queues, --unconfirmed or --prefetch",
-			inBytes(inFlight), inBytes(benchMemoryMax))
+			console.Bytes(inFlight), console.Bytes(benchMemoryMax))
 	}
 	return nil
 }
 
-// declare declares queues with new names. It returns those that exist, also with an error.
-func (b *benchmark) declare(ch *amqp.Channel) (names []string, err error) {
-	defer b.status.start(func() string { return "declaring " + counted(b.queues, "queue") })()
-	prefix := "understudy-bench-" + strings.ToLower(rand.Text()[:8])
-	for i := range b.queues {
-		name := fmt.Sprint(prefix, "-", i+1)
-		arguments := amqp.Table{"x-queue-type": b.queueType, "x-expires": benchQueueExpiry.Milliseconds()}
-		if _, err := ch.QueueDeclare(name, true, false, false, false, arguments); err != nil {
-			return names, fmt.Errorf("declare queue %s: %w", name, err)
+func printBench(out io.Writer, r *bench.Result, asJSON bool) error {
+	if asJSON {
+		return json.NewEncoder(out).Encode(r)
+	}
+	fmt.Fprintf(out, "%s, messages of %s, measured for %.1f s\n\n", console.Counted(r.Queues, "queue"), console.Bytes(int64(r.SizeBytes)), r.Seconds)
+	row := func(name string, rate float64, l *bench.Latency) []any {
+		cells := []any{name, fmt.Sprintf("%.0f", rate)}
+		if l == nil {
+			return append(cells, "-", "-", "-", "-", "-")
 		}
-		names = append(names, name)
-	}
-	return names, nil
-}
-
-// remove deletes the queues on a new connection, and returns a warning if some remain.
-func (b *benchmark) remove(names []string) (warnings []string) {
-	if len(names) == 0 {
-		return nil
-	}
-	defer b.status.start(func() string { return "deleting " + counted(len(names), "queue") })()
-	err := withChannel(b.url, func(ch *amqp.Channel) error {
-		for _, name := range names {
-			if _, err := ch.QueueDelete(name, false, false, false); err != nil {
-				return err
-			}
+		for _, ms := range []float64{l.P50, l.P90, l.P99, l.P999, l.Max} {
+			cells = append(cells, fmt.Sprintf("%.2f ms", ms))
 		}
-		return nil
-	})
-	if err != nil {
-		return []string{fmt.Sprintf("the queues were not all deleted, and will expire in %v: %v", benchQueueExpiry, err)}
+		return cells
 	}
-	return nil
-}
-
-// run loads the queues, and measures after the warm-up. An interrupt ends the measurement early.
-func (b *benchmark) run(interrupted context.Context, queues []string) (*benchResult, error) {
-	ctx, cancel := context.WithCancel(context.Background())
-	var clients sync.WaitGroup
-	defer clients.Wait()
-	defer cancel()
-	m := loadgen.NewMeter()
-	m.Consuming.Add(len(queues))
-	for _, queue := range queues {
-		clients.Go(func() { b.traffic.Consume(ctx, m, b.url, []string{queue}) })
+	err := table(out, []string{"STAGE", "MESSAGES/S", "P50", "P90", "P99", "P99.9", "MAX"},
+		[][]any{row("confirmed", r.ConfirmedPerSecond, r.Confirm), row("delivered", r.ConsumedPerSecond, r.Delivery)})
+	for _, note := range r.Notes {
+		fmt.Fprintln(out, "\n"+note)
 	}
-	m.Consuming.Wait()
-	for _, queue := range queues {
-		clients.Go(func() { b.traffic.Produce(ctx, m, b.url, []string{queue}) })
-	}
-	if _, err := b.watch(interrupted, m, "warming up", b.warmup); err != nil {
-		return nil, err
-	}
-	if interrupted.Err() != nil {
-		return nil, errors.New("interrupted before the measurement began")
-	}
-	m.Sampling.Store(true)
-	span, err := b.watch(interrupted, m, "measuring", b.duration)
-	if err != nil {
-		return nil, err
-	}
-	return b.result(span, m)
+	return err
 }

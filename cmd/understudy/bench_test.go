@@ -3,15 +3,11 @@ package main
 import (
 	"bufio"
 	"bytes"
-	"encoding/json"
-	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/understudy-mq/understudy/internal/loadgen"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func TestBenchMeasuresAndLeavesNoQueue(t *testing.T) {
@@ -50,28 +46,6 @@ func TestBenchMeasuresAndLeavesNoQueue(t *testing.T) {
 	leavesNothing()
 }
 
-func TestBenchSaysWhenItsFiguresMislead(t *testing.T) {
-	b := benchmark{queues: 2, duration: 10 * time.Second, traffic: loadgen.Traffic{Rate: 100, Prefetch: 10}}
-	for _, c := range []struct {
-		confirmed, consumed int64
-		want                string
-	}{
-		{0, 0, "no message was confirmed"},
-		{2000, 2000, `"confirmed_per_second":200,"consumed_per_second":200,"backlog":0,"confirm_latency_ms":null,"delivery_latency_ms":null,"notes":[]`},
-		{1000, 1000, "offered 200 messages/s were not reached"},
-		{2000, 1900, "fell 100 messages behind"},
-	} {
-		m := loadgen.NewMeter()
-		m.Confirmed.Store(c.confirmed)
-		m.Consumed.Store(c.consumed)
-		r, err := b.result(&benchSpan{took: b.duration, confirmed: c.confirmed, consumed: c.consumed}, m)
-		text, _ := json.Marshal(r)
-		if got := fmt.Sprint(string(text), err); !strings.Contains(got, c.want) {
-			t.Errorf("%s lacks %s", got, c.want)
-		}
-	}
-}
-
 func TestBenchRefusesWrongFlagsBeforeItConnects(t *testing.T) {
 	for _, flags := range []string{
 		"--size=7", "--size=many", "--size=1GiB", "--queues=0", "--rate=-1", "--unconfirmed=0",
@@ -80,7 +54,7 @@ func TestBenchRefusesWrongFlagsBeforeItConnects(t *testing.T) {
 		cmd := root()
 		cmd.SetArgs([]string{"bench", "--amqp-url=amqp://127.0.0.1:1", flags})
 		name, _, _ := strings.Cut(flags, "=")
-		if err := cmd.Execute(); !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), name) {
+		if err := cmd.Execute(); !console.IsUsage(err) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", flags, err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
@@ -60,20 +59,19 @@ func bindingVerb(name, short string, run func(c *client, path string, b api.NewB
 }
 
 func addBinding(c *client, path string, b api.NewBinding) error {
-	_, err := c.do(http.MethodPost, path, b)
-	return err
+	return c.Post(path, b)
 }
 
 // deleteBinding looks the binding up, because the API identifies it by a key that the server
 // derives.
 func deleteBinding(c *client, path string, want api.NewBinding) error {
 	var all []binding
-	if err := c.fetch(path, &all); err != nil {
+	if err := c.Fetch(path, &all); err != nil {
 		return err
 	}
 	for _, b := range all {
 		if b.RoutingKey == want.RoutingKey && maps.EqualFunc(b.Arguments, want.Arguments, sameValue) {
-			return remove(c, path+"/"+url.PathEscape(b.PropertiesKey))
+			return c.Delete(path + "/" + url.PathEscape(b.PropertiesKey))
 		}
 	}
 	return fmt.Errorf("no such binding with routing key %q and arguments %s: understudy bindings list shows the existing ones",

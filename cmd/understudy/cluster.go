@@ -12,6 +12,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func statusCommand() *cobra.Command {
@@ -22,13 +24,13 @@ func statusCommand() *cobra.Command {
 				Groups  []api.Group `json:"groups"`
 				Status  api.Status  `json:"status"`
 			}
-			if s.Status, err = c.verdict(); err != nil {
+			if s.Status, err = c.Verdict(); err != nil {
 				return err
 			}
-			if err := c.read("/api/cluster", &s.Cluster); err != nil {
+			if err := c.Fetch("/api/cluster", &s.Cluster); err != nil {
 				return err
 			}
-			if err := c.read("/api/groups", &s.Groups); err != nil {
+			if err := c.Fetch("/api/groups", &s.Groups); err != nil {
 				return err
 			}
 			if c.json {
@@ -78,28 +80,18 @@ func memberTable(c *client, members []api.Member) error {
 	rows := make([][]any, len(members))
 	for i, m := range members {
 		rows[i] = []any{
-			m.ID, m.Address, m.Role, m.Running, m.State, joined(m.Leads), strings.Join(m.Alarms, ","),
+			m.ID, m.Address, m.Role, m.Running, m.State, console.Joined(m.Leads), strings.Join(m.Alarms, ","),
 			m.Zone, m.Weight, len(m.Replicas), m.Draining,
 		}[:len(titles)]
 	}
 	return table(c.out, titles, rows)
 }
 
-// joined returns numbers with commas between them.
-func joined(ids []uint64) string {
-	texts := make([]string, len(ids))
-	for i, id := range ids {
-		texts[i] = strconv.FormatUint(id, 10)
-	}
-	return strings.Join(texts, ",")
-}
-
 func membersCommand() *cobra.Command {
 	return group("members", "List, add, drain and remove the nodes of the cluster",
 		verb("list", "List the members", cobra.NoArgs, func(c *client, _ []string) error {
 			var members []api.Member
-			printed, err := c.get("/api/cluster/members", &members)
-			if err != nil || printed {
+			if printed, err := c.get("/api/cluster/members", &members); err != nil || printed {
 				return err
 			}
 			return memberTable(c, members)
@@ -130,10 +122,9 @@ func addMember() *cobra.Command {
 	cmd := verb("add ID=HOST:PEERPORT", "Add a node as a learner; start that node with --join", cobra.ExactArgs(1),
 		func(c *client, args []string) (err error) {
 			if m.ID, m.Address, err = config.ParseMember(args[0]); err != nil {
-				return usageError{err}
+				return console.Usage(err)
 			}
-			_, err = c.do(http.MethodPost, "/api/cluster/members", m)
-			return err
+			return c.Post("/api/cluster/members", m)
 		})
 	cmd.Flags().StringVar(&m.Role, "role", "", "replica, or proxy for a node that holds no messages (default replica)")
 	return cmd
@@ -142,7 +133,7 @@ func addMember() *cobra.Command {
 func parseNode(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, usageError{fmt.Errorf("%q is not a node id", text)}
+		return 0, console.Usagef("%q is not a node id", text)
 	}
 	return id, nil
 }
@@ -150,19 +141,17 @@ func parseNode(text string) (uint64, error) {
 func parseGroup(text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return 0, usageError{fmt.Errorf("%q is not the number of a Raft group", text)}
+		return 0, console.Usagef("%q is not the number of a Raft group", text)
 	}
 	return id, nil
 }
-
-func memberPath(id uint64) string { return "/api/cluster/members/" + strconv.FormatUint(id, 10) }
 
 // memberVerb asks for something to be done with the member that the argument names.
 func memberVerb(method, action string) func(*client, []string) error {
 	return func(c *client, args []string) error {
 		id, err := parseNode(args[0])
 		if err == nil {
-			_, err = c.do(method, memberPath(id)+action, nil)
+			_, err = c.Do(method, adminclient.MemberPath(id)+action, nil)
 		}
 		return err
 	}
@@ -177,6 +166,61 @@ func transferLeader(c *client, args []string) error {
 	if err != nil {
 		return err
 	}
-	_, err = c.do(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{Group: g, ID: id})
-	return err
+	return c.Post("/api/cluster/transfer-leader", api.Transfer{Group: g, ID: id})
+}
+
+func drainMember() *cobra.Command {
+	var cancel, noWait bool
+	cmd := verb("drain ID", "Move a node's leaders, replicas and clients to the other nodes", cobra.ExactArgs(1),
+		func(c *client, args []string) error {
+			id, err := parseNode(args[0])
+			if err != nil {
+				return err
+			}
+			if cancel {
+				return c.Delete(adminclient.MemberPath(id) + "/drain")
+			}
+			if err := c.Post(adminclient.MemberPath(id)+"/drain", nil); err != nil || noWait {
+				return err
+			}
+			d, err := c.AwaitDrain(id)
+			if err != nil {
+				return err
+			}
+			return c.result(d, "node %d is drained: it can be stopped and removed", id)
+		})
+	cmd.Long = `Move a node's leaders and then its replicas to other nodes, close its clients in portions, and wait
+until it is empty. It then refuses clients and is not ready, until it is removed or the drain is
+cancelled. The drain continues if this command is interrupted. It is refused if the other nodes
+cannot hold the replicas.`
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "let the node take replicas and clients again")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the drain has begun")
+	return cmd
+}
+
+func replaceMember() *cobra.Command {
+	cmd := verb("replace OLD NEW=HOST:PEERPORT",
+		"Add a node, move an old or dead node's replicas, and remove that node", cobra.ExactArgs(2), replace)
+	cmd.Long = `Add the node NEW, wait until it has been started with --join, promote it, drain the node OLD, and
+remove that. If the command is interrupted, run it again.`
+	return cmd
+}
+
+func replace(c *client, args []string) error {
+	old, err := parseNode(args[0])
+	if err != nil {
+		return err
+	}
+	var next api.NewMember
+	if next.ID, next.Address, err = config.ParseMember(args[1]); err != nil {
+		return console.Usage(err)
+	}
+	if next.ID == old {
+		return console.Usagef("the new node needs an id that the cluster has never had")
+	}
+	members, err := c.ReplaceMember(old, next)
+	if err != nil {
+		return err
+	}
+	return c.result(members, "node %d has replaced node %d, which can be stopped", next.ID, old)
 }

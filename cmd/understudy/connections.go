@@ -19,7 +19,7 @@ func connectionsCommand() *cobra.Command {
 			})
 		}),
 		verb("close NAME", "Close a client connection; NAME is the first column of connections list", cobra.ExactArgs(1),
-			func(c *client, args []string) error { return remove(c, "/api/connections/"+url.PathEscape(args[0])) }))
+			func(c *client, args []string) error { return c.Delete("/api/connections/" + url.PathEscape(args[0])) }))
 }
 
 var consumerTitles = []string{"VHOST", "QUEUE", "TAG", "ACK", "PREFETCH", "CONNECTION", "CLIENT"}
@@ -41,7 +41,7 @@ func clientName(x api.Connection) string { return cmp.Or(x.UserProvidedName, x.C
 func (c *client) clientNames() func(connection string) string {
 	names := sync.OnceValues(func() (map[string]string, error) {
 		var all []api.Connection
-		err := c.fetch("/api/connections?columns=name,user_provided_name,container_id", &all)
+		err := c.Fetch("/api/connections?columns=name,user_provided_name,container_id", &all)
 		names := make(map[string]string, len(all))
 		for _, x := range all {
 			names[x.Name] = clientName(x)

@@ -9,12 +9,13 @@ import (
 )
 
 func TestACrashEndsByASignalAndTheNextStartNamesItsTrace(t *testing.T) {
+	const crashBytesMax = 1 << 20
 	s := serveNode(t)
 	s.signal(syscall.SIGABRT)         // Go ends with a trace, as after a fatal error
 	if code := s.exit(); code != -1 { // by a signal: systemd would not restart it after exit code 2
 		t.Fatalf("exit %d", code)
 	}
-	last := filepath.Join(s.data, lastCrashFile)
+	last := filepath.Join(s.data, "last-crash.txt")
 	for _, crashed := range []bool{true, false} {
 		next := serveNode(t, "--data", s.data)
 		next.signal(syscall.SIGTERM)
@@ -30,7 +31,7 @@ func TestACrashEndsByASignalAndTheNextStartNamesItsTrace(t *testing.T) {
 		}
 	}
 
-	if err := os.WriteFile(filepath.Join(s.data, crashFile), make([]byte, crashBytesMax+1), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(s.data, "crash.txt"), make([]byte, crashBytesMax+1), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	serveNode(t, "--data", s.data)

@@ -16,7 +16,7 @@ func ctlCommand() *cobra.Command {
 		Use: "ctl COMMAND", Short: "Run a command of rabbitmqctl, rabbitmq-diagnostics or rabbitmq-plugins; a link with one of these names does the same",
 		DisableFlagParsing: true,
 		Run: func(cmd *cobra.Command, args []string) {
-			os.Exit(ctl.Run(cmd.Context(), process("understudy ctl"), args))
+			os.Exit(ctl.Run(cmd.Context(), toolProcess("understudy ctl"), args))
 		},
 	}
 	cmd.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
@@ -34,12 +34,12 @@ func ctlCommand() *cobra.Command {
 func standIn() {
 	switch name := filepath.Base(os.Args[0]); {
 	case slices.Contains(ctl.Tools, name):
-		os.Exit(ctl.Run(context.Background(), process(name), os.Args[1:]))
+		os.Exit(ctl.Run(context.Background(), toolProcess(name), os.Args[1:]))
 	case name == "sh":
-		os.Exit(ctl.Shell(process(name), os.Args[1:]))
+		os.Exit(ctl.Shell(toolProcess(name), os.Args[1:]))
 	}
 }
 
-func process(name string) ctl.Process {
+func toolProcess(name string) ctl.Process {
 	return ctl.Process{Name: name, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv}
 }

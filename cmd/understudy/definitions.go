@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // importTimeout bounds the import of definitions, which may be many.
@@ -38,9 +39,9 @@ func exportDefinitions() *cobra.Command {
 	cmd := verb("export [FILE]", "Export the definitions to a file, or print them", cobra.MaximumNArgs(1),
 		func(c *client, args []string) error {
 			if len(args) > 0 {
-				c.activity = "exporting definitions"
+				c.Activity = "exporting definitions"
 			}
-			text, err := c.do(http.MethodGet, definitionsPath(vhost), nil)
+			text, err := c.Get(definitionsPath(vhost))
 			if err != nil {
 				return err
 			}
@@ -67,7 +68,7 @@ func importDefinitions() *cobra.Command {
 		func(c *client, args []string) error {
 			x.client = c
 			x.file = args[0]
-			c.timeout = importTimeout
+			c.Timeout = importTimeout
 			return x.run()
 		})
 	cmd.Flags().BoolVar(&x.skip, "skip-refused", false, "skip and list the invalid entries, and import the rest")
@@ -83,7 +84,7 @@ func (x *definitionsImport) run() error {
 	if err != nil {
 		return fmt.Errorf("cannot read the definitions: %w", err)
 	}
-	x.activity = "checking " + x.file
+	x.Activity = "checking " + x.file
 	response, err := x.post(text, true)
 	if err != nil || len(response) == 0 { // a server without dry runs has imported the file
 		return err
@@ -93,19 +94,19 @@ func (x *definitionsImport) run() error {
 		return err
 	}
 	var p api.ImportPreview
-	if err := x.decode(response, &p); err != nil {
+	if err := x.Decode(response, &p); err != nil {
 		return err
 	}
 	if x.dry {
 		return x.showPreview(&p)
 	}
-	x.activity = "importing " + counted(len(p.Made)+len(p.Changed), "definition")
+	x.Activity = "importing " + console.Counted(len(p.Made)+len(p.Changed), "definition")
 	if response, err = x.post(text, false); err != nil {
 		return err
 	}
 	done := api.Imported{LeftOut: []string{}}
 	if len(response) > 0 {
-		if err := x.decode(response, &done); err != nil {
+		if err := x.Decode(response, &done); err != nil {
 			return err
 		}
 	}
@@ -114,7 +115,7 @@ func (x *definitionsImport) run() error {
 }
 
 func (x *definitionsImport) post(text []byte, dry bool) ([]byte, error) {
-	response, err := x.do(http.MethodPost, fmt.Sprintf("%s?skip-refused=%v&dry-run=%v", definitionsPath(x.vhost), x.skip, dry), text)
+	response, err := x.Do(http.MethodPost, fmt.Sprintf("%s?skip-refused=%v&dry-run=%v", definitionsPath(x.vhost), x.skip, dry), text)
 	if err != nil && !x.skip && strings.HasPrefix(err.Error(), "400 ") {
 		return nil, fmt.Errorf("%s: %w\n(if the file is valid JSON, --skip-refused imports the rest)", x.file, err)
 	}
@@ -158,7 +159,7 @@ func byKind(list []api.Defined) string {
 	}
 	var parts []string
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, counted(counts[kind], kind))
+		parts = append(parts, console.Counted(counts[kind], kind))
 	}
 	if parts == nil {
 		return ""

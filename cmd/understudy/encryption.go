@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,19 +9,15 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
-
-// rewritePoll is the interval at which rewrite asks for the progress.
-const rewritePoll = 500 * time.Millisecond
 
 func encryptionCommand() *cobra.Command {
 	return group("encryption", "Manage encryption at rest", generateKeyCommand(),
@@ -56,19 +51,15 @@ data directory, readable only by the node's user, and keep a copy: without it th
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		k := atrest.NewKey()
-		if *asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]string{"id": k.ID.String(), "key": keyring.Encode(k)})
-		}
-		_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s # id %s\n", keyring.Encode(k), k.ID)
-		return err
+		return printResult(cmd.OutOrStdout(), *asJSON, map[string]string{"id": k.ID.String(), "key": keyring.Encode(k)},
+			"%s # id %s", keyring.Encode(k), k.ID)
 	}
 	return cmd
 }
 
 func encryptionStatus(c *client, _ []string) error {
 	var e api.Encryption
-	printed, err := c.get("/api/encryption", &e)
-	if err != nil || printed {
+	if printed, err := c.get("/api/encryption", &e); err != nil || printed {
 		return err
 	}
 	return printEncryption(c.out, e)
@@ -78,7 +69,7 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 	var nodes, keys [][]any
 	var notes []string
 	for _, n := range e.Nodes {
-		row := []any{n.Node, n.State, inBytes(n.EncryptedBytes), inBytes(n.PlainBytes), inBytes(n.PendingBytes)}
+		row := []any{n.Node, n.State, console.Bytes(n.EncryptedBytes), console.Bytes(n.PlainBytes), console.Bytes(n.PendingBytes)}
 		if n.Error != "" {
 			row = append(row[:2], "?", "?", "?")
 		}
@@ -90,7 +81,7 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 			} else if k.Needed {
 				use = "needed"
 			}
-			keys = append(keys, []any{n.Node, k.ID, inBytes(k.Bytes), use})
+			keys = append(keys, []any{n.Node, k.ID, console.Bytes(k.Bytes), use})
 		}
 		for _, note := range []string{n.Error, n.KeyError, n.RewriteError} {
 			if note != "" {
@@ -98,7 +89,7 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 			}
 		}
 		if n.Rewriting {
-			notes = append(notes, fmt.Sprintf("%s: a rewrite is running, and has copied %s", n.Node, inBytes(n.RewrittenBytes)))
+			notes = append(notes, fmt.Sprintf("%s: a rewrite is running, and has copied %s", n.Node, console.Bytes(n.RewrittenBytes)))
 		}
 		if n.State == api.EncryptionUnknown {
 			notes = append(notes, n.Node+" may still need any of its keys")
@@ -113,7 +104,7 @@ func printEncryption(out io.Writer, e api.Encryption) error {
 		fmt.Fprintln(out)
 	}
 	for _, note := range slices.Compact(notes) {
-		fmt.Fprintln(out, cell(note))
+		fmt.Fprintln(out, console.Cell(note))
 	}
 	return err
 }
@@ -123,12 +114,12 @@ func rewriteCommand() *cobra.Command {
 	cmd := verb("rewrite", "Rewrite all files that are plain or have an old key, while the nodes run", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			var e api.Encryption
-			text, err := c.do(http.MethodPost, "/api/encryption/rewrite", nil)
+			text, err := c.Do(http.MethodPost, "/api/encryption/rewrite", nil)
 			if err == nil {
 				err = json.Unmarshal(text, &e)
 			}
 			if err == nil && !detach {
-				e, err = awaitRewrite(c)
+				e, err = c.AwaitRewrite()
 			}
 			if err != nil {
 				return err
@@ -146,34 +137,6 @@ node needs free space for its largest file. Interrupting this command does not s
 node's restart, run it again. The exit code is 1 unless every member has finished.`
 	cmd.Flags().BoolVar(&detach, "detach", false, "start the rewrite, and return")
 	return cmd
-}
-
-// awaitRewrite returns once no member that answers is rewriting.
-func awaitRewrite(c *client) (api.Encryption, error) {
-	var activity atomic.Pointer[string]
-	activity.Store(new("rewriting"))
-	defer c.status.start(func() string { return *activity.Load() })()
-	for {
-		asked := time.Now()
-		text, err := c.ask(context.Background(), http.MethodGet, "/api/encryption", nil)
-		var e api.Encryption
-		if err == nil {
-			err = json.Unmarshal(text, &e)
-		}
-		if err != nil {
-			return e, fmt.Errorf("%w; the rewrite may still be running: see understudy encryption status", err)
-		}
-		var done, left int64
-		for _, n := range e.Nodes {
-			done += n.RewrittenBytes
-			left += n.PendingBytes
-		}
-		if !slices.ContainsFunc(e.Nodes, func(n api.NodeEncryption) bool { return n.Rewriting }) {
-			return e, nil
-		}
-		activity.Store(new(fmt.Sprintf("rewriting: %s copied, %s left", inBytes(done), inBytes(left))))
-		time.Sleep(max(rewritePoll, 4*time.Since(asked))) // each answer costs a count of all files
-	}
 }
 
 // unfinished returns an error unless every member has finished, or with detach has started.

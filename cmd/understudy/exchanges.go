@@ -31,7 +31,7 @@ func addExchange() *cobra.Command {
 			if err := parseObject("--arguments", arguments, example, &x.Arguments); err != nil {
 				return err
 			}
-			return put(c, exchangePath(vhost, args[0]), x)
+			return c.Put(exchangePath(vhost, args[0]), x)
 		})
 	cmd.Example = "  understudy exchanges add orders --type topic"
 	f := cmd.Flags()
@@ -53,7 +53,7 @@ func deleteExchange() *cobra.Command {
 			if ifUnused {
 				path += "?if-unused=true"
 			}
-			return remove(c, path)
+			return c.Delete(path)
 		})
 	cmd.Flags().BoolVar(&ifUnused, "if-unused", false, "delete the exchange only if nothing is bound to it")
 	return cmd

@@ -2,23 +2,15 @@ package main
 
 import (
 	"bufio"
-	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-)
-
-const (
-	// failoverTimeout is how long a change of automatic failover is waited for.
-	failoverTimeout = 40 * time.Second
-	// protectTimeout is how long enable and resume wait for the pair to be protected.
-	protectTimeout = 10 * time.Second
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func failoverCommand() *cobra.Command {
@@ -65,30 +57,15 @@ func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
 
 // changeFailover makes a change, and prints the state that results.
 func (c *client) changeFailover(verb string, change api.FailoverChange) error {
-	if err := change.Check(verb); err != nil {
-		return usageError{err}
-	}
-	c.timeout = failoverTimeout
-	if _, err := c.do(http.MethodPost, "/api/link/failover/"+verb, change); err != nil {
+	f, err := c.ChangeFailover(verb, change)
+	switch {
+	case err != nil:
 		return err
+	case c.json || f == nil:
+		return c.result(f, "Automatic failover is off.")
 	}
-	for end := time.Now().Add(protectTimeout); ; time.Sleep(200 * time.Millisecond) {
-		var l api.Link
-		if err := c.read("/api/link", &l); err != nil {
-			return err
-		}
-		switch f := l.Failover; {
-		case f != nil && !f.Protected && !f.Paused && time.Now().Before(end):
-			continue
-		case c.json:
-			return json.NewEncoder(c.out).Encode(f)
-		case f == nil:
-			fmt.Fprintln(c.out, "Automatic failover is off.")
-		default:
-			c.printFailover(f)
-		}
-		return nil
-	}
+	c.printFailover(f)
+	return nil
 }
 
 // printFailover prints whether the loss of the primary would lose anything, if failover is on.
@@ -96,9 +73,9 @@ func (c *client) printFailover(f *api.Failover) {
 	switch {
 	case f == nil:
 	case f.Protected:
-		fmt.Fprintln(c.out, "protected: "+cell(f.Summary))
+		fmt.Fprintln(c.out, "protected: "+console.Cell(f.Summary))
 	default:
-		fmt.Fprintf(c.out, "not protected since %s: %s\n", moment(f.Since), cell(f.Summary))
+		fmt.Fprintf(c.out, "not protected since %s: %s\n", console.Time(f.Since), console.Cell(f.Summary))
 	}
 }
 
@@ -106,7 +83,7 @@ func (c *client) printFailover(f *api.Failover) {
 // asked.
 func (c *client) confirmForce(in io.Reader, named string) error {
 	var l api.Link
-	if err := c.read("/api/link", &l); err != nil || l.Failover == nil {
+	if err := c.Fetch("/api/link", &l); err != nil || l.Failover == nil {
 		return err
 	}
 	other := l.Failover.Standby
@@ -120,7 +97,7 @@ func (c *client) confirmForce(in io.Reader, named string) error {
 	}
 	warning := fmt.Sprintf("--force overrides automatic failover. If the other site, cluster %s, is running, both sites may confirm (split brain), and %s.", other, loss)
 	if named == "" && isTerminal(in) {
-		fmt.Fprintf(c.progress, "%s\nType that cluster's ID to continue: ", warning)
+		fmt.Fprintf(c.Progress, "%s\nType that cluster's ID to continue: ", warning)
 		named, _ = bufio.NewReader(in).ReadString('\n') // the end of input is a wrong ID
 	}
 	if strings.TrimSpace(named) != other {

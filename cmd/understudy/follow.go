@@ -3,18 +3,16 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"net"
-	"net/http"
 	"os"
-	"os/signal"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
 
@@ -32,22 +30,19 @@ func followCommand() *cobra.Command {
 		func(c *client, _ []string) error {
 			brokers, err := bridge.NewFollower(from, to, prefetch)
 			if err != nil {
-				return usageError{err}
+				return console.Usage(err)
 			}
 			user, password := brokers.Login()
-			there := &client{
-				url: cmp.Or(admin, "http://"+net.JoinHostPort(brokers.Host(), "15672")), user: user + ":" + password, ca: c.ca,
-				hint: "is RabbitMQ's management plugin enabled there?",
+			there := &adminclient.Client{
+				URL: cmp.Or(admin, "http://"+net.JoinHostPort(brokers.Host(), "15672")), User: user + ":" + password, CA: c.CA,
+				Hint: rabbitMQHint,
 			}
 			return follow(c, &migrate.Follow{
 				Brokers: brokers, Finish: finish, Poll: time.Second, Calm: calmFor,
-				Here:  func(path string) ([]byte, error) { return c.do(http.MethodGet, path, nil) },
-				There: func(path string) ([]byte, error) { return there.do(http.MethodGet, path, nil) },
-				Put: func(path string, body any) error {
-					_, err := c.do(http.MethodPut, path, body)
-					return err
-				},
-				Note: func(text string) { fmt.Fprintln(os.Stderr, cell(text)) },
+				Here:  c.Get,
+				There: there.Get,
+				Put:   c.Put,
+				Note:  func(text string) { fmt.Fprintln(os.Stderr, console.Cell(text)) },
 			})
 		})
 	cmd.Long = `Move messages from RabbitMQ while its applications switch to this cluster, one at a time and
@@ -74,7 +69,7 @@ migrate back, swap the addresses.`
 
 // follow runs f until it has finished or is interrupted.
 func follow(c *client, f *migrate.Follow) error {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
 	switch err := f.Run(ctx); {
 	case ctx.Err() != nil && f.Finish:
@@ -84,9 +79,7 @@ func follow(c *client, f *migrate.Follow) error {
 		return nil
 	case err != nil:
 		return err
-	case c.json:
-		return json.NewEncoder(c.out).Encode(map[string]int64{"moved": f.Moved()})
 	}
-	_, err := fmt.Fprintf(c.out, "%d messages moved. RabbitMQ is empty and has no clients: it can be stopped.\n", f.Moved())
-	return err
+	return c.result(map[string]int64{"moved": f.Moved()},
+		"%d messages moved. RabbitMQ is empty and has no clients: it can be stopped.", f.Moved())
 }

@@ -2,27 +2,20 @@ package main
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
-	"sync/atomic"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-const (
-	placementPath = "/api/cluster/placement"
-	movesPath     = "/api/cluster/moves"
-	awaitPause    = 300 * time.Millisecond
-)
+const movesPath = "/api/cluster/moves"
 
 func groupsCommand() *cobra.Command {
 	return group("groups", "List, add and move the Raft groups",
@@ -32,73 +25,19 @@ func groupsCommand() *cobra.Command {
 		addGroups(), moveGroup())
 }
 
-// await calls look until that returns neither an activity nor an error, and shows the activity as
-// progress. It repeats a look at a cluster that is unavailable for the moment.
-func (c *client) await(look func() (activity string, err error)) error {
-	var shown atomic.Pointer[string]
-	shown.Store(new("waiting for " + c.url))
-	status := c.status
-	c.status = reporter{}
-	defer status.start(func() string { return *shown.Load() })()
-	defer func() { c.status = status }()
-	for ; ; time.Sleep(awaitPause) {
-		activity, err := look()
-		if errors.As(err, new(api.Unavailable)) {
-			activity, err = err.Error(), nil
-		}
-		if activity == "" || err != nil {
-			return err
-		}
-		shown.Store(&activity)
-	}
-}
-
-// result prints the outcome of a change: v with --json, and otherwise a line of text.
-func (c *client) result(v any, format string, args ...any) error {
-	if c.json {
-		return json.NewEncoder(c.out).Encode(v)
-	}
-	_, err := fmt.Fprintf(c.out, format+"\n", args...)
-	return err
-}
-
 func listGroups(c *client, _ []string) error {
 	return list(c, "/api/groups", []string{"GROUP", "RULE", "CLASS", "LEADER", "VOTERS", "LEARNERS", "MOVE"}, func(g api.Group) []any {
 		move := ""
 		if g.Move != nil {
-			move = describeMove(*g.Move)
+			move = adminclient.DescribeMove(*g.Move)
 		}
-		return []any{g.Group, cmp.Or(g.Rule, "-"), cmp.Or(g.Class, "-"), g.Leader, joined(g.Voters), joined(g.Learners), move}
+		return []any{g.Group, cmp.Or(g.Rule, "-"), cmp.Or(g.Class, "-"), g.Leader, console.Joined(g.Voters), console.Joined(g.Learners), move}
 	})
-}
-
-// describeMove says what a move does, and for one in progress how far it is.
-func describeMove(m api.ReplicaMove) string {
-	noun := "replica"
-	if m.Kind == string(placement.Leader) {
-		noun = "leader"
-	} else if m.Group == placement.SystemGroup {
-		noun = "vote"
-	}
-	text := fmt.Sprintf("%s from node %d to node %d", noun, m.From, m.To)
-	if m.From == 0 {
-		text = fmt.Sprintf("new %s on node %d", noun, m.To)
-	} else if m.To == 0 {
-		text = fmt.Sprintf("remove the %s of node %d", noun, m.From)
-	}
-	if m.Waiting != "" && m.Step == "" {
-		return fmt.Sprintf("%s (waiting)", text)
-	} else if m.Waiting != "" {
-		return fmt.Sprintf("%s (%s: %s)", text, m.Step, m.Waiting)
-	} else if m.Step != "" {
-		return fmt.Sprintf("%s (%s)", text, m.Step)
-	}
-	return text
 }
 
 func showPlan(c *client, _ []string) error {
 	var p api.Placement
-	if printed, err := c.get(placementPath, &p); err != nil || printed {
+	if printed, err := c.get(adminclient.PlacementPath, &p); err != nil || printed {
 		return err
 	}
 	balance := "on"
@@ -118,7 +57,7 @@ func showPlan(c *client, _ []string) error {
 		if i < len(p.Moves) {
 			state = "running"
 		}
-		rows = append(rows, []any{m.Group, state, describeMove(m), m.Reason})
+		rows = append(rows, []any{m.Group, state, adminclient.DescribeMove(m), m.Reason})
 	}
 	if rows == nil {
 		_, err := fmt.Fprintln(c.out, "no moves are running or planned")
@@ -138,9 +77,9 @@ func showPlan(c *client, _ []string) error {
 func setBalance(c *client, args []string) error {
 	on, ok := units.Switch(args[0])
 	if !ok {
-		return usageError{fmt.Errorf("%q is neither on nor off", args[0])}
+		return console.Usagef("%q is neither on nor off", args[0])
 	}
-	if err := put(c, "/api/cluster/balance", api.Balance{On: &on}); err != nil {
+	if err := c.Put("/api/cluster/balance", api.Balance{On: &on}); err != nil {
 		return err
 	}
 	return showPlan(c, nil)
@@ -152,33 +91,15 @@ func addGroups() *cobra.Command {
 		count, err := strconv.Atoi(append(args, "1")[0])
 		switch {
 		case err != nil || count < 1 || count > placement.GroupsMax:
-			return usageError{fmt.Errorf("%q is not a number of groups: expected 1 to %d", args[0], placement.GroupsMax)}
+			return console.Usagef("%q is not a number of groups: expected 1 to %d", args[0], placement.GroupsMax)
 		case len(args) > 0 && g.Total != 0:
-			return usageError{errors.New("give either COUNT or --total")}
+			return console.Usagef("give either COUNT or --total")
 		}
-		var rows []api.Group
-		read := func() error {
-			rows = nil
-			err := c.fetch("/api/groups", &rows)
-			rows = slices.DeleteFunc(rows, func(row api.Group) bool { return row.Rule != g.Rule })
-			return err
-		}
-		if err := read(); err != nil {
-			return err
-		}
-		g.Total = cmp.Or(g.Total, len(rows)+count)
-		err = c.await(func() (string, error) {
-			had := len(rows)
-			_, err := c.do(http.MethodPost, "/api/groups", g)
-			if read() == nil && len(rows) == had && errors.As(err, new(api.Unavailable)) { // no progress, as on a standby
-				return "", fmt.Errorf("%v (to repeat it, use --total %d)", err, g.Total)
-			}
-			return "", err
-		})
+		rows, err := c.AddGroups(g, count)
 		if err != nil {
 			return err
 		}
-		return c.result(rows, "rule %s has %s", g.Rule, counted(len(rows), "group"))
+		return c.result(rows, "rule %s has %s", g.Rule, console.Counted(len(rows), "group"))
 	})
 	cmd.Long = `Add Raft groups. A new vhost goes to the group of its placement rule that has the fewest vhosts;
 existing vhosts stay where they are. Groups cannot be removed.`
@@ -198,21 +119,25 @@ func moveGroup() *cobra.Command {
 			named := m.From != 0 || m.To != 0
 			switch {
 			case cancel && len(args) == 1 && !named:
-				return remove(c, fmt.Sprint(movesPath, "/", m.Group))
+				return c.Delete(fmt.Sprint(movesPath, "/", m.Group))
 			case cancel || len(args) == 2 || named == (len(args) == 3):
-				return usageError{errors.New("give FROM and TO, or one or both of --from and --to, or --cancel")}
+				return console.Usagef("give FROM and TO, or one or both of --from and --to, or --cancel")
 			case !named:
 				if m.From, err = parseNode(args[1]); err == nil {
 					m.To, err = parseNode(args[2])
 				}
 			}
 			if err == nil {
-				_, err = c.do(http.MethodPost, movesPath, m)
+				err = c.Post(movesPath, m)
 			}
 			if err != nil || noWait {
 				return err
 			}
-			return awaitMove(c, m)
+			g, err := c.AwaitMove(m)
+			if err != nil {
+				return err
+			}
+			return c.result(g, "group %d has the voters %s", g.Group, console.Joined(g.Voters))
 		})
 	cmd.Long = `Move a group's replica from one node to another, and wait until it has moved. No connection ends.
 With only --to the group gains a replica, and with only --from it loses one. The move continues if
@@ -222,37 +147,4 @@ this command is interrupted. While balancing is on, the cluster may undo it.`
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the group's move in progress")
 	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the move has begun")
 	return cmd
-}
-
-func awaitMove(c *client, m api.NewMove) error {
-	var g api.Group
-	var ended time.Time
-	err := c.await(func() (string, error) {
-		var p api.Placement
-		var rows []api.Group
-		if err := cmp.Or(c.fetch(placementPath, &p), c.fetch("/api/groups", &rows)); err != nil {
-			return "", err
-		}
-		for _, running := range p.Moves {
-			if running.Group == m.Group && running.From == m.From && running.To == m.To {
-				return fmt.Sprintf("group %d: %s", m.Group, describeMove(running)), nil
-			}
-		}
-		if i := slices.IndexFunc(rows, func(g api.Group) bool { return g.Group == m.Group }); i >= 0 {
-			g = rows[i]
-		}
-		if !slices.Contains(g.Voters, m.From) && (m.To == 0 || slices.Contains(g.Voters, m.To)) {
-			return "", nil
-		}
-		// A node without a replica hears of the new voters a moment later.
-		if ended = cmp.Or(ended, time.Now()); time.Since(ended) < 2*time.Second {
-			return "finishing", nil
-		}
-		return "", fmt.Errorf("the move was cancelled or undone, and group %d has the voters %s: see \"understudy groups plan\"",
-			m.Group, joined(g.Voters))
-	})
-	if err != nil {
-		return err
-	}
-	return c.result(g, "group %d has the voters %s", g.Group, joined(g.Voters))
 }

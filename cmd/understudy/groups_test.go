@@ -1,10 +1,11 @@
 package main
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func TestMistakesInCommandsOfPlacementAreFoundBeforeAnyRequest(t *testing.T) {
@@ -31,7 +32,7 @@ func TestMistakesInCommandsOfPlacementAreFoundBeforeAnyRequest(t *testing.T) {
 		}
 		cmd.SetArgs(args)
 		cmd.SetOut(io.Discard)
-		if err := cmd.Execute(); !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), want) {
+		if err := cmd.Execute(); !console.IsUsage(err) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want a usage error with %q", line, err, want)
 		}
 	}

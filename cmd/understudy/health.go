@@ -1,7 +1,7 @@
 package main
 
 import (
-	"net/http"
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,8 +13,8 @@ const healthTimeout = 5 * time.Second
 func healthCommand() *cobra.Command {
 	ask := func(what, short string) *cobra.Command {
 		return verb(what, short, cobra.NoArgs, func(c *client, _ []string) error {
-			c.timeout = healthTimeout
-			answer, err := c.do(http.MethodGet, "/health/"+what, nil)
+			c.Timeout = healthTimeout
+			answer, err := c.Get("/health/" + what)
 			if err == nil && !c.json {
 				answer = []byte("ok\n")
 			}
@@ -32,5 +32,28 @@ func healthCommand() *cobra.Command {
 		ask("may-stop", "Check that this node's Raft groups keep their quorum without it"))
 	cmd.Example = `  until understudy health may-stop; do sleep 1; done  # before each node of an upgrade
   until understudy health ready; do sleep 1; done     # and after it`
+	return cmd
+}
+
+func preStopCommand() *cobra.Command {
+	var service string
+	var timeout time.Duration
+	cmd := verb("pre-stop", "Wait until a node can stop without a loss of quorum; for shutdown hooks", cobra.NoArgs,
+		func(c *client, _ []string) error {
+			ctx, cancel := context.WithTimeout(context.Background(), timeout)
+			defer cancel()
+			reason, err := c.AwaitSafeStop(ctx, service)
+			if err != nil {
+				return err
+			}
+			return c.result(map[string]string{"reason": reason}, "%s", reason)
+		})
+	cmd.Long = `Wait until the node at --admin-url can stop without a loss of quorum. The Helm chart runs this as its
+preStop hook, so that an update does not stop a second node while one is down. It needs no password.
+
+The wait also ends if the node has not been ready for 30 seconds, or if the DNS name in --service no
+longer exists because the whole cluster is being removed. The exit code is 1 after --timeout.`
+	cmd.Flags().DurationVar(&timeout, "timeout", time.Hour, "maximum time to wait")
+	cmd.Flags().StringVar(&service, "service", "", "DNS name of the cluster; stop waiting when it no longer exists")
 	return cmd
 }

@@ -2,14 +2,19 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // acceptCommonForms makes the flags of every subcommand take the same forms as settings do.
@@ -25,7 +30,7 @@ func acceptCommonForms(cmd *cobra.Command) {
 func parseTime(cmd *cobra.Command, flag, text string) (time.Time, error) {
 	t, err := units.Time(text, time.Now())
 	if err != nil {
-		return t, usageError{fmt.Errorf("%s: %w", flag, err)}
+		return t, console.Usagef("%s: %w", flag, err)
 	}
 	if _, err := time.Parse(time.RFC3339, text); err != nil {
 		fmt.Fprintf(cmd.ErrOrStderr(), "%s %q is read as %s\n", flag, text, instant(t))
@@ -36,7 +41,7 @@ func parseTime(cmd *cobra.Command, flag, text string) (time.Time, error) {
 // parseObject parses a flag or argument that is a JSON object. The result is never nil.
 func parseObject[V any](name, text, example string, object *map[string]V) error {
 	if json.Unmarshal([]byte(text), object) != nil {
-		return usageError{fmt.Errorf("%s is not a JSON object such as %s", name, example)}
+		return console.Usagef("%s is not a JSON object such as %s", name, example)
 	}
 	if *object == nil {
 		*object = map[string]V{}
@@ -59,4 +64,18 @@ func objectCell[V any](object map[string]V) string {
 		return "-"
 	}
 	return compact(object)
+}
+
+// keepPipedFlags calls keep for a command's token and TLS files.
+func keepPipedFlags(cmd *cobra.Command) (err error) {
+	p := process.Pipes{}
+	cmd.Flags().VisitAll(func(f *pflag.Flag) {
+		names := func(suffix string) bool { return strings.HasSuffix(f.Name, suffix) }
+		if path := f.Value.String(); slices.ContainsFunc([]string{"token-file", "key-file", "tls-cert", "tls-key", "-ca"}, names) {
+			if err = errors.Join(err, console.Usage(p.Buffer(&path))); path != f.Value.String() {
+				err = errors.Join(err, f.Value.Set(path))
+			}
+		}
+	})
+	return err
 }

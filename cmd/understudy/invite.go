@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func inviteCommand() *cobra.Command {
@@ -19,7 +19,7 @@ func inviteCommand() *cobra.Command {
 		func(c *client, _ []string) error {
 			n := api.NewInvitation{ValidSeconds: valid.Seconds()}
 			if valid == 0 || n.Check() != nil {
-				return usageError{errors.New("--valid is out of range: expected 1s to 168h")}
+				return console.Usagef("--valid is out of range: expected 1s to 168h")
 			}
 			return c.invite(n)
 		})
@@ -34,7 +34,7 @@ invitation admits one cluster. Until then it is a secret: its holder can read al
 }
 
 func (c *client) invite(n api.NewInvitation) error {
-	b, err := c.do(http.MethodPost, "/api/link/invitations", n)
+	b, err := c.Do(http.MethodPost, "/api/link/invitations", n)
 	if err != nil {
 		return err
 	}
@@ -44,13 +44,13 @@ func (c *client) invite(n api.NewInvitation) error {
 	}
 	var v api.Invitation
 	if json.Unmarshal(b, &v) != nil || v.Invitation == "" {
-		return fmt.Errorf("%s did not answer with an invitation: check --admin-url", c.url)
+		return fmt.Errorf("%s did not answer with an invitation: check --admin-url", c.URL)
 	}
 	if _, err := fmt.Fprintln(c.out, v.Invitation); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.progress, "The invitation is a secret, and valid until %s.\nStart each node of the second site with --pair-file. It must be able to reach %s.\n",
-		time.UnixMilli(v.Expires).UTC().Format(time.RFC3339), cell(strings.Join(v.Addresses, ", ")))
-	warn(c.progress, v.Warnings)
+	fmt.Fprintf(c.Progress, "The invitation is a secret, and valid until %s.\nStart each node of the second site with --pair-file. It must be able to reach %s.\n",
+		time.UnixMilli(v.Expires).UTC().Format(time.RFC3339), console.Cell(strings.Join(v.Addresses, ", ")))
+	warn(c.Progress, v.Warnings)
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // promoteTimeout is how long a promotion is waited for.
@@ -58,7 +59,7 @@ missing. The former primary is fenced as soon as it is reachable.`
 func forgetCommand() *cobra.Command {
 	cmd := verb("forget NAME", "Stop retaining the log for a standby or backup that is permanently gone", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			return remove(c, "/api/link/readers/"+url.PathEscape(args[0]))
+			return c.Delete("/api/link/readers/" + url.PathEscape(args[0]))
 		})
 	cmd.Long = `Stop retaining the log for a standby, a backup or a former primary that is permanently gone, and end its problems.
 Run it on the primary, with a name from understudy link status. If the reader returns, it may need a new initial snapshot.`
@@ -71,7 +72,7 @@ func switchoverCommand() *cobra.Command {
 		func(c *client, _ []string) error {
 			s := api.Switchover{DrainSeconds: drain}
 			if err := s.Check(); err != nil {
-				return usageError{fmt.Errorf("--drain-timeout: %w", err)}
+				return console.Usagef("--drain-timeout: %w", err)
 			}
 			return c.promote("/api/link/switchover", s)
 		})
@@ -88,8 +89,8 @@ standby has already begun its promotion.`
 
 // promote asks for a promotion and shows the report.
 func (c *client) promote(path string, body any) error {
-	c.timeout = promoteTimeout
-	b, err := c.do(http.MethodPost, path, body)
+	c.Timeout = promoteTimeout
+	b, err := c.Do(http.MethodPost, path, body)
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func (c *client) promote(path string, body any) error {
 	}
 	var p api.Promotion
 	if err := json.Unmarshal(b, &p); err != nil {
-		return fmt.Errorf("the answer from %s is not a report of a promotion: check --admin-url", c.url)
+		return fmt.Errorf("the answer from %s is not a report of a promotion: check --admin-url", c.URL)
 	}
 	return c.promotionTable(p)
 }
@@ -116,26 +117,21 @@ func (c *client) promotionTable(p api.Promotion) error {
 		switch {
 		case p.NothingCanMissing:
 		case g.MissingSince != nil:
-			missing = "confirmed after " + moment(*g.MissingSince)
+			missing = "confirmed after " + console.Time(*g.MissingSince)
 		default:
 			missing = "not known: no contact"
 		}
-		rows[i] = []any{g.Group, g.Position.Index, g.Position.Term, moment(g.Position.Stamp), g.LagEntries, missing}
+		rows[i] = []any{g.Group, g.Position.Index, g.Position.Term, console.Time(g.Position.Stamp), g.LagEntries, missing}
 	}
 	return table(c.out, []string{"GROUP", "INDEX", "TERM", "COMMITTED", "KNOWN MISSING", "MAY BE MISSING"}, rows)
 }
 
-func moment(millis int64) string {
-	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
-}
-
 func linkStatus(c *client, _ []string) error {
 	var l api.Link
-	printed, err := c.get("/api/link", &l)
-	if err != nil || printed {
+	if printed, err := c.get("/api/link", &l); err != nil || printed {
 		return err
 	}
-	s, err := c.verdict()
+	s, err := c.Verdict()
 	if err != nil {
 		return err
 	}
@@ -175,7 +171,7 @@ func printReplication(c *client, s *api.Status) {
 			lag = seconds(r.LagSeconds) + " s"
 		}
 		direction := map[bool]string{true: "from", false: "to"}[r.Role == api.RolePrimary]
-		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, cell(cmp.Or(r.Name, "the primary")), r.State, lag)
+		fmt.Fprintf(c.out, "replication %s %s: %s, lag %s\n", direction, console.Cell(cmp.Or(r.Name, "the primary")), r.State, lag)
 	}
 }
 
@@ -228,31 +224,14 @@ func linkHoldTable(c *client, l api.Link) error {
 	return section(c, []string{"LOG RETAINED FOR", "STATE", "RETAINING", "BYTES RETAINED", "BYTES LEFT", "REASON"}, rows)
 }
 
-// section is a table with a line before it, nothing at all without rows.
-func section(c *client, titles []string, rows [][]any) error {
-	if len(rows) == 0 {
-		return nil
-	}
-	fmt.Fprintln(c.out)
-	return table(c.out, titles, rows)
-}
-
-func seconds(s *float64) string {
-	if s == nil {
-		return "never"
-	}
-	return strconv.FormatFloat(*s, 'f', 1, 64)
-}
-
 func linkPlan() *cobra.Command {
 	return verb("plan", "Show whether a switchover is possible now, and what a failover would lose", cobra.NoArgs,
 		func(c *client, _ []string) error {
 			var p api.LinkPlan
-			printed, err := c.get("/api/link/plan", &p)
-			if err != nil || printed {
+			if printed, err := c.get("/api/link/plan", &p); err != nil || printed {
 				return err
 			}
-			s, err := c.verdict()
+			s, err := c.Verdict()
 			if err != nil {
 				return err
 			}
@@ -267,12 +246,12 @@ func linkPlan() *cobra.Command {
 
 func printPlan(c *client, p *api.LinkPlan) {
 	if p.Planned {
-		fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", cell(p.Source))
+		fmt.Fprintf(c.out, "switchover from %s: can be done, and loses nothing\n", console.Cell(p.Source))
 	} else {
 		fmt.Fprintln(c.out, "switchover: cannot be done")
 	}
 	for _, text := range p.Missing {
-		fmt.Fprintln(c.out, "  "+cell(text))
+		fmt.Fprintln(c.out, "  "+console.Cell(text))
 	}
 	switch {
 	case p.Role != api.RoleStandby:
@@ -287,5 +266,5 @@ func printPlan(c *client, p *api.LinkPlan) {
 
 func cancelSwitchover() *cobra.Command {
 	return verb("cancel", "Cancel a switchover in progress; the primary resumes", cobra.NoArgs,
-		func(c *client, _ []string) error { return remove(c, "/api/link/switchover") })
+		func(c *client, _ []string) error { return c.Delete("/api/link/switchover") })
 }

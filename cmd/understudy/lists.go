@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // listVerb lists the items at path, or with --vhost those at path/VHOST.
@@ -36,7 +38,7 @@ func filteredListVerb[T any](short, path string, titles []string, row func(T) []
 		if vhost == "" {
 			return list(c, path, titles, row)
 		}
-		if _, err := c.do(http.MethodGet, vhostPath(vhost), nil); err != nil {
+		if _, err := c.Get(adminclient.VhostPath(vhost)); err != nil {
 			return err
 		}
 		return listWhere(c, path, titles, row, func(item T) bool { return row(item)[0] == vhost })
@@ -48,13 +50,13 @@ func filteredListVerb[T any](short, path string, titles []string, row func(T) []
 // listWhere is list for the items that keep accepts.
 func listWhere[T any](c *client, path string, titles []string, row func(T) []any, keep func(T) bool) error {
 	var all []json.RawMessage
-	if err := c.fetch(path, &all); err != nil {
+	if err := c.Fetch(path, &all); err != nil {
 		return err
 	}
 	kept, rows := []json.RawMessage{}, [][]any{}
 	for _, raw := range all {
 		var item T
-		if err := c.decode(raw, &item); err != nil {
+		if err := c.Decode(raw, &item); err != nil {
 			return err
 		}
 		if keep(item) {
@@ -69,8 +71,7 @@ func listWhere[T any](c *client, path string, titles []string, row func(T) []any
 
 func list[T any](c *client, path string, titles []string, row func(T) []any) error {
 	var items []T
-	printed, err := c.get(path, &items)
-	if err != nil || printed {
+	if printed, err := c.get(path, &items); err != nil || printed {
 		return err
 	}
 	return tableOf(c.out, titles, items, row)
@@ -83,7 +84,7 @@ func tableOf[T any](out io.Writer, titles []string, items []T, row func(T) []any
 // printWaiting prints, below a table, why one of its objects waits. An empty reason prints nothing.
 func printWaiting(out io.Writer, object, reason string) {
 	if reason != "" {
-		fmt.Fprintf(out, "%s waits: %s\n", cell(object), cell(reason))
+		fmt.Fprintf(out, "%s waits: %s\n", console.Cell(object), console.Cell(reason))
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/daemon"
 )
 
 // Exit codes.
@@ -23,14 +25,9 @@ const (
 	exitUsage   = 2
 )
 
-// usageError marks wrong flags, settings or arguments.
-type usageError struct{ error }
-
-func (e usageError) Unwrap() error { return e.error }
-
 func main() {
 	syscall.Umask(0o077) // data directories hold messages and password hashes
-	useRabbitMQVolume()
+	daemon.UseRabbitMQVolume()
 	standIn()
 	err := root().Execute()
 	if err == nil {
@@ -40,7 +37,7 @@ func main() {
 	if exit := (exitError{}); errors.As(err, &exit) {
 		os.Exit(exit.code)
 	}
-	if errors.As(err, new(usageError)) || errors.As(err, new(keyring.Error)) {
+	if console.IsUsage(err) || errors.As(err, new(keyring.Error)) {
 		os.Exit(exitUsage)
 	}
 	os.Exit(exitFailure)
@@ -60,7 +57,7 @@ func root() *cobra.Command {
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return usageError{fmt.Errorf("%w (see %s)", err, helpFor(cmd))}
+		return console.Usagef("%w (see %s)", err, helpFor(cmd))
 	})
 	cmd.AddCommand(serveCommand(), statusCommand(), membersCommand(), groupsCommand(), linkCommand(),
 		upgradeCommand(), healthCommand(), demoCommand(), fingerprintCommand())
@@ -95,12 +92,12 @@ func arguments(check cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if err := check(cmd, args); err != nil {
 			if !cmd.HasParent() {
-				return usageError{fmt.Errorf("%w%s (see understudy help)", err, suggestion(cmd, args[0]))}
+				return console.Usagef("%w%s (see understudy help)", err, suggestion(cmd, args[0]))
 			}
 			if slices.ContainsFunc(args, isSwitchValue) && cmd.Flags().NFlag() > 0 {
 				err = fmt.Errorf("%w; a switch takes its value after =, as in --FLAG=yes", err)
 			}
-			return usageError{fmt.Errorf("%w (usage: %s)", err, cmd.UseLine())}
+			return console.Usagef("%w (usage: %s)", err, cmd.UseLine())
 		}
 		return nil
 	}
@@ -126,9 +123,7 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 		Use: use, Short: short,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
-				return usageError{
-					fmt.Errorf("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd)),
-				}
+				return console.Usagef("unknown subcommand %q of %s%s (see %s)", args[0], cmd.Name(), suggestion(cmd, args[0]), helpFor(cmd))
 			}
 			return cmd.Help()
 		},

@@ -20,6 +20,8 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
@@ -55,7 +57,7 @@ func program(t *testing.T, args ...string) *exec.Cmd {
 	}
 	cmd := exec.Command(self, args...)
 	cmd.Env = append(os.Environ(), asProgram+"=1")
-	cmd.SysProcAttr = childAttributes()
+	cmd.SysProcAttr = process.ChildAttributes()
 	return cmd
 }
 
@@ -444,7 +446,7 @@ func wantVariables(t *testing.T, s *server) {
 // declare declares a queue over AMQP.
 func declare(t *testing.T, url, queue string) {
 	t.Helper()
-	err := withChannel(url, func(ch *amqp.Channel) error {
+	err := amqpclient.WithChannel(url, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(queue, true, false, false, false, nil)
 		return err
 	})
@@ -467,7 +469,7 @@ func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	s.signal(syscall.SIGTERM)
 	s.signal(syscall.SIGINT) // its echo
 	awaitRefusal(t, address)
-	time.Sleep(2 * echo)
+	time.Sleep(200 * time.Millisecond) // longer than the window for duplicate signals
 	if _, err := net.Dial("tcp", strings.TrimPrefix(s.admin, "http://")); err != nil {
 		t.Errorf("two signals at once are taken for two: %v", err)
 	}

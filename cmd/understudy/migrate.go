@@ -1,13 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"net/http"
 	"net/url"
 	"os"
 
@@ -17,8 +16,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 )
+
+const rabbitMQHint = "is RabbitMQ's management plugin enabled there?"
 
 // migrateCommand returns the subcommands for a migration from RabbitMQ.
 func migrateCommand() *cobra.Command {
@@ -26,7 +29,7 @@ func migrateCommand() *cobra.Command {
 }
 
 func checkMigration() *cobra.Command {
-	c := &client{hint: "is RabbitMQ's management plugin enabled there?"}
+	c := &client{Client: adminclient.Client{Hint: rabbitMQHint}}
 	cmd := &cobra.Command{
 		Use:   "check http://HOST:15672",
 		Short: "Check a running RabbitMQ for migration blockers and differences; read-only, and exits with 1 if there are blockers",
@@ -44,16 +47,17 @@ func checkMigration() *cobra.Command {
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		u, err := url.Parse(args[0])
 		if err != nil || u.Host == "" {
-			return usageError{fmt.Errorf("%q is not the URL of RabbitMQ's management plugin, such as http://rabbit.example:15672", args[0])}
+			return console.Usagef("%q is not the URL of RabbitMQ's management plugin, such as http://rabbit.example:15672", args[0])
 		}
 		if u.User != nil {
 			password, _ := u.User.Password()
-			c.user = u.User.Username() + ":" + password
+			c.User = u.User.Username() + ":" + password
 			u.User = nil
 		}
-		c.url, c.timeout, c.out = u.String(), importTimeout, cmd.OutOrStdout()
-		c.status = reporterFor(cmd)
-		c.activity = "querying RabbitMQ"
+		c.attach(cmd)
+		c.URL = u.String()
+		c.Timeout = importTimeout
+		c.Activity = "querying RabbitMQ"
 		samples, err := try.read(cmd.InOrStdin(), *conf)
 		if err != nil {
 			return err
@@ -66,9 +70,7 @@ func checkMigration() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		r, err := migrate.Check(func(path string) ([]byte, error) {
-			return c.do(http.MethodGet, path, nil)
-		}, management.DefinitionRules(), logins)
+		r, err := migrate.Check(c.Get, management.DefinitionRules(), logins)
 		if err == nil && *to != "" {
 			err = writeLogins(*to, logins)
 		}
@@ -83,10 +85,10 @@ func checkMigration() *cobra.Command {
 			e.SetEscapeHTML(false)
 			err = e.Encode(r)
 		} else {
-			err = printReport(c.out, c.url, r)
+			err = printReport(c, r)
 		}
 		if n := len(r.InTheWay); err == nil && n > 0 {
-			err = fmt.Errorf("found %s: apply the remedies, and run the check again", counted(n, "blocker"))
+			err = fmt.Errorf("found %s: apply the remedies, and run the check again", console.Counted(n, "blocker"))
 		}
 		return err
 	}
@@ -96,7 +98,7 @@ func checkMigration() *cobra.Command {
 // translateLogins translates the login settings of a rabbitmq.conf. It returns nil without a file.
 func translateLogins(ctx context.Context, conf, to string) (*rabbitconf.Translation, error) {
 	if conf == "" && to != "" {
-		return nil, usageError{errors.New("--write-logins requires --rabbitmq-conf")}
+		return nil, console.Usagef("--write-logins requires --rabbitmq-conf")
 	} else if conf == "" {
 		return nil, nil
 	}
@@ -120,36 +122,20 @@ func writeLogins(path string, logins *rabbitconf.Translation) error {
 	return errors.Join(err, file.Close())
 }
 
-func printReport(out io.Writer, from string, r *migrate.Report) error {
-	fmt.Fprintf(out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", cell(r.Version), from,
-		counted(r.Queues, "queue"), counted(int(r.Messages), "message"), inBytes(int64(r.Bytes)), r.Duration())
-	findings := func(titles []string, list []migrate.Finding) error {
-		if len(list) == 0 {
-			return nil
-		}
-		rows := make([][]any, len(list))
-		for i, f := range list {
-			rows[i] = []any{f.What, f.Remedy}
-		}
-		fmt.Fprintln(out)
-		return table(out, titles, rows)
-	}
-	err := errors.Join(findings([]string{"BLOCKER", "REMEDY"}, r.InTheWay), findings([]string{"DIFFERENT", "HERE"}, r.Differs))
+func printReport(c *client, r *migrate.Report) error {
+	fmt.Fprintf(c.out, "RabbitMQ %s at %s: %s, %s, %s; moving them takes about %v\n", console.Cell(r.Version), c.URL,
+		console.Counted(r.Queues, "queue"), console.Counted(int(r.Messages), "message"), console.Bytes(int64(r.Bytes)), r.Duration())
+	finding := func(f migrate.Finding) []any { return []any{f.What, f.Remedy} }
+	err := errors.Join(
+		section(c, []string{"BLOCKER", "REMEDY"}, rowsOf(r.InTheWay, finding)),
+		section(c, []string{"DIFFERENT", "HERE"}, rowsOf(r.Differs, finding)))
 	if r.Logins != nil && len(r.Logins.Parameters) > 0 {
-		fmt.Fprint(out, "\n", r.Logins)
+		fmt.Fprint(c.out, "\n", r.Logins)
 	}
-	err = errors.Join(err, printTrials(out, r.Trials))
-	if len(r.Clients) == 0 {
-		return err
-	}
+	err = errors.Join(err, printTrials(c.out, r.Trials))
 	var rows [][]any
 	for _, x := range r.Clients {
-		tested := x.Tested
-		if tested == "" {
-			tested = "not tested"
-		}
-		rows = append(rows, []any{x.Library, x.Version, x.Connections, tested})
+		rows = append(rows, []any{x.Library, x.Version, x.Connections, cmp.Or(x.Tested, "not tested")})
 	}
-	fmt.Fprintln(out)
-	return errors.Join(err, table(out, []string{"CLIENT", "VERSION", "CONNECTIONS", "TESTED HERE"}, rows))
+	return errors.Join(err, section(c, []string{"CLIENT", "VERSION", "CONNECTIONS", "TESTED HERE"}, rows))
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/rabbitconf"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/migrate"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -31,15 +32,15 @@ func (f *sampleFlags) add(cmd *cobra.Command) {
 func (f *sampleFlags) read(stdin io.Reader, conf string) (samples []identity.Secret, err error) {
 	switch none := f.tokenFile == "" && f.user == ""; {
 	case f.user == "" && f.passwordFile != "-":
-		return nil, usageError{errors.New("--try-password-file requires --try-login")}
+		return nil, console.Usagef("--try-password-file requires --try-login")
 	case none && f.rulesFile != "":
-		return nil, usageError{errors.New("--try-rules requires --try-token or --try-login")}
+		return nil, console.Usagef("--try-rules requires --try-token or --try-login")
 	case !none && conf == "":
-		return nil, usageError{errors.New("--try-token and --try-login require --rabbitmq-conf")}
+		return nil, console.Usagef("--try-token and --try-login require --rabbitmq-conf")
 	case auth.Loggable(f.user) != f.user:
-		return nil, usageError{errors.New("--try-login takes a user name: give a token with --try-token")}
+		return nil, console.Usagef("--try-login takes a user name: give a token with --try-token")
 	case f.user != "" && f.tokenFile == "-" && f.passwordFile == "-":
-		return nil, usageError{errors.New("standard input can hold only one secret: give --try-token or --try-password-file a file")}
+		return nil, console.Usagef("standard input can hold only one secret: give --try-token or --try-password-file a file")
 	}
 	if f.tokenFile != "" {
 		token, err := readSample(stdin, f.tokenFile, true)
@@ -106,7 +107,7 @@ func (f *sampleFlags) logins(translated *rabbitconf.Translation) (migrate.Logins
 
 func printTrials(out io.Writer, trials []migrate.Trial) error {
 	for _, trial := range trials {
-		fmt.Fprintf(out, "\nTrying %s:\n", cell(trial.Sample))
+		fmt.Fprintf(out, "\nTrying %s:\n", console.Cell(trial.Sample))
 		if err := printExplanation(out, &trial.Explanation); err != nil {
 			return err
 		}

@@ -1,19 +1,19 @@
 package main
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"strings"
-	"time"
+	"strconv"
 
 	"github.com/spf13/cobra"
-	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/replication/log"
 )
@@ -46,174 +46,85 @@ func dumpLogCommand() *cobra.Command {
 		defer folder.Close()
 		groups := folder.Identity().Groups
 		if *only > int64(groups) {
-			return usageError{fmt.Errorf("--group: %d is out of range: this node has the Raft groups 0 to %d", *only, groups)}
+			return console.Usagef("--group: %d is out of range: this node has the Raft groups 0 to %d", *only, groups)
 		}
 		return log.Dump(folder.FS(), folder.Path(datadir.LogDir), func(r log.Record) error {
 			if *only >= 0 && r.Group != uint64(*only) {
 				return nil
 			}
-			d := describe(&r, !*sums)
+			d := offline.Describe(&r, !*sums)
 			if *asJSON || *sums {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(d)
 			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), d.line())
+			_, err := fmt.Fprintln(cmd.OutOrStdout(), d.Line())
 			return err
 		})
 	}
 	return cmd
 }
 
-// dumped is a record as --json prints it.
-type dumped struct {
-	Segment uint64    `json:"segment"`
-	Offset  int64     `json:"offset"`
-	Kind    string    `json:"kind"`
-	Group   uint64    `json:"group"`
-	Index   uint64    `json:"index"`
-	Term    uint64    `json:"term"`
-	Vote    uint64    `json:"vote,omitempty"`
-	Type    string    `json:"type,omitempty"`
-	Stamp   int64     `json:"stamp,omitempty"`   // Unix ms
-	Replays *replayed `json:"replays,omitempty"` // of a standby: where the entry stands in its source's log
-	// SHA-256 of the entry's bytes, the first 16 hexadecimal digits; of a replay those that it replays
-	Sum     string        `json:"sum,omitempty"`
-	Batches []dumpedBatch `json:"batches,omitempty"`
-	Error   string        `json:"error,omitempty"`
-	bytes   int
+func fingerprintCommand() *cobra.Command {
+	var data string
+	var keys keyring.Source
+	var at map[string]int64
+	cmd := verb("fingerprint", "Print each Raft group's state fingerprint as JSON, to compare nodes", cobra.NoArgs,
+		func(c *client, _ []string) (err error) {
+			var rows []api.Fingerprint
+			switch {
+			case data != "":
+				defer c.Status.Start(func() string { return "replaying the log" })()
+				rows, err = fingerprintsAt(data, keys, at)
+			case len(at) > 0:
+				err = console.Usagef("--at requires --data: a running node reports only its current fingerprints")
+			default:
+				rows, err = c.fingerprints()
+			}
+			if err != nil {
+				return err
+			}
+			return json.NewEncoder(c.out).Encode(rows)
+		})
+	cmd.Long = `Print each Raft group's state fingerprint as JSON, to compare nodes.
+
+With --data and --at, print the fingerprints of a stopped node as of the given log entries. Use this to
+compare a former primary with the positions and fingerprints in the promoted cluster's
+GET /api/link/promotion.`
+	cmd.Flags().StringVar(&data, "data", "", "data directory of a stopped node")
+	cmd.Flags().StringToInt64Var(&at, "at", nil, "with --data: the log entries, as GROUP=INDEX,...")
+	keyFlags(cmd, &keys)
+	return cmd
 }
 
-// replayed is a place in a source's log.
-type replayed struct {
-	Source string `json:"source"`
-	Index  uint64 `json:"index"`
-	Term   uint64 `json:"term"`
-}
-
-type dumpedBatch struct {
-	Node        uint64          `json:"node"`
-	Incarnation uint64          `json:"incarnation"` // 0 marks control commands
-	Seq         uint64          `json:"seq"`
-	Commands    []dumpedCommand `json:"commands"`
-}
-
-type dumpedCommand struct {
-	Kind    string        `json:"kind"`
-	Command entry.Command `json:"command"`
-}
-
-// describe is a record as it is shown, with the commands of an entry if they are wanted.
-func describe(r *log.Record, commands bool) *dumped {
-	d := &dumped{
-		Segment: r.Segment, Offset: r.Offset, Kind: fmt.Sprint(r.Kind), Group: r.Group, Index: r.Index, Term: r.Term, Vote: r.Vote,
-		bytes: len(r.Data),
+// fingerprints are a running node's.
+func (c *client) fingerprints() ([]api.Fingerprint, error) {
+	var groups []api.Group
+	if err := c.Fetch("/api/groups", &groups); err != nil {
+		return nil, err
 	}
-	if r.Kind != log.KindEntry {
-		return d
+	rows := make([]api.Fingerprint, len(groups))
+	for i, g := range groups {
+		rows[i] = api.Fingerprint{Group: g.Group, Applied: g.Applied, Term: g.Term, Fingerprint: g.Fingerprint}
 	}
-	d.Type = strings.TrimPrefix(r.Type.String(), "Entry")
-	if r.Type == raftpb.EntryNormal {
-		if data := d.unwrap(r.Data); commands && len(data) > 0 {
-			d.decode(data)
-		}
-	}
-	return d
+	return rows, nil
 }
 
-// unwrap takes an entry's own bytes out of an envelope, if it is in one, and sums them up. It
-// answers nil for raft's own, and for an envelope that cannot be read.
-func (d *dumped) unwrap(data []byte) []byte {
-	if entry.IsReplay(data) {
-		x, err := entry.ReadReplay(data)
-		if err != nil {
-			d.Error = err.Error()
-			return nil
-		}
-		d.Replays = &replayed{x.Source, x.Position.Index, x.Position.Term}
-		data = x.Inner
+// fingerprintsAt are those of a stopped node's groups after an entry of each.
+func fingerprintsAt(data string, keys keyring.Source, at map[string]int64) (rows []api.Fingerprint, err error) {
+	if len(at) == 0 {
+		return nil, console.Usagef("--data requires --at with the log entries, such as --at 0=120,1=4711")
 	}
-	if len(data) == 0 {
-		return nil
-	}
-	sum := sha256.Sum256(data)
-	d.Sum = hex.EncodeToString(sum[:8])
-	return data
-}
-
-// decode reads an entry. One that cannot be read is shown with its error: that is what a dump is
-// for.
-func (d *dumped) decode(data []byte) {
-	e, err := entry.Read(data)
+	folder, err := datadir.OpenUsed(nil, data, opener(keys))
 	if err != nil {
-		d.Error = err.Error()
-		return
+		return nil, err
 	}
-	d.Stamp = e.Stamp
-	for {
-		b, ok := e.Next()
-		if !ok {
-			break
+	defer func() { err = errors.Join(err, folder.Close()) }()
+	indexes := map[uint64]uint64{}
+	for name, index := range at {
+		group, err := strconv.ParseUint(name, 10, 64)
+		if err != nil || index <= 0 {
+			return nil, console.Usagef("--at %s=%d: expected GROUP=INDEX, such as 1=4711", name, index)
 		}
-		commands, err := decodeCommands(b.Commands)
-		d.Batches = append(d.Batches, dumpedBatch{b.Node, b.Incarnation, b.Seq, commands})
-		if err != nil {
-			d.Error = err.Error()
-		}
+		indexes[group] = uint64(index)
 	}
-	if err := e.Err(); err != nil {
-		d.Error = err.Error()
-	}
-}
-
-func decodeCommands(b []byte) (list []dumpedCommand, err error) {
-	for len(b) > 0 {
-		var cmd entry.Command
-		if cmd, b, err = entry.Next(b); err != nil {
-			return list, err
-		}
-		list = append(list, dumpedCommand{strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry."), cmd})
-	}
-	return list, nil
-}
-
-// line is the record for people: where, what, and for an entry its batches with the commands
-// counted by kind.
-func (d *dumped) line() string {
-	var s strings.Builder
-	fmt.Fprintf(&s, "segment %d offset %d: %s group %d index %d term %d", d.Segment, d.Offset, d.Kind, d.Group, d.Index, d.Term)
-	if d.Vote != 0 {
-		fmt.Fprintf(&s, " vote %d", d.Vote)
-	}
-	if d.Type != "" {
-		fmt.Fprintf(&s, " %s %d bytes", d.Type, d.bytes)
-	}
-	if d.Stamp != 0 {
-		s.WriteString(" " + time.UnixMilli(d.Stamp).UTC().Format("2006-01-02T15:04:05.000Z"))
-	}
-	if x := d.Replays; x != nil {
-		fmt.Fprintf(&s, " | replays %s index %d term %d", x.Source, x.Index, x.Term)
-	}
-	for _, b := range d.Batches {
-		fmt.Fprintf(&s, " | node %d incarnation %d seq %d:%s", b.Node, b.Incarnation, b.Seq, runs(b.Commands))
-	}
-	if d.Error != "" {
-		s.WriteString(" | ERROR " + d.Error)
-	}
-	return s.String()
-}
-
-// runs names the kinds of commands in order, those that repeat with a count.
-func runs(commands []dumpedCommand) string {
-	var s strings.Builder
-	for i := 0; i < len(commands); {
-		n := 1
-		for i+n < len(commands) && commands[i+n].Kind == commands[i].Kind {
-			n++
-		}
-		s.WriteString(" " + commands[i].Kind)
-		if n > 1 {
-			fmt.Fprintf(&s, "*%d", n)
-		}
-		i += n
-	}
-	return s.String()
+	return offline.Fingerprints(folder, indexes)
 }

@@ -1,12 +1,22 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
+	"os"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // protectOutput keeps control characters out of a command's output and errors, and the passwords of
@@ -26,7 +36,7 @@ func protectOutput(cmd *cobra.Command) {
 // warn prints each warning on a line.
 func warn(out io.Writer, warnings []string) {
 	for _, text := range warnings {
-		fmt.Fprintln(out, "understudy: warning:", cell(text))
+		fmt.Fprintln(out, "understudy: warning:", console.Cell(text))
 	}
 }
 
@@ -39,8 +49,79 @@ func (e safeError) Unwrap() error { return e.error }
 // forBodies returns the writer for message bodies. A pipe or a file gets them unchanged.
 func forBodies(out io.Writer) io.Writer {
 	safe, ok := out.(safetext.Writer)
-	if !ok || isScreen(safe.Raw) {
+	if !ok || console.IsScreen(safe.Raw) {
 		return out
 	}
 	return safe.Raw
+}
+
+// stderrLogger returns a logger that writes text to standard error. level must be valid.
+func stderrLogger(level string) *slog.Logger {
+	logger, _ := telemetry.NewLogger(os.Stderr, level, "text") // it fails only for an unknown level or format
+	return logger
+}
+
+// printResult prints v as JSON if asJSON is set, and otherwise the formatted text and a newline.
+func printResult(out io.Writer, asJSON bool, v any, format string, args ...any) error {
+	if asJSON {
+		return json.NewEncoder(out).Encode(v)
+	}
+	_, err := fmt.Fprintf(out, format+"\n", args...)
+	return err
+}
+
+// instant formats a time in UTC, as --at accepts it. The zero time is empty.
+func instant(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return console.Time(t.UnixMilli())
+}
+
+// reporterFor returns a reporter for a command's standard error. With --json it writes only to a
+// terminal, because a script may parse both streams together.
+func reporterFor(cmd *cobra.Command) console.Reporter {
+	r := console.Reporter{Out: cmd.ErrOrStderr(), Terminal: console.IsScreen(cmd.ErrOrStderr())}
+	if asJSON, _ := cmd.Flags().GetBool("json"); asJSON && !r.Terminal {
+		return console.Reporter{}
+	}
+	return r
+}
+
+// working reports that a command is still busy, until stop is called.
+func working(cmd *cobra.Command, activity string) (stop func()) {
+	return reporterFor(cmd).Start(func() string { return activity })
+}
+
+// table prints rows under their titles.
+func table(out io.Writer, titles []string, rows [][]any) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, strings.Join(titles, "\t"))
+	for _, row := range rows {
+		cells := make([]string, len(row))
+		for i, v := range row {
+			cells[i] = console.Cell(v)
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
+	}
+	return w.Flush()
+}
+
+// orDash returns the text, or a dash for an empty table cell.
+func orDash(s string) string { return cmp.Or(s, "-") }
+
+// section is a table with a line before it, nothing at all without rows.
+func section(c *client, titles []string, rows [][]any) error {
+	if len(rows) == 0 {
+		return nil
+	}
+	fmt.Fprintln(c.out)
+	return table(c.out, titles, rows)
+}
+
+func seconds(s *float64) string {
+	if s == nil {
+		return "never"
+	}
+	return strconv.FormatFloat(*s, 'f', 1, 64)
 }

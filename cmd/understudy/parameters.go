@@ -2,13 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // parametersCommand returns the equivalents of rabbitmqctl's parameter commands.
@@ -27,32 +26,25 @@ func listParameters() *cobra.Command {
 }
 
 func setParameter() *cobra.Command {
-	var vhost *string
-	cmd := verb("set COMPONENT NAME VALUE", "Set a parameter", cobra.ExactArgs(3), func(c *client, args []string) error {
+	cmd := vhostVerb("set COMPONENT NAME VALUE", "Set a parameter", cobra.ExactArgs(3), func(c *client, vhost string, args []string) error {
 		if err := named(args[1]); err != nil {
 			return err
 		}
 		if !json.Valid([]byte(args[2])) {
-			return usageError{errors.New(`VALUE is not valid JSON: expected a value such as '{"uri":"amqp://HOST"}'`)}
+			return console.Usagef(`VALUE is not valid JSON: expected a value such as '{"uri":"amqp://HOST"}'`)
 		}
-		_, err := c.do(http.MethodPut, parameterPath(args[0], *vhost, args[1]), api.NewParameter{Value: json.RawMessage(args[2])})
-		return err
+		return c.Put(parameterPath(args[0], vhost, args[1]), api.NewParameter{Value: json.RawMessage(args[2])})
 	})
 	cmd.Long = `Set a parameter of a vhost. COMPONENT is shovel, federation-upstream or federation-upstream-set; VALUE is JSON with RabbitMQ's keys.`
 	cmd.Example = `  understudy parameters set federation-upstream paris '{"uri":"amqp://USER:PASSWORD@paris.example.com"}'`
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	return cmd
 }
 
 func clearParameter() *cobra.Command {
-	var vhost *string
-	cmd := verb("clear COMPONENT NAME", "Remove a parameter", cobra.ExactArgs(2), func(c *client, args []string) error {
+	return vhostVerb("clear COMPONENT NAME", "Remove a parameter", cobra.ExactArgs(2), func(c *client, vhost string, args []string) error {
 		if err := named(args[1]); err != nil {
 			return err
 		}
-		_, err := c.do(http.MethodDelete, parameterPath(args[0], *vhost, args[1]), nil)
-		return err
+		return c.Delete(parameterPath(args[0], vhost, args[1]))
 	})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	return cmd
 }

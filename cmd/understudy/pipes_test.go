@@ -28,16 +28,3 @@ func TestSettingsPasswordAndDefinitionsMayComeFromPipes(t *testing.T) {
 		t.Errorf("exit %d: %s%s", code, out, text)
 	}
 }
-
-func TestAPipedFileCanBeReadAgainAndByTwoSettings(t *testing.T) {
-	first := fifo(t, "token")
-	second := first
-	if err := (pipes{}).keepAll(&first, &second); err != nil {
-		t.Fatal(err)
-	}
-	for _, path := range []string{first, first, second} {
-		if text, err := os.ReadFile(path); err != nil || string(text) != "token" {
-			t.Errorf("%s has %q, %v", path, text, err)
-		}
-	}
-}

@@ -2,13 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // policiesCommand returns the subcommands for policies and operator policies.
@@ -66,8 +65,7 @@ func setPolicy() *cobra.Command {
 		if err := parseObject("DEFINITION", args[2], `'{"max-length":1000}'`, &p.Definition); err != nil {
 			return err
 		}
-		_, err := c.do(http.MethodPut, path(args[0]), p)
-		return err
+		return c.Put(path(args[0]), p)
 	})
 	cmd.Long = `Create or replace a policy. PATTERN is a regular expression for the names of queues and exchanges.
 DEFINITION is a JSON object such as {"max-length":1000,"overflow":"reject-publish"}. For each name,
@@ -92,8 +90,7 @@ func deletePolicy() *cobra.Command {
 		if err := named(args[0]); err != nil {
 			return err
 		}
-		_, err := c.do(http.MethodDelete, path(args[0]), nil)
-		return err
+		return c.Delete(path(args[0]))
 	})
 	path = policyFlags(cmd, "/")
 	return cmd
@@ -102,7 +99,7 @@ func deletePolicy() *cobra.Command {
 // named rejects an empty name, which the API's paths cannot express.
 func named(name string) error {
 	if name == "" {
-		return usageError{errors.New("NAME is empty")}
+		return console.Usagef("NAME is empty")
 	}
 	return nil
 }

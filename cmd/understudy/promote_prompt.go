@@ -33,17 +33,17 @@ func isTerminal(stream any) bool {
 // operator types it.
 func (c *client) confirmPromotion(in io.Reader) error {
 	var p api.LinkPlan
-	if err := c.read("/api/link/plan", &p); err != nil {
+	if err := c.Fetch("/api/link/plan", &p); err != nil {
 		return err
 	}
 	var l api.Link
-	if err := c.read("/api/link", &l); err != nil {
+	if err := c.Fetch("/api/link", &l); err != nil {
 		return err
 	}
 	if p.Role != api.RoleStandby || !primaryRuns(&p, &l) {
 		return nil
 	}
-	fmt.Fprintf(c.progress, "The primary %q is running. If it is not fenced, both clusters will serve clients (split brain),\n"+
+	fmt.Fprintf(c.Progress, "The primary %q is running. If it is not fenced, both clusters will serve clients (split brain),\n"+
 		"and messages that it confirms from now on will be missing here. \"understudy link switchover\" loses nothing.\n"+
 		"Type the primary's name to promote this standby anyway: ", p.Source)
 	typed, _ := bufio.NewReader(in).ReadString('\n') // the end of input is a wrong name

@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -11,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 var queueTitles = []string{"VHOST", "NAME", "READY", "UNACKED", "MESSAGES", "CONSUMERS", "DURABLE"}
@@ -45,14 +45,13 @@ func listQueues() *cobra.Command {
 		query.Set("page_size", strconv.Itoa(first))
 		var rows []api.Queue
 		p := api.Page{Items: &rows}
-		printed, err := c.get(path+"?"+query.Encode(), &p)
-		if err != nil || printed {
+		if printed, err := c.get(path+"?"+query.Encode(), &p); err != nil || printed {
 			return err
 		}
 		if err := tableOf(c.out, queueTitles, rows, queueRow); err != nil || p.FilteredCount <= len(rows) {
 			return err
 		}
-		_, err = fmt.Fprintf(c.out, "%d of %d\n", len(rows), p.FilteredCount)
+		_, err := fmt.Fprintf(c.out, "%d of %d\n", len(rows), p.FilteredCount)
 		return err
 	})
 	f := cmd.Flags()
@@ -71,13 +70,12 @@ func listQueues() *cobra.Command {
 }
 
 func peekMessages() *cobra.Command {
-	var vhost *string
 	var from, count, truncate int
-	cmd := verb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1),
-		func(c *client, args []string) error {
+	cmd := vhostVerb("messages NAME", "Browse ready messages in order, without consuming them", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
 			var p api.Peeked
 			printed, err := c.get(fmt.Sprintf("%s/messages?from=%d&count=%d&truncate=%d",
-				queuePath(*vhost, args[0]), from, count, truncate), &p)
+				queuePath(vhost, args[0]), from, count, truncate), &p)
 			if err != nil || printed {
 				return err
 			}
@@ -86,7 +84,6 @@ func peekMessages() *cobra.Command {
 					return []any{m.Place, m.Number, m.Redelivered, m.Exchange, m.RoutingKey, m.PayloadBytes, m.Payload}
 				})
 		})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	cmd.Flags().IntVar(&from, "from", 0, "position of the first message")
 	cmd.Flags().IntVar(&count, "count", 20, "number of messages, at most 100")
 	cmd.Flags().IntVar(&truncate, "truncate", 60, "bytes to show of each payload")
@@ -94,13 +91,11 @@ func peekMessages() *cobra.Command {
 }
 
 func listUnacked() *cobra.Command {
-	var vhost *string
 	var count int
-	cmd := verb("unacked NAME", "List a queue's unacknowledged messages and their consumers, oldest first", cobra.ExactArgs(1),
-		func(c *client, args []string) error {
-			return listDeliveries(c, fmt.Sprintf("%s/unacked?count=%d", queuePath(*vhost, args[0]), count))
+	cmd := vhostVerb("unacked NAME", "List a queue's unacknowledged messages and their consumers, oldest first", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
+			return listDeliveries(c, fmt.Sprintf("%s/unacked?count=%d", queuePath(vhost, args[0]), count))
 		})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	cmd.Flags().IntVar(&count, "count", 100, "number of messages, at most 500")
 	return cmd
 }
@@ -113,7 +108,7 @@ func listDeliveries(c *client, path string) error {
 			if d.Session != nil {
 				session = *d.Session
 			}
-			return []any{moment(d.Since), d.Queue.Name, d.Number, d.Size, d.User,
+			return []any{console.Time(d.Since), d.Queue.Name, d.Number, d.Size, d.User,
 				d.ConsumerTag, d.DeliveryTag, d.ChannelDetails.Name, session,
 				clientOf(d.ChannelDetails.ConnectionName)}
 		})
@@ -129,11 +124,11 @@ func addQueue() *cobra.Command {
 			}
 			if kind != "" {
 				if q.Arguments["x-queue-type"] != nil {
-					return usageError{errors.New("--type cannot be combined with x-queue-type in --arguments: remove one of them")}
+					return console.Usagef("--type cannot be combined with x-queue-type in --arguments: remove one of them")
 				}
 				q.Arguments["x-queue-type"] = json.RawMessage(compact(kind))
 			}
-			return put(c, queuePath(vhost, args[0]), q)
+			return c.Put(queuePath(vhost, args[0]), q)
 		})
 	cmd.Flags().StringVar(&kind, "type", "", "classic, quorum or stream (default: the vhost's default queue type)")
 	cmd.Flags().StringVar(&arguments, "arguments", "{}", "queue arguments as JSON, such as "+queueArgumentsExample)
@@ -143,22 +138,16 @@ func addQueue() *cobra.Command {
 const queueArgumentsExample = `'{"x-max-length":1000}'`
 
 func purgeQueue() *cobra.Command {
-	var vhost *string
-	cmd := verb("purge NAME", "Delete a queue's ready messages; unacknowledged messages are kept", cobra.ExactArgs(1),
-		func(c *client, args []string) error {
-			return remove(c, queuePath(*vhost, args[0])+"/contents")
+	return vhostVerb("purge NAME", "Delete a queue's ready messages; unacknowledged messages are kept", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
+			return c.Delete(queuePath(vhost, args[0]) + "/contents")
 		})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	return cmd
 }
 
 func deleteQueue() *cobra.Command {
-	var (
-		vhost             *string
-		ifUnused, ifEmpty bool
-	)
-	cmd := verb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1), func(c *client, args []string) error {
-		path := queuePath(*vhost, args[0])
+	var ifUnused, ifEmpty bool
+	cmd := vhostVerb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
+		path := queuePath(vhost, args[0])
 		query := url.Values{}
 		if ifUnused {
 			query.Set("if-unused", "true")
@@ -169,9 +158,8 @@ func deleteQueue() *cobra.Command {
 		if len(query) > 0 {
 			path += "?" + query.Encode()
 		}
-		return remove(c, path)
+		return c.Delete(path)
 	})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	cmd.Flags().BoolVar(&ifUnused, "if-unused", false, "delete the queue only if it has no consumers")
 	cmd.Flags().BoolVar(&ifEmpty, "if-empty", false, "delete the queue only if it has no ready messages")
 	return cmd

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func showQueue() *cobra.Command {
@@ -19,7 +20,7 @@ func (c *client) showQueue(path string) error {
 		return err
 	}
 	var bindings []binding
-	if err := c.fetch(path+"/bindings", &bindings); err != nil {
+	if err := c.Fetch(path+"/bindings", &bindings); err != nil {
 		return err
 	}
 	if err := table(c.out, []string{"PROPERTY", "VALUE"}, queueProperties(&q.Queue)); err != nil {
@@ -70,7 +71,7 @@ func queueProperties(q *api.Queue) [][]any {
 		{"leader", orDash(q.Node)},
 		{"ready", q.MessagesReady},
 		{"unacked", q.MessagesUnacknowledged},
-		{"size", inBytes(int64(q.MessageBytes))},
+		{"size", console.Bytes(int64(q.MessageBytes))},
 		{"consumers", q.Consumers},
 		{"durable", q.Durable},
 		{"auto-delete", q.AutoDelete},

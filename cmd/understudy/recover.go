@@ -3,17 +3,15 @@ package main
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func recoverCommand() *cobra.Command {
@@ -43,21 +41,18 @@ node stays in its cluster. Start it, and remove the group's other nodes from the
 		one := cmd.Flags().Changed("group")
 		switch {
 		case one && (*force || *discard):
-			return usageError{errors.New("--group keeps the cluster: it cannot be combined with --force-new-cluster or --discard-missing")}
+			return console.Usagef("--group keeps the cluster: it cannot be combined with --force-new-cluster or --discard-missing")
 		case one && !*forceGroup:
-			return usageError{errors.New("recover can lose confirmed messages: read understudy help recover, then add --force")}
+			return console.Usagef("recover can lose confirmed messages: read understudy help recover, then add --force")
 		case !one && !*force:
-			return usageError{errors.New("recover can lose confirmed messages: read understudy help recover, then add --force-new-cluster")}
-		}
-		logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
-		if err != nil {
-			return err
+			return console.Usagef("recover can lose confirmed messages: read understudy help recover, then add --force-new-cluster")
 		}
 		cfg := config.Default()
-		cfg.Data, cfg.Peer = *data, *peer
+		cfg.Data = *data
+		cfg.Peer = *peer
 		cfg.EncryptionKeyFile = keys.File
 		cfg.EncryptionKeyCommand = keys.Command
-		o := node.Options{Config: cfg, Version: version(), Logger: logger, Fatal: fatal(logger)}
+		o := nodeOptions(cfg, stderrLogger("warn"))
 		if one {
 			return recoverGroup(cmd, o, *group, *asJSON)
 		}
@@ -69,7 +64,7 @@ node stays in its cluster. Start it, and remove the group's other nodes from the
 		if *asJSON {
 			return json.NewEncoder(cmd.OutOrStdout()).Encode(recoveredJSON(r))
 		}
-		return tellRecovered(cmd.OutOrStdout(), r)
+		return printRecovered(cmd.OutOrStdout(), r)
 	}
 	return cmd
 }
@@ -79,10 +74,9 @@ func recoverGroup(cmd *cobra.Command, o node.Options, group uint64, asJSON bool)
 	if err != nil {
 		return err
 	}
-	c := &client{out: cmd.OutOrStdout(), json: asJSON}
-	return c.result(map[string]any{"group": group, "others": append([]uint64{}, others...)},
+	return printResult(cmd.OutOrStdout(), asJSON, map[string]any{"group": group, "others": append([]uint64{}, others...)},
 		"This node is now the only voter of group %d. Messages that only the other nodes had are lost.\n"+
-			"Start it, and run \"understudy members remove\" for these nodes: %s. Never start them with their old data again.", group, cmp.Or(joined(others), "none"))
+			"Start it, and run \"understudy members remove\" for these nodes: %s. Never start them with their old data again.", group, cmp.Or(console.Joined(others), "none"))
 }
 
 // recoveredJSON returns the output of --json.
@@ -94,7 +88,7 @@ func recoveredJSON(r node.Recovered) map[string]any {
 	return map[string]any{"cluster": r.ClusterID, "former": r.Former, "groups": groups, "discarded": append([]uint64{}, r.Discarded...)}
 }
 
-func tellRecovered(out io.Writer, r node.Recovered) error {
+func printRecovered(out io.Writer, r node.Recovered) error {
 	fmt.Fprintf(out, "This node is now the only member of cluster %s; it was a member of cluster %s.\n\n", r.ClusterID, r.Former)
 	rows := make([][]any, len(r.Groups))
 	for i, g := range r.Groups {
@@ -104,7 +98,7 @@ func tellRecovered(out io.Writer, r node.Recovered) error {
 		return err
 	}
 	if len(r.Discarded) > 0 {
-		fmt.Fprintf(out, "\nThese groups begin empty: %s.\n", joined(r.Discarded))
+		fmt.Fprintf(out, "\nThese groups begin empty: %s.\n", console.Joined(r.Discarded))
 	}
 	_, err := fmt.Fprint(out, `
 Lost: anything that the other nodes confirmed after these entries.

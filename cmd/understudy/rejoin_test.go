@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +10,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
 
 // formerNode is the data folder of a node of some cluster.
@@ -31,7 +32,7 @@ func formerNode(t *testing.T) string {
 }
 
 // doRejoin runs the verb and answers what it printed.
-func doRejoin(t *testing.T, args ...string) (r rejoined, err error) {
+func doRejoin(t *testing.T, args ...string) (r offline.Rejoined, err error) {
 	t.Helper()
 	var out bytes.Buffer
 	cmd := root()
@@ -75,7 +76,7 @@ func TestARejoinThatLacksAFlagChangesNothing(t *testing.T) {
 		{"--source 127.0.0.1:1 --link-token-file t --link-tls-cert c --link-tls-key k", "together with --link-tls-key and --link-tls-ca"},
 	} {
 		_, err := doRejoin(t, append(strings.Fields(c.args), "--data", data)...)
-		if !errors.As(err, new(usageError)) || !strings.Contains(err.Error(), c.want) {
+		if !console.IsUsage(err) || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want a usage error with %q", c.args, err, c.want)
 		}
 	}
@@ -99,40 +100,5 @@ func TestARejoinThatNobodyAnswersChangesNothing(t *testing.T) {
 	}
 	if _, err := doRejoin(t, "--data", filepath.Join(t.TempDir(), "empty"), "--source", "127.0.0.1:1", "--seed"); err == nil {
 		t.Error("an empty folder was set aside")
-	}
-}
-
-// Killed between the two renames there is no folder in its place: the next run begins where the
-// first one did.
-func TestARejoinThatBrokeOffBetweenItsTwoStepsIsTakenUp(t *testing.T) {
-	data := formerNode(t)
-	j := &rejoin{data: data}
-	next := data + ".rejoined"
-	if err := j.complete(next); err != nil {
-		t.Fatal(err)
-	}
-	for _, dir := range []string{next, data + ".former-20200101T000000"} {
-		if err := os.Mkdir(dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if err := os.Rename(data, data+".former-20260101T000000"); err != nil {
-		t.Fatal(err)
-	}
-	if err := j.complete(next); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(data, "node.json")); err != nil {
-		t.Errorf("the former data is not back: %v", err)
-	}
-	aside, err := j.exchange(next, true)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(aside, "node.json")); err != nil {
-		t.Errorf("the former data: %v", err)
-	}
-	if _, err := os.Stat(next); !os.IsNotExist(err) {
-		t.Errorf("the new folder has not come to its place: %v", err)
 	}
 }

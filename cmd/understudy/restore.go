@@ -1,23 +1,20 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/site/backup"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func restoreCommand() *cobra.Command {
@@ -56,7 +53,7 @@ The original cluster is not changed. If it is still running, both serve clients:
 			}
 		}
 		if cfg.NodeID == 0 {
-			return usageError{errors.New("--node-id: must be 1 or more")}
+			return console.Usagef("--node-id: must be 1 or more")
 		}
 		ids, err := identities()
 		if err != nil {
@@ -64,44 +61,33 @@ The original cluster is not changed. If it is still running, both serve clients:
 		}
 		cfg.EncryptionKeyFile = keys.File
 		cfg.EncryptionKeyCommand = keys.Command
-		ctx, stop := interruptible(cmd)
+		ctx, stop := console.Interruptible(cmd.Context())
 		defer stop()
 		p, list, err := from(ctx)
 		if err != nil {
 			return err
 		}
-		past, b, err := backup.Choose(list, *id, when, progress(os.Stderr, "restoring"))
+		past, b, err := backup.Choose(list, *id, when, console.Progress(os.Stderr, "restoring"))
 		if err != nil {
 			return fmt.Errorf("%s: %w", p, err)
 		}
 		if err := b.Unlock(ids); err != nil {
-			return usageError{err}
+			return console.Usage(err)
 		}
 		if len(b.EncryptedTo) > 0 && keys.IsZero() {
 			warn(cmd.ErrOrStderr(),
 				[]string{"the backup is encrypted, but the data directory will not be: that needs --encryption-key-file"})
 		}
-		r, err := restore(ctx, past, cfg, nil)
+		r, err := node.Restore(ctx, node.RestoreOptions{Options: nodeOptions(cfg, stderrLogger("warn")), Past: past})
 		if err != nil {
 			return err
 		}
-		return tellRestored(cmd.OutOrStdout(), b, r, cfg, *asJSON)
+		return printRestored(cmd.OutOrStdout(), b, r, cfg, *asJSON)
 	}
 	return cmd
 }
 
-// restore writes through fs, or without one to the operating system's files.
-func restore(ctx context.Context, past *backup.Past, cfg config.Config, fs vfs.FS) (standby.Restored, error) {
-	logger, err := telemetry.NewLogger(os.Stderr, "warn", "text")
-	if err != nil {
-		return standby.Restored{}, err
-	}
-	return node.Restore(ctx, node.RestoreOptions{
-		Options: node.Options{Config: cfg, FS: fs, Version: version(), Logger: logger, Fatal: fatal(logger)}, Past: past,
-	})
-}
-
-func tellRestored(out io.Writer, b *backup.Backup, r standby.Restored, cfg config.Config, asJSON bool) error {
+func printRestored(out io.Writer, b *backup.Backup, r standby.Restored, cfg config.Config, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}

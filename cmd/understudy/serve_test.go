@@ -4,7 +4,10 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/json"
+	"fmt"
+	"os"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 )
@@ -28,5 +31,16 @@ func TestAHealthyNodesLogIsALineForEachThingThatPeopleCanUse(t *testing.T) {
 	}
 	if want := []string{"starting", "leader changed", "leader changed", "stopping", "stopped"}; !slices.Equal(got, want) { // two groups
 		t.Errorf("it logged %q, want %q", got, want)
+	}
+}
+
+func TestANodeRunsWithACalmMonitorUnderTheProcessIdThatItWasStartedWith(t *testing.T) {
+	s := serveNode(t)
+	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", s.cmd.Process.Pid))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Contains(strings.Split(string(environ), "\x00"), "GODEBUG=schedtrace=2147483647") {
+		t.Errorf("the node's environment is\n%s", strings.ReplaceAll(string(environ), "\x00", "\n"))
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"net/http"
 	"net/url"
 	"strings"
 	"time"
@@ -30,11 +29,10 @@ func sessionsCommand() *cobra.Command {
 func showSession() *cobra.Command {
 	return sessionVerb("show ID", "Show a session", func(c *client, path string) error {
 		var s api.Session
-		printed, err := c.get(path, &s)
-		if err != nil || printed {
+		if printed, err := c.get(path, &s); err != nil || printed {
 			return err
 		}
-		err = table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
+		err := table(c.out, sessionTitles, [][]any{sessionRow(s, c.clientNames())})
 		printWaiting(c.out, "the session", s.Waiting)
 		return err
 	})
@@ -49,10 +47,7 @@ func sessionDeliveries() *cobra.Command {
 
 func closeSession() *cobra.Command {
 	return sessionVerb("close ID", "End a session: close its connection, requeue its deliveries and delete its exclusive queues",
-		func(c *client, path string) error {
-			_, err := c.do(http.MethodDelete, path, nil)
-			return err
-		})
+		(*client).Delete)
 }
 
 // sessionVerb returns a subcommand for one session, identified by vhost, ID and optionally user.

@@ -2,13 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
-	"net/http"
 	"net/url"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func shovelsCommand() *cobra.Command {
@@ -25,33 +24,26 @@ func listShovels() *cobra.Command {
 }
 
 func setShovel() *cobra.Command {
-	var vhost *string
-	cmd := verb("set NAME DEFINITION", "Create or replace a shovel", cobra.ExactArgs(2), func(c *client, args []string) error {
+	cmd := vhostVerb("set NAME DEFINITION", "Create or replace a shovel", cobra.ExactArgs(2), func(c *client, vhost string, args []string) error {
 		if err := named(args[0]); err != nil {
 			return err
 		}
 		if !json.Valid([]byte(args[1])) {
-			return usageError{errors.New(`DEFINITION is not a JSON object such as '{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}'`)}
+			return console.Usagef(`DEFINITION is not a JSON object such as '{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}'`)
 		}
-		_, err := c.do(http.MethodPut, parameterPath("shovel", *vhost, args[0]), api.NewParameter{Value: json.RawMessage(args[1])})
-		return err
+		return c.Put(parameterPath("shovel", vhost, args[0]), api.NewParameter{Value: json.RawMessage(args[1])})
 	})
 	cmd.Long = `Create or replace a shovel. DEFINITION is JSON with RabbitMQ's keys. A URI without a host, amqp://,
 means this cluster.`
 	cmd.Example = `  understudy shovels set archive '{"src-uri":"amqp://","src-queue":"orders","dest-uri":"amqp://","dest-queue":"archive"}'`
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
 	return cmd
 }
 
 func onShovel(name, short, path string) *cobra.Command {
-	var vhost *string
-	cmd := verb(name+" NAME", short, cobra.ExactArgs(1), func(c *client, args []string) error {
+	return vhostVerb(name+" NAME", short, cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
 		if err := named(args[0]); err != nil {
 			return err
 		}
-		_, err := c.do(http.MethodDelete, "/api/shovels/vhost/"+url.PathEscape(*vhost)+"/"+url.PathEscape(args[0])+path, nil)
-		return err
+		return c.Delete("/api/shovels/vhost/" + url.PathEscape(vhost) + "/" + url.PathEscape(args[0]) + path)
 	})
-	vhost = cmd.Flags().String("vhost", "/", "vhost")
-	return cmd
 }

@@ -2,18 +2,17 @@ package main
 
 import (
 	"fmt"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 func upgradeCommand() *cobra.Command {
 	finish := verb("finish", "Finalize an upgrade now; a downgrade is then impossible", cobra.NoArgs, func(c *client, _ []string) error {
-		_, err := c.do(http.MethodPost, "/api/upgrade/finish", nil)
-		return err
+		return c.Post("/api/upgrade/finish", nil)
 	})
 	finish.Long = `Finalize an upgrade, which enables the features that only the new version supports. This happens
 automatically one day after the last node was upgraded. Until then every node can be downgraded;
@@ -24,8 +23,7 @@ afterwards the old version refuses the data directories. Running the command aga
 
 func upgradeStatus(c *client, _ []string) error {
 	var u api.Upgrade
-	printed, err := c.get("/api/upgrade", &u)
-	if err != nil || printed {
+	if printed, err := c.get("/api/upgrade", &u); err != nil || printed {
 		return err
 	}
 	fmt.Fprintf(c.out, "feature level %d; %s\n\n", u.Level, outlook(u))
@@ -46,5 +44,5 @@ func outlook(u api.Upgrade) string {
 	case u.At == nil:
 		return fmt.Sprintf("every node supports level %d, and a downgrade is still possible", u.Next)
 	}
-	return fmt.Sprintf("level %d takes effect at %s, or with \"understudy upgrade finish\"; until then a downgrade is possible", u.Next, moment(*u.At))
+	return fmt.Sprintf("level %d takes effect at %s, or with \"understudy upgrade finish\"; until then a downgrade is possible", u.Next, console.Time(*u.At))
 }

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/internal/textfile"
 )
 
@@ -41,7 +41,7 @@ func listUsers() *cobra.Command {
 			return list(c, "/api/users", titles, row)
 		}
 		var permissions []api.Permission
-		if err := c.fetch(vhostPath(vhost)+"/permissions", &permissions); err != nil {
+		if err := c.Fetch(adminclient.VhostPath(vhost)+"/permissions", &permissions); err != nil {
 			return err
 		}
 		permitted := map[string]bool{}
@@ -61,11 +61,11 @@ func permissionsCommand() *cobra.Command {
 		vhostVerb("set USER CONFIGURE WRITE READ", "Set a user's permissions in a vhost, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.Permission{User: args[0], Vhost: vhost, Configure: args[1], Write: args[2], Read: args[3]}
-				return put(c, permissionPath("permissions", vhost, args[0]), p)
+				return c.Put(permissionPath("permissions", vhost, args[0]), p)
 			}),
 		vhostVerb("clear USER", "Revoke a user's permissions in a vhost", cobra.ExactArgs(1),
 			func(c *client, vhost string, args []string) error {
-				return remove(c, permissionPath("permissions", vhost, args[0]))
+				return c.Delete(permissionPath("permissions", vhost, args[0]))
 			}),
 		topicsCommand())
 }
@@ -77,7 +77,7 @@ func topicsCommand() *cobra.Command {
 		vhostVerb("set USER EXCHANGE WRITE READ", "Set the routing keys that a user may use, as regular expressions", cobra.ExactArgs(4),
 			func(c *client, vhost string, args []string) error {
 				p := api.TopicPermission{User: args[0], Vhost: vhost, Exchange: args[1], Write: args[2], Read: args[3]}
-				return put(c, permissionPath("topic-permissions", vhost, args[0]), p)
+				return c.Put(permissionPath("topic-permissions", vhost, args[0]), p)
 			}),
 		vhostVerb("clear USER [EXCHANGE]", "Remove a user's topic permissions, for one exchange or for all", cobra.RangeArgs(1, 2),
 			func(c *client, vhost string, args []string) error {
@@ -85,16 +85,8 @@ func topicsCommand() *cobra.Command {
 				if len(args) > 1 {
 					path += "/" + url.PathEscape(args[1])
 				}
-				return remove(c, path)
+				return c.Delete(path)
 			}))
-}
-
-// vhostVerb returns a subcommand with the flag --vhost.
-func vhostVerb(use, short string, args cobra.PositionalArgs, run func(c *client, vhost string, args []string) error) *cobra.Command {
-	var vhost string
-	cmd := verb(use, short, args, func(c *client, args []string) error { return run(c, vhost, args) })
-	cmd.Flags().StringVar(&vhost, "vhost", "/", "vhost")
-	return cmd
 }
 
 func permissionPath(kind, vhost, user string) string {
@@ -102,16 +94,6 @@ func permissionPath(kind, vhost, user string) string {
 }
 
 func userPath(name string) string { return "/api/users/" + url.PathEscape(name) }
-
-func put(c *client, path string, body any) error {
-	_, err := c.do(http.MethodPut, path, body)
-	return err
-}
-
-func remove(c *client, path string) error {
-	_, err := c.do(http.MethodDelete, path, nil)
-	return err
-}
 
 func limitsText(limits map[string]int) string {
 	var all []string
@@ -149,7 +131,7 @@ func passwordOf(argument string) (*string, error) {
 const passwordBytesMax = 1024
 
 func addUser(c *client, args []string) error {
-	if _, err := c.do(http.MethodGet, userPath(args[0]), nil); err == nil {
+	if _, err := c.Get(userPath(args[0])); err == nil {
 		return fmt.Errorf("user %q already exists", args[0])
 	}
 	password, err := passwordOf(args[1])
@@ -157,30 +139,29 @@ func addUser(c *client, args []string) error {
 		return err
 	}
 	tags := api.Tags(args[2:])
-	return put(c, userPath(args[0]), api.NewUser{Password: password, Tags: &tags})
+	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &tags})
 }
 
-func deleteUser(c *client, args []string) error { return remove(c, userPath(args[0])) }
+func deleteUser(c *client, args []string) error { return c.Delete(userPath(args[0])) }
 
 // setPassword keeps the tags.
 func setPassword(c *client, args []string) error {
-	c.json = false
 	var u api.User
-	if _, err := c.get(userPath(args[0]), &u); err != nil {
+	if err := c.Fetch(userPath(args[0]), &u); err != nil {
 		return err
 	}
 	password, err := passwordOf(args[1])
 	if err != nil {
 		return err
 	}
-	return put(c, userPath(args[0]), api.NewUser{Password: password, Tags: &u.Tags})
+	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &u.Tags})
 }
 
 // setTags keeps the password.
 func setTags(c *client, args []string) error {
-	if _, err := c.do(http.MethodGet, userPath(args[0]), nil); err != nil {
+	if _, err := c.Get(userPath(args[0])); err != nil {
 		return err
 	}
 	tags := api.Tags(args[1:])
-	return put(c, userPath(args[0]), api.NewUser{Tags: &tags})
+	return c.Put(userPath(args[0]), api.NewUser{Tags: &tags})
 }

@@ -8,50 +8,25 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
-
-// read asks for path and decodes the answer, whether --json is set or not.
-func (c *client) read(path string, v any) error {
-	asJSON := c.json
-	defer func() { c.json = asJSON }()
-	c.json = false
-	_, err := c.get(path, v)
-	return err
-}
-
-// verdict returns the node's verdict. A release without /api/status lists problems, but misses some
-// outages, so an empty list proves nothing there.
-func (c *client) verdict() (s api.Status, err error) {
-	var problems []api.Problem
-	if err := c.read("/api/problems", &problems); err != nil { // it also refuses a user who may not monitor
-		return s, err
-	}
-	if err := c.read("/api/status", &s); err != nil {
-		s = api.Status{Verdict: api.VerdictUnknown, Problems: problems}
-		s.Unknown = []string{"The node lists no problem, but gives no verdict, as older releases do: " + err.Error()}
-		if len(problems) > 0 {
-			s.Verdict = problems[0].Severity
-		}
-	}
-	return s, nil
-}
 
 // printVerdict prints the problems, or else what is not known, or else that all is well.
 func (c *client) printVerdict(s *api.Status) {
 	for _, p := range s.Problems {
 		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n",
-			cell(p.Severity), cell(p.What), cell(p.ID), moment(p.Since), cell(p.Why), cell(p.Remedy))
+			console.Cell(p.Severity), console.Cell(p.What), console.Cell(p.ID), console.Time(p.Since), console.Cell(p.Why), console.Cell(p.Remedy))
 	}
 	switch s.Verdict {
 	case api.VerdictOK:
 		fmt.Fprintln(c.out, "all is well")
 	case api.VerdictUnknown:
 		for _, text := range s.Unknown {
-			fmt.Fprintln(c.out, "unknown: "+cell(text))
+			fmt.Fprintln(c.out, "unknown: "+console.Cell(text))
 		}
 	}
 	for _, p := range s.Accepted {
-		fmt.Fprintf(c.out, "accepted: %s (%s)\n", cell(p.What), cell(p.ID))
+		fmt.Fprintf(c.out, "accepted: %s (%s)\n", console.Cell(p.What), console.Cell(p.ID))
 	}
 }
 
@@ -67,7 +42,7 @@ type exitError struct {
 func problemsCommand() *cobra.Command {
 	check := false
 	cmd := verb("problems", "Show the cluster's problems and their remedies", cobra.NoArgs, func(c *client, _ []string) error {
-		s, err := c.verdict()
+		s, err := c.Verdict()
 		switch {
 		case err != nil && check:
 			return exitError{err, checkCodes[api.VerdictUnknown]}

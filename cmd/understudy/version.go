@@ -1,8 +1,6 @@
 package main
 
 import (
-	"encoding/json"
-	"fmt"
 	"runtime"
 
 	"github.com/spf13/cobra"
@@ -16,16 +14,13 @@ func versionCommand() *cobra.Command {
 	}
 	asJSON := cmd.Flags().Bool("json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if *asJSON {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{
-				"version":       version(),
-				"go":            runtime.Version(),
-				"platform":      runtime.GOOS + "/" + runtime.GOARCH,
-				"feature_level": entry.Level,
-			})
+		details := map[string]any{
+			"version":       version(),
+			"go":            runtime.Version(),
+			"platform":      runtime.GOOS + "/" + runtime.GOARCH,
+			"feature_level": entry.Level,
 		}
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "understudy version", versionText())
-		return err
+		return printResult(cmd.OutOrStdout(), *asJSON, details, "understudy version %s", versionText())
 	}
 	return cmd
 }

@@ -3,23 +3,21 @@ package main
 import (
 	"cmp"
 	"fmt"
-	"net/http"
-	"net/url"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
 // vhostsCommand returns the subcommands for vhosts.
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
-			func(c *client, args []string) error { return remove(c, vhostPath(args[0])) }))
+			func(c *client, args []string) error { return c.Delete(adminclient.VhostPath(args[0])) }))
 }
-
-func vhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name) }
 
 func listVhosts() *cobra.Command {
 	return verb("list", "List virtual hosts", cobra.NoArgs, func(c *client, _ []string) error {
@@ -34,14 +32,14 @@ func listVhosts() *cobra.Command {
 			}
 			var where any = v.Group
 			if v.Fragments > 0 {
-				where = strings.ReplaceAll(strings.Trim(fmt.Sprint(v.Groups), "[]"), " ", ",")
+				where = console.Joined(v.Groups)
 			}
 			return []any{v.Name, where, v.Messages, state, v.Description, strings.Join(v.Tags, ","), v.Class}
 		})
 		for _, v := range all {
 			printWaiting(c.out, "vhost '"+v.Name+"'", v.Waiting)
 			if v.Move.Running() {
-				fmt.Fprintf(c.out, "vhost %q is moving to %s: %s\n", v.Name, joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
+				fmt.Fprintf(c.out, "vhost %q is moving to %s: %s\n", v.Name, console.Joined(v.Move.To), cmp.Or(v.Move.Reason, v.Move.Step))
 			}
 		}
 		return err
@@ -57,7 +55,7 @@ func addVhost() *cobra.Command {
 	)
 	cmd := verb("add NAME", "Add a virtual host, and grant the calling user all permissions in it", cobra.ExactArgs(1),
 		func(c *client, args []string) error {
-			if _, err := c.do(http.MethodGet, vhostPath(args[0]), nil); err == nil {
+			if _, err := c.Get(adminclient.VhostPath(args[0])); err == nil {
 				return fmt.Errorf("vhost %q already exists", args[0])
 			}
 			all := api.Tags(tags)
@@ -67,11 +65,79 @@ func addVhost() *cobra.Command {
 			if fragments != 1 { // an older server is sent nothing that it does not know
 				v.Fragments = &fragments
 			}
-			return put(c, vhostPath(args[0]), v)
+			return c.Put(adminclient.VhostPath(args[0]), v)
 		})
 	cmd.Flags().StringVar(&description, "description", "", "description of the vhost")
 	cmd.Flags().StringSliceVar(&tags, "tags", nil, "tags, separated by commas")
 	cmd.Flags().StringVar(&kind, "default-queue-type", "", "type of queues that are declared without one: classic, quorum or stream")
 	cmd.Flags().IntVar(&fragments, "fragments", 1, "spread the vhost's messages over this many Raft groups, at most 64")
 	return cmd
+}
+
+func moveVhost() *cobra.Command {
+	var m api.NewVhostMove
+	var cancel, noWait bool
+	cmd := verb("move NAME", "Move a virtual host to another Raft group, or into fragments", cobra.ExactArgs(1),
+		func(c *client, args []string) (err error) {
+			switch path := adminclient.VhostPath(args[0]) + "/move"; {
+			case cancel == (m != api.NewVhostMove{}) || m.ToGroup != 0 && m.Fragments != 0:
+				return console.Usagef("give one of --to-group (1 or more), --fragments (2 or more) and --cancel")
+			case cancel:
+				err = c.Delete(path)
+			default:
+				err = c.Post(path, m)
+			}
+			if err != nil || noWait {
+				return err
+			}
+			return awaitVhostMove(c, args[0], cancel)
+		})
+	cmd.Long = `Move a vhost with its topology, messages, sessions and permissions, and wait until it has moved.
+Messages are copied while clients work. The clients are then disconnected for a few seconds, and must
+reconnect. The move continues if this command is interrupted, and repeating the command waits for it.
+A move into fragments cannot be undone.`
+	cmd.Flags().Uint64Var(&m.ToGroup, "to-group", 0, "Raft group that gets the vhost")
+	cmd.Flags().IntVar(&m.Fragments, "fragments", 0, "spread the vhost over this many Raft groups, at most 64")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "cancel the vhost's move in progress")
+	cmd.Flags().BoolVar(&noWait, "no-wait", false, "return once the request is recorded")
+	return cmd
+}
+
+func awaitVhostMove(c *client, name string, cancelled bool) error {
+	var m api.VhostMove
+	err := c.Await(func() (string, error) {
+		m = api.VhostMove{}
+		err := c.Fetch(adminclient.VhostPath(name)+"/move", &m)
+		return vhostMoveActivity(&m), err
+	})
+	reason := ""
+	if m.Reason != "" {
+		reason = ": " + m.Reason
+	}
+	switch {
+	case err != nil:
+		return err
+	case cancelled:
+		return c.result(m, "vhost '%s' stays in group %d", name, m.From)
+	case m.Step == api.VhostMoveCancelled:
+		return fmt.Errorf("the move was cancelled, and vhost '%s' stays in group %d", name, m.From)
+	case m.Step == api.VhostMoveFailed:
+		return fmt.Errorf("the move has failed, and vhost '%s' stays in group %d%s", name, m.From, reason)
+	case len(m.To) > 1:
+		return c.result(m, "vhost '%s' has fragments in the groups %s%s", name, console.Joined(m.To), reason)
+	}
+	return c.result(m, "vhost '%s' is in group %s%s", name, console.Joined(m.To), reason)
+}
+
+// vhostMoveActivity describes a move, or returns "" once the operator need not wait for it.
+func vhostMoveActivity(m *api.VhostMove) string {
+	switch {
+	case !m.Running(), m.Step == api.VhostMoveCleaning && m.Reason != "":
+		return ""
+	case m.Reason != "":
+		return m.Step + ": " + m.Reason
+	case m.Step == api.VhostMoveCopying && m.Messages > 0:
+		return fmt.Sprintf("copying: %d of about %d messages, %s", m.Copied, max(m.Messages, m.Copied), console.Bytes(int64(m.CopiedBytes)))
+	}
+	return m.Step
 }

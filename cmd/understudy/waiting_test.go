@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 func TestCommandsPrintWhyAnObjectWaits(t *testing.T) {
@@ -14,7 +16,7 @@ func TestCommandsPrintWhyAnObjectWaits(t *testing.T) {
 		switch path := r.URL.Path; {
 		case path == "/api/vhosts":
 			fmt.Fprintf(w, "[%s]", object)
-		case path == placementPath:
+		case path == adminclient.PlacementPath:
 			fmt.Fprintf(w, `{"plan":[%s,%s]}`, object, object)
 		case strings.HasSuffix(path, "/x"):
 			fmt.Fprint(w, object)

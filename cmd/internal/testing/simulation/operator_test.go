@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/apicall"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 const requestTimeout = 30 * time.Second
@@ -37,7 +37,7 @@ func (o *Operator) Call(n *Node, method, path string, request, response any) err
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.SetBasicAuth(user, password)
-	answer, text, err := apicall.Send(o.web, r)
+	answer, text, err := adminclient.Send(o.web, r)
 	switch {
 	case err != nil:
 		return err

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/tools/apicall"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 // submit sends a request to the node. The body is a JSON text, or empty.
@@ -55,7 +55,7 @@ func (n *Node) getText(path string) (status int, body string, err error) {
 		return 0, "", err
 	}
 	r.SetBasicAuth(user, password)
-	response, text, err := apicall.Send(n.world.Operator.web, r)
+	response, text, err := adminclient.Send(n.world.Operator.web, r)
 	if err != nil {
 		return 0, "", err
 	}

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/types"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -15,22 +16,33 @@ import (
 // of --json and the files of a backup. Golden files pin the JSON that only nodes read.
 var jsonPackages = []string{
 	"./cmd/internal/api", "./cmd/internal/access/audit", "./cmd/internal/site/backup", "./cmd/internal/tools/migrate", "./cmd/understudy",
+	"./cmd/internal/tools/bench", "./cmd/internal/tools/losttail", "./cmd/internal/tools/offline",
+}
+
+// isSubcommand reports whether a package declares the output of subcommands. The fields of all such
+// packages are recorded under "main" without their type's name, so that types can move between them.
+func isSubcommand(p *types.Package) bool {
+	return slices.Contains([]string{"main", "bench", "losttail", "offline"}, p.Name())
 }
 
 func TestSurfaceOfJSON(t *testing.T) {
 	allSources(t) // so that the test cache notices changes
 	var lines []string
 	for _, p := range typed(t, nil, jsonPackages...) {
+		prefix := p.Name + "."
+		if isSubcommand(p.Types) {
+			prefix = "main."
+		}
 		for _, f := range p.Syntax {
 			ast.Inspect(f, func(n ast.Node) bool {
 				switch n := n.(type) {
 				case *ast.TypeSpec:
-					if s, ok := p.TypesInfo.TypeOf(n.Type).(*types.Struct); ok && n.Name.IsExported() {
-						lines = append(lines, jsonFields(p.Name+"."+n.Name.Name+".", s)...)
+					if s, ok := p.TypesInfo.TypeOf(n.Type).(*types.Struct); ok && n.Name.IsExported() && !isSubcommand(p.Types) {
+						lines = append(lines, jsonFields(prefix+n.Name.Name+".", s)...)
 						return false
 					}
 				case *ast.StructType:
-					lines = append(lines, jsonFields(p.Name+".", p.TypesInfo.TypeOf(n).(*types.Struct))...)
+					lines = append(lines, jsonFields(prefix, p.TypesInfo.TypeOf(n).(*types.Struct))...)
 				}
 				return true
 			})
@@ -90,7 +102,7 @@ func jsonType(t types.Type) (string, types.Type) {
 		}
 		return u.Name(), t
 	case *types.Struct:
-		if named != nil && named.Obj().Exported() {
+		if named != nil && named.Obj().Exported() && !isSubcommand(named.Obj().Pkg()) {
 			return named.Obj().Name(), t
 		}
 		return "object", t

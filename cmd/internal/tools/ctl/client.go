@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/apicall"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 // refusal is a response with an error status.
@@ -54,7 +54,7 @@ func path(segments ...string) string {
 // request sends a request, and returns the body of a successful response. A []byte is sent as it
 // is, and another body as JSON. prepare may change the request.
 func (c *call) request(method, path string, body any, prepare ...func(*http.Request)) ([]byte, error) {
-	if apicall.HasEmptyName(path) {
+	if adminclient.HasEmptyName(path) {
 		return nil, fail(exitData, "A name is empty")
 	}
 	text, raw := body.([]byte)
@@ -68,9 +68,9 @@ func (c *call) request(method, path string, body any, prepare ...func(*http.Requ
 	for _, change := range prepare {
 		change(r)
 	}
-	response, text, err := apicall.Send(c.web, r)
+	response, text, err := adminclient.Send(c.web, r)
 	switch {
-	case errors.Is(err, apicall.ErrTooLarge):
+	case errors.Is(err, adminclient.ErrTooLarge):
 		return nil, fmt.Errorf("%w: ask for fewer columns", err)
 	case err != nil:
 		return nil, c.unreachable(err)

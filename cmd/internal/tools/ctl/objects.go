@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/tools/apicall"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 )
 
 var objectCommands = []command{
@@ -163,7 +163,7 @@ func importDefinitions(c *call) error {
 		defer f.Close()
 		from = f
 	}
-	text, err := io.ReadAll(io.LimitReader(from, apicall.BodyBytesMax)) // the node's limit is lower
+	text, err := io.ReadAll(io.LimitReader(from, adminclient.BodyBytesMax)) // the node's limit is lower
 	if err != nil {
 		return fail(exitData, "Cannot read the definitions: %v", err)
 	}

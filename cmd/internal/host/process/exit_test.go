@@ -1,0 +1,32 @@
+package process
+
+import (
+	"net"
+	"testing"
+)
+
+func TestAProcessThatCannotEndHoldsNoClientsUp(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	client, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	served, err := l.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer served.Close() // after ShutDownSockets, as the kernel does it late
+	ShutDownSockets()
+	if _, err := served.Write([]byte("x")); err == nil {
+		t.Error("a client is still served")
+	}
+	if again, err := net.Dial("tcp", l.Addr().String()); err == nil {
+		again.Close()
+		t.Error("the port takes another client")
+	}
+}

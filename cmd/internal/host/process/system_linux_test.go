@@ -1,0 +1,15 @@
+package process
+
+import (
+	"syscall"
+	"testing"
+)
+
+func TestTheThreadThatRestartsTheProcessHasItsParentDeathSignal(t *testing.T) {
+	defer func(before int32) { parentDeathSignal = before }(parentDeathSignal)
+	parentDeathSignal = int32(syscall.SIGURG) // which the runtime ignores
+	defer holdParentDeathSignal()()
+	if got := threadDeathSignal(); got != parentDeathSignal {
+		t.Errorf("the thread has the signal %d, want %d", got, parentDeathSignal)
+	}
+}

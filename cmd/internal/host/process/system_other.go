@@ -1,0 +1,27 @@
+//go:build !linux
+
+package process
+
+import (
+	"errors"
+	"os"
+	"syscall"
+)
+
+// memoryFile refuses any content. macOS has no in-memory file that can be opened again by a path,
+// and a temporary file would leave passwords and keys on the disk.
+func memoryFile(text []byte) (string, error) {
+	if len(text) == 0 {
+		return os.DevNull, nil
+	}
+	return "", errors.New("a setting can name a pipe only on Linux: use a regular file")
+}
+
+// ChildAttributes returns none. Only Linux can kill a child process when its parent dies.
+func ChildAttributes() *syscall.SysProcAttr { return nil }
+
+// holdParentDeathSignal does nothing, for the same reason.
+func holdParentDeathSignal() (release func()) { return func() {} }
+
+// BootID returns "", so that every crash counts as a loss of power.
+func BootID() string { return "" }

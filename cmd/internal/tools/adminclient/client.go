@@ -1,0 +1,191 @@
+package adminclient
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+const callTimeout = 30 * time.Second
+
+// Client calls a node's admin API, or RabbitMQ's management API.
+type Client struct {
+	URL      string
+	User     string           // USER:PASSWORD
+	CA       string           // file with the CA of the admin port's certificate
+	Hint     string           // advice to add to a connection error; empty for the default advice
+	Timeout  time.Duration    // time limit of each request; 0 means callTimeout
+	Progress io.Writer        // receives the steps and warnings of long operations
+	Status   console.Reporter // reports that a slow request is still running
+	Activity string           // describes a request that is expected to take long
+
+	web *http.Client // created by the first request
+}
+
+// Do sends a request and returns the body of a successful response. An error holds the node's
+// reason.
+func (c *Client) Do(method, path string, body any) ([]byte, error) {
+	ctx, stop := console.Interruptible(context.Background())
+	defer stop()
+	if c.Status.Terminal || c.Activity != "" || c.Timeout > callTimeout {
+		defer c.Status.Start(func() string { return cmp.Or(c.Activity, "waiting for "+c.URL) })()
+	}
+	text, err := c.Ask(ctx, method, path, body)
+	if err != nil && ctx.Err() != nil {
+		return nil, fmt.Errorf("interrupted: the request to %s may still take effect; check before repeating it", c.URL)
+	}
+	return text, err
+}
+
+func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, callTimeout))
+	defer cancel()
+	r, err := c.request(ctx, method, path, body)
+	if err != nil {
+		return nil, err
+	}
+	if c.web == nil {
+		if c.web, err = certs.Web(c.CA); err != nil {
+			return nil, console.Usagef("--admin-ca: %w", err)
+		}
+	}
+	answer, text, err := Send(c.web, r)
+	switch {
+	case errors.As(err, new(*tls.CertificateVerificationError)):
+		return nil, certs.Advise(err)
+	case errors.Is(err, ErrTooLarge):
+		return nil, fmt.Errorf("%s: %w: narrow the request, such as with --vhost", c.URL, err)
+	case err != nil:
+		return nil, fmt.Errorf("no response from %s: %w (%s)",
+			c.URL, err, cmp.Or(c.Hint, "is the node running? Use --admin-url for another address"))
+	case answer.StatusCode == http.StatusServiceUnavailable:
+		return nil, api.Unavailable{Err: c.refused(path, answer, text)}
+	case answer.StatusCode/100 != 2:
+		return nil, c.refused(path, answer, text)
+	}
+	if len(text) > 0 && text[len(text)-1] != '\n' { // subcommands print responses as they are
+		text = append(text, '\n')
+	}
+	return text, nil
+}
+
+func (c *Client) request(ctx context.Context, method, path string, body any) (*http.Request, error) {
+	b, raw := body.([]byte) // a file's text is sent as it is
+	if body != nil && !raw {
+		var err error
+		if b, err = json.Marshal(body); err != nil {
+			return nil, err
+		}
+	}
+	if HasEmptyName(path) {
+		return nil, console.Usagef("a name is empty")
+	}
+	if u, err := url.Parse(c.URL); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+		return nil, console.Usagef("--admin-url: %q is not http://HOST:PORT", c.URL)
+	}
+	r, err := http.NewRequestWithContext(ctx, method, strings.TrimRight(c.URL, "/")+path, bytes.NewReader(b))
+	if err != nil {
+		return nil, console.Usagef("--admin-url: %q is not http://HOST:PORT", c.URL)
+	}
+	user, password, ok := strings.Cut(c.User, ":")
+	if !ok {
+		return nil, console.Usagef("--user: expected USER:PASSWORD")
+	}
+	r.SetBasicAuth(user, password)
+	return r, nil
+}
+
+// notFound is RabbitMQ's reason for a missing object. It does not name the object.
+const notFound = "Not Found"
+
+func (c *Client) refused(path string, answer *http.Response, body []byte) error {
+	var e api.Error
+	status := strings.ToLower(answer.Status)
+	switch {
+	case certs.WantsTLS(answer, body):
+		return console.Usagef("--admin-url: %s requires HTTPS: begin the URL with https://", c.URL)
+	case json.Unmarshal(body, &e) == nil && len(e.Faults) > 0:
+		return fmt.Errorf("%s:\n%s", status, strings.Join(e.Faults, "\n"))
+	case e.Reason == notFound:
+		return fmt.Errorf("%s: %s does not exist: check the names and the vhost", status, strings.TrimSuffix(path, "?"))
+	case e.Reason == "":
+		return fmt.Errorf("the node responded with %s", answer.Status)
+	case answer.StatusCode == http.StatusUnauthorized || answer.StatusCode == http.StatusForbidden:
+		user, _, _ := strings.Cut(c.User, ":")
+		return fmt.Errorf("%s: %s (as user %q; use --user USER:PASSWORD for another)", status, e.Reason, user)
+	}
+	return fmt.Errorf("%s: %s", status, e.Reason)
+}
+
+// Fetch decodes the response to a GET into v, whether or not --json is set.
+func (c *Client) Fetch(path string, v any) error {
+	b, err := c.Get(path)
+	if err != nil {
+		return err
+	}
+	return c.Decode(b, v)
+}
+
+// Decode parses a response of the admin API.
+func (c *Client) Decode(response []byte, v any) error {
+	if json.Unmarshal(response, v) != nil {
+		return fmt.Errorf("unexpected response from %s: check that --admin-url is the admin port of an Understudy node", c.URL)
+	}
+	return nil
+}
+
+// Get returns the body of the response to a GET request.
+func (c *Client) Get(path string) ([]byte, error) { return c.Do(http.MethodGet, path, nil) }
+
+// Put sends a PUT request, and discards the response's body.
+func (c *Client) Put(path string, body any) error { return c.change(http.MethodPut, path, body) }
+
+// Post sends a POST request, and discards the response's body.
+func (c *Client) Post(path string, body any) error { return c.change(http.MethodPost, path, body) }
+
+// Delete sends a DELETE request, and discards the response's body.
+func (c *Client) Delete(path string) error { return c.change(http.MethodDelete, path, nil) }
+
+func (c *Client) change(method, path string, body any) error {
+	_, err := c.Do(method, path, body)
+	return err
+}
+
+func VhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name) }
+
+const awaitInterval = 300 * time.Millisecond
+
+// Await calls look until that returns neither an activity nor an error, and shows the activity as
+// progress. It repeats a look at a cluster that is unavailable for the moment.
+func (c *Client) Await(poll func() (activity string, err error)) error {
+	var shown atomic.Pointer[string]
+	shown.Store(new("waiting for " + c.URL))
+	status := c.Status
+	c.Status = console.Reporter{}
+	defer status.Start(func() string { return *shown.Load() })()
+	defer func() { c.Status = status }()
+	for ; ; time.Sleep(awaitInterval) {
+		activity, err := poll()
+		if errors.As(err, new(api.Unavailable)) {
+			activity, err = err.Error(), nil
+		}
+		if activity == "" || err != nil {
+			return err
+		}
+		shown.Store(&activity)
+	}
+}

@@ -1,0 +1,105 @@
+package adminclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+// Verdict returns the node's verdict. A release without /api/status lists problems, but misses some
+// outages, so an empty list proves nothing there.
+func (c *Client) Verdict() (s api.Status, err error) {
+	var problems []api.Problem
+	if err := c.Fetch("/api/problems", &problems); err != nil { // it also refuses a user who may not monitor
+		return s, err
+	}
+	if err := c.Fetch("/api/status", &s); err != nil {
+		s = api.Status{Verdict: api.VerdictUnknown, Problems: problems}
+		s.Unknown = []string{"The node lists no problem, but gives no verdict, as older releases do: " + err.Error()}
+		if len(problems) > 0 {
+			s.Verdict = problems[0].Severity
+		}
+	}
+	return s, nil
+}
+
+const (
+	stopPoll = time.Second
+
+	// unreadyFor is how long a node must be out of service before it is no longer worth keeping. It is
+	// much longer than a leader election.
+	unreadyFor = 30 * time.Second
+
+	// unresolvedFor is how long the Service's name must be missing before it counts as deleted.
+	unresolvedFor = 5 * time.Second
+)
+
+// AwaitSafeStop waits until the node can stop without harm to the quorum, and returns the reason why
+// it can. service is the DNS name of the cluster, or empty; the wait also ends if that name vanishes.
+func (c *Client) AwaitSafeStop(ctx context.Context, service string) (reason string, err error) {
+	c.Timeout = 10 * time.Second
+	return stopGate{
+		log: c.Progress,
+		check: func(name string) error {
+			_, err := c.Ask(ctx, http.MethodGet, "/health/"+name, nil)
+			return err
+		},
+		deleted: func() bool { return service != "" && isUnknownHost(ctx, service) },
+	}.wait(ctx)
+}
+
+// isUnknownHost reports whether DNS says that a name does not exist. A failing resolver does not
+// count.
+func isUnknownHost(ctx context.Context, name string) bool {
+	_, err := net.DefaultResolver.LookupHost(ctx, name)
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
+}
+
+// stopGate decides when a node that is about to be stopped may go.
+type stopGate struct {
+	log     io.Writer
+	check   func(name string) error // queries /health/NAME
+	deleted func() bool             // reports whether the cluster's Service is gone
+}
+
+// wait returns the reason why the node may stop, or an error once ctx ends.
+func (g stopGate) wait(ctx context.Context) (reason string, err error) {
+	lastReady := time.Now()
+	lastResolved := time.Now()
+	for first := true; ; first = false {
+		refusal := g.check("may-stop")
+		if refusal == nil {
+			return "the cluster keeps its quorum without this node", nil
+		}
+		if console.IsUsage(refusal) {
+			return "", refusal
+		}
+		if first {
+			fmt.Fprintln(g.log, "waiting until this node can stop:", safetext.Escape(safetext.Redact(refusal.Error())))
+		}
+		if g.check("ready") == nil {
+			lastReady = time.Now()
+		} else if time.Since(lastReady) >= unreadyFor {
+			return "this node is not ready, so stopping it loses nothing", nil
+		}
+		if !g.deleted() {
+			lastResolved = time.Now()
+		} else if time.Since(lastResolved) >= unresolvedFor {
+			return "the cluster is being removed", nil
+		}
+		select {
+		case <-time.After(stopPoll):
+		case <-ctx.Done():
+			return "", errors.New("--timeout has passed, and stopping this node is still unsafe: run understudy problems to find the failed node")
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package adminclient
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+const (
+	// failoverTimeout is how long a change of automatic failover is waited for.
+	failoverTimeout = 40 * time.Second
+	// protectTimeout is how long enable and resume wait for the pair to be protected.
+	protectTimeout = 10 * time.Second
+)
+
+// ChangeFailover enables, disables, pauses or resumes automatic failover, as action says. It returns
+// the resulting state, which is nil if automatic failover is off.
+func (c *Client) ChangeFailover(action string, change api.FailoverChange) (*api.Failover, error) {
+	if err := change.Check(action); err != nil {
+		return nil, console.Usage(err)
+	}
+	c.Timeout = failoverTimeout
+	if err := c.Post("/api/link/failover/"+action, change); err != nil {
+		return nil, err
+	}
+	for end := time.Now().Add(protectTimeout); ; time.Sleep(200 * time.Millisecond) {
+		var l api.Link
+		err := c.Fetch("/api/link", &l)
+		if f := l.Failover; err != nil || f == nil || f.Protected || f.Paused || !time.Now().Before(end) {
+			return f, err
+		}
+	}
+}
+
+const drillPoll = 200 * time.Millisecond
+
+// RunDrill starts a drill, shows its progress, and returns its id once it has finished.
+func (c *Client) RunDrill(n api.NewDrill) (string, error) {
+	var began, now api.Drill
+	if err := c.drillStatus(http.MethodPost, n, &began); err != nil {
+		return "", err
+	}
+	step := ""
+	shown := time.Now()
+	for {
+		time.Sleep(drillPoll)
+		switch err := c.drillStatus(http.MethodGet, nil, &now); {
+		case err != nil:
+			return "", fmt.Errorf("%w; the drill may still finish: see `understudy link drill --last`", err)
+		case now.ID != began.ID:
+			return "", fmt.Errorf("%s no longer knows the drill: the node has restarted, or the URL leads to several nodes", c.URL)
+		case !now.Running:
+			return now.ID, nil
+		case now.Step != step || time.Since(shown) > 5*console.ProgressPause:
+			step = now.Step
+			shown = time.Now()
+			fmt.Fprintf(c.Progress, "drill: %s (%s copied)\n", console.Cell(step), console.Bytes(now.CopiedBytes))
+		}
+	}
+}
+
+func (c *Client) drillStatus(method string, body any, d *api.Drill) error {
+	b, err := c.Do(method, "/api/link/drill", body)
+	if err == nil && json.Unmarshal(b, d) != nil {
+		return fmt.Errorf("%s did not answer with the state of a drill: check --admin-url", c.URL)
+	}
+	return err
+}
+
+// rejoinPoll is the interval between queries of a rejoin's progress.
+const rejoinPoll = 250 * time.Millisecond
+
+// Rejoin asks the new primary to make its former primary a standby, and waits for it.
+func (c *Client) Rejoin(ctx context.Context) (*api.Rejoin, error) {
+	if err := c.Post("/api/link/rejoin", nil); err != nil {
+		return nil, err
+	}
+	ctx, stop := console.Interruptible(ctx)
+	defer stop()
+	var shown api.Rejoin
+	for blocked := 0; ; {
+		var r api.Rejoin
+		if err := c.Fetch("/api/link/rejoin", &r); err != nil {
+			return nil, fmt.Errorf("%w; the rejoin continues: run this command again to see its progress", err)
+		}
+		switch {
+		case r.State == api.RejoinDone:
+			return &r, nil
+		case r.State == api.RejoinBlocked:
+			if blocked++; blocked > int(3*time.Second/rejoinPoll) { // the state may predate a repair
+				return nil, fmt.Errorf("the rejoin is blocked, and continues by itself once this is fixed: %s", r.Reason)
+			}
+		case r.Reason != shown.Reason && r.Reason != "":
+			fmt.Fprintln(c.Progress, r.Reason)
+			shown = r
+		}
+		select {
+		case <-time.After(rejoinPoll):
+		case <-ctx.Done():
+			return nil, errors.New("interrupted: the rejoin continues; run this command again to see its progress")
+		}
+	}
+}

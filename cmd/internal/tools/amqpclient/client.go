@@ -1,0 +1,141 @@
+package amqpclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+const (
+	DialTimeout    = 10 * time.Second
+	ConfirmTimeout = 30 * time.Second
+)
+
+// WithChannel runs f on a channel of a new connection.
+func WithChannel(url string, f func(*amqp.Channel) error) error {
+	if _, err := amqp.ParseURI(url); err != nil {
+		return console.Usagef("--amqp-url: expected amqp://USER:PASSWORD@HOST:PORT/VHOST, with special characters percent-encoded")
+	}
+	conn, err := amqp.DialConfig(url, amqp.Config{
+		Dial:       amqp.DefaultDial(DialTimeout),
+		Properties: amqp.Table{"connection_name": "understudy command line"},
+	})
+	if err != nil {
+		return fmt.Errorf("cannot connect: %w (check the host, user, password and vhost in --amqp-url)", err)
+	}
+	defer conn.Close()
+	ch, err := conn.Channel()
+	if err != nil {
+		return fmt.Errorf("open a channel: %w", err)
+	}
+	return f(ch)
+}
+
+// Publish publishes with the mandatory flag and waits for the confirm. The broker returns an
+// unroutable message before it confirms it.
+func Publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
+	if err := ch.Confirm(false); err != nil {
+		return err
+	}
+	returned := ch.NotifyReturn(make(chan amqp.Return, 1))
+	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
+	ctx, cancel := context.WithTimeout(context.Background(), ConfirmTimeout)
+	defer cancel()
+	confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, exchange, key, true, false, m)
+	if err != nil {
+		return err
+	}
+	select {
+	case <-confirm.Done():
+	case err := <-closed:
+		return fmt.Errorf("not confirmed: %w", err)
+	case <-ctx.Done():
+		return fmt.Errorf("the message was not confirmed within %v: run understudy problems for the cause", ConfirmTimeout)
+	}
+	select {
+	case r := <-returned:
+		return fmt.Errorf("the message was returned: %s (exchange %q, routing key %q): check the bindings",
+			r.ReplyText, r.Exchange, r.RoutingKey)
+	default:
+	}
+	if !confirm.Acked() {
+		return errors.New("a queue rejected the message (nack): check its length limit")
+	}
+	return nil
+}
+
+// Handler processes a message. After an error the message is not acknowledged.
+type Handler func(*amqp.Delivery) error
+
+func Get(ch *amqp.Channel, queue string, count int, requeue bool, handle Handler) error {
+	var last *amqp.Delivery
+	for range count {
+		d, ok, err := ch.Get(queue, false)
+		if err != nil {
+			return err
+		}
+		if !ok {
+			break
+		}
+		if err := handle(&d); err != nil {
+			return err
+		}
+		last = &d
+	}
+	if last == nil {
+		return nil
+	}
+	if requeue {
+		if err := last.Nack(true, true); err != nil {
+			return err
+		}
+	} else if err := last.Ack(true); err != nil {
+		return err
+	}
+	return ch.Close() // the reply shows that the acknowledgements are committed
+}
+
+// Consume prints and acknowledges until count messages (0: no end), a signal, or the end of the
+// consumer.
+func Consume(ctx context.Context, ch *amqp.Channel, queue string, arguments amqp.Table, count int, handle Handler) error {
+	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
+	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, arguments)
+	if err != nil {
+		return err
+	}
+	for n := 0; count == 0 || n < count; n++ {
+		d, ok := <-deliveries
+		if !ok && ctx.Err() != nil {
+			break
+		}
+		if !ok {
+			return ended(closed)
+		}
+		if err := handle(&d); err != nil {
+			return err
+		}
+		if err := d.Ack(false); err != nil {
+			return err
+		}
+	}
+	return ch.Close()
+}
+
+// ended returns the reason why deliveries stopped. The client library reports a closed channel
+// before it ends the deliveries.
+func ended(closed <-chan *amqp.Error) error {
+	select {
+	case err := <-closed:
+		if err != nil {
+			return err
+		}
+		return errors.New("the broker closed the channel")
+	default:
+		return errors.New("the broker cancelled the consumer: its queue was deleted")
+	}
+}

@@ -1,0 +1,57 @@
+package console
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
+)
+
+// Bytes formats a size with a binary unit.
+func Bytes(n int64) string {
+	const step = 1024
+	size, unit := float64(n), 0
+	for size >= step && unit < 4 {
+		size, unit = size/step, unit+1
+	}
+	if unit == 0 {
+		return fmt.Sprintf("%d B", n)
+	}
+	return fmt.Sprintf("%.1f %ciB", size, "KMGT"[unit-1])
+}
+
+// Counted returns a number with its noun: "1 policy", "2 policies".
+func Counted(n int, noun string) string {
+	if stem, y := strings.CutSuffix(noun, "y"); n != 1 && y {
+		noun = stem + "ies"
+	} else if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// Cell formats a value, and replaces control characters so that a name cannot control the terminal.
+func Cell(v any) string {
+	text := fmt.Sprint(v)
+	return strings.Map(func(r rune) rune {
+		if safetext.Unsafe(r) {
+			return '.'
+		}
+		return r
+	}, text)
+}
+
+func Time(millis int64) string {
+	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
+// Joined returns numbers with commas between them.
+func Joined(ids []uint64) string {
+	texts := make([]string, len(ids))
+	for i, id := range ids {
+		texts[i] = strconv.FormatUint(id, 10)
+	}
+	return strings.Join(texts, ",")
+}

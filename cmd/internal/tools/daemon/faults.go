@@ -1,0 +1,19 @@
+//go:build !powercut
+
+package daemon
+
+import (
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+)
+
+// disk has a node's data folder.
+func disk(string) (vfs.FS, error) { return vfs.Default, nil }
+
+// boot identifies the boot of the host with that folder.
+func boot(string) string { return process.BootID() }
+
+// withFaults changes nothing in a released binary.
+func withFaults(o node.Options) node.Options { return o }

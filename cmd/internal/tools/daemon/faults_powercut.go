@@ -1,0 +1,44 @@
+//go:build powercut
+
+package daemon
+
+import (
+	"bytes"
+	"os"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/node"
+	"github.com/understudy-mq/understudy/cmd/powercut"
+)
+
+// disk has a node's data folder, in such a way that a test can take away what was not synced.
+func disk(data string) (vfs.FS, error) { return powercut.Open(data) }
+
+// boot changes with each simulated power cut.
+func boot(data string) string { return process.BootID() + " " + powercut.Boot(data) }
+
+// withFaults lets a black-box test that sets POWERCUT_FAULTS cause faults through two files next to
+// the data directory. DATA.clock has an offset for the wall clock. While DATA.stall exists,
+// applying a command that contains its text does not finish.
+func withFaults(o node.Options) node.Options {
+	if os.Getenv("POWERCUT_FAULTS") == "" {
+		return o
+	}
+	read := func(fault string) []byte {
+		text, _ := os.ReadFile(o.Config.Data + "." + fault) // no file is no fault
+		return text
+	}
+	o.Wall = func() time.Time {
+		offset, _ := time.ParseDuration(string(read("clock")))
+		return time.Now().Add(offset)
+	}
+	o.BeforeCommand = func(commands []byte) {
+		for text := read("stall"); len(text) > 0 && bytes.Contains(commands, text); text = read("stall") {
+			time.Sleep(100 * time.Millisecond)
+		}
+	}
+	return o
+}

@@ -1,0 +1,140 @@
+package losttail
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// lostCommand is a line of lost-tail.
+type lostCommand struct {
+	Group      uint64        `json:"group"`
+	Index      uint64        `json:"index"`
+	Term       uint64        `json:"term"`
+	Stamp      int64         `json:"stamp"` // Unix ms
+	Node       uint64        `json:"node"`
+	Command    string        `json:"command"`
+	Session    uint64        `json:"session,omitempty"`
+	Exchange   *string       `json:"exchange,omitempty"`
+	RoutingKey string        `json:"routing_key,omitempty"`
+	MessageID  string        `json:"message_id,omitempty"`
+	Body       []byte        `json:"body,omitempty"`
+	Fields     entry.Command `json:"fields,omitempty"`
+	*lostVerdict
+}
+
+// lostVerdict is the part of a line that says what became of a publish.
+type lostVerdict struct {
+	Vhost     string   `json:"vhost,omitempty"`
+	Queues    []queued `json:"queues"`
+	Consumed  string   `json:"consumed"`
+	Surviving string   `json:"surviving"`
+	Repeats   bool     `json:"repeats,omitempty"`
+	Missing   bool     `json:"missing"`
+}
+
+// eachCommand visits the commands of an entry.
+func eachCommand(r *log.Record, visit func(stamp int64, node uint64, cmd entry.Command) error) error {
+	e, err := entry.Read(r.Data)
+	if err != nil {
+		return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)
+	}
+	for b, ok := e.Next(); ok; b, ok = e.Next() {
+		for rest := b.Commands; len(rest) > 0; {
+			var cmd entry.Command
+			if cmd, rest, err = entry.Next(rest); err != nil {
+				return fmt.Errorf("group %d entry %d: %w", r.Group, r.Index, err)
+			}
+			if err := visit(e.Stamp, b.Node, cmd); err != nil {
+				return err
+			}
+		}
+	}
+	return e.Err()
+}
+
+// listEntry prints the commands of an entry.
+func listEntry(out *json.Encoder, r *log.Record, outcomes map[tailKey]*tailOutcome) error {
+	key := tailKey{group: r.Group, index: r.Index}
+	return eachCommand(r, func(stamp int64, node uint64, cmd entry.Command) error {
+		l := lostCommand{Group: r.Group, Index: r.Index, Term: r.Term, Stamp: stamp, Node: node}
+		l.describe(cmd)
+		if publishOf(cmd) != nil {
+			l.lostVerdict = verdictOf(outcomes[key])
+			key.number++
+		}
+		return out.Encode(l)
+	})
+}
+
+// publishOf returns the publish that a command is, or nil. A message that arrives from another
+// fragment counts as one: its origin may have released it before the failover.
+func publishOf(cmd entry.Command) *entry.Publish {
+	if x, ok := cmd.(*entry.PullAccept); ok {
+		return &entry.Publish{Record: x.Record, Fragmented: x.Parts > 0}
+	}
+	x, _ := cmd.(*entry.Publish)
+	return x
+}
+
+// verdictOf describes a fate; nil is one that could not be studied.
+func verdictOf(f *tailOutcome) *lostVerdict {
+	if f == nil {
+		return &lostVerdict{Queues: []queued{}, Consumed: api.Unknown, Surviving: api.Unknown, Missing: true}
+	}
+	return &lostVerdict{f.vhost, f.copies, f.consumed(), f.surviving, f.repeats, slices.ContainsFunc(f.copies, f.missing)}
+}
+
+// describe fills in what a command says; a publish is taken apart.
+func (l *lostCommand) describe(cmd entry.Command) {
+	l.Command = strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry.")
+	x := publishOf(cmd)
+	var m message.Record
+	if x == nil || message.ParseRecord(x.Record, &m) != nil {
+		l.Fields = cmd
+		return
+	}
+	exchange := string(m.Exchange)
+	l.Session = x.Session
+	l.Exchange = &exchange
+	l.RoutingKey = string(m.RoutingKey)
+	l.Body = m.Body
+	if p, err := message.ParseProperties(m.Properties); err == nil {
+		l.MessageID = p.MessageID
+	}
+}
+
+// Export implements rejoin.Export, in the format of lost-tail.
+func Export(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error) {
+	t, err := newTail(former, cuts)
+	if err != nil {
+		return nil, err
+	}
+	t.advanced = advanced
+	publishes := false
+	err = t.each(t.cuts, func(r *log.Record) error {
+		return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error {
+			publishes = publishes || publishOf(cmd) != nil
+			return nil
+		})
+	})
+	if err != nil || !publishes {
+		return t.examined(), err
+	}
+	_ = t.findOutcomes() // without them every message is exported as missing
+	return t.examined(), t.List(to)
+}
+
+// List writes each command of the tail as a line of JSON.
+func (t *Tail) List(to io.Writer) error {
+	out := json.NewEncoder(to)
+	return t.each(t.cuts, func(r *log.Record) error { return listEntry(out, r, t.outcomes) })
+}

@@ -1,0 +1,197 @@
+package losttail
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/cmd/internal/tools/amqpclient"
+	"github.com/understudy-mq/understudy/core/message"
+)
+
+// quarantine is the vhost that the tail goes to, under a named session which remembers what it has
+// had.
+type quarantine struct {
+	conn            *amqp.Connection
+	ch              *amqp.Channel
+	queues          map[string]bool   // declared
+	last            map[string]uint64 // sequence by publisher: all up to it are in
+	unconfirmed     []sent
+	fresh, repeated int
+}
+
+// sent is a message that is not confirmed yet.
+type sent struct {
+	*amqp.DeferredConfirmation
+	entry, queue string
+}
+
+func openQuarantine(broker, source, vhost string) (*quarantine, error) {
+	properties := amqp.NewConnectionProperties()
+	properties["connection_name"] = "understudy link lost-tail"
+	properties["x-session-id"] = "lost-tail of " + source
+	properties["x-session-expiry"] = quarantineKept
+	properties["x-session-on-close"] = "keep"
+	conn, err := amqp.DialConfig(broker, amqp.Config{Vhost: vhost, Dial: amqp.DefaultDial(amqpclient.DialTimeout), Properties: properties})
+	if err != nil {
+		return nil, fmt.Errorf("connect to vhost %s: %w (check the host, user and password in --amqp-url)", vhost, err)
+	}
+	q := &quarantine{conn: conn, queues: map[string]bool{}, last: map[string]uint64{}}
+	if err := q.open(); err != nil {
+		conn.Close() //nolint:errcheck // the error at hand is the one to tell
+		return nil, fmt.Errorf("vhost %s: %w", vhost, err)
+	}
+	return q, nil
+}
+
+// open opens the channel and asks what was put in before.
+func (q *quarantine) open() (err error) {
+	if q.ch, err = q.conn.Channel(); err != nil {
+		return err
+	}
+	if err := q.ch.Confirm(false); err != nil {
+		return err
+	}
+	d, ok, err := q.ch.Get("amq.session", true)
+	if err != nil || !ok {
+		return fmt.Errorf("read the progress of earlier runs: %w", cmp.Or(err, errors.New("no response")))
+	}
+	var known struct {
+		Publishers []struct {
+			Name string `json:"name"`
+			Last uint64 `json:"last_sequence"`
+		} `json:"publishers"`
+	}
+	if err := json.Unmarshal(d.Body, &known); err != nil {
+		return errors.New("read the progress of earlier runs: unexpected response; check that --amqp-url is the new primary")
+	}
+	for _, p := range known.Publishers {
+		q.last[p.Name] = p.Last
+	}
+	return nil
+}
+
+// put publishes a message to a queue, which it makes, unless it is there.
+func (q *quarantine) put(p *lostPublish, queue string) error {
+	publisher := p.publisher
+	sequence := p.index<<placesBits | uint64(p.place)
+	if sequence <= q.last[publisher] {
+		q.repeated++
+		return nil
+	}
+	if !q.queues[queue] {
+		if _, err := q.ch.QueueDeclare(queue, true, false, false, false, nil); err != nil {
+			return fmt.Errorf("queue %s: %w", queue, err)
+		}
+		q.queues[queue] = true
+	}
+	m, err := p.publishing()
+	if err != nil {
+		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
+	}
+	m.Headers["x-pub-name"], m.Headers["x-pub-seq"] = publisher, int64(sequence)
+	confirm, err := q.ch.PublishWithDeferredConfirm("", queue, true, false, m)
+	if err != nil {
+		return err
+	}
+	q.fresh++
+	q.unconfirmed = append(q.unconfirmed, sent{confirm, p.entry(), queue})
+	return q.settle(unconfirmedMax)
+}
+
+// settle waits until no more than left messages are unconfirmed.
+func (q *quarantine) settle(left int) error {
+	ctx, cancel := context.WithTimeout(context.Background(), amqpclient.ConfirmTimeout)
+	defer cancel()
+	for len(q.unconfirmed) > left {
+		next := q.unconfirmed[0]
+		ok, err := next.WaitContext(ctx)
+		switch {
+		case err != nil:
+			return fmt.Errorf("not confirmed within %v; run the command again to resume", amqpclient.ConfirmTimeout)
+		case !ok && q.conn.IsClosed():
+			return errors.New("the connection was lost; run the command again to resume")
+		case !ok:
+			return fmt.Errorf("queue %s rejected entry %s, and may have accepted later ones: remove the policy that limits it, "+
+				"delete the vhost and run the command again", next.queue, next.entry)
+		}
+		q.unconfirmed = slices.Delete(q.unconfirmed, 0, 1)
+	}
+	return nil
+}
+
+// lostPrefix begins the headers of a message in quarantine that are not its own.
+const lostPrefix = "x-lost-"
+
+// acting are the headers that a broker acts on whatever the exchange.
+var acting = map[string]bool{"CC": true, "BCC": true, "x-dedup-id": true, "x-pub-name": true, "x-pub-seq": true}
+
+// publishing is the message as it goes into quarantine: what it was, and where it comes from.
+func (p *lostPublish) publishing() (amqp.Publishing, error) {
+	props, err := message.ParseProperties(p.Properties)
+	if err != nil {
+		return amqp.Publishing{}, err
+	}
+	headers, err := message.ParseTable(props.Headers)
+	if err != nil {
+		return amqp.Publishing{}, err
+	}
+	m := amqp.Publishing{
+		Headers: amqp.Table{}, ContentType: props.ContentType, ContentEncoding: props.ContentEncoding,
+		DeliveryMode: props.DeliveryMode, Priority: props.Priority, CorrelationId: props.CorrelationID, ReplyTo: props.ReplyTo,
+		MessageId: props.MessageID, Type: props.Type, AppId: props.AppID, Body: p.Body,
+	}
+	if props.Has(message.PropTimestamp) {
+		m.Timestamp = time.Unix(int64(props.Timestamp), 0)
+	}
+	for _, h := range headers {
+		key := h.Key
+		if acting[key] {
+			key = lostPrefix + key
+		}
+		m.Headers[key] = headerOf(h.Value)
+	}
+	for name, value := range map[string]string{"expiration": props.Expiration, "user-id": props.UserID, "cluster-id": props.ClusterID} {
+		if value != "" {
+			m.Headers[lostPrefix+name] = value
+		}
+	}
+	m.Headers[lostPrefix+"vhost"] = p.vhost
+	m.Headers[lostPrefix+"exchange"] = string(p.Exchange)
+	m.Headers[lostPrefix+"routing-key"] = string(p.RoutingKey)
+	m.Headers[lostPrefix+"consumed"], m.Headers[lostPrefix+"surviving"] = p.consumed, p.surviving
+	m.Headers[lostPrefix+"entry"] = p.entry()
+	return m, nil
+}
+
+// entry names the message's place in the former source's log.
+func (p *lostPublish) entry() string { return fmt.Sprintf("%d/%d/%d", p.group, p.index, p.place) }
+
+// headerOf is a table's value as the client library has it.
+func headerOf(value any) any {
+	switch v := value.(type) {
+	case message.Table:
+		t := amqp.Table{}
+		for _, f := range v {
+			t[f.Key] = headerOf(f.Value)
+		}
+		return t
+	case []any:
+		list := make([]any, len(v))
+		for i := range v {
+			list[i] = headerOf(v[i])
+		}
+		return list
+	case message.Timestamp:
+		return time.Unix(int64(v), 0)
+	case message.Decimal:
+		return amqp.Decimal{Scale: v.Scale, Value: v.Value}
+	}
+	return value
+}

@@ -1,0 +1,223 @@
+package losttail
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+const (
+	// unplaced is the queue for what went nowhere, as far as the former source's state can tell.
+	unplaced = "lost-tail.unplaced"
+	// piecesBytesMax bounds the pieces of large messages whose end has not come yet.
+	piecesBytesMax = 512 << 20
+	// quarantineKept is how long the session that knows what was put in is kept, in seconds: a week.
+	quarantineKept = "604800"
+	// unconfirmedMax is how many messages are published ahead of their confirms.
+	unconfirmedMax = 256
+	// placesBits is how much of a sequence is the place in an entry.
+	placesBits = 20
+)
+
+// lostPublish is a publish of the tail.
+type lostPublish struct {
+	group, index        uint64
+	place               int // among the entry's messages, one for each queue
+	vhost, publisher    string
+	consumed, surviving string
+	message.Record
+}
+
+// Destination says where the tail goes, and how much of it.
+type Destination struct {
+	Vhost  string
+	Broker string // AMQP URL of the new primary
+	All    bool   // also the messages that are not missing
+}
+
+// reinjector puts the tail's publishes into the quarantine.
+type reinjector struct {
+	tail        *Tail
+	all         bool
+	pieces      map[largeKey][][]byte
+	piecesBytes int
+	to          *quarantine
+
+	leftOut, uncertain int // messages that are not missing; missing ones with an unknown answer
+}
+
+// Counts are the numbers of messages that Reinject has handled.
+type Counts struct {
+	Published    int
+	AlreadyThere int // published by an earlier run
+	Uncertain    int // treated as missing, although their outcome is partly unknown
+	Skipped      int // not missing
+}
+
+// Reinject puts the tail's publishes into a quarantine.
+func (t *Tail) Reinject(c *adminclient.Client, to Destination) (*Counts, error) {
+	x := reinjector{tail: t, all: to.All, pieces: map[largeKey][][]byte{}}
+	if err := quarantineVhost(c, t.cluster, to); err != nil {
+		return nil, err
+	}
+	var err error
+	if x.to, err = openQuarantine(to.Broker, t.cluster, to.Vhost); err != nil {
+		return nil, err
+	}
+	defer x.to.conn.Close()
+	defer c.Status.Start(func() string { return "publishing to vhost " + to.Vhost })()
+	if err := t.each(t.from, x.entry); err != nil {
+		return nil, err
+	}
+	return &Counts{Published: x.to.fresh, AlreadyThere: x.to.repeated, Uncertain: x.uncertain, Skipped: x.leftOut}, x.to.settle(0)
+}
+
+// quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine. A
+// quarantine remembers only how far it is filled, so --all cannot add to one that was filled
+// without.
+func quarantineVhost(c *adminclient.Client, source string, to Destination) error {
+	// These descriptions are stored, and identify a quarantine of any release.
+	missing := "publishes that only the former source " + source + " had"
+	all := "all publishes of the lost tail of " + source
+	what, other := missing, all
+	if to.All {
+		what, other = all, missing
+	}
+	b, err := c.Get(adminclient.VhostPath(to.Vhost))
+	if err != nil {
+		return c.Put(adminclient.VhostPath(to.Vhost), api.NewVhost{Description: &what})
+	}
+	var v api.Vhost
+	if err := c.Decode(b, &v); err != nil {
+		return err
+	}
+	switch v.Description {
+	case what:
+		return nil
+	case other:
+		return console.Usagef("--into %s: that vhost was filled with another setting of --all: use a new vhost", to.Vhost)
+	}
+	return console.Usagef("--into %s: that vhost is used for something else: name a new vhost for the quarantine", to.Vhost)
+}
+
+// entry takes one entry of the log.
+func (x *reinjector) entry(r *log.Record) error {
+	key := tailKey{group: r.Group, index: r.Index}
+	place := 0
+	return commandsOf(r, func(cmd entry.Command) error {
+		switch cmd := cmd.(type) {
+		case *entry.Fragment:
+			return x.piece(largeKey{group: r.Group, channel: cmd.Ref}, cmd.Piece)
+		case *entry.PullPart:
+			if of := (largeKey{group: r.Group, pull: cmd.Pulled}); int(cmd.Index) == len(x.pieces[of]) { // else it is a repeat
+				return x.piece(of, cmd.Piece)
+			}
+		case *entry.Publish, *entry.PullAccept:
+			f := x.tail.outcomes[key]
+			if f == nil { // it is before the cut
+				x.takePieces(r.Group, cmd)
+				return nil
+			}
+			p := lostPublish{group: r.Group, index: r.Index, place: place, vhost: f.vhost, surviving: f.surviving}
+			if p.publisher = fmt.Sprintf("group %d", r.Group); !x.tail.reachesCut(r.Group) {
+				// Another node may have earlier messages, which must not count as repeats.
+				p.publisher += fmt.Sprintf(" after %d", x.tail.starts[r.Group])
+			}
+			key.number++
+			place += len(f.copies)
+			return x.publish(&p, cmd, f)
+		}
+		return nil
+	})
+}
+
+// commandsOf visits the commands of an entry but for those that it replays: they were another
+// source's, before the cut.
+func commandsOf(r *log.Record, visit func(entry.Command) error) error {
+	if entry.IsReplay(r.Data) {
+		return nil
+	}
+	return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error { return visit(cmd) })
+}
+
+// publish puts a publish into the quarantine, once for each queue that misses it.
+func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) error {
+	if err := message.ParseRecord(publishOf(cmd).Record, &p.Record); err != nil {
+		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
+	}
+	var complete bool
+	p.Body, complete = wholeBody(&p.Record, x.takePieces(p.group, cmd))
+	first := p.place
+	for i, c := range f.copies {
+		if !f.missing(c) && !x.all || !complete && f.repeats {
+			x.leftOut++
+			continue
+		}
+		if !complete {
+			return fmt.Errorf("group %d entry %d: this log lacks the beginning of a large message: use another node's data directory", p.group, p.index)
+		}
+		if f.missing(c) && (c.Consumed == api.Unknown || f.surviving == api.Unknown) {
+			x.uncertain++
+		}
+		p.place = first + i
+		p.consumed = c.Consumed
+		if err := x.to.put(p, c.Queue); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// largeKey identifies the large message that a piece belongs to: by its channel, or else by its
+// pull.
+type largeKey struct {
+	group   uint64
+	channel entry.Ref
+	pull    entry.Pulled
+}
+
+// piece keeps a piece of a large message until its publish comes.
+func (x *reinjector) piece(of largeKey, piece []byte) error {
+	if x.piecesBytes += len(piece); x.piecesBytes > piecesBytesMax {
+		return fmt.Errorf("the unreplicated log has more than %d bytes of incomplete large messages: run without --into and recover them manually", piecesBytesMax)
+	}
+	x.pieces[of] = append(x.pieces[of], slices.Clone(piece))
+	return nil
+}
+
+// takePieces removes and returns the pieces that precede a publish. Earlier ones among them may
+// belong to messages that a client has abandoned.
+func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
+	key := largeKey{group: group}
+	publish := publishOf(cmd)
+	if !publish.Fragmented {
+		return nil
+	}
+	key.channel = publish.Ref
+	if pulled, ok := cmd.(*entry.PullAccept); ok {
+		key.pull = pulled.Pulled
+	}
+	pieces := x.pieces[key]
+	delete(x.pieces, key)
+	for _, piece := range pieces {
+		x.piecesBytes -= len(piece)
+	}
+	return pieces
+}
+
+// wholeBody joins a record's body with the last pieces. It returns false if no number of them gives
+// the record's size.
+func wholeBody(r *message.Record, pieces [][]byte) ([]byte, bool) {
+	first, size := len(pieces), uint64(len(r.Body))
+	for size < r.BodySize && first > 0 {
+		first--
+		size += uint64(len(pieces[first]))
+	}
+	return slices.Concat(append(pieces[first:], r.Body)...), size == r.BodySize
+}

@@ -1,0 +1,121 @@
+package losttail
+
+import (
+	"fmt"
+	"io"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/replication/log"
+)
+
+// Tail is what a former source's log has beyond the cuts, by group.
+type Tail struct {
+	advanced func() // called for each record that is read; may be nil
+
+	fs     vfs.FS
+	stores []string // datadir.Dir.Stores
+	data   string
+	cuts   map[uint64]uint64
+	starts map[uint64]uint64 // the entry after which each group's log begins
+	absent []uint64          // the groups of which the node has no replica
+	from   map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
+
+	cluster  string                   // ID of the former primary
+	outcomes map[tailKey]*tailOutcome // nil until findOutcomes has succeeded
+}
+
+// Examine returns the tail in the data directory of a former primary's node, with the outcome of each
+// publish. c calls the new primary. A log that cannot be replayed is an error if strict is set, and
+// otherwise a warning.
+func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error) {
+	var p api.Promotion
+	if err := c.Fetch("/api/link/promotion", &p); err != nil {
+		return nil, fmt.Errorf("cannot read the promotion report: %w (--admin-url must name a node of the new primary)", err)
+	}
+	if id := dir.Identity().ClusterID; id != p.Source {
+		return nil, fmt.Errorf("%s belongs to cluster %q, but the former primary was %s: check --data", dir.Path(), id, p.Source)
+	}
+	cuts := map[uint64]uint64{}
+	for _, g := range p.Groups {
+		cuts[g.Group] = g.Position.Index
+	}
+	t, err := newTail(dir, cuts)
+	if err != nil {
+		return nil, err
+	}
+	t.cluster = p.Source
+	done := c.Status.Start(func() string { return "replaying the log" })
+	err = t.findOutcomes()
+	done()
+	if err != nil && strict {
+		return nil, err
+	}
+	if err != nil { // the log alone is still worth printing
+		fmt.Fprintf(c.Progress, "cannot determine which messages were consumed: %v\n", err)
+	}
+	if err := t.askNewPrimary(c); err != nil {
+		fmt.Fprintf(c.Progress, "cannot determine which messages the new primary has (its version may be too old): %v\n", err)
+	}
+	return t, nil
+}
+
+// newTail finds out which groups a former primary's node has, and where their logs start. A group
+// without a cut was added after the standby's last entry, so all of it is unreplicated.
+func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
+	t := &Tail{fs: dir.FS(), data: dir.Path(), stores: dir.Stores(), cuts: map[uint64]uint64{}, starts: map[uint64]uint64{}}
+	for g := range uint64(dir.Identity().Groups + 1) {
+		t.cuts[g] = max(cuts[g], entry.Origin().Index)
+	}
+	// A damaged store says nothing about the replicas, and the log alone is still worth reading.
+	t.absent, _ = store.Absent(t.fs, dir.Path(datadir.StoreDir), slices.Sorted(maps.Keys(t.cuts)))
+	skipped := map[uint64]uint64{}
+	for g := range t.cuts {
+		skipped[g] = ^uint64(0)
+	}
+	return t, log.DumpAfter(t.fs, filepath.Join(t.data, datadir.LogDir), skipped, func(r log.Record) error {
+		if r.Kind == log.KindTruncate || r.Kind == log.KindSnapshot {
+			t.starts[r.Group] = max(t.starts[r.Group], r.Index)
+		}
+		return nil
+	})
+}
+
+// reachesCut reports whether the node has a replica of a group whose log has no gap after the cut.
+func (t *Tail) reachesCut(group uint64) bool {
+	return !slices.Contains(t.absent, group) && t.starts[group] <= t.cuts[group]
+}
+
+// examined returns the groups for which reachesCut is true.
+func (t *Tail) examined() []uint64 {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.cuts)), func(g uint64) bool { return !t.reachesCut(g) })
+}
+
+// ReportUnexamined warns of each log that starts too late. It returns an error if the node has no
+// replica of some groups, so that a short listing is not taken for the whole loss.
+func (t *Tail) ReportUnexamined(warnings io.Writer) error {
+	for _, g := range slices.Sorted(maps.Keys(t.cuts)) {
+		if !t.reachesCut(g) && !slices.Contains(t.absent, g) {
+			fmt.Fprintf(warnings, "entries %d to %d of group %d were not examined, because this node's log starts after them: try the group's other nodes\n",
+				t.cuts[g]+1, t.starts[g], g)
+		}
+	}
+	if len(t.absent) > 0 {
+		return fmt.Errorf("the groups %v were not examined, because this node has no replica of them: run lost-tail on the other nodes' directories too", t.absent)
+	}
+	return nil
+}
+
+// each calls offline.EachEntry for the node's log.
+func (t *Tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) error {
+	return offline.EachEntry(t.fs, t.data, beyond, t.advanced, visit)
+}

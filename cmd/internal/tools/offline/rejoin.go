@@ -1,0 +1,144 @@
+package offline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
+	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/replication/durable"
+)
+
+// Rejoin prepares a stopped node of a former primary to start as a standby of the new primary.
+type Rejoin struct {
+	Data    string          // the node's data directory
+	Program datadir.Program // the version and the keys with which Data is opened
+	Sources []string        // link addresses of the new primary
+	Token   string          // file with the token to present to the new primary
+	TLS     certs.Files
+	Seed    bool // skip the rewind, so that the node starts from an initial snapshot
+	Logger  *slog.Logger
+}
+
+// Rejoined is what rejoin prints.
+type Rejoined struct {
+	Way      string   `json:"way"`              // rewind or seed
+	Reason   string   `json:"reason,omitempty"` // why it is a seed
+	Former   string   `json:"former"`           // where the former data is
+	Seconds  float64  `json:"seconds"`
+	Commands []string `json:"commands"` // to go on with: the first on this node, the others for each further one
+	NodeID   uint64   `json:"-"`
+	*standby.Rewound
+}
+
+func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
+	began := time.Now()
+	next := j.Data + ".rejoined"
+	if err := j.undoPartialSwap(next); err != nil {
+		return nil, err
+	}
+	dir, err := datadir.OpenUsed(nil, j.Data, j.Program) // nobody runs on it
+	if errors.Is(err, datadir.ErrNoData) {
+		return nil, fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	r := &Rejoined{Way: "rewind", NodeID: dir.Identity().NodeID}
+	if r.Rewound, err = j.rewind(ctx, dir, next); errors.Is(err, standby.ErrNoRewind) {
+		r.Way = "seed"
+		r.Reason = err.Error()
+		err = nil
+	}
+	if err == nil && r.Way == "rewind" {
+		err = dir.ShareKeys(next)
+	}
+	if err = errors.Join(err, dir.Close()); err != nil {
+		return nil, fmt.Errorf("%w (nothing was changed; --seed skips the rewind)", err)
+	}
+	if r.Former, err = j.swap(next, r.Way == "rewind"); err != nil {
+		return nil, err
+	}
+	if err := j.keepKeys(dir, r.Former); err != nil {
+		return nil, err
+	}
+	r.Seconds = time.Since(began).Seconds()
+	return r, nil
+}
+
+// rewind has the node's new folder made of what it holds. Errors: standby.ErrNoRewind where it is
+// to begin with a seed.
+func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*standby.Rewound, error) {
+	if j.Seed {
+		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
+	}
+	keys, err := pairing.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	return standby.Rewind(ctx, standby.RewindOptions{
+		Dir: dir, Sources: j.Sources, Token: j.Token, TLS: j.TLS, Keys: keys, To: next, Logger: j.Logger,
+	})
+}
+
+// swap sets the former data aside and, if there is a new folder, puts it in its stead.
+func (j *Rejoin) swap(next string, rewound bool) (aside string, err error) {
+	aside = fmt.Sprintf("%s.former-%s", j.Data, time.Now().UTC().Format("20060102T150405"))
+	if err := durable.Rename(vfs.Default, j.Data, aside); err != nil {
+		return "", fmt.Errorf("move the old data directory: %w", err)
+	}
+	if !rewound {
+		return aside, os.RemoveAll(next)
+	}
+	if err := durable.Rename(vfs.Default, next, j.Data); err != nil {
+		return "", fmt.Errorf("move the rewound data into place (the old data is in %s): %w; run the command again", aside, err)
+	}
+	return aside, nil
+}
+
+// HasLinkKeys reports whether a data directory has the keys of a paired node.
+func HasLinkKeys(data string) bool {
+	_, err := os.Stat(filepath.Join(data, pairing.Dir))
+	return err == nil
+}
+
+// keepKeys moves a paired node's keys from its old data directory into the new one.
+func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
+	if !HasLinkKeys(former) {
+		return nil
+	}
+	from := filepath.Join(former, pairing.Dir)
+	if err := errors.Join(durable.MakeDir(vfs.Default, j.Data, 0o700), dir.ShareKeys(j.Data),
+		durable.Rename(vfs.Default, from, filepath.Join(j.Data, pairing.Dir))); err != nil {
+		return fmt.Errorf("keep the node's link keys: %w; move %s into %s before you start the node", err, from, j.Data)
+	}
+	return nil
+}
+
+// undoPartialSwap ends an exchange that broke off between its two steps, by undoing the first.
+func (j *Rejoin) undoPartialSwap(next string) error {
+	if _, err := os.Stat(j.Data); !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if _, err := os.Stat(next); err != nil {
+		return nil
+	}
+	aside, err := filepath.Glob(j.Data + ".former-*")
+	if err != nil || len(aside) == 0 {
+		return err
+	}
+	if err := durable.Rename(vfs.Default, slices.Max(aside), j.Data); err != nil {
+		return fmt.Errorf("resume an interrupted rejoin: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+)
+
+func moveMessages() *cobra.Command {
+	var (
+		x     api.Move
+		dry   bool
+		which string
+	)
+	cmd := vhostVerb("move NAME", "Move ready messages to another queue, or dead letters back to their original queues", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
+			if x.Back == (x.To != "") {
+				return console.Usagef("set either --to QUEUE or --back")
+			}
+			for _, text := range strings.FieldsFunc(which, func(r rune) bool { return r == ',' }) {
+				n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64)
+				if err != nil {
+					return console.Usagef("--numbers: %q is not a message number (see understudy queues messages)", text)
+				}
+				x.Numbers = append(x.Numbers, n)
+			}
+			path := queuePath(vhost, args[0]) + "/move"
+			if dry {
+				path += "?dry-run=true"
+			}
+			return moveAll(c, path, x, dry)
+		})
+	f := cmd.Flags()
+	f.StringVar(&x.To, "to", "", "destination queue, in the same vhost")
+	f.BoolVar(&x.Back, "back", false, "move each dead letter to the queue that first dead-lettered it")
+	f.StringVar(&x.Reason, "reason", "", "move only dead letters with this first reason: rejected, expired, maxlen or delivery_limit")
+	f.StringVar(&x.From, "from", "", "move only dead letters that were first dead-lettered from this queue")
+	f.StringVar(&which, "numbers", "", "move only the messages with these numbers, separated by commas (see understudy queues messages)")
+	f.BoolVar(&dry, "dry-run", false, "only count the messages that would be moved")
+	cmd.Long = `Move ready messages to another queue, or dead letters back to their original queues. After any
+failure each message is in exactly one of the two queues, and the command can be run again. Messages
+that arrive while it runs are not moved.`
+	return cmd
+}
+
+// moveAll repeats the request until all messages have moved.
+func moveAll(c *client, path string, x api.Move, dry bool) error {
+	total, err := c.MoveMessages(path, x, dry, func(total *api.Moved) {
+		if !c.json {
+			fmt.Fprintf(c.Progress, "%d messages moved so far\n", total.Messages)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if c.json {
+		return json.NewEncoder(c.out).Encode(total)
+	}
+	rows := slices.DeleteFunc(total.Queues, func(q api.MovedTo) bool { return q.Messages+q.Left == 0 })
+	title := "MOVED"
+	if dry {
+		title = "WOULD MOVE"
+	}
+	return tableOf(c.out, []string{"TO", "DIED OF", title, "STAY", "WHY"}, rows, func(q api.MovedTo) []any {
+		return []any{orDash(q.Name), orDash(q.Reason), q.Messages, q.Left, orDash(q.Why)}
+	})
+}
+
+func pauseQueue(paused bool) *cobra.Command {
+	use := "pause NAME"
+	short := "Pause deliveries from a queue; publishing continues"
+	step := "/pause"
+	if !paused {
+		use = "resume NAME"
+		short = "Resume deliveries from a paused queue"
+		step = "/resume"
+	}
+	return vhostVerb(use, short, cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
+		return c.Put(queuePath(vhost, args[0])+step, nil)
+	})
+}
