@@ -158,7 +158,7 @@ func setRules() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				defer f.Close() //nolint:errcheck // it was only read
+				defer f.Close() //nolint:errcheck // the file was only read
 				from = f
 			}
 			raw, err := readAuthInput(from)
@@ -185,7 +185,7 @@ func showRules() *cobra.Command {
 			for _, p := range all {
 				if p.Name == args[0] {
 					var text bytes.Buffer
-					_ = json.Indent(&text, p.Value, "", "  ") // it was parsed
+					_ = json.Indent(&text, p.Value, "", "  ") // the value is known to be valid JSON
 					_, err := fmt.Fprintln(c.out, text.String())
 					return err
 				}

@@ -137,7 +137,8 @@ func linkTLSFlags(cmd *cobra.Command, files *certs.Files) {
 	f.StringVar(&files.Key, "link-tls-key", "", "private key of --link-tls-cert (PEM)")
 }
 
-// placeFlags adds the flags for S3 stores, and returns the function that opens a place with them.
+// placeFlags adds the flags for S3 stores, and returns the function that opens a backup location
+// with them.
 func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (backup.Place, error) {
 	var o backup.PlaceOptions
 	cmd.Flags().DurationVar(&o.StallTimeout, "s3-stall-timeout", backup.DefaultStallTimeout,
@@ -151,8 +152,8 @@ func placeFlags(cmd *cobra.Command) func(ctx context.Context, where string) (bac
 	}
 }
 
-// stallTimeoutMax keeps all retries of a part within the time after which other runs take its
-// upload for abandoned.
+// stallTimeoutMax limits --s3-stall-timeout, so that all retries of an upload's part end before
+// other backup runs consider the upload abandoned.
 const stallTimeoutMax = 5 * time.Minute
 
 // backupAge formats the age of the last good backup.
@@ -251,7 +252,7 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 	return cmd
 }
 
-// verified is what verify prints of a backup.
+// verified is a backup with its faults, as backup verify --json prints it.
 type verified struct {
 	*backup.Backup
 	Faults []backup.Fault `json:"faults"`

@@ -30,7 +30,7 @@ func TestAnInterruptedVerbSaysThatItMayHaveWorked(t *testing.T) {
 	if err := cmd.Process.Signal(os.Interrupt); err != nil {
 		t.Fatal(err)
 	}
-	_ = cmd.Wait() // the exit code says it
+	_ = cmd.Wait() // the exit code is checked below
 	if code := cmd.ProcessState.ExitCode(); code != exitFailure || !strings.Contains(text.String(), s.URL+" may still take effect") {
 		t.Errorf("exit %d: %s", code, text.String())
 	}

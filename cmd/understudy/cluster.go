@@ -146,7 +146,8 @@ func parseGroup(text string) (uint64, error) {
 	return id, nil
 }
 
-// memberVerb asks for something to be done with the member that the argument names.
+// memberVerb returns a function that sends a request to the path of the member whose ID is the
+// first argument, with action appended.
 func memberVerb(method, action string) func(*client, []string) error {
 	return func(c *client, args []string) error {
 		id, err := parseNode(args[0])

@@ -12,7 +12,7 @@ func TestACrashEndsByASignalAndTheNextStartNamesItsTrace(t *testing.T) {
 	const crashBytesMax = 1 << 20
 	s := serveNode(t)
 	s.signal(syscall.SIGABRT)         // Go ends with a trace, as after a fatal error
-	if code := s.exit(); code != -1 { // by a signal: systemd would not restart it after exit code 2
+	if code := s.exit(); code != -1 { // -1 means killed by a signal; systemd would not restart after exit code 2
 		t.Fatalf("exit %d", code)
 	}
 	last := filepath.Join(s.data, "last-crash.txt")

@@ -20,7 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
 
-// links returns a directory in which the test binary has the names.
+// links returns a directory with a link to the test binary under each of the names.
 func links(t *testing.T, names ...string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -95,7 +95,7 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 		{local, "-n rabbit add_user " + api.LocalCaller + " pw", 0, "Done"},
 		{local, "-n rabbit@" + host + " set_user_tags " + api.LocalCaller + " administrator", 0, ""},
 		{local, "add_vhost v", 0, ""},
-		{local, "list_permissions -p v --formatter json", 0, "[]"}, // the user of that name gets nothing
+		{local, "list_permissions -p v --formatter json", 0, "[]"}, // a user named like the local caller gets no permissions
 		{remote("guest:guest"), "purge_queue -p v q", 69, "access"},
 		{remote(api.LocalCaller + ":pw"), "purge_queue -p v q", 69, "access"},
 		{remote(api.LocalCaller + ":"), "list_users", 69, "UNDERSTUDY_USER"},
@@ -113,7 +113,7 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 			t.Errorf("%s: exit %d, %q; want %d, %q", c.args, code, out, c.code, c.says)
 		}
 	}
-	awaitOutput(t, local, "a\nb\n", "list_queues", "-s", "name") // the shovel runs without being a user's
+	awaitOutput(t, local, "a\nb\n", "list_queues", "-s", "name") // the shovel runs although no user has created it
 
 	out, _, _ := run(t, "audit", "--admin-url", s.admin, "--json")
 	if !strings.Contains(out, `"by":"`+api.LocalCaller+`"`) {
@@ -121,13 +121,13 @@ func TestCtlActsForTheOwnerOfTheDataDirectoryAndForNobodyElse(t *testing.T) {
 	}
 
 	other := program(t, "ctl", "--data", s.data, "delete_vhost", "v")
-	if os.Getuid() == 0 { // only the socket's own mode stands in the way
+	if os.Getuid() == 0 { // as root: call as another user, whom only the socket's mode keeps out
 		for _, dir := range []string{s.data, filepath.Dir(s.data), filepath.Dir(filepath.Dir(s.data))} {
 			succeeds(t, os.Chmod(dir, 0o755))
 		}
 		other.Path = "/proc/self/exe"
 		other.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534}}
-	} else { // the owner gets the rights that others have
+	} else { // otherwise: reduce the owner's permissions on the socket to those of other users
 		info, err := os.Stat(filepath.Join(s.data, datadir.SocketFile))
 		succeeds(t, err)
 		succeeds(t, os.Chmod(filepath.Join(s.data, datadir.SocketFile), info.Mode()&0o007<<6))

@@ -20,7 +20,6 @@ import (
 // importTimeout bounds the import of definitions, which may be many.
 const importTimeout = 5 * time.Minute
 
-// definitionsCommand returns the subcommands for definitions.
 func definitionsCommand() *cobra.Command {
 	return group("definitions", "Export and import everything but messages, in RabbitMQ's JSON format", exportDefinitions(),
 		importDefinitions())
@@ -49,7 +48,7 @@ func exportDefinitions() *cobra.Command {
 				_, err = c.out.Write(text)
 				return err
 			}
-			return os.WriteFile(args[0], text, 0o600) // it holds password hashes
+			return os.WriteFile(args[0], text, 0o600) // the export contains password hashes
 		})
 	cmd.Flags().StringVar(&vhost, "vhost", "", "export only this vhost")
 	return cmd

@@ -17,11 +17,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// filesMax is what the nodes of these tests may have open.
+// filesMax is the limit of open file descriptors for the nodes of these tests.
 const filesMax = 256
 
-// knock opens connections to an address that never say anything, anew wherever one is closed, until
-// ctx is done.
+// knock keeps idle connections open to an address, and replaces each one that is closed, until ctx
+// is done.
 func knock(ctx context.Context, address string, connections int) *sync.WaitGroup {
 	var knocking sync.WaitGroup
 	for range connections {
@@ -61,8 +61,8 @@ func nodesOf(t *testing.T, s *server) api.Node {
 	return rows[0]
 }
 
-// The log opens a file for each 64 MiB, the store whenever it writes: with none left for them the
-// node would end.
+// The log opens a file for every 64 MiB, and the store whenever it writes. If clients used up the
+// file descriptors, the node would exit.
 func TestClientsCannotTakeTheLastFilesThatANodeMayOpen(t *testing.T) {
 	t.Setenv(openFiles, strconv.Itoa(filesMax))
 	s := serveNode(t)
@@ -92,7 +92,7 @@ func TestClientsCannotTakeTheLastFilesThatANodeMayOpen(t *testing.T) {
 	}
 }
 
-// publishMiB publishes so many MiB and waits for their confirms.
+// publishMiB publishes n MiB of messages and waits for their confirms.
 func publishMiB(ctx context.Context, c *amqp.Connection, n int) error {
 	ch, err := c.Channel()
 	if err != nil {

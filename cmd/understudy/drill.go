@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// drillChild are the arguments with which a node runs the copy of a drill.
+// drillChild has the arguments of the child process that runs a copy of the standby during a drill.
 var drillChild = []string{"link", "drill", "--child"}
 
 func drillCommand() *cobra.Command {
@@ -54,7 +54,7 @@ code is 1 if a check has failed. The drill continues if this command is interrup
 	f.DurationVar(&keep, "keep", 0, "let applications on the node's host use the copy for this long, such as 1h, or until the next drill")
 	f.BoolVar(&last, "last", false, "print the report of the node's last drill instead of running one")
 	f.BoolVar(&child, "child", false, "run the copy; only a node uses this")
-	_ = f.MarkHidden("child") // it exists
+	_ = f.MarkHidden("child") // fails only for an unknown flag
 	return cmd
 }
 

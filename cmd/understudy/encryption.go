@@ -31,7 +31,8 @@ func keyFlags(cmd *cobra.Command, keys *keyring.Source) {
 	cmd.Flags().StringVar(&keys.Command, "encryption-key-command", "", "command that prints them")
 }
 
-// keyArguments returns the flag that a printed command line needs. It does not repeat a command.
+// keyArguments returns the encryption flag for a suggested command line, with a placeholder instead
+// of the key file or key command.
 func keyArguments(keys keyring.Source) string {
 	switch {
 	case keys.Command != "":

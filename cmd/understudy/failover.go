@@ -55,7 +55,7 @@ func forceFlags(cmd *cobra.Command, force *bool, other *string, usage string) {
 	cmd.Flags().StringVar(other, "other-site", "", "cluster ID of the other site, which --force otherwise asks for")
 }
 
-// changeFailover makes a change, and prints the state that results.
+// changeFailover changes the setting of automatic failover, and prints the resulting state.
 func (c *client) changeFailover(verb string, change api.FailoverChange) error {
 	f, err := c.ChangeFailover(verb, change)
 	switch {

@@ -66,7 +66,8 @@ func objectCell[V any](object map[string]V) string {
 	return compact(object)
 }
 
-// keepPipedFlags calls keep for a command's token and TLS files.
+// keepPipedFlags replaces each token, key or certificate flag that names a pipe by an in-memory
+// copy, which can be read repeatedly.
 func keepPipedFlags(cmd *cobra.Command) (err error) {
 	p := process.Pipes{}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {

@@ -47,7 +47,7 @@ func filteredListVerb[T any](short, path string, titles []string, row func(T) []
 	return cmd
 }
 
-// listWhere is list for the items that keep accepts.
+// listWhere prints the items at path for which keep returns true, as a table or as JSON.
 func listWhere[T any](c *client, path string, titles []string, row func(T) []any, keep func(T) bool) error {
 	var all []json.RawMessage
 	if err := c.Fetch(path, &all); err != nil {
@@ -60,7 +60,8 @@ func listWhere[T any](c *client, path string, titles []string, row func(T) []any
 			return err
 		}
 		if keep(item) {
-			kept, rows = append(kept, raw), append(rows, row(item))
+			kept = append(kept, raw)
+			rows = append(rows, row(item))
 		}
 	}
 	if c.json {

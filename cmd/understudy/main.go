@@ -49,7 +49,7 @@ func root() *cobra.Command {
 		Use:           "understudy",
 		Short:         "A replicated AMQP message broker with resumable sessions and a standby cluster",
 		Version:       versionText(),
-		SilenceErrors: true, // main prints them, in one line
+		SilenceErrors: true, // main prints each error, on one line
 		SilenceUsage:  true,
 		Args:          arguments(cobra.NoArgs),
 
@@ -117,7 +117,7 @@ func suggestion(cmd *cobra.Command, typed string) string {
 	return ""
 }
 
-// group is a command that only holds others.
+// group returns a command that only has subcommands.
 func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: use, Short: short,

@@ -25,8 +25,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
-// asProgram makes the test binary be the program, and openFiles how many files and sockets that may
-// have open.
+// Environment variables of a child process. asProgram makes the test binary run main, and openFiles
+// sets its limit of file descriptors.
 const (
 	asProgram = "TEST_AS_UNDERSTUDY"
 	openFiles = "TEST_OPEN_FILES"
@@ -48,7 +48,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// program is a run of the binary.
+// program returns a command that runs the test binary as understudy.
 func program(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	self, err := os.Executable()
@@ -61,7 +61,7 @@ func program(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run answers what the program printed, and its exit code.
+// run runs the program, and returns its standard output, standard error and exit code.
 func run(t *testing.T, args ...string) (out, errors string, code int) {
 	t.Helper()
 	cmd := program(t, args...)
@@ -280,7 +280,6 @@ func serveNode(t *testing.T, args ...string) *server {
 	return s
 }
 
-// signal sends a signal.
 func (s *server) signal(sig os.Signal) {
 	s.t.Helper()
 	if err := s.cmd.Process.Signal(sig); err != nil {
@@ -288,7 +287,7 @@ func (s *server) signal(sig os.Signal) {
 	}
 }
 
-// exit waits for the end and answers the exit code.
+// exit waits for the node's process to end, and returns its exit code.
 func (s *server) exit() int {
 	s.t.Helper()
 	killed := time.AfterFunc(timeout, func() { _ = s.cmd.Process.Kill() })
@@ -327,7 +326,7 @@ func TestVerbsWorkOnARunningNode(t *testing.T) {
 	admin := []string{"--admin-url", s.admin}
 	for _, c := range []struct {
 		args []string
-		says string // on standard output
+		says string // text expected on standard output
 	}{
 		{[]string{"publish", "q", "hello", "--amqp-url", s.amqp}, ""},
 		{append([]string{"queues", "list"}, admin...), "/      q     1      0"},
@@ -455,8 +454,8 @@ func declare(t *testing.T, url, queue string) {
 	}
 }
 
-// A client that says nothing holds a drain up for half of its time, here longer than the test's
-// patience; a second signal does not wait for it.
+// An unresponsive client delays a graceful shutdown by half of --drain-seconds, which here exceeds
+// the test's timeout. A second signal must end the process without that wait.
 func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	s := serveNode(t, "--drain-seconds", "600")
 	address := strings.TrimSuffix(strings.SplitN(s.amqp, "@", 2)[1], "/")
@@ -467,7 +466,7 @@ func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	defer silent.Close()
 	openSilently(t, silent)
 	s.signal(syscall.SIGTERM)
-	s.signal(syscall.SIGINT) // its echo
+	s.signal(syscall.SIGINT) // follows so soon that it counts as a duplicate
 	awaitRefusal(t, address)
 	time.Sleep(200 * time.Millisecond) // longer than the window for duplicate signals
 	if _, err := net.Dial("tcp", strings.TrimPrefix(s.admin, "http://")); err != nil {
@@ -479,8 +478,8 @@ func TestASecondSignalEndsTheProcessAtOnce(t *testing.T) {
 	}
 }
 
-// openSilently opens a connection that will not answer its close: one that has not opened would be
-// cut at once.
+// openSilently completes the AMQP handshake on a connection that will never respond to
+// connection.close. Without the handshake, a stopping node would drop it at once.
 func openSilently(t *testing.T, c net.Conn) {
 	t.Helper()
 	hello := []byte(v091.Header)

@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/ctl"
 )
 
-// chapters are the titles of the settings, each before its first one.
+// chapters maps the first setting of each section of the manual to the section's title.
 var chapters = map[string]string{
 	"data": "Node", "cluster": "Cluster", "tls-cert": "TLS", "link": "Replication", "default-user": "Users and definitions",
 	"ldap-servers": "LDAP", "max-message-bytes": "Limits", "log-level": "Logging and settings file", "otlp-endpoint": "Tracing",
@@ -82,7 +82,7 @@ func TestTheManualInventsNoFlag(t *testing.T) {
 	}
 }
 
-// common are flags that the manual tells of once, for all commands that have them.
+// common lists the flags that the manual describes once, instead of for each command.
 var common = []string{"admin-url", "admin-ca", "user", "json", "amqp-url", "help"}
 
 func TestTheManualHasEveryCommand(t *testing.T) {

@@ -110,7 +110,8 @@ func translateLogins(ctx context.Context, conf, to string) (*rabbitconf.Translat
 	return rabbitconf.TranslateAsking(text, ask), nil
 }
 
-// writeLogins never replaces a file: its owner may have completed the rules in it.
+// writeLogins writes the translated login rules to a new file. It never replaces a file, because
+// the operator may have edited the rules in it.
 func writeLogins(path string, logins *rabbitconf.Translation) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {

@@ -28,7 +28,8 @@ func (f *sampleFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.rulesFile, "try-rules", "", "edited file of --write-logins, whose rules the samples get instead")
 }
 
-// read returns the samples. conf is the value of --rabbitmq-conf.
+// read returns the sample token and password that the flags name. conf is the value of
+// --rabbitmq-conf.
 func (f *sampleFlags) read(stdin io.Reader, conf string) (samples []identity.Secret, err error) {
 	switch none := f.tokenFile == "" && f.user == ""; {
 	case f.user == "" && f.passwordFile != "-":
@@ -67,7 +68,7 @@ func readSample(from io.Reader, path string, isToken bool) (string, error) {
 		if failure := (*fs.PathError)(nil); errors.As(err, &failure) {
 			return "", fmt.Errorf("%w: give the name of a file with the secret, or - for standard input", failure.Err)
 		}
-		defer file.Close() //nolint:errcheck // it was only read
+		defer file.Close() //nolint:errcheck // the file was only read
 		from = file
 	}
 	raw, err := readAuthInput(from)

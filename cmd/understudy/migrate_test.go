@@ -23,7 +23,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// migration is a RabbitMQ's API, a UAA at the same address, and a directory for files.
+// migration is a test server that acts as RabbitMQ's API and as a UAA (an OAuth 2 provider), with a
+// directory for the test's files.
 type migration struct {
 	t   *testing.T
 	url string
@@ -74,7 +75,7 @@ func (m *migration) token(claims string) string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	token, _ := signed.CompactSerialize() // it has one signature
+	token, _ := signed.CompactSerialize() // cannot fail with a single signature
 	return token
 }
 
@@ -91,7 +92,7 @@ func (m *migration) check(secret string, code int, want string, args ...string) 
 		_ = cmd.Run() // the exit code is checked
 		all := stdout.String() + stderr.String()
 		if attempt < 10 && (strings.Contains(all, "does not answer in time") || strings.Contains(all, "no answer within")) {
-			continue // the host is busy
+			continue // retry after a timeout on a busy host
 		}
 		shown := strings.Contains(all, "hunter2") || secret != "" && strings.Contains(all, secret[max(0, len(secret)-30):])
 		if cmd.ProcessState.ExitCode() != code || !strings.Contains(all, want) || shown {

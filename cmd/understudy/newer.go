@@ -1,5 +1,6 @@
 package main
 
-// newer is by how many feature levels this program reads more than it has new clusters begin with.
-// The tests of interop/upgrade build one that stands for a newer version: it has 1 here.
+// newer is the number of feature levels that this program supports above the level at which it
+// creates clusters. The tests in interop/upgrade set it to 1 to build a stand-in for a newer
+// release.
 const newer = 0

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/loopback"
 )
 
-// manager listens as a service manager does.
+// manager receives notifications on a Unix socket, as systemd does.
 type manager struct {
 	t       *testing.T
 	address string
@@ -30,7 +30,7 @@ func manage(t *testing.T) manager {
 	return manager{t, address, c}
 }
 
-// hears waits for a word of the node's, and answers all that came with it.
+// hears waits for a notification that contains word, and returns the entire notification.
 func (m manager) hears(word string) string {
 	m.t.Helper()
 	if err := m.SetReadDeadline(time.Now().Add(timeout)); err != nil {
@@ -55,7 +55,7 @@ func TestTheServiceManagerHearsWhenANodeServesAndStops(t *testing.T) {
 		t.Errorf("it says %q", said)
 	}
 	s.signal(syscall.SIGTERM)
-	if said := m.hears("STOPPING=1"); !strings.Contains(said, "EXTEND_TIMEOUT_USEC=630000000\n") { // the drain's time, and some
+	if said := m.hears("STOPPING=1"); !strings.Contains(said, "EXTEND_TIMEOUT_USEC=630000000\n") { // --drain-seconds plus 30 s
 		t.Errorf("it says %q", said)
 	}
 	if code := s.exit(); code != 0 {
@@ -63,10 +63,10 @@ func TestTheServiceManagerHearsWhenANodeServesAndStops(t *testing.T) {
 	}
 }
 
-// TestANodeThatWaitsForOthersCountsAsUp: who starts three nodes one after the other comes to the
-// second.
+// A node without a quorum must report readiness. Otherwise a script that starts the nodes one after
+// the other would never start the second.
 func TestANodeThatWaitsForOthersCountsAsUp(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel() // the test mostly waits
 	m, ports := manage(t), loopback.Addresses(t, 4)
 	cmd := program(t, "serve", "--data", t.TempDir(), "--amqp", ports[0], "--admin", ports[1],
 		"--peer", ports[2], "--cluster", "1="+ports[2]+",2="+ports[3])

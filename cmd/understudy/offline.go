@@ -22,7 +22,7 @@ func dataFlag(cmd *cobra.Command) *string {
 	return cmd.Flags().String("data", config.Default().Data, "data directory of a stopped node")
 }
 
-// opener is what the verbs open data folders with.
+// opener returns the version, feature level and keys with which subcommands open a data directory.
 func opener(keys keyring.Source) datadir.Program {
 	return datadir.Program{Version: version(), Level: entry.Level, Keys: keys}
 }
@@ -95,7 +95,7 @@ GET /api/link/promotion.`
 	return cmd
 }
 
-// fingerprints are a running node's.
+// fingerprints returns the current state fingerprint of each Raft group of a running node.
 func (c *client) fingerprints() ([]api.Fingerprint, error) {
 	var groups []api.Group
 	if err := c.Fetch("/api/groups", &groups); err != nil {
@@ -108,7 +108,7 @@ func (c *client) fingerprints() ([]api.Fingerprint, error) {
 	return rows, nil
 }
 
-// fingerprintsAt are those of a stopped node's groups after an entry of each.
+// fingerprintsAt returns a stopped node's state fingerprints as of the log indexes in --at.
 func fingerprintsAt(data string, keys keyring.Source, at map[string]int64) (rows []api.Fingerprint, err error) {
 	if len(at) == 0 {
 		return nil, console.Usagef("--data requires --at with the log entries, such as --at 0=120,1=4711")

@@ -110,7 +110,7 @@ func table(out io.Writer, titles []string, rows [][]any) error {
 // orDash returns the text, or a dash for an empty table cell.
 func orDash(s string) string { return cmp.Or(s, "-") }
 
-// section is a table with a line before it, nothing at all without rows.
+// section prints a blank line and a table, or nothing if there are no rows.
 func section(c *client, titles []string, rows [][]any) error {
 	if len(rows) == 0 {
 		return nil

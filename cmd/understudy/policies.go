@@ -43,7 +43,7 @@ func listPolicies() *cobra.Command {
 	cmd := verb("list", "List policies", cobra.NoArgs, func(c *client, _ []string) error {
 		return list(c, path(""), []string{"VHOST", "NAME", "PATTERN", "APPLY-TO", "PRIORITY", "DEFINITION"},
 			func(p api.Policy) []any {
-				definition, _ := json.Marshal(p.Definition) // it came as JSON
+				definition, _ := json.Marshal(p.Definition) // cannot fail for a value decoded from JSON
 				return []any{p.Vhost, p.Name, p.Pattern, p.ApplyTo, p.Priority, string(definition)}
 			})
 	})

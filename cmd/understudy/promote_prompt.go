@@ -16,7 +16,8 @@ import (
 // liveSeconds is how recently a primary must have answered to count as running.
 const liveSeconds = 10
 
-// isTerminal reports whether a stream is a terminal. /dev/null is a character device too.
+// isTerminal reports whether a stream is a terminal. A test for a character device would also
+// accept /dev/null.
 func isTerminal(stream any) bool {
 	if safe, ok := stream.(safetext.Writer); ok {
 		stream = safe.Raw

@@ -33,7 +33,7 @@ func listQueues() *cobra.Command {
 		if sort != "" {
 			query.Set("sort", sort)
 			numbers := sort != "name" && sort != "vhost"
-			query.Set("sort_reverse", strconv.FormatBool(reverse != numbers)) // the highest first
+			query.Set("sort_reverse", strconv.FormatBool(reverse != numbers)) // numbers sort in descending order by default
 		}
 		if only != "" {
 			query.Set("only", only)

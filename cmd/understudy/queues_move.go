@@ -50,7 +50,7 @@ that arrive while it runs are not moved.`
 	return cmd
 }
 
-// moveAll repeats the request until all messages have moved.
+// moveAll moves all selected messages, and prints the counts by destination queue.
 func moveAll(c *client, path string, x api.Move, dry bool) error {
 	total, err := c.MoveMessages(path, x, dry, func(total *api.Moved) {
 		if !c.json {

@@ -76,8 +76,8 @@ are printed. If it is interrupted, run it again.`,
 	return cmd
 }
 
-// check takes the addresses, and refuses what cannot be meant, before anything is changed: a seed
-// is dear.
+// checkRejoin parses --source into j, and rejects inconsistent flags before any data is changed. A
+// mistake could otherwise cost the transfer of an initial snapshot.
 func checkRejoin(j *offline.Rejoin, sources string) (err error) {
 	if j.Sources, err = config.ParseAddresses(sources); err != nil {
 		return fmt.Errorf("--source: %w", err)
@@ -93,7 +93,8 @@ func checkRejoin(j *offline.Rejoin, sources string) (err error) {
 	return nil
 }
 
-// commands are those to go on with.
+// commandsAfterRejoin returns the command lines that start this node, join and promote a further
+// node, and list the unreplicated messages.
 func commandsAfterRejoin(j *offline.Rejoin, id uint64, former string) []string {
 	follow := "--link-source " + strings.Join(j.Sources, ",")
 	if j.Token != "" || !offline.HasLinkKeys(j.Data) {

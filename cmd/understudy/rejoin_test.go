@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
 
-// formerNode is the data folder of a node of some cluster.
+// formerNode creates the data directory of a former primary's node, and returns its path.
 func formerNode(t *testing.T) string {
 	t.Helper()
 	data := filepath.Join(t.TempDir(), "data")
@@ -31,7 +31,7 @@ func formerNode(t *testing.T) string {
 	return data
 }
 
-// doRejoin runs the verb and answers what it printed.
+// doRejoin runs link rejoin --json, and returns the decoded output.
 func doRejoin(t *testing.T, args ...string) (r offline.Rejoined, err error) {
 	t.Helper()
 	var out bytes.Buffer
@@ -47,7 +47,7 @@ func doRejoin(t *testing.T, args ...string) (r offline.Rejoined, err error) {
 	return r, nil
 }
 
-func TestARejoinThatIsNotToAskBeginsWithASeedAndSaysWhy(t *testing.T) {
+func TestARejoinWithSeedSkipsTheRewindAndSaysWhy(t *testing.T) {
 	data := formerNode(t)
 	r, err := doRejoin(t, "--data", data, "--source", "127.0.0.1:1", "--seed")
 	if err != nil {

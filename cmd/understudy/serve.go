@@ -37,7 +37,7 @@ it immediately.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		var execErr error
 		if !*show {
-			execErr = process.KeepSysmonAwake() // before anything is read: the process starts again, and a pipe is read only once
+			execErr = process.KeepSysmonAwake() // must come first: it re-executes the process, and a pipe can be read only once
 		}
 		cfg, err := config.Load(cmd.Flags(), *file, os.Environ())
 		if err != nil {
@@ -63,7 +63,8 @@ it immediately.`,
 	return cmd
 }
 
-// serve runs a node until a signal stops it. restless is the error of calm.
+// serve runs a node until a signal stops it. It first logs the warnings, and execErr, the result of
+// process.KeepSysmonAwake.
 func serve(cfg config.Config, warnings []string, execErr error) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-func TestAHealthyNodesLogIsALineForEachThingThatPeopleCanUse(t *testing.T) {
+func TestAHealthyNodeLogsOnlyItsStartElectionsAndStop(t *testing.T) {
 	s := serveNode(t, "--log-format", "json")
 	s.signal(syscall.SIGTERM)
 	if code := s.exit(); code != 0 {
@@ -29,12 +29,12 @@ func TestAHealthyNodesLogIsALineForEachThingThatPeopleCanUse(t *testing.T) {
 		}
 		got = append(got, line.Msg)
 	}
-	if want := []string{"starting", "leader changed", "leader changed", "stopping", "stopped"}; !slices.Equal(got, want) { // two groups
+	if want := []string{"starting", "leader changed", "leader changed", "stopping", "stopped"}; !slices.Equal(got, want) { // two elections
 		t.Errorf("it logged %q, want %q", got, want)
 	}
 }
 
-func TestANodeRunsWithACalmMonitorUnderTheProcessIdThatItWasStartedWith(t *testing.T) {
+func TestServeSetsGODEBUGAndKeepsItsProcessID(t *testing.T) {
 	s := serveNode(t)
 	environ, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", s.cmd.Process.Pid))
 	if err != nil {

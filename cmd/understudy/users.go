@@ -144,7 +144,7 @@ func addUser(c *client, args []string) error {
 
 func deleteUser(c *client, args []string) error { return c.Delete(userPath(args[0])) }
 
-// setPassword keeps the tags.
+// setPassword changes a user's password, and keeps the user's tags.
 func setPassword(c *client, args []string) error {
 	var u api.User
 	if err := c.Fetch(userPath(args[0]), &u); err != nil {
@@ -157,7 +157,7 @@ func setPassword(c *client, args []string) error {
 	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &u.Tags})
 }
 
-// setTags keeps the password.
+// setTags replaces a user's tags, and keeps the user's password.
 func setTags(c *client, args []string) error {
 	if _, err := c.Get(userPath(args[0])); err != nil {
 		return err

@@ -10,7 +10,7 @@ func TestUsersAndPermissionsByTheVerbs(t *testing.T) {
 	admin := []string{"--admin-url", s.admin}
 	for _, c := range []struct {
 		args string
-		want string // in the output, or of a failure in its line
+		want string // text expected in the output, or in the error of a failing command
 		code int
 	}{
 		{"users add app secret management", "", 0},

@@ -12,7 +12,7 @@ import (
 func TestProblemsCheckExitsAsAMonitoringPlugin(t *testing.T) {
 	const warning = `[{"id":"guest","severity":"warning"}]`
 	for _, c := range []struct {
-		problems, status string // an empty one answers 404
+		problems, status string // response bodies; an empty one gives a 404
 		code             int
 		prints           string
 	}{

@@ -12,7 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// vhostsCommand returns the subcommands for vhosts.
 func vhostsCommand() *cobra.Command {
 	return group("vhosts", "Manage virtual hosts", listVhosts(), addVhost(), moveVhost(),
 		verb("delete NAME", "Delete a virtual host and everything in it, and close its connections", cobra.ExactArgs(1),
@@ -27,7 +26,7 @@ func listVhosts() *cobra.Command {
 		}
 		err := tableOf(c.out, []string{"NAME", "GROUP", "MESSAGES", "STATE", "DESCRIPTION", "TAGS", "CLASS"}, all, func(v api.Vhost) []any {
 			state := ""
-			for _, s := range v.ClusterState { // the responding node's
+			for _, s := range v.ClusterState { // the map has only the responding node's state
 				state = s
 			}
 			var where any = v.Group
@@ -62,7 +61,7 @@ func addVhost() *cobra.Command {
 			v.Description = &description
 			v.Tags = &all
 			v.DefaultQueueType = &kind
-			if fragments != 1 { // an older server is sent nothing that it does not know
+			if fragments != 1 { // the default is omitted, because older servers do not know the field
 				v.Fragments = &fragments
 			}
 			return c.Put(adminclient.VhostPath(args[0]), v)

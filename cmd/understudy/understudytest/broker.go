@@ -21,7 +21,7 @@ const timeout = 2 * time.Minute
 type Broker struct {
 	t       testing.TB
 	cfg     config.Config
-	cluster []*Broker  // including this one
+	cluster []*Broker  // all brokers of the cluster, including this one
 	node    *node.Node // nil while stopped
 }
 

@@ -63,7 +63,7 @@ func RecordCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 func ShutDownSockets() {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
-		return // as much as was known without it
+		return // without /proc, the sockets are left for the kernel to close
 	}
 	for _, file := range open {
 		fd, err := strconv.Atoi(file.Name())
@@ -72,7 +72,7 @@ func ShutDownSockets() {
 		}
 		switch at, _ := syscall.Getsockname(fd); at.(type) {
 		case *syscall.SockaddrInet4, *syscall.SockaddrInet6:
-			_ = syscall.Shutdown(fd, syscall.SHUT_RDWR) // of one that has no connection any more it is refused
+			_ = syscall.Shutdown(fd, syscall.SHUT_RDWR) // fails harmlessly for a socket that is no longer connected
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestAProcessThatCannotEndHoldsNoClientsUp(t *testing.T) {
+func TestShutDownSocketsEndsConnectionsAndListeners(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -20,7 +20,7 @@ func TestAProcessThatCannotEndHoldsNoClientsUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer served.Close() // after ShutDownSockets, as the kernel does it late
+	defer served.Close() // the socket stays open, as in a process that cannot exit
 	ShutDownSockets()
 	if _, err := served.Write([]byte("x")); err == nil {
 		t.Error("a client is still served")

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// garbageMax is how much garbage may gather before it is collected, in percent of what lives. That
-	// trades memory for processor time: most of the heap of a small node is short-lived batches.
+	// garbageMax is the highest GC percentage (GOGC): the garbage allowed between collections, in
+	// percent of the live heap. It trades memory for CPU time, because most of a small node's heap is
+	// short-lived batches.
 	garbageMax = 200
-	// garbageBytes is how much may gather where a lot lives: long queues would otherwise take three
-	// times the memory that they need.
+	// garbageBytes is the base allowance of garbage for a large live heap. At garbageMax, long queues
+	// would take three times the memory that they need.
 	garbageBytes = 80 << 20
-	// garbageMin bounds how often a very big heap is walked, in percent too.
+	// garbageMin is the lowest GC percentage. It limits how often a very large heap is scanned.
 	garbageMin = 5
 	// releasePercent of the live heap must have been allocated before memory is released again.
 	releasePercent = 10
@@ -26,16 +27,17 @@ const (
 	quietSpan  = 20 * time.Second
 )
 
-// SampleHeapRarely has the heap's profile take a sample every 4 MiB, unless GODEBUG says how often.
-// At the runtime's own 512 KiB, most entries of a busy node are sampled, which takes a fortieth of
-// its time.
+// SampleHeapRarely sets the heap profiler to one sample every 4 MiB, unless GODEBUG sets a rate. At
+// the default of 512 KiB, most log entries of a busy node are sampled, which takes 2.5 % of its CPU
+// time.
 func SampleHeapRarely() {
 	if !strings.Contains(os.Getenv("GODEBUG"), "memprofilerate=") {
 		runtime.MemProfileRate = 4 << 20
 	}
 }
 
-// TuneGC sets how often garbage is collected, and does so anew after each collection.
+// TuneGC adapts the GC percentage to the live heap after each collection, and returns free memory
+// to the operating system while the node is idle.
 func TuneGC() {
 	now := garbageMax
 	debug.SetGCPercent(now)
@@ -43,7 +45,7 @@ func TuneGC() {
 	afterGC(func() {
 		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/heap:bytes"}}
 		metrics.Read(live)
-		// To set it stops the program for a moment, so small differences are let be.
+		// SetGCPercent stops the world, so changes of up to a tenth are skipped.
 		if next := garbagePercent(live[0].Value.Uint64(), live[1].Value.Uint64()); next < now*9/10 || next > now*11/10 {
 			now = next
 			debug.SetGCPercent(now)
@@ -51,33 +53,34 @@ func TuneGC() {
 	})
 }
 
-// garbagePercent is how much garbage may gather beside so many bytes that live, of which a
-// collection has to walk some. Long queues have no pointers: where they are most of the heap, it is
-// cheap to collect more often.
+// garbagePercent returns the GC percentage for a heap with live bytes, of which a collection must
+// scan walked bytes. Long queues contain no pointers, so frequent collections are cheap when they
+// are most of the heap.
 func garbagePercent(live, walked uint64) int {
 	bytes := max(garbageBytes-min(live/5, garbageBytes), walked/2)
 	return int(min(max(bytes*100/max(live, 1), garbageMin), garbageMax))
 }
 
-// releaseWhenQuiet gives the room for garbage back to the system while the node has little to do:
-// the runtime would keep it, and thousands of idle connections would take half as much again as
-// they need.
+// releaseWhenQuiet returns free heap memory to the operating system while the node allocates
+// little. The runtime would keep it, and thousands of idle connections would take 50 % more memory
+// than they need.
 func releaseWhenQuiet() {
 	var q quiet
 	now := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
 	for range time.Tick(quietSpan) {
 		if metrics.Read(now); q.releases(now[0].Value.Uint64(), now[1].Value.Uint64()) {
-			runtime.GC() // what pools hold goes with the second collection
+			runtime.GC() // emptying a sync.Pool takes two collections
 			debug.FreeOSMemory()
 		}
 	}
 }
 
-// quiet is how many bytes had been allocated a quietSpan ago, and at the last release.
+// quiet holds the total of allocated bytes as it was one quietSpan ago, and at the last release of
+// memory.
 type quiet struct{ before, released uint64 }
 
-// releases says whether the node is quiet, and enough garbage may be there to be worth walking what
-// lives.
+// releases reports whether to release memory now: the node allocates little, and has allocated
+// enough since the last release to justify a collection.
 func (q *quiet) releases(allocated, live uint64) bool {
 	due := allocated-q.before < quietBytes && allocated-q.released > max(2*quietBytes, live*releasePercent/100)
 	if q.before = allocated; due {
@@ -86,8 +89,8 @@ func (q *quiet) releases(allocated, live uint64) bool {
 	return due
 }
 
-// afterGC calls f after each collection: nothing refers to the object that it makes, so each one
-// finds that dead.
+// afterGC calls f after each garbage collection. It attaches a cleanup to an unreachable object,
+// which the next collection frees, and then repeats that.
 func afterGC(f func()) {
 	runtime.AddCleanup(new(*byte), func(f func()) {
 		f()

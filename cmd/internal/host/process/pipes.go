@@ -10,13 +10,12 @@ import (
 // pipeBytesMax limits what is read from one pipe. It equals the limit for definitions.
 const pipeBytesMax = 64 << 20
 
-// Pipes makes settings that name a pipe usable. Passwords, tokens, certificates and definitions are
-// read more than once, but a pipe is empty after the first time. So each pipe is read once into a
-// file in memory, which lasts as long as the process. The map holds those files' paths by the
-// pipes'.
+// Pipes lets a setting name a pipe instead of a file. Passwords, tokens, certificates and
+// definitions are read more than once, but a pipe is empty after the first time. So each pipe is
+// copied to an in-memory file, which lasts as long as the process. The map leads from the pipe's
+// path to the copy's path.
 type Pipes map[string]string
 
-// bufferOne replaces *path by that of a file in memory if it names a pipe or a device.
 func (p Pipes) bufferOne(path *string) error {
 	if p[*path] == "" {
 		info, err := os.Stat(*path)
@@ -47,7 +46,8 @@ func copyToMemory(path string) (string, error) {
 	return memoryFile(text)
 }
 
-// Buffer calls keep for each path.
+// Buffer replaces each path that names a pipe or a character device by the path of an in-memory
+// copy of its content.
 func (p Pipes) Buffer(paths ...*string) (err error) {
 	for _, path := range paths {
 		err = errors.Join(err, p.bufferOne(path))

@@ -12,28 +12,31 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A message passes from goroutine to goroutine half a dozen times in a node. While a processor is
-// idle, the runtime wakes a thread at each of these steps, which finds nothing to do and goes back
-// to sleep. So a node that half a core carries runs on one processor.
+// A message passes between goroutines about six times in a node. While a processor is idle, the
+// runtime wakes a thread at each of these steps, which finds no work and sleeps again. So a node
+// that needs less than half a core runs with GOMAXPROCS=1.
 const (
 	sampleInterval = 100 * time.Millisecond
-	// lightLoad, in cores, for lightSamples in a row leaves a node one processor.
+	// A node drops to one processor after lightSamples consecutive samples with a load below lightLoad
+	// cores.
 	lightLoad    = 0.5
 	lightSamples = 5
-	// heavyLoad gives it all of them back at once. It has to be less than two thirds: the log's syncs
-	// may keep the one processor from working for a third of the time.
+	// heavyLoad is the load, in cores, above which a node gets all processors back at once. It must be
+	// below two thirds, because the log's syncs can block the single processor for a third of the
+	// time.
 	heavyLoad = 0.6
 	// On one processor every client waits for each disk read, listing and garbage collection. So a
 	// node keeps all processors for pauseSamples after it has read from disk, and while a collection
 	// has more than smallHeapBytes to scan: thousands of clients or queues.
 	pauseSamples   = 100
 	smallHeapBytes = 16 << 20
-	// metadataBlocks of 512 bytes may be read in one look just because a file is written.
+	// metadataBlocks is the number of 512-byte blocks read per sample that is ignored, because writing
+	// a file also reads metadata.
 	metadataBlocks = 32
 )
 
-// FitProcessors has the process run on one processor while its load is light and no long pauses
-// are expected, until ctx ends.
+// FitProcessors sets GOMAXPROCS to 1 while the load is light and no long pauses are expected, and
+// to its default otherwise. It runs until ctx ends.
 func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 	defer runtime.SetDefaultGOMAXPROCS()
 	tick := time.NewTicker(sampleInterval)
@@ -57,17 +60,18 @@ func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 		case l.light() && !was:
 			runtime.GOMAXPROCS(1)
 		case was && !l.light():
-			runtime.SetDefaultGOMAXPROCS() // with which the runtime follows the cgroup's limit again
+			runtime.SetDefaultGOMAXPROCS() // the runtime tracks the cgroup's CPU limit again
 		}
 	}
 }
 
-// lightness counts the looks in a row that found a light load, up to lightSamples.
+// lightness counts the consecutive samples with a light load, up to lightSamples. A negative value
+// delays the drop to one processor.
 type lightness int
 
 func (l lightness) light() bool { return l == lightSamples }
 
-// observe takes note of how many cores the process has kept busy since the last one.
+// observe records a sample: the average number of cores used since the previous sample.
 func (l *lightness) observe(load float64) {
 	switch {
 	case load < lightLoad:
@@ -101,18 +105,17 @@ func processorTime() time.Duration {
 	return time.Duration(used.Utime.Nano() + used.Stime.Nano())
 }
 
-// sysmonSetting has the Go runtime's monitor thread (sysmon) poll, from every 20 us while system
-// calls block to every 10 ms, instead of falling asleep when all is idle. A node is idle between
-// any two batches; the first system call after that wakes a sleeping monitor, which then polls
-// every 20 us for a millisecond: of three nodes' processor time a third, wake-ups of other threads
-// included. The runtime keeps its monitor awake only while it traces its scheduler, and reads that
-// setting only when a process begins. So this one begins anew, once, under the same process id. The
-// trace's first line is due when the machine has been up for 25 days, and one every 25 days from
-// then on.
+// sysmonSetting is the GODEBUG setting that keeps the Go runtime's monitor thread (sysmon) polling,
+// at intervals of 20 us to 10 ms, instead of sleeping when the process is idle. A node is idle
+// between any two batches. The next system call wakes a sleeping sysmon, which then polls every 20
+// us for a millisecond. With the threads that it wakes, that cost a third of a three-node cluster's
+// CPU time. The runtime keeps sysmon awake only while it traces the scheduler, so the setting asks
+// for a trace line every 25 days of the host's uptime.
 const sysmonSetting = "schedtrace=2147483647"
 
-// KeepSysmonAwake begins this process anew with a calm monitor, unless it has one or GODEBUG says how often to
-// trace. It returns if it need not or cannot: a node serves all the same.
+// KeepSysmonAwake re-executes the program, under the same process ID, with sysmonSetting in
+// GODEBUG, which the runtime reads only at startup. It returns nil if GODEBUG already sets
+// schedtrace, and an error if the exec fails. A node works in either case.
 func KeepSysmonAwake() error {
 	environment, changed := sysmonEnvironment(os.Environ())
 	if !changed {
@@ -126,7 +129,8 @@ func KeepSysmonAwake() error {
 	return &os.PathError{Op: "exec", Path: program, Err: syscall.Exec(program, os.Args, environment)}
 }
 
-// sysmonEnvironment is the environment for a calm monitor, and whether it differs from what is given.
+// sysmonEnvironment adds sysmonSetting to GODEBUG in environ, unless schedtrace is already set. It
+// reports whether it has changed anything.
 func sysmonEnvironment(environ []string) ([]string, bool) {
 	settings := []string{sysmonSetting}
 	var rest []string

@@ -18,10 +18,10 @@ func TestALoadIsLightAfterAWhileAndHeavyAtOnce(t *testing.T) {
 		light   bool
 	}{
 		{0.1, lightSamples - 1, false},
-		{0.55, 1, false}, // the count begins anew
+		{0.55, 1, false}, // the count of light samples restarts
 		{0.1, lightSamples - 1, false},
 		{0.49, 1, true},
-		{0.55, 100, true}, // between the two bounds it stays as it is
+		{0.55, 100, true}, // a load between the two thresholds keeps the current state
 		{0.1, 100, true},
 		{0.61, 1, false},
 		{0.55, 100, false},
@@ -53,7 +53,7 @@ func TestANodeHasOneProcessorWhileIdleAndAllUnderLoadAndAsItStops(t *testing.T) 
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	runtime.SetDefaultGOMAXPROCS()
 	all := runtime.GOMAXPROCS(0)
-	synctest.Test(t, func(t *testing.T) { // its clock stands still while the process works
+	synctest.Test(t, func(t *testing.T) { // simulated time stands still while the process uses CPU
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		expect := func(when string, after time.Duration, want int) {
@@ -81,7 +81,7 @@ func TestANodeHasOneProcessorWhileIdleAndAllUnderLoadAndAsItStops(t *testing.T) 
 	})
 }
 
-func TestACalmMonitorLeavesOtherSettingsOfTheRuntimeAlone(t *testing.T) {
+func TestTheSysmonSettingKeepsOtherGODEBUGSettings(t *testing.T) {
 	for _, c := range []struct {
 		given, want []string
 		changed     bool

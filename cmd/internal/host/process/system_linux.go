@@ -25,7 +25,8 @@ func memoryFile(text []byte) (string, error) {
 // ChildAttributes makes the kernel kill a child process when this one dies.
 func ChildAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
-// parentDeathSignal is read during initialization, which runs on the only thread that has it.
+// parentDeathSignal is the signal that this process gets when its parent dies. Only the main thread
+// has that attribute, so it is read during package initialization.
 var parentDeathSignal = threadDeathSignal()
 
 func threadDeathSignal() (signal int32) {

@@ -17,10 +17,10 @@ func memoryFile(text []byte) (string, error) {
 	return "", errors.New("a setting can name a pipe only on Linux: use a regular file")
 }
 
-// ChildAttributes returns none. Only Linux can kill a child process when its parent dies.
+// ChildAttributes returns nil. Only Linux can kill a child process when its parent dies.
 func ChildAttributes() *syscall.SysProcAttr { return nil }
 
-// holdParentDeathSignal does nothing, for the same reason.
+// holdParentDeathSignal does nothing, because only Linux has parent-death signals.
 func holdParentDeathSignal() (release func()) { return func() {} }
 
 // BootID returns "", so that every crash counts as a loss of power.

@@ -36,8 +36,7 @@ type Client struct {
 	web *http.Client // created by the first request
 }
 
-// Do sends a request and returns the body of a successful response. An error holds the node's
-// reason.
+// Do is like Ask, but reports progress while the request is slow, and ends on SIGINT or SIGTERM.
 func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
@@ -51,6 +50,9 @@ func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	return text, err
 }
 
+// Ask sends a request, and returns the body of a successful response. A []byte is sent unchanged,
+// and any other body as JSON. An error has the node's reason, and is an api.Unavailable for status
+// 503.
 func (c *Client) Ask(ctx context.Context, method, path string, body any) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(c.Timeout, callTimeout))
 	defer cancel()
@@ -131,7 +133,7 @@ func (c *Client) refused(path string, answer *http.Response, body []byte) error 
 	return fmt.Errorf("%s: %s", status, e.Reason)
 }
 
-// Fetch decodes the response to a GET into v, whether or not --json is set.
+// Fetch decodes the response to a GET request into v.
 func (c *Client) Fetch(path string, v any) error {
 	b, err := c.Get(path)
 	if err != nil {
@@ -165,12 +167,13 @@ func (c *Client) change(method, path string, body any) error {
 	return err
 }
 
+// VhostPath returns the API path of a vhost.
 func VhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name) }
 
 const awaitInterval = 300 * time.Millisecond
 
-// Await calls look until that returns neither an activity nor an error, and shows the activity as
-// progress. It repeats a look at a cluster that is unavailable for the moment.
+// Await calls poll until it returns an error or an empty activity, and shows each activity as
+// progress. It keeps polling after an api.Unavailable error.
 func (c *Client) Await(poll func() (activity string, err error)) error {
 	var shown atomic.Pointer[string]
 	shown.Store(new("waiting for " + c.URL))

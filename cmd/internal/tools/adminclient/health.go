@@ -14,11 +14,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// Verdict returns the node's verdict. A release without /api/status lists problems, but misses some
-// outages, so an empty list proves nothing there.
+// Verdict returns the cluster's health as the node sees it. An older release without /api/status
+// lists problems but misses some outages, so its empty list gives the verdict "unknown".
 func (c *Client) Verdict() (s api.Status, err error) {
 	var problems []api.Problem
-	if err := c.Fetch("/api/problems", &problems); err != nil { // it also refuses a user who may not monitor
+	if err := c.Fetch("/api/problems", &problems); err != nil { // also fails for a user who may not monitor
 		return s, err
 	}
 	if err := c.Fetch("/api/status", &s); err != nil {
@@ -38,7 +38,8 @@ const (
 	// much longer than a leader election.
 	unreadyFor = 30 * time.Second
 
-	// unresolvedFor is how long the Service's name must be missing before it counts as deleted.
+	// unresolvedFor is how long the DNS name of the cluster's Kubernetes Service must be missing
+	// before the cluster counts as deleted.
 	unresolvedFor = 5 * time.Second
 )
 
@@ -64,7 +65,7 @@ func isUnknownHost(ctx context.Context, name string) bool {
 	return ok && dns.IsNotFound
 }
 
-// stopGate decides when a node that is about to be stopped may go.
+// stopGate delays the shutdown of a node while the quorum needs it.
 type stopGate struct {
 	log     io.Writer
 	check   func(name string) error // queries /health/NAME

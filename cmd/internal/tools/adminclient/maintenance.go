@@ -13,10 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// rewritePoll is the interval at which rewrite asks for the progress.
+// rewritePoll is the shortest interval between queries of the progress of an encryption rewrite.
 const rewritePoll = 500 * time.Millisecond
 
-// AwaitRewrite returns once no member that answers is rewriting.
+// AwaitRewrite waits until no responding member is rewriting its files, and returns the encryption
+// status.
 func (c *Client) AwaitRewrite() (api.Encryption, error) {
 	var activity atomic.Pointer[string]
 	activity.Store(new("rewriting"))
@@ -40,7 +41,7 @@ func (c *Client) AwaitRewrite() (api.Encryption, error) {
 			return e, nil
 		}
 		activity.Store(new(fmt.Sprintf("rewriting: %s copied, %s left", console.Bytes(done), console.Bytes(left))))
-		time.Sleep(max(rewritePoll, 4*time.Since(asked))) // each answer costs a count of all files
+		time.Sleep(max(rewritePoll, 4*time.Since(asked))) // each query makes the nodes scan all their files
 	}
 }
 

@@ -16,8 +16,10 @@ import (
 // PlacementPath is the API path of the running and planned moves of replicas and leaders.
 const PlacementPath = "/api/cluster/placement"
 
+// MemberPath returns the API path of a member of the cluster.
 func MemberPath(id uint64) string { return "/api/cluster/members/" + strconv.FormatUint(id, 10) }
 
+// AwaitDrain waits until a node is drained. It fails if the drain is cancelled.
 func (c *Client) AwaitDrain(id uint64) (d api.Drain, err error) {
 	err = c.Await(func() (string, error) {
 		d = api.Drain{}
@@ -123,6 +125,8 @@ func (c *Client) AddGroups(g api.NewGroups, count int) ([]api.Group, error) {
 	return rows, err
 }
 
+// AwaitMove waits until a replica has moved, and returns its Raft group. It fails if the move is
+// cancelled or undone.
 func (c *Client) AwaitMove(m api.NewMove) (api.Group, error) {
 	var g api.Group
 	var ended time.Time
@@ -153,7 +157,7 @@ func (c *Client) AwaitMove(m api.NewMove) (api.Group, error) {
 	return g, err
 }
 
-// DescribeMove says what a move does, and for one in progress how far it is.
+// DescribeMove describes a move of a replica or leader, with its current step if it is in progress.
 func DescribeMove(m api.ReplicaMove) string {
 	noun := "replica"
 	if m.Kind == string(placement.Leader) {

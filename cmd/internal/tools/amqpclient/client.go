@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
+// Time limits for connecting to a broker, and for a publisher confirm.
 const (
 	DialTimeout    = 10 * time.Second
 	ConfirmTimeout = 30 * time.Second
@@ -72,6 +73,8 @@ func Publish(ch *amqp.Channel, exchange, key string, m amqp.Publishing) error {
 // Handler processes a message. After an error the message is not acknowledged.
 type Handler func(*amqp.Delivery) error
 
+// Get fetches up to count messages and passes each to handle. It then acknowledges them all, or
+// requeues them if requeue is set.
 func Get(ch *amqp.Channel, queue string, count int, requeue bool, handle Handler) error {
 	var last *amqp.Delivery
 	for range count {
@@ -100,8 +103,8 @@ func Get(ch *amqp.Channel, queue string, count int, requeue bool, handle Handler
 	return ch.Close() // the reply shows that the acknowledgements are committed
 }
 
-// Consume prints and acknowledges until count messages (0: no end), a signal, or the end of the
-// consumer.
+// Consume passes each delivery to handle and then acknowledges it. It returns after count messages
+// (0 means no limit), when ctx ends, or with an error when the broker ends the consumer.
 func Consume(ctx context.Context, ch *amqp.Channel, queue string, arguments amqp.Table, count int, handle Handler) error {
 	closed := ch.NotifyClose(make(chan *amqp.Error, 1))
 	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, arguments)

@@ -46,7 +46,8 @@ func (b *Benchmark) Run(ctx context.Context, report func(*Result) error) (warnin
 	return warnings, err
 }
 
-// declare declares queues with new names. It returns those that exist, also with an error.
+// declare declares queues with random names. It returns the names of the declared queues even if it
+// fails.
 func (b *Benchmark) declare(ch *amqp.Channel) (names []string, err error) {
 	defer b.Status.Start(func() string { return "declaring " + console.Counted(b.Queues, "queue") })()
 	prefix := "understudy-bench-" + strings.ToLower(rand.Text()[:8])
@@ -171,6 +172,7 @@ type Result struct {
 	Notes              []string `json:"notes"`
 }
 
+// Latency holds percentiles of a latency, in milliseconds.
 type Latency struct {
 	Samples int64   `json:"samples"`
 	P50     float64 `json:"p50"`
@@ -180,7 +182,7 @@ type Latency struct {
 	Max     float64 `json:"max"`
 }
 
-// latencyOf returns nil without samples.
+// latencyOf returns the percentiles of a histogram, or nil if it has no samples.
 func latencyOf(h *loadgen.Histogram) *Latency {
 	if h.Count() == 0 {
 		return nil

@@ -43,6 +43,7 @@ func Cell(v any) string {
 	}, text)
 }
 
+// Time formats a Unix time in milliseconds as RFC 3339, in UTC.
 func Time(millis int64) string {
 	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
 }

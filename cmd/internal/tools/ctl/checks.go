@@ -29,7 +29,7 @@ var checkCommands = needing(needsProcess, []command{
 		run: func(c *call) error {
 			c.say("Ping succeeded")
 			return nil
-		}, // connect has had a response
+		}, // run is reached only if the node has responded
 	},
 	{usage: "check_running", banner: "Checking if RabbitMQ is running on node {node} ...", run: checkRunning},
 	{usage: "is_running", banner: "Asking node {node} for its status ...", run: isRunning},
@@ -87,7 +87,7 @@ func needing(state need, commands []command) []command {
 	return commands
 }
 
-// alarmed is a health check that has failed because of alarms.
+// alarmed is the error of a health check that has failed because of these alarms.
 type alarmed []api.Alarm
 
 func (a alarmed) Error() string { return join(a, "\n", alarmText) }
@@ -134,7 +134,8 @@ func checkRunning(c *call) error {
 	return err
 }
 
-// isReady prints one of two texts. Unlike a check it succeeds if the node is not ready.
+// isReady prints the text ready if the node is ready, and else the text otherwise. Unlike a health
+// check, it succeeds in both cases.
 func (c *call) isReady(ready, otherwise string, resultIfReady bool) error {
 	text, result := c.expand(ready), resultIfReady
 	if err := c.identify(); errors.As(err, new(notReady)) {

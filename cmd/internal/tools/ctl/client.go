@@ -30,7 +30,7 @@ func hasStatus(err error, status int) bool {
 	return errors.As(err, &r) && r.status == status
 }
 
-// orMissing replaces the error for an object that does not exist.
+// orMissing returns missing if err is an HTTP 404 response, and otherwise err.
 func orMissing(err, missing error) error {
 	if hasStatus(err, http.StatusNotFound) {
 		return missing
@@ -38,7 +38,7 @@ func orMissing(err, missing error) error {
 	return err
 }
 
-// path returns the API's path of the segments.
+// path escapes the segments and joins them into a path below /api.
 func path(segments ...string) string {
 	text := "/api"
 	for _, s := range segments {

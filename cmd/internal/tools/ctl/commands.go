@@ -11,8 +11,8 @@ import (
 type command struct {
 	// usage is the name, the arguments and the flags. The parser follows it: see syntax.
 	usage string
-	// banner is printed first, unless the output is quiet or for a machine. announce chooses among
-	// several. Both are templates for expand.
+	// banner is printed before the result, unless the output is quiet or machine-readable. announce is
+	// for commands whose banner varies. Both give templates for expand.
 	banner   string
 	announce func(*call) string
 	needs    need
@@ -23,7 +23,8 @@ type command struct {
 	run             func(*call) error
 }
 
-// succeed as noUser or noVhost makes the command do nothing, without an error.
+// succeed is a value for noUser or noVhost: if the user or vhost is missing, the command does
+// nothing and exits with 0.
 const succeed = -1
 
 // need is the state of the node that a command requires.
@@ -37,7 +38,7 @@ const (
 
 func (m *command) name() string { return strings.Fields(m.usage)[0] }
 
-// Group is a subject with the usage lines of its commands.
+// Group is a section of the help text, with the usage lines of its commands.
 type Group struct {
 	Subject string
 	Usages  []string
@@ -84,7 +85,7 @@ func lookup(name string) *command {
 // Refusal is a list of RabbitMQ's commands that cannot exist here, with their alternative.
 type Refusal struct{ Commands, Alternative string }
 
-// Refusals are the commands that end with exit code 64 and their alternative.
+// Refusals lists the unsupported commands. Each prints its alternative and exits with 64.
 var Refusals = []Refusal{
 	{"eval eval_file exec remote_shell", "there is no Erlang runtime: use the HTTP API, or a setting of `understudy serve`"},
 	{"join_cluster", "start the new node with `understudy serve --join`"},
@@ -141,7 +142,7 @@ func helpCommand(c *call) error {
 	return c.unknown(c.args[0])
 }
 
-// help prints the usage of a command, or with nil of all.
+// help prints the usage of m, or of all commands if m is nil.
 func (c *call) help(m *command) error {
 	if m != nil && m.name() != "help" {
 		c.println(fmt.Sprintf("Usage: %s %s\n", c.Name, m.usage))

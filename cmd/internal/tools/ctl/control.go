@@ -84,7 +84,8 @@ func diskLimit(c *call) (api.AlarmLimits, error) {
 	return api.AlarmLimits{DiskFreeMin: amount}, err
 }
 
-// amount parses a single argument with plain, or the one after the keyword with marked.
+// amount parses an alarm's limit from the arguments. A single argument is parsed by the function
+// plain, and an argument after the keyword by the function marked.
 func (c *call) amount(keyword string, plain, marked func(string) (*api.Amount, error)) (*api.Amount, error) {
 	switch {
 	case (c.args[0] == keyword) != (len(c.args) == 2):

@@ -11,8 +11,8 @@ import (
 // listing is a command that prints one route of the API as a table.
 type listing struct {
 	route          string // segments of the path; each is a template for expand
-	standard, more string // the columns without arguments, and the others that may be selected
-	streamed       bool   // see table
+	standard, more string // the default columns, and the others that may be selected
+	streamed       bool   // RabbitMQ streams this table, and prints no blank line if it is empty
 	// adapt turns a row of the API into RabbitMQ's. A column that a row lacks is empty.
 	adapt func(row object)
 }

@@ -139,9 +139,9 @@ func (c *call) identify() error {
 	switch {
 	case err == nil:
 		c.node = api.NodeName(cluster.Node)
-	case hasStatus(err, http.StatusServiceUnavailable): // it is joining, loading a snapshot, or stopped
+	case hasStatus(err, http.StatusServiceUnavailable): // the node is joining, loading a snapshot, or stopped
 		c.node, cluster.Reason = api.NodePrefix+"localhost", err.Error()
-		named = c.get(api.StopPath, &c.node) == nil // only a stopped node tells its name
+		named = c.get(api.StopPath, &c.node) == nil // of these, only a stopped node reports its name
 	case hasStatus(err, http.StatusUnauthorized) || hasStatus(err, http.StatusForbidden):
 		return fmt.Errorf("%w: set %s to an administrator's USER:PASSWORD", err, userVariable)
 	default:

@@ -62,7 +62,7 @@ func serverVersion(c *call) error {
 }
 
 func enableFeatureFlag(c *call) error {
-	if c.args[0] == "all" { // every flag that exists here is always enabled
+	if c.args[0] == "all" { // all feature flags of this broker are always enabled
 		return nil
 	}
 	err := c.put(path("feature-flags", c.args[0], "enable"), object{})
@@ -149,7 +149,7 @@ func awaitNodes(c *call) error {
 		return nil
 	}, func() error { return nil })
 	if f := (failure{}); errors.As(err, &f) && f.code == exitTimeout {
-		return failure{exitSoftware, f.text} // as in RabbitMQ
+		return failure{exitSoftware, f.text} // RabbitMQ's exit code for this timeout
 	}
 	return err
 }

@@ -144,7 +144,7 @@ func exportDefinitions(c *call) error {
 		c.println(strings.TrimSpace(string(text)))
 		return nil
 	}
-	if err := os.WriteFile(c.args[0], text, 0o600); err != nil { // it has password hashes
+	if err := os.WriteFile(c.args[0], text, 0o600); err != nil { // the export contains password hashes
 		return fail(exitData, "Cannot write the definitions: %v", err)
 	}
 	return nil

@@ -39,7 +39,7 @@ func (c *call) report(text string, value any) {
 // say prints a result that is one message.
 func (c *call) say(text string) { c.report(text, object{"message": text}) }
 
-// sayValue is say for the commands whose JSON has the message as a value.
+// sayValue prints a message like say, but in JSON as the result's value.
 func (c *call) sayValue(text string) {
 	c.report(text, object{"node": c.node, "result": "ok", "value": text})
 }

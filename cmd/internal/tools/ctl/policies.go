@@ -166,13 +166,14 @@ func listUserLimits(c *call) error {
 	return nil
 }
 
-// setUserLimits changes the limits that the document names, and keeps the other.
+// setUserLimits changes the user's limits that the JSON argument names, and leaves the others
+// unchanged.
 func setUserLimits(c *call) error {
 	var limits map[string]int32
 	if json.Unmarshal([]byte(c.args[1]), &limits) != nil {
 		return errors.New(`the limits are not a JSON object of integers, such as {"max-connections": 10}`)
 	}
-	for name := range limits { // before any of them is changed
+	for name := range limits { // validate all names before any limit is changed
 		if name != api.LimitConnections && name != api.LimitChannels {
 			return fmt.Errorf("user limit %q is not known; use %s or %s", name, api.LimitConnections, api.LimitChannels)
 		}

@@ -19,7 +19,7 @@ var Tools = []string{"rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-plugins"}
 
 // Process is the environment of a command line.
 type Process struct {
-	Name           string // of the program, for help
+	Name           string // the program's name, for the help text
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Getenv         func(name string) string

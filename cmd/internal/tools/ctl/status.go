@@ -35,7 +35,7 @@ var purposes = map[string]string{
 	"link":            "replication",
 }
 
-// survey is the cluster as the reports need it.
+// survey holds the facts about the cluster that the status reports print.
 type survey struct {
 	overview struct {
 		ClusterName string           `json:"cluster_name"`

@@ -60,8 +60,8 @@ type stopCause int
 
 const (
 	signalled stopCause = iota
-	rejoining           // it starts again as a standby
-	suspended           // by rabbitmqctl stop_app
+	rejoining           // the node restarts as a standby
+	suspended           // rabbitmqctl stop_app was called
 )
 
 // awaitStartApp waits for rabbitmqctl start_app or a signal, and reports whether to start the node again.
@@ -125,7 +125,7 @@ func start(o node.Options, signals chan os.Signal) (*node.Node, error) {
 			select {
 			case s := <-signals:
 				giveUp()
-				signals <- s // again, in case the node has started anyway
+				signals <- s // pass the signal on, in case the node has started anyway
 				return
 			case <-started:
 				return

@@ -9,10 +9,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 )
 
-// disk has a node's data folder.
+// disk returns the file system for a node's data directory.
 func disk(string) (vfs.FS, error) { return vfs.Default, nil }
 
-// boot identifies the boot of the host with that folder.
+// boot returns an ID of the host's current boot.
 func boot(string) string { return process.BootID() }
 
 // withFaults changes nothing in a released binary.

@@ -14,10 +14,10 @@ import (
 	"github.com/understudy-mq/understudy/cmd/powercut"
 )
 
-// disk has a node's data folder, in such a way that a test can take away what was not synced.
+// disk returns a file system for the data directory on which a test can discard unsynced writes.
 func disk(data string) (vfs.FS, error) { return powercut.Open(data) }
 
-// boot changes with each simulated power cut.
+// boot returns a boot ID that changes with each simulated power cut.
 func boot(data string) string { return process.BootID() + " " + powercut.Boot(data) }
 
 // withFaults lets a black-box test that sets POWERCUT_FAULTS cause faults through two files next to
@@ -28,7 +28,7 @@ func withFaults(o node.Options) node.Options {
 		return o
 	}
 	read := func(fault string) []byte {
-		text, _ := os.ReadFile(o.Config.Data + "." + fault) // no file is no fault
+		text, _ := os.ReadFile(o.Config.Data + "." + fault) // a missing file means no fault
 		return text
 	}
 	o.Wall = func() time.Time {

@@ -21,7 +21,7 @@ func UseRabbitMQVolume() {
 	if _, err := os.Stat(imageData); !errors.Is(err, os.ErrNotExist) {
 		return
 	}
-	mounts, _ := os.ReadFile("/proc/self/mounts") // without it no volume is known
+	mounts, _ := os.ReadFile("/proc/self/mounts") // after an error, no volume is found
 	for _, volume := range []string{"/var/lib/rabbitmq/mnesia", "/var/lib/rabbitmq"} {
 		if strings.Contains(string(mounts), " "+volume+" ") {
 			_ = os.Setenv(variable, volume+"/understudy") // the name is valid

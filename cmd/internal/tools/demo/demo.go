@@ -32,7 +32,7 @@ const (
 	demoTimeout    = 110 * time.Second
 	demoQueue      = "demo"
 	confirmsBefore = 2000 // messages confirmed before the primary is killed
-	confirmsAfter  = 1000 // and after the promotion
+	confirmsAfter  = 1000 // further messages confirmed after the promotion
 )
 
 // Run demonstrates a failover, or with traces the trace of one message, and prints each step to out.
@@ -65,7 +65,7 @@ func Run(interruptible context.Context, out io.Writer, traces bool, endpoint str
 // demo is a primary, a standby and a client.
 type demo struct {
 	dir       string
-	addresses []string // four for each node
+	addresses []string // four loopback addresses for each node
 	out       io.Writer
 	primary   []*node
 	standby   []*node

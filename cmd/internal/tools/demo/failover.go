@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// protect enables automatic failover, which is the demo's only command.
+// protect enables automatic failover, which is the only operator action in the demo.
 func (d *demo) protect(ctx context.Context) error {
 	var refusal error
 	err := d.await(ctx, "automatic failover is enabled", func() bool { // a new cluster may refuse at first

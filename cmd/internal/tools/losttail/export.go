@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// lostCommand is a line of lost-tail.
+// lostCommand is an unreplicated command, as a line of JSON in the output of lost-tail.
 type lostCommand struct {
 	Group      uint64        `json:"group"`
 	Index      uint64        `json:"index"`
@@ -31,7 +31,8 @@ type lostCommand struct {
 	*lostVerdict
 }
 
-// lostVerdict is the part of a line that says what became of a publish.
+// lostVerdict holds the output fields that show whether a published message was consumed, survives
+// on the new primary, or is missing.
 type lostVerdict struct {
 	Vhost     string   `json:"vhost,omitempty"`
 	Queues    []queued `json:"queues"`
@@ -75,8 +76,8 @@ func listEntry(out *json.Encoder, r *log.Record, outcomes map[tailKey]*tailOutco
 	})
 }
 
-// publishOf returns the publish that a command is, or nil. A message that arrives from another
-// fragment counts as one: its origin may have released it before the failover.
+// publishOf returns cmd as a publish, or nil if it is none. A message pulled from another fragment
+// of the vhost counts as a publish, because that fragment may have deleted it before the failover.
 func publishOf(cmd entry.Command) *entry.Publish {
 	if x, ok := cmd.(*entry.PullAccept); ok {
 		return &entry.Publish{Record: x.Record, Fragmented: x.Parts > 0}
@@ -85,7 +86,8 @@ func publishOf(cmd entry.Command) *entry.Publish {
 	return x
 }
 
-// verdictOf describes a fate; nil is one that could not be studied.
+// verdictOf converts an outcome to its output fields. A nil outcome is unknown, and counts as
+// missing.
 func verdictOf(f *tailOutcome) *lostVerdict {
 	if f == nil {
 		return &lostVerdict{Queues: []queued{}, Consumed: api.Unknown, Surviving: api.Unknown, Missing: true}
@@ -93,7 +95,8 @@ func verdictOf(f *tailOutcome) *lostVerdict {
 	return &lostVerdict{f.vhost, f.copies, f.consumed(), f.surviving, f.repeats, slices.ContainsFunc(f.copies, f.missing)}
 }
 
-// describe fills in what a command says; a publish is taken apart.
+// describe sets the output fields for a command. A publish is decoded into its exchange, routing
+// key, message ID and body.
 func (l *lostCommand) describe(cmd entry.Command) {
 	l.Command = strings.TrimPrefix(fmt.Sprintf("%T", cmd), "*entry.")
 	x := publishOf(cmd)
@@ -112,7 +115,8 @@ func (l *lostCommand) describe(cmd entry.Command) {
 	}
 }
 
-// Export implements rejoin.Export, in the format of lost-tail.
+// Export implements rejoin.Export. It writes the unreplicated commands as List does, but nothing if
+// none of them is a publish.
 func Export(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error) {
 	t, err := newTail(former, cuts)
 	if err != nil {
@@ -129,7 +133,7 @@ func Export(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced 
 	if err != nil || !publishes {
 		return t.examined(), err
 	}
-	_ = t.findOutcomes() // without them every message is exported as missing
+	_ = t.findOutcomes() // after an error, every message is exported as missing
 	return t.examined(), t.List(to)
 }
 

@@ -19,29 +19,32 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// tailKey identifies a publish of the tail by its entry and its number among the entry's publishes.
+// tailKey identifies an unreplicated publish by its log entry and its number among the entry's
+// publishes.
 type tailKey struct {
 	group, index uint64
 	number       int
 }
 
-// tailOutcome is what became of a publish of the tail. Answers are api.Yes, api.No or api.Unknown.
+// tailOutcome records what happened to an unreplicated message. Its yes-or-no strings are api.Yes,
+// api.No or api.Unknown.
 type tailOutcome struct {
 	vhost     string
 	loc       message.Loc
 	copies    []queued
-	surviving string           // whether the surviving cluster has or had the message
+	surviving string           // whether the new primary has or had the message
 	repeats   bool             // an earlier publish of the tail has the same dedup id or sequence
 	identity  *api.LostPublish // nil if no other cluster can recognise the publish
 }
 
-// queued is a publish's message in one queue of the former source.
+// queued is the copy of a message in one queue of the former primary.
 type queued struct {
 	Queue    string `json:"queue"`
 	Consumed string `json:"consumed"`
 }
 
-// missing reports whether nothing shows that a copy was consumed or exists elsewhere.
+// missing reports whether a message's copy needs recovery: it is not known to be consumed, to be on
+// the new primary, or to be a duplicate.
 func (f *tailOutcome) missing(c queued) bool {
 	return c.Consumed != api.Yes && f.surviving != api.Yes && !f.repeats
 }
@@ -56,7 +59,8 @@ func (f *tailOutcome) consumed() string {
 	return api.Yes
 }
 
-// askSurvivor asks the promoted cluster which of the publishes it has taken too.
+// askNewPrimary queries which of the unreplicated publishes the new primary has accepted too, and
+// records that in their outcomes.
 func (t *Tail) askNewPrimary(c *adminclient.Client) error {
 	var open []*tailOutcome
 	for _, f := range t.outcomes {
@@ -84,16 +88,17 @@ func (t *Tail) askNewPrimary(c *adminclient.Client) error {
 	return nil
 }
 
-// groupReplay replays a group of the former source to learn what became of the tail's publishes.
+// groupReplay replays one Raft group of the former primary to find out which unreplicated messages
+// were consumed there.
 type groupReplay struct {
 	m         *core.Machine
-	cut, base uint64 // base is the entry of the state that the replay starts from
+	cut, base uint64 // indexes of the last replicated entry, and of the checkpoint that the replay starts from
 
 	outcomes   map[tailKey]*tailOutcome
 	identities map[string]bool
-	inFlight   map[tailChannel]map[uint64]tailDelivery // by tag
+	inFlight   map[tailChannel]map[uint64]tailDelivery // unsettled deliveries, by channel and delivery tag
 	acked      map[tailCopy]bool
-	unsure     map[message.Loc]bool // delivered, and settled in a way that proves no consumption
+	unsure     map[message.Loc]bool // delivered messages, which may have been consumed even without an ack
 }
 
 type tailChannel struct {
@@ -112,7 +117,8 @@ type tailDelivery struct {
 	noAck bool
 }
 
-// outcomes replays the tail and returns what became of its publishes at the former source.
+// findOutcomes replays the former primary's log, and stores the outcome of each unreplicated
+// publish in t.outcomes.
 func (t *Tail) findOutcomes() error {
 	outcomes := map[tailKey]*tailOutcome{}
 	groups := map[uint64]*groupReplay{}
@@ -181,7 +187,7 @@ func (s *groupReplay) entry(r *log.Record) error {
 	if err == nil && r.Index > s.base {
 		err = s.apply(r)
 	}
-	for i, x := range publishes { // afterwards: the entry may have declared their queues
+	for i, x := range publishes { // routed after the apply, because the entry may declare their queues
 		if x != nil {
 			s.route(s.outcomes[tailKey{r.Group, r.Index, i}], x)
 		}
@@ -189,7 +195,8 @@ func (s *groupReplay) entry(r *log.Record) error {
 	return err
 }
 
-// begin records where a publish lies and how to recognise it.
+// begin returns a publish's initial outcome, with its location in the log and the deduplication
+// identity by which another cluster can recognise it.
 func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 	offset := reflect.ValueOf(x.Record).Pointer() - reflect.ValueOf(r.Data).Pointer() // commands point into the entry
 	f := &tailOutcome{surviving: api.Unknown, loc: message.NewLoc(r.Index, int(offset))}
@@ -199,7 +206,8 @@ func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 			f.vhost = all[0].Name
 		}
 	}
-	// An AMQP 1.0 link reuses its ids: First says that this one may have named another message.
+	// An AMQP 1.0 link reuses its deduplication IDs. If First is set, this ID may also have named
+	// another message.
 	if session.Key == "" || x.First || len(x.DedupID) == 0 && x.Sequence == 0 {
 		return f
 	}
@@ -213,7 +221,8 @@ func (s *groupReplay) begin(r *log.Record, x *entry.Publish) *tailOutcome {
 	return f
 }
 
-// beginPulled is begin and route for a message from another fragment.
+// beginPulled returns the initial outcome, including the queue, of a message pulled from another
+// fragment.
 func (s *groupReplay) beginPulled(r *log.Record, x *entry.PullAccept) *tailOutcome {
 	f := s.begin(r, publishOf(x))
 	vhost, queue := s.m.PullDestination(x)
@@ -239,7 +248,7 @@ func (s *groupReplay) route(f *tailOutcome, x *entry.Publish) {
 	}
 }
 
-// apply applies an entry and follows the deliveries that it makes of the tail's messages.
+// apply applies a log entry, and records its deliveries of unreplicated messages.
 func (s *groupReplay) apply(r *log.Record) error {
 	var fx core.Effects
 	if err := s.m.Apply(r.Index, r.Data, &fx); err != nil {
@@ -310,7 +319,7 @@ func (s *groupReplay) conclude(group uint64) {
 	})
 	for _, inFlight := range s.inFlight {
 		for _, d := range inFlight {
-			if d.noAck { // nodes log that such a delivery was sent only later, so it may have been
+			if d.noAck { // a no-ack delivery is logged after it is sent, so the client may have it
 				delete(remaining, d.tailCopy)
 			}
 		}
@@ -323,7 +332,7 @@ func (s *groupReplay) conclude(group uint64) {
 				c.Consumed = api.No
 			case s.acked[at]:
 				c.Consumed = api.Yes
-			case key.index <= s.base || s.unsure[f.loc] || fragmented[f.vhost]: // another fragment may have it
+			case key.index <= s.base || s.unsure[f.loc] || fragmented[f.vhost]: // another fragment may have pulled the message
 				c.Consumed = api.Unknown
 			default:
 				c.Consumed = api.No

@@ -15,13 +15,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// quarantine is the vhost that the tail goes to, under a named session which remembers what it has
-// had.
+// quarantine is a connection to the vhost that receives the recovered messages. Its named session
+// remembers the sequence numbers that earlier runs have published.
 type quarantine struct {
 	conn            *amqp.Connection
 	ch              *amqp.Channel
-	queues          map[string]bool   // declared
-	last            map[string]uint64 // sequence by publisher: all up to it are in
+	queues          map[string]bool   // the queues that this run has declared
+	last            map[string]uint64 // by publisher name: the highest sequence number that earlier runs published
 	unconfirmed     []sent
 	fresh, repeated int
 }
@@ -44,13 +44,14 @@ func openQuarantine(broker, source, vhost string) (*quarantine, error) {
 	}
 	q := &quarantine{conn: conn, queues: map[string]bool{}, last: map[string]uint64{}}
 	if err := q.open(); err != nil {
-		conn.Close() //nolint:errcheck // the error at hand is the one to tell
+		conn.Close() //nolint:errcheck // the error of open is the one to report
 		return nil, fmt.Errorf("vhost %s: %w", vhost, err)
 	}
 	return q, nil
 }
 
-// open opens the channel and asks what was put in before.
+// open opens a channel in confirm mode, and reads the last sequence numbers of earlier runs from
+// the session.
 func (q *quarantine) open() (err error) {
 	if q.ch, err = q.conn.Channel(); err != nil {
 		return err
@@ -77,7 +78,8 @@ func (q *quarantine) open() (err error) {
 	return nil
 }
 
-// put publishes a message to a queue, which it makes, unless it is there.
+// put publishes a message to a queue, declaring the queue if necessary. It skips a message that an
+// earlier run has published.
 func (q *quarantine) put(p *lostPublish, queue string) error {
 	publisher := p.publisher
 	sequence := p.index<<placesBits | uint64(p.place)
@@ -95,7 +97,8 @@ func (q *quarantine) put(p *lostPublish, queue string) error {
 	if err != nil {
 		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
 	}
-	m.Headers["x-pub-name"], m.Headers["x-pub-seq"] = publisher, int64(sequence)
+	m.Headers["x-pub-name"] = publisher
+	m.Headers["x-pub-seq"] = int64(sequence)
 	confirm, err := q.ch.PublishWithDeferredConfirm("", queue, true, false, m)
 	if err != nil {
 		return err
@@ -126,13 +129,15 @@ func (q *quarantine) settle(left int) error {
 	return nil
 }
 
-// lostPrefix begins the headers of a message in quarantine that are not its own.
+// lostPrefix is the prefix of the headers that recovery adds to a message or renames.
 const lostPrefix = "x-lost-"
 
-// acting are the headers that a broker acts on whatever the exchange.
+// acting lists the headers that affect routing or deduplication on any exchange. Recovery renames
+// them so that they have no effect.
 var acting = map[string]bool{"CC": true, "BCC": true, "x-dedup-id": true, "x-pub-name": true, "x-pub-seq": true}
 
-// publishing is the message as it goes into quarantine: what it was, and where it comes from.
+// publishing returns the message to publish to the quarantine vhost: the original, with headers
+// that describe its origin.
 func (p *lostPublish) publishing() (amqp.Publishing, error) {
 	props, err := message.ParseProperties(p.Properties)
 	if err != nil {
@@ -165,15 +170,16 @@ func (p *lostPublish) publishing() (amqp.Publishing, error) {
 	m.Headers[lostPrefix+"vhost"] = p.vhost
 	m.Headers[lostPrefix+"exchange"] = string(p.Exchange)
 	m.Headers[lostPrefix+"routing-key"] = string(p.RoutingKey)
-	m.Headers[lostPrefix+"consumed"], m.Headers[lostPrefix+"surviving"] = p.consumed, p.surviving
+	m.Headers[lostPrefix+"consumed"] = p.consumed
+	m.Headers[lostPrefix+"surviving"] = p.surviving
 	m.Headers[lostPrefix+"entry"] = p.entry()
 	return m, nil
 }
 
-// entry names the message's place in the former source's log.
+// entry returns the message's position in the former primary's log, as GROUP/INDEX/NUMBER.
 func (p *lostPublish) entry() string { return fmt.Sprintf("%d/%d/%d", p.group, p.index, p.place) }
 
-// headerOf is a table's value as the client library has it.
+// headerOf converts a field table's value to the type that the AMQP client library uses.
 func headerOf(value any) any {
 	switch v := value.(type) {
 	case message.Table:

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestAMessageInQuarantineIsAsItWasButForWhatABrokerActsOn(t *testing.T) {
+func TestARecoveredMessageKeepsItsContentWithActiveHeadersRenamed(t *testing.T) {
 	own := message.Table{
 		{Key: "table", Value: message.Table{{Key: "n", Value: uint16(3)}}},
 		{Key: "list", Value: []any{int64(1), message.Decimal{Scale: 2, Value: 7}}},

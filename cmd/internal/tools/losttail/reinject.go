@@ -13,35 +13,38 @@ import (
 )
 
 const (
-	// unplaced is the queue for what went nowhere, as far as the former source's state can tell.
+	// unplaced is the quarantine queue for messages whose original queues cannot be determined.
 	unplaced = "lost-tail.unplaced"
-	// piecesBytesMax bounds the pieces of large messages whose end has not come yet.
+	// piecesBytesMax limits the bytes buffered for large messages whose last piece has not been read
+	// yet.
 	piecesBytesMax = 512 << 20
-	// quarantineKept is how long the session that knows what was put in is kept, in seconds: a week.
+	// quarantineKept is the expiry, in seconds, of the session that remembers which messages were
+	// recovered: a week.
 	quarantineKept = "604800"
 	// unconfirmedMax is how many messages are published ahead of their confirms.
 	unconfirmedMax = 256
-	// placesBits is how much of a sequence is the place in an entry.
+	// placesBits is the number of low bits of a sequence number that hold the message's position
+	// within its log entry. The high bits hold the entry's index.
 	placesBits = 20
 )
 
-// lostPublish is a publish of the tail.
+// lostPublish is an unreplicated message that is being recovered.
 type lostPublish struct {
 	group, index        uint64
-	place               int // among the entry's messages, one for each queue
+	place               int // position within the entry; each queue's copy of a message counts
 	vhost, publisher    string
 	consumed, surviving string
 	message.Record
 }
 
-// Destination says where the tail goes, and how much of it.
+// Destination names the vhost that receives the recovered messages, and selects the messages.
 type Destination struct {
 	Vhost  string
 	Broker string // AMQP URL of the new primary
-	All    bool   // also the messages that are not missing
+	All    bool   // include the messages that are consumed, duplicated or on the new primary
 }
 
-// reinjector puts the tail's publishes into the quarantine.
+// reinjector publishes the unreplicated messages to the quarantine vhost.
 type reinjector struct {
 	tail        *Tail
 	all         bool
@@ -49,7 +52,7 @@ type reinjector struct {
 	piecesBytes int
 	to          *quarantine
 
-	leftOut, uncertain int // messages that are not missing; missing ones with an unknown answer
+	leftOut, uncertain int // the values for Counts.Skipped and Counts.Uncertain
 }
 
 // Counts are the numbers of messages that Reinject has handled.
@@ -57,10 +60,11 @@ type Counts struct {
 	Published    int
 	AlreadyThere int // published by an earlier run
 	Uncertain    int // treated as missing, although their outcome is partly unknown
-	Skipped      int // not missing
+	Skipped      int // consumed, duplicated or present on the new primary
 }
 
-// Reinject puts the tail's publishes into a quarantine.
+// Reinject publishes the unreplicated messages to a quarantine vhost of the new primary, and waits
+// for their confirms. The Tail must come from a strict Examine.
 func (t *Tail) Reinject(c *adminclient.Client, to Destination) (*Counts, error) {
 	x := reinjector{tail: t, all: to.All, pieces: map[largeKey][][]byte{}}
 	if err := quarantineVhost(c, t.cluster, to); err != nil {
@@ -78,11 +82,11 @@ func (t *Tail) Reinject(c *adminclient.Client, to Destination) (*Counts, error) 
 	return &Counts{Published: x.to.fresh, AlreadyThere: x.to.repeated, Uncertain: x.uncertain, Skipped: x.leftOut}, x.to.settle(0)
 }
 
-// quarantineVhost makes the vhost, or sees to it that the one of that name is such a quarantine. A
-// quarantine remembers only how far it is filled, so --all cannot add to one that was filled
-// without.
+// quarantineVhost creates the vhost, or checks that the existing one is the quarantine for this
+// former primary. Only the last sequence number is remembered, so a run with --all cannot complete
+// a vhost that was filled without --all.
 func quarantineVhost(c *adminclient.Client, source string, to Destination) error {
-	// These descriptions are stored, and identify a quarantine of any release.
+	// These texts are stored as vhost descriptions, and must not change between releases.
 	missing := "publishes that only the former source " + source + " had"
 	all := "all publishes of the lost tail of " + source
 	what, other := missing, all
@@ -106,7 +110,8 @@ func quarantineVhost(c *adminclient.Client, source string, to Destination) error
 	return console.Usagef("--into %s: that vhost is used for something else: name a new vhost for the quarantine", to.Vhost)
 }
 
-// entry takes one entry of the log.
+// entry publishes the unreplicated messages of one log entry, and buffers its pieces of large
+// messages.
 func (x *reinjector) entry(r *log.Record) error {
 	key := tailKey{group: r.Group, index: r.Index}
 	place := 0
@@ -115,12 +120,12 @@ func (x *reinjector) entry(r *log.Record) error {
 		case *entry.Fragment:
 			return x.piece(largeKey{group: r.Group, channel: cmd.Ref}, cmd.Piece)
 		case *entry.PullPart:
-			if of := (largeKey{group: r.Group, pull: cmd.Pulled}); int(cmd.Index) == len(x.pieces[of]) { // else it is a repeat
+			if of := (largeKey{group: r.Group, pull: cmd.Pulled}); int(cmd.Index) == len(x.pieces[of]) { // skips a repeated piece
 				return x.piece(of, cmd.Piece)
 			}
 		case *entry.Publish, *entry.PullAccept:
 			f := x.tail.outcomes[key]
-			if f == nil { // it is before the cut
+			if f == nil { // this publish was replicated before the failover
 				x.takePieces(r.Group, cmd)
 				return nil
 			}
@@ -137,8 +142,8 @@ func (x *reinjector) entry(r *log.Record) error {
 	})
 }
 
-// commandsOf visits the commands of an entry but for those that it replays: they were another
-// source's, before the cut.
+// commandsOf visits the commands of a log entry. It skips an entry that the cluster replayed from
+// another primary while it was a standby.
 func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 	if entry.IsReplay(r.Data) {
 		return nil
@@ -146,7 +151,8 @@ func commandsOf(r *log.Record, visit func(entry.Command) error) error {
 	return eachCommand(r, func(_ int64, _ uint64, cmd entry.Command) error { return visit(cmd) })
 }
 
-// publish puts a publish into the quarantine, once for each queue that misses it.
+// publish sends a message to the quarantine vhost once for each queue whose copy is missing, or
+// with --all for every queue.
 func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) error {
 	if err := message.ParseRecord(publishOf(cmd).Record, &p.Record); err != nil {
 		return fmt.Errorf("group %d entry %d: %w", p.group, p.index, err)
@@ -211,8 +217,8 @@ func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
 	return pieces
 }
 
-// wholeBody joins a record's body with the last pieces. It returns false if no number of them gives
-// the record's size.
+// wholeBody prepends to a record's body as many of the last pieces as its declared size needs. It
+// reports whether the result has exactly that size.
 func wholeBody(r *message.Record, pieces [][]byte) ([]byte, bool) {
 	first, size := len(pieces), uint64(len(r.Body))
 	for size < r.BodySize && first > 0 {

@@ -18,17 +18,18 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Tail is what a former source's log has beyond the cuts, by group.
+// Tail is the unreplicated end of the log of a former primary's node: in each Raft group, the
+// entries after the last one that the standby applied.
 type Tail struct {
 	advanced func() // called for each record that is read; may be nil
 
 	fs     vfs.FS
-	stores []string // datadir.Dir.Stores
+	stores []string // directories of the state store and of its earlier images
 	data   string
 	cuts   map[uint64]uint64
 	starts map[uint64]uint64 // the entry after which each group's log begins
 	absent []uint64          // the groups of which the node has no replica
-	from   map[uint64]uint64 // where fates has begun to read: large messages may begin before the cut
+	from   map[uint64]uint64 // where the replay began; large messages may begin before the cut
 
 	cluster  string                   // ID of the former primary
 	outcomes map[tailKey]*tailOutcome // nil until findOutcomes has succeeded
@@ -90,12 +91,13 @@ func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
 	})
 }
 
-// reachesCut reports whether the node has a replica of a group whose log has no gap after the cut.
+// reachesCut reports whether the node has a replica of the group, with a log that starts no later
+// than the first unreplicated entry.
 func (t *Tail) reachesCut(group uint64) bool {
 	return !slices.Contains(t.absent, group) && t.starts[group] <= t.cuts[group]
 }
 
-// examined returns the groups for which reachesCut is true.
+// examined returns the groups whose unreplicated entries this node has from the first one on.
 func (t *Tail) examined() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.cuts)), func(g uint64) bool { return !t.reachesCut(g) })
 }

@@ -15,41 +15,42 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
-// Report is what Check has found.
+// Report is the result of Check.
 type Report struct {
-	Version  string    `json:"version"` // RabbitMQ's
+	Version  string    `json:"version"` // RabbitMQ's version
 	InTheWay []Finding `json:"in_the_way"`
-	Differs  []Finding `json:"differs"` // works, and not as there
+	Differs  []Finding `json:"differs"` // features that work, but differently from RabbitMQ
 	Clients  []Client  `json:"clients"`
 	Queues   int       `json:"queues"`
 	Messages uint64    `json:"messages"`
-	Bytes    uint64    `json:"bytes"` // of bodies
+	Bytes    uint64    `json:"bytes"` // total size of the message bodies
 	Seconds  float64   `json:"seconds"`
 	// Logins are the translated login settings, if RabbitMQ's settings file was given.
 	Logins *rabbitconf.Translation `json:"logins,omitempty"`
 	// Trials are the results of Try.
 	Trials []Trial `json:"trials,omitempty"`
 
-	defined api.Definitions // RabbitMQ's
+	defined api.Definitions // the definitions exported from RabbitMQ
 }
 
-// Finding is one thing that needs somebody's attention.
+// Finding is a blocker of the migration, or a difference from RabbitMQ.
 type Finding struct {
 	What   string `json:"what"`
-	Remedy string `json:"remedy"` // or what is different
+	Remedy string `json:"remedy"` // for a difference: how this broker behaves
 }
 
-// Speeds at which messages move, with room to spare.
+// Conservative transfer rates, from which the duration of a migration is estimated.
 const (
 	messagesPerSecond = 5_000
 	bytesPerSecond    = 20 << 20
 )
 
-// Get asks RabbitMQ's HTTP API for a path.
+// Get returns the body of the response to a GET request to a management API.
 type Get func(path string) ([]byte, error)
 
-// Check looks at a RabbitMQ that is to move to a new cluster with these rules. logins is the
-// translation of its settings file, or nil.
+// Check examines a running RabbitMQ for migration blockers and differences. Its definitions are
+// validated against rules, as for a new cluster. logins is the translation of its settings file, or
+// nil.
 func Check(get Get, rules definitions.State, logins *rabbitconf.Translation) (*Report, error) {
 	rules.Vhost = func(name string) (definitions.Vhost, bool) { return definitions.Vhost{}, name == "/" }
 	var about struct {
@@ -131,13 +132,14 @@ type queue struct {
 
 type plugin struct{ name, does, remedy string }
 
-// plugins do something for clients that nobody does here.
+// plugins lists the RabbitMQ plugins that block a migration, because clients depend on them and
+// this broker has no equivalent.
 var plugins = []plugin{
 	{"rabbitmq_auth_backend_http", "authentication by an external server",
 		"give its users passwords, client certificates, OAuth 2 tokens or LDAP entries"},
 }
 
-// foreign are the clients that speak what is not spoken here, by protocol.
+// foreign returns a finding for each unsupported protocol that a connected client uses.
 func foreign(all []connection) (list []Finding) {
 	by := map[string][]string{}
 	for _, c := range all {
@@ -154,7 +156,7 @@ func foreign(all []connection) (list []Finding) {
 	return list
 }
 
-// some counts things and names one.
+// some formats a count with an example, as in "2 clients (such as NAME)".
 func some(n int, what, such string) string {
 	if n > 1 {
 		such = "such as " + such
@@ -166,7 +168,7 @@ func plural(n uint64, what string) string {
 	if n == 1 {
 		return "1 " + what
 	}
-	// The first word is what is counted.
+	// Only the first word of the phrase takes the plural.
 	word, rest, _ := strings.Cut(what, " ")
 	if stem, y := strings.CutSuffix(word, "y"); y {
 		word = stem + "ie"
@@ -174,7 +176,8 @@ func plural(n uint64, what string) string {
 	return strings.TrimSpace(fmt.Sprintf("%d %ss %s", n, word, rest))
 }
 
-// differencesOf are what of the definitions works in another way here.
+// differencesOf returns a finding for each kind of definition that behaves differently on this
+// broker.
 func differencesOf(d *api.Definitions) (list []Finding) {
 	for _, x := range differences {
 		if n, such := x.find(d); n > 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 )
 
-// answers is a RabbitMQ's API.
+// answers is a fake management API of RabbitMQ: response bodies by path.
 type answers map[string]string
 
 func (a answers) get(path string) ([]byte, error) {
@@ -22,7 +22,7 @@ func (a answers) get(path string) ([]byte, error) {
 	return nil, errors.New("not found")
 }
 
-// with is an API of a RabbitMQ that has nothing but what is changed.
+// with returns the API of an empty RabbitMQ, with the responses in change replacing the defaults.
 func with(change answers) answers {
 	a := answers{
 		"/api/overview":    `{"rabbitmq_version":"3.10.8"}`,

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// connection is a client's, as RabbitMQ lists it.
+// connection is a client connection, as RabbitMQ's API lists it.
 type connection struct {
 	Name, Protocol string
 	User           string
@@ -18,16 +18,16 @@ type connection struct {
 	} `json:"client_properties"`
 }
 
-// Client is a library that is in use.
+// Client is a version of a client library that has connections to RabbitMQ.
 type Client struct {
 	Library     string `json:"library"`
 	Version     string `json:"version"`
 	Connections int    `json:"connections"`
-	Tested      string `json:"tested"` // with which client this broker is tested, "" for none of the kind
+	Tested      string `json:"tested"` // the corresponding client and version in this broker's tests; empty if none
 }
 
-// tested are the clients that the broker is tested with, as interop/README.md lists them, by how
-// their libraries call themselves: product, and how the platform begins.
+// tested lists the clients that the broker is tested with, as in interop/README.md. A connection is
+// matched by its product property and a prefix of its platform property.
 var tested = []struct{ product, platform, client, version string }{
 	{"AMQP 0.9.1 Client", "", "amqp091-go", "1.16.0"},
 	{"https://github.com/streadway/amqp", "", "amqp091-go", "1.16.0"},
@@ -42,7 +42,7 @@ var tested = []struct{ product, platform, client, version string }{
 	{"lapin", "", "lapin (Rust)", "4.12.3"},
 }
 
-// clientsOf counts connections by library and version, the most first.
+// clientsOf counts connections by library and version, sorted by descending count.
 func clientsOf(all []connection) []Client {
 	list := []Client{}
 	for _, c := range all {
@@ -56,7 +56,7 @@ func clientsOf(all []connection) []Client {
 				break
 			}
 		}
-		if product == "RabbitMQ" && platform != "" { // its libraries all call themselves so
+		if product == "RabbitMQ" && platform != "" { // RabbitMQ's own libraries share this product name
 			x.Library += " (" + platform + ")"
 		}
 		i := slices.IndexFunc(list, func(y Client) bool { return y.Library == x.Library && y.Version == x.Version })
@@ -71,7 +71,7 @@ func clientsOf(all []connection) []Client {
 	return list
 }
 
-// text is a client's property: it may be anything.
+// text returns a client property if it is a string, and otherwise "".
 func text(x any) string {
 	s, _ := x.(string)
 	return s

@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// difference is a kind of thing that works here, and not as in RabbitMQ. docs/rabbitmq.md has all,
-// with their reasons.
+// difference is a feature that this broker supports with other behaviour than RabbitMQ.
+// docs/rabbitmq.md lists all differences, with their reasons.
 type difference struct {
 	what, here string
 	find       func(*api.Definitions) (n int, such string)
@@ -40,7 +40,7 @@ var differences = []difference{
 		policies(func(p *api.DefinedPolicy) bool { return p.Definition["ha-mode"] != nil })},
 }
 
-// around is how look-ahead and look-behind begin.
+// around matches the start of a lookahead or lookbehind in a regular expression.
 var around = regexp.MustCompile(`\(\?<?[=!]`)
 
 func queues(is func(*api.DefinedQueue) bool) func(*api.Definitions) (int, string) {
@@ -61,7 +61,7 @@ func policies(is func(*api.DefinedPolicy) bool) func(*api.Definitions) (int, str
 	}
 }
 
-// count answers how many there are, and what the first is called.
+// count returns the number of matching items, and the name of the first.
 func count[T any](list []T, is func(*T) bool, name func(*T) string) (n int, such string) {
 	for i := range list {
 		if !is(&list[i]) {
@@ -76,5 +76,5 @@ func count[T any](list []T, is func(*T) bool, name func(*T) string) (n int, such
 
 func called(name, vhost string) string { return fmt.Sprintf("'%s' in vhost '%s'", name, vhost) }
 
-// argument is a queue's argument as JSON, "" where it has none.
+// argument returns the value of a queue argument as JSON, or "" if it is not set.
 func argument(q *api.DefinedQueue, name string) string { return string(q.Arguments[name]) }

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// otherPlugins names each enabled plugin that this broker lacks and that is not known to be in the
-// way.
+// otherPlugins returns a finding for each enabled plugin that this broker does not have, except for
+// login plugins and known blockers.
 func otherPlugins(enabled []string) (list []Finding) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(enabled))) {
 		inTheWay := slices.ContainsFunc(plugins, func(p plugin) bool { return p.name == name })

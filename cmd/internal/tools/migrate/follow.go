@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// backlogEnough is the number of ready messages here above which a queue's consumers need no more.
+	// backlogEnough is the number of ready messages in a destination queue above which the transfer to
+	// it pauses.
 	backlogEnough = 1000
 	// pollsPerReport is the number of polls between two progress lines, and between retries of a
 	// queue.
@@ -26,8 +27,8 @@ const (
 type Follow struct {
 	Brokers *bridge.Follower
 	Here    Get
-	Put     func(path string, body any) error // to this cluster
-	There   Get                               // needed only with Finish
+	Put     func(path string, body any) error // sends a PUT request to this cluster's admin API
+	There   Get                               // queries RabbitMQ's API; needed only with Finish
 	// Finish moves the messages of all queues, also those without a consumer here, and ends once
 	// RabbitMQ has been empty and without clients for Calm.
 	Finish     bool
@@ -36,11 +37,11 @@ type Follow struct {
 
 	moved     atomic.Int64
 	followers map[string]*bridge.Follower // by RabbitMQ's vhost
-	vhosts    map[string]bool             // of this cluster
+	vhosts    map[string]bool             // the vhosts of this cluster
 
 	mu      sync.Mutex
 	here    map[queueID]localQueue
-	drawing map[queueID]bool      // by RabbitMQ's names, as resting is
+	drawing map[queueID]bool      // RabbitMQ's queues whose messages are being moved
 	resting map[queueID]time.Time // queues that failed, and the time of their next attempt
 }
 
@@ -60,7 +61,7 @@ type localQueue struct {
 func (f *Follow) Moved() int64 { return f.moved.Load() }
 
 // Run moves messages until ctx ends. With Finish, it returns nil only when RabbitMQ is empty and
-// has no clients, and Remains when messages are left that it cannot move.
+// has no clients, and a Leftovers error if messages remain that it cannot move.
 func (f *Follow) Run(ctx context.Context) error {
 	f.followers = map[string]*bridge.Follower{}
 	f.drawing = map[queueID]bool{}
@@ -90,7 +91,8 @@ func (f *Follow) Run(ctx context.Context) error {
 	}
 }
 
-// drawUntilCalm returns nil once nothing has been pending at RabbitMQ for f.Calm.
+// drawUntilCalm moves messages, and returns nil once nothing has been pending at RabbitMQ for
+// f.Calm.
 func (f *Follow) drawUntilCalm(ctx context.Context) error {
 	var draws sync.WaitGroup
 	defer draws.Wait()
@@ -192,7 +194,8 @@ func (f *Follow) consumed() (list []queueID) {
 	return list
 }
 
-// claim reports whether the caller is to draw a queue now.
+// claim reserves a queue for the caller to move its messages. It returns false if they are already
+// being moved, or if the queue is waiting for a retry.
 func (f *Follow) claim(q queueID) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

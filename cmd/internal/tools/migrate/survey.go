@@ -20,7 +20,7 @@ func (r Leftovers) Error() string {
 	return "RabbitMQ is not empty, so do not stop it yet: " + strings.Join(r, "; ")
 }
 
-// survey is the answer to whether RabbitMQ can be stopped.
+// survey holds the work that is left before RabbitMQ can be stopped.
 type survey struct {
 	movable []queueID // queues with messages that can move
 	pending []string  // reasons to wait, which include everything unknown
@@ -41,7 +41,7 @@ type remoteQueue struct {
 	AutoDelete  bool `json:"auto_delete"`
 	Exclusive   bool
 	Arguments   json.RawMessage
-	Messages    int // with unacknowledged ones; some seconds old
+	Messages    int // includes unacknowledged messages; may be some seconds out of date
 }
 
 // requireAdministrator checks that RabbitMQ's listings will be complete.

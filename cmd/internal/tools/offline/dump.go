@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// Record is a record as --json prints it.
+// Record is a decoded log record, with the JSON form that dump-log prints.
 type Record struct {
 	Segment uint64    `json:"segment"`
 	Offset  int64     `json:"offset"`
@@ -24,15 +24,16 @@ type Record struct {
 	Vote    uint64    `json:"vote,omitempty"`
 	Type    string    `json:"type,omitempty"`
 	Stamp   int64     `json:"stamp,omitempty"`   // Unix ms
-	Replays *replayed `json:"replays,omitempty"` // of a standby: where the entry stands in its source's log
-	// SHA-256 of the entry's bytes, the first 16 hexadecimal digits; of a replay those that it replays
+	Replays *replayed `json:"replays,omitempty"` // on a standby: the entry's position in the primary's log
+	// Sum is the first 16 hexadecimal digits of the entry's SHA-256. For a standby's entry it covers
+	// only the primary's entry inside.
 	Sum     string        `json:"sum,omitempty"`
 	Batches []dumpedBatch `json:"batches,omitempty"`
 	Error   string        `json:"error,omitempty"`
 	bytes   int
 }
 
-// replayed is a place in a source's log.
+// replayed is a position in a primary's log.
 type replayed struct {
 	Source string `json:"source"`
 	Index  uint64 `json:"index"`
@@ -51,7 +52,7 @@ type dumpedCommand struct {
 	Command entry.Command `json:"command"`
 }
 
-// Describe is a record as it is shown, with the commands of an entry if they are wanted.
+// Describe decodes a log record. It includes an entry's commands only if commands is true.
 func Describe(r *log.Record, commands bool) *Record {
 	d := &Record{
 		Segment: r.Segment, Offset: r.Offset, Kind: fmt.Sprint(r.Kind), Group: r.Group, Index: r.Index, Term: r.Term, Vote: r.Vote,
@@ -69,8 +70,8 @@ func Describe(r *log.Record, commands bool) *Record {
 	return d
 }
 
-// unwrap takes an entry's own bytes out of an envelope, if it is in one, and sums them up. It
-// answers nil for raft's own, and for an envelope that cannot be read.
+// unwrap returns an entry's data without the envelope that a standby adds, and sets d.Sum. It
+// returns nil for Raft's empty entries and for an unreadable envelope.
 func (d *Record) unwrap(data []byte) []byte {
 	if entry.IsReplay(data) {
 		x, err := entry.ReadReplay(data)
@@ -89,8 +90,8 @@ func (d *Record) unwrap(data []byte) []byte {
 	return data
 }
 
-// decode reads an entry. One that cannot be read is shown with its error: that is what a dump is
-// for.
+// decode adds an entry's batches to d. A decoding error is stored in d.Error, so that a damaged log
+// can still be dumped.
 func (d *Record) decode(data []byte) {
 	e, err := entry.Read(data)
 	if err != nil {
@@ -121,8 +122,8 @@ func decodeCommands(b []byte) (list []dumpedCommand, err error) {
 	return list, nil
 }
 
-// Line is the record for people: where, what, and for an entry its batches with the commands
-// counted by kind.
+// Line formats the record as one line of text: its position, its kind, and for an entry its batches
+// with the kinds of their commands.
 func (d *Record) Line() string {
 	var s strings.Builder
 	fmt.Fprintf(&s, "segment %d offset %d: %s group %d index %d term %d", d.Segment, d.Offset, d.Kind, d.Group, d.Index, d.Term)
@@ -147,7 +148,8 @@ func (d *Record) Line() string {
 	return s.String()
 }
 
-// runs names the kinds of commands in order, those that repeat with a count.
+// runs lists the kinds of the commands in order, with a count for consecutive repeats, as in "
+// Publish*3 Settle".
 func runs(commands []dumpedCommand) string {
 	var s strings.Builder
 	for i := 0; i < len(commands); {

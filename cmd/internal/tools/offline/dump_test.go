@@ -27,7 +27,7 @@ func TestADumpShowsWhatAStandbysEntryReplays(t *testing.T) {
 	}
 }
 
-// The sums tell whether a standby's entry is its source's, byte for byte.
+// Equal checksums show that a standby's entry has the same bytes as the primary's.
 func TestADumpedEntryAndItsReplayHaveTheSameSum(t *testing.T) {
 	sum := func(data []byte) string {
 		d := Describe(&log.Record{Kind: log.KindEntry, Index: 9, Data: data}, false)

@@ -30,24 +30,25 @@ type Rejoin struct {
 	Logger  *slog.Logger
 }
 
-// Rejoined is what rejoin prints.
+// Rejoined is the result of Rejoin.Run.
 type Rejoined struct {
 	Way      string   `json:"way"`              // rewind or seed
-	Reason   string   `json:"reason,omitempty"` // why it is a seed
-	Former   string   `json:"former"`           // where the former data is
+	Reason   string   `json:"reason,omitempty"` // why the node was not rewound
+	Former   string   `json:"former"`           // the directory to which the old data was moved
 	Seconds  float64  `json:"seconds"`
-	Commands []string `json:"commands"` // to go on with: the first on this node, the others for each further one
+	Commands []string `json:"commands"` // the operator's next command lines, which the caller fills in
 	NodeID   uint64   `json:"-"`
 	*standby.Rewound
 }
 
+// Run rewinds the node if that is possible, and moves its old data to a sibling directory.
 func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 	began := time.Now()
 	next := j.Data + ".rejoined"
 	if err := j.undoPartialSwap(next); err != nil {
 		return nil, err
 	}
-	dir, err := datadir.OpenUsed(nil, j.Data, j.Program) // nobody runs on it
+	dir, err := datadir.OpenUsed(nil, j.Data, j.Program) // fails if the node is running
 	if errors.Is(err, datadir.ErrNoData) {
 		return nil, fmt.Errorf("%w (--data): a node without data needs no rejoin; start it with --link-seed", err)
 	}
@@ -76,8 +77,8 @@ func (j *Rejoin) Run(ctx context.Context) (*Rejoined, error) {
 	return r, nil
 }
 
-// rewind has the node's new folder made of what it holds. Errors: standby.ErrNoRewind where it is
-// to begin with a seed.
+// rewind builds the node's state as of the promotion in the new directory next. It returns
+// standby.ErrNoRewind if the node must start from an initial snapshot instead.
 func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*standby.Rewound, error) {
 	if j.Seed {
 		return nil, fmt.Errorf("%w: --seed was given", standby.ErrNoRewind)
@@ -91,7 +92,8 @@ func (j *Rejoin) rewind(ctx context.Context, dir *datadir.Dir, next string) (*st
 	})
 }
 
-// swap sets the former data aside and, if there is a new folder, puts it in its stead.
+// swap renames the old data directory, and returns its new path. If the node was rewound, next
+// becomes the data directory; otherwise next is removed.
 func (j *Rejoin) swap(next string, rewound bool) (aside string, err error) {
 	aside = fmt.Sprintf("%s.former-%s", j.Data, time.Now().UTC().Format("20060102T150405"))
 	if err := durable.Rename(vfs.Default, j.Data, aside); err != nil {
@@ -125,7 +127,8 @@ func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
 	return nil
 }
 
-// undoPartialSwap ends an exchange that broke off between its two steps, by undoing the first.
+// undoPartialSwap moves the old data directory back if an earlier run was interrupted between the
+// two renames of swap.
 func (j *Rejoin) undoPartialSwap(next string) error {
 	if _, err := os.Stat(j.Data); !errors.Is(err, os.ErrNotExist) {
 		return err

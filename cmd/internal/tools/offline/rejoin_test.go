@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// Killed between the two renames there is no folder in its place: the next run begins where the
-// first one did.
-func TestARejoinThatBrokeOffBetweenItsTwoStepsIsTakenUp(t *testing.T) {
+// A rejoin that is killed between its two renames leaves no data directory. The next run moves the
+// old directory back, and starts over.
+func TestARejoinResumesAfterAnInterruptionBetweenItsRenames(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	if err := errors.Join(os.Mkdir(data, 0o700), os.WriteFile(filepath.Join(data, "node.json"), nil, 0o600)); err != nil {
 		t.Fatal(err)

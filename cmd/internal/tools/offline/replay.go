@@ -23,8 +23,9 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// EachEntry visits the entries with commands beyond an index of each group, in a group's order. Of
-// entries that the log has of several terms the last counts.
+// EachEntry visits the log entries that have commands, for each group in beyond and after the index
+// given there, in log order. It skips entries that a later leader has overwritten. advanced, if not
+// nil, is called for every record read.
 func EachEntry(fs vfs.FS, data string, beyond map[uint64]uint64, advanced func(), visit func(*log.Record) error) error {
 	type place struct {
 		segment uint64
@@ -49,7 +50,7 @@ func EachEntry(fs vfs.FS, data string, beyond map[uint64]uint64, advanced func()
 			standing[r.Group] = g
 		}
 		g[r.Index] = place{r.Segment, r.Offset}
-		for i := r.Index + 1; len(g) > 0 && g[i] != (place{}); i++ { // an entry supersedes all behind it
+		for i := r.Index + 1; len(g) > 0 && g[i] != (place{}); i++ { // overwriting an entry discards all later ones
 			delete(g, i)
 		}
 		return nil

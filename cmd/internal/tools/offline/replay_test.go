@@ -13,9 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
-// What a leader wrote that was then deposed is in the log's files, but was never committed: it is
-// no part of the tail.
-func TestTheTailHasOfEachIndexOnlyTheEntryThatStands(t *testing.T) {
+// A deposed leader's overwritten entries stay in the log files. They were never committed, so
+// EachEntry must skip them.
+func TestOverwrittenEntriesAreSkipped(t *testing.T) {
 	data := t.TempDir()
 	l, err := log.Open(log.Options{Dir: filepath.Join(data, datadir.LogDir), Fatal: func(err error) { t.Error(err) }})
 	if err != nil {
@@ -33,7 +33,7 @@ func TestTheTailHasOfEachIndexOnlyTheEntryThatStands(t *testing.T) {
 	write(1, 1, 1, 6)
 	write(2, 1, 1, 3)
 	write(1, 2, 4, 5)
-	write(3, 1, 1, 9) // a group that nobody has asked for
+	write(3, 1, 1, 9) // group 3 is not passed to EachEntry
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
 	}
