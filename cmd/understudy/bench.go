@@ -97,7 +97,8 @@ func printBench(out io.Writer, r *bench.Result, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}
-	fmt.Fprintf(out, "%s, messages of %s, measured for %.1f s\n\n", console.Counted(r.Queues, "queue"), console.Bytes(int64(r.SizeBytes)), r.Seconds)
+	fmt.Fprintf(out, "%s, messages of %s, measured for %.1f s\n\n",
+		console.Counted(r.Queues, "queue"), console.Bytes(int64(r.SizeBytes)), r.Seconds)
 	row := func(name string, rate float64, l *bench.Latency) []any {
 		cells := []any{name, fmt.Sprintf("%.0f", rate)}
 		if l == nil {

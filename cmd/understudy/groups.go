@@ -31,7 +31,9 @@ func listGroups(c *client, _ []string) error {
 		if g.Move != nil {
 			move = adminclient.DescribeMove(*g.Move)
 		}
-		return []any{g.Group, cmp.Or(g.Rule, "-"), cmp.Or(g.Class, "-"), g.Leader, console.Joined(g.Voters), console.Joined(g.Learners), move}
+		return []any{
+			g.Group, cmp.Or(g.Rule, "-"), cmp.Or(g.Class, "-"), g.Leader, console.Joined(g.Voters), console.Joined(g.Learners), move,
+		}
 	})
 }
 

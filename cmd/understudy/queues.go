@@ -146,20 +146,21 @@ func purgeQueue() *cobra.Command {
 
 func deleteQueue() *cobra.Command {
 	var ifUnused, ifEmpty bool
-	cmd := vhostVerb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1), func(c *client, vhost string, args []string) error {
-		path := queuePath(vhost, args[0])
-		query := url.Values{}
-		if ifUnused {
-			query.Set("if-unused", "true")
-		}
-		if ifEmpty {
-			query.Set("if-empty", "true")
-		}
-		if len(query) > 0 {
-			path += "?" + query.Encode()
-		}
-		return c.Delete(path)
-	})
+	cmd := vhostVerb("delete NAME", "Delete a queue and its messages", cobra.ExactArgs(1),
+		func(c *client, vhost string, args []string) error {
+			path := queuePath(vhost, args[0])
+			query := url.Values{}
+			if ifUnused {
+				query.Set("if-unused", "true")
+			}
+			if ifEmpty {
+				query.Set("if-empty", "true")
+			}
+			if len(query) > 0 {
+				path += "?" + query.Encode()
+			}
+			return c.Delete(path)
+		})
 	cmd.Flags().BoolVar(&ifUnused, "if-unused", false, "delete the queue only if it has no consumers")
 	cmd.Flags().BoolVar(&ifEmpty, "if-empty", false, "delete the queue only if it has no ready messages")
 	return cmd

@@ -55,7 +55,8 @@ func (c *client) showRoute(way *api.Route) error {
 		return err
 	}
 	for from, to := range way.Alternates {
-		fmt.Fprintf(c.out, "no binding of %s matches: the message goes to its alternate exchange %s\n", console.Cell(from), console.Cell(to))
+		fmt.Fprintf(c.out, "no binding of %s matches: the message goes to its alternate exchange %s\n",
+			console.Cell(from), console.Cell(to))
 	}
 	if len(way.Delayed) > 0 {
 		fmt.Fprintf(c.out, "delayed by %s\n", console.Cell(strings.Join(way.Delayed, ", ")))

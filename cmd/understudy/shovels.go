@@ -24,15 +24,16 @@ func listShovels() *cobra.Command {
 }
 
 func setShovel() *cobra.Command {
-	cmd := vhostVerb("set NAME DEFINITION", "Create or replace a shovel", cobra.ExactArgs(2), func(c *client, vhost string, args []string) error {
-		if err := named(args[0]); err != nil {
-			return err
-		}
-		if !json.Valid([]byte(args[1])) {
-			return console.Usagef(`DEFINITION is not a JSON object such as '{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}'`)
-		}
-		return c.Put(parameterPath("shovel", vhost, args[0]), api.NewParameter{Value: json.RawMessage(args[1])})
-	})
+	cmd := vhostVerb("set NAME DEFINITION", "Create or replace a shovel", cobra.ExactArgs(2),
+		func(c *client, vhost string, args []string) error {
+			if err := named(args[0]); err != nil {
+				return err
+			}
+			if !json.Valid([]byte(args[1])) {
+				return console.Usagef(`DEFINITION is not a JSON object such as '{"src-uri":"amqp://","src-queue":"a","dest-uri":"amqp://","dest-queue":"b"}'`)
+			}
+			return c.Put(parameterPath("shovel", vhost, args[0]), api.NewParameter{Value: json.RawMessage(args[1])})
+		})
 	cmd.Long = `Create or replace a shovel. DEFINITION is JSON with RabbitMQ's keys. A URI without a host, amqp://,
 means this cluster.`
 	cmd.Example = `  understudy shovels set archive '{"src-uri":"amqp://","src-queue":"orders","dest-uri":"amqp://","dest-queue":"archive"}'`

@@ -15,7 +15,8 @@ import (
 func (c *client) printVerdict(s *api.Status) {
 	for _, p := range s.Problems {
 		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n",
-			console.Cell(p.Severity), console.Cell(p.What), console.Cell(p.ID), console.Time(p.Since), console.Cell(p.Why), console.Cell(p.Remedy))
+			console.Cell(p.Severity), console.Cell(p.What), console.Cell(p.ID),
+			console.Time(p.Since), console.Cell(p.Why), console.Cell(p.Remedy))
 	}
 	switch s.Verdict {
 	case api.VerdictOK:

@@ -57,9 +57,9 @@ func RecordCrashes(fs vfs.FS, data string, logger *slog.Logger) error {
 	return errors.Join(debug.SetCrashOutput(f, debug.CrashOptions{}), f.Close())
 }
 
-// ShutDownSockets ends this process's TCP connections and gives up its ports. The kernel does so for a
-// process that has ended, but not while one of its threads waits for a disk that does not answer:
-// until then clients and peers would talk to a dead node.
+// ShutDownSockets ends this process's TCP connections and gives up its ports. The kernel does so
+// for a process that has ended, but not while one of its threads waits for a disk that does not
+// answer: until then clients and peers would talk to a dead node.
 func ShutDownSockets() {
 	open, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -77,8 +77,8 @@ func ShutDownSockets() {
 	}
 }
 
-// duplicateWindow is the time in which a further signal counts as a duplicate. Some supervisors signal both
-// the process and its group.
+// duplicateWindow is the time in which a further signal counts as a duplicate. Some supervisors
+// signal both the process and its group.
 const duplicateWindow = 100 * time.Millisecond
 
 // StopSignals returns a channel of stop signals, without duplicates.

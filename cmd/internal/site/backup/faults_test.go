@@ -161,7 +161,8 @@ func TestASnapshotThatIsDamagedOnTheWayIsTakenAgain(t *testing.T) {
 		})}
 		take(t, o)
 		l := list(t, o.To)
-		if faults, err := Verify(t.Context(), l[0], func(int64, int64) {}); len(l) != 1 || !spoiled.Load() || err != nil || len(faults) > 0 {
+		faults, err := Verify(t.Context(), l[0], func(int64, int64) {})
+		if len(l) != 1 || !spoiled.Load() || err != nil || len(faults) > 0 {
 			t.Errorf("%+v: %v, %v", l, faults, err)
 		}
 	})

@@ -118,7 +118,8 @@ func stopped(n *node.Node) bool {
 	return err != nil && err.Error() == "node is stopping"
 }
 
-// serveHTTP serves handler at an address of host until the test ends, and returns the bound address.
+// serveHTTP serves handler at an address of host until the test ends, and returns the bound
+// address.
 func serveHTTP(t *testing.T, host platform.Host, address string, handler http.HandlerFunc) string {
 	t.Helper()
 	listener, err := host.Listen("tcp", address)

@@ -43,8 +43,9 @@ const (
 	unresolvedFor = 5 * time.Second
 )
 
-// AwaitSafeStop waits until the node can stop without harm to the quorum, and returns the reason why
-// it can. service is the DNS name of the cluster, or empty; the wait also ends if that name vanishes.
+// AwaitSafeStop waits until the node can stop without harm to the quorum, and returns the reason
+// why it can. service is the DNS name of the cluster, or empty; the wait also ends if that name
+// vanishes.
 func (c *Client) AwaitSafeStop(ctx context.Context, service string) (reason string, err error) {
 	c.Timeout = 10 * time.Second
 	return stopGate{

@@ -19,8 +19,8 @@ const (
 	protectTimeout = 10 * time.Second
 )
 
-// ChangeFailover enables, disables, pauses or resumes automatic failover, as action says. It returns
-// the resulting state, which is nil if automatic failover is off.
+// ChangeFailover enables, disables, pauses or resumes automatic failover, as action says. It
+// returns the resulting state, which is nil if automatic failover is off.
 func (c *Client) ChangeFailover(action string, change api.FailoverChange) (*api.Failover, error) {
 	if err := change.Check(action); err != nil {
 		return nil, console.Usage(err)

@@ -29,8 +29,8 @@ type Benchmark struct {
 	Status           console.Reporter
 }
 
-// Run declares the queues, measures, passes the result to report, and deletes the queues. It returns
-// a warning if some queues remain. Cancelling ctx ends the measurement early.
+// Run declares the queues, measures, passes the result to report, and deletes the queues. It
+// returns a warning if some queues remain. Cancelling ctx ends the measurement early.
 func (b *Benchmark) Run(ctx context.Context, report func(*Result) error) (warnings []string, err error) {
 	err = amqpclient.WithChannel(b.URL, func(ch *amqp.Channel) error {
 		names, err := b.declare(ch)
@@ -82,7 +82,8 @@ func (b *Benchmark) remove(names []string) (warnings []string) {
 	return nil
 }
 
-// measure loads the queues, and measures after the warm-up. An interrupt ends the measurement early.
+// measure loads the queues, and measures after the warm-up. An interrupt ends the measurement
+// early.
 func (b *Benchmark) measure(interrupted context.Context, queues []string) (*Result, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var clients sync.WaitGroup

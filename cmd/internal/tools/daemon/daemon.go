@@ -18,8 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/losttail"
 )
 
-// Run tunes the Go runtime, and runs a node until a signal stops it. It starts the node again, in the
-// same process, for a rejoin and after rabbitmqctl start_app.
+// Run tunes the Go runtime, and runs a node until a signal stops it. It starts the node again, in
+// the same process, for a rejoin and after rabbitmqctl start_app.
 func Run(o node.Options) error {
 	cfg := o.Config
 	process.CrashBySignal()
@@ -64,7 +64,8 @@ const (
 	suspended           // rabbitmqctl stop_app was called
 )
 
-// awaitStartApp waits for rabbitmqctl start_app or a signal, and reports whether to start the node again.
+// awaitStartApp waits for rabbitmqctl start_app or a signal, and reports whether to start the node
+// again.
 func awaitStartApp(n *node.Node, signals <-chan os.Signal, logger *slog.Logger) (again bool, err error) {
 	wanted, release, err := n.Control.Rest()
 	if err != nil {

@@ -35,8 +35,8 @@ const (
 	confirmsAfter  = 1000 // further messages confirmed after the promotion
 )
 
-// Run demonstrates a failover, or with traces the trace of one message, and prints each step to out.
-// The spans are also sent to the OpenTelemetry collector at endpoint, unless that is empty.
+// Run demonstrates a failover, or with traces the trace of one message, and prints each step to
+// out. The spans are also sent to the OpenTelemetry collector at endpoint, unless that is empty.
 func Run(interruptible context.Context, out io.Writer, traces bool, endpoint string) error {
 	ctx, cancel := context.WithTimeout(interruptible, demoTimeout)
 	defer cancel()
@@ -248,7 +248,8 @@ func (d *demo) start(ctx context.Context) error {
 	go func() { _ = d.witness.Serve(port) }()
 	both := []string{"--link-fence-token-file", token, "--witness", "consul+http://" + port.Addr().String() + "/demo"}
 	nodes := d.newNodes()
-	d.primary, d.standby = nodes[:3], nodes[3:]
+	d.primary = nodes[:3]
+	d.standby = nodes[3:]
 	var links []string
 	for i, n := range d.primary {
 		links = append(links, n.link)

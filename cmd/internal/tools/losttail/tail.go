@@ -35,9 +35,9 @@ type Tail struct {
 	outcomes map[tailKey]*tailOutcome // nil until findOutcomes has succeeded
 }
 
-// Examine returns the tail in the data directory of a former primary's node, with the outcome of each
-// publish. c calls the new primary. A log that cannot be replayed is an error if strict is set, and
-// otherwise a warning.
+// Examine returns the tail in the data directory of a former primary's node, with the outcome of
+// each publish. c calls the new primary. A log that cannot be replayed is an error if strict is
+// set, and otherwise a warning.
 func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error) {
 	var p api.Promotion
 	if err := c.Fetch("/api/link/promotion", &p); err != nil {
