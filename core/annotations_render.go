@@ -3,6 +3,7 @@ package core
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/route"
 	"github.com/understudy-mq/understudy/core/message"
@@ -96,13 +97,7 @@ func shortened(t message.Table, over int) message.Table {
 
 // withoutField removes a key from a table, in place.
 func withoutField(t message.Table, key string) message.Table {
-	out := t[:0]
-	for _, f := range t {
-		if f.Key != key {
-			out = append(out, f)
-		}
-	}
-	return out
+	return slices.DeleteFunc(t, func(f message.Field) bool { return f.Key == key })
 }
 
 // set replaces or appends a field of a table.

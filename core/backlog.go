@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -78,7 +79,7 @@ func (x *backlogRow) visit(visit func(message.Loc, uint32)) {
 type line []*backlogged
 
 func (v *vhost) searchLine(session uint64) (at int, ok bool) {
-	return slices.BinarySearchFunc(v.backlog, session, func(l line, id uint64) int { return compare(l[0].Session, id) })
+	return slices.BinarySearchFunc(v.backlog, session, func(l line, id uint64) int { return cmp.Compare(l[0].Session, id) })
 }
 
 func (v *vhost) eachBacklogged(visit func(*backlogged)) {
@@ -108,7 +109,7 @@ func (m *Machine) addBacklogged(x *backlogged) {
 }
 
 func searchVhost(list []*vhost, number uint32) (at int, ok bool) {
-	return slices.BinarySearchFunc(list, number, func(v *vhost, n uint32) int { return compare(v.Vhost, n) })
+	return slices.BinarySearchFunc(list, number, func(v *vhost, n uint32) int { return cmp.Compare(v.Vhost, n) })
 }
 
 func (m *Machine) loadBacklogged(c *rowCoder) {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 
@@ -94,7 +95,7 @@ func without(list []*consumer, c *consumer) []*consumer {
 
 // searchConsumer returns the position that a consumer number has, or would have, in a sorted list.
 func searchConsumer(list []*consumer, number uint32) int {
-	at, _ := slices.BinarySearchFunc(list, number, func(c *consumer, n uint32) int { return compare(c.Number, n) })
+	at, _ := slices.BinarySearchFunc(list, number, func(c *consumer, n uint32) int { return cmp.Compare(c.Number, n) })
 	return at
 }
 

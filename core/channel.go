@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -89,7 +90,7 @@ func (s *session) channel(number uint16) *channel {
 }
 
 func (s *session) searchChannel(number uint16) (int, bool) {
-	return slices.BinarySearchFunc(s.channels, number, func(h *channel, n uint16) int { return compare(h.Number, n) })
+	return slices.BinarySearchFunc(s.channels, number, func(h *channel, n uint16) int { return cmp.Compare(h.Number, n) })
 }
 
 // channelOf returns the open channel that a command addresses. It returns nil if the command must

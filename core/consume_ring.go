@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/internal/ledger"
@@ -100,7 +101,7 @@ func (m *Machine) regain(c *consumer) {
 func (m *Machine) regainAll(h *channel) {
 	n := len(h.consumers)
 	m.steps += n * stepsVisit
-	at, found := slices.BinarySearchFunc(h.consumers, h.Served, func(c *consumer, n uint32) int { return compare(c.Number, n) })
+	at, found := slices.BinarySearchFunc(h.consumers, h.Served, func(c *consumer, n uint32) int { return cmp.Compare(c.Number, n) })
 	if found {
 		at++
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -170,7 +171,7 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 		return
 	}
 	v := m.vhosts[at]
-	i, ok := slices.BinarySearchFunc(v.delayed.list, x.Letter, func(x *delayed, id uint64) int { return compare(x.ID, id) })
+	i, ok := slices.BinarySearchFunc(v.delayed.list, x.Letter, func(x *delayed, id uint64) int { return cmp.Compare(x.ID, id) })
 	if !ok || !v.delayed.list[i].isUnread() {
 		return
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -216,7 +217,7 @@ func (f *Feeds) noteGrown(m *Machine, fx *Effects) {
 // readersOf returns the consumers of a stream (Kept.Stream).
 func (m *Machine) readersOf(stream uint64) []*consumer {
 	at, found := slices.BinarySearchFunc(m.vhosts, uint32(stream>>32), func(v *vhost, number uint32) int {
-		return compare(v.Vhost, number)
+		return cmp.Compare(v.Vhost, number)
 	})
 	if !found || m.vhosts[at].queue[uint32(stream)] == nil {
 		return nil

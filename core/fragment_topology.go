@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -339,7 +340,7 @@ func (m *Machine) TopologyChanges(id string, version uint64, count, bytes int) (
 		return nil
 	}
 	list := v.journal.changes
-	at, found := slices.BinarySearchFunc(list, version, func(x journaled, version uint64) int { return compare(x.from, version) })
+	at, found := slices.BinarySearchFunc(list, version, func(x journaled, version uint64) int { return cmp.Compare(x.from, version) })
 	for end := min(len(list), at+count); found && at < end && len(commands) < bytes; at++ {
 		commands = append(commands, list[at].command...)
 	}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -45,7 +46,7 @@ func (m *Machine) applyNodeUp(x *entry.NodeUp) {
 	n := m.node(x.Node)
 	if n == nil {
 		n = &node{nodeRow: nodeRow{Node: x.Node}}
-		at, _ := slices.BinarySearchFunc(m.nodes, x.Node, func(n *node, id uint64) int { return compare(n.Node, id) })
+		at, _ := slices.BinarySearchFunc(m.nodes, x.Node, func(n *node, id uint64) int { return cmp.Compare(n.Node, id) })
 		m.nodes = slices.Insert(m.nodes, at, n)
 	} else if n.Nonce == x.Nonce {
 		return

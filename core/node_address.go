@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/understudy-mq/understudy/core/entry"
@@ -21,7 +22,7 @@ func (m *Machine) applyNodeAddress(x *entry.NodeAddress) {
 		return
 	}
 	list, level := m.local.Addresses, uint64(0)
-	at, known := slices.BinarySearchFunc(list, x.Node, func(a NodeAddress, id uint64) int { return compare(a.Node, id) })
+	at, known := slices.BinarySearchFunc(list, x.Node, func(a NodeAddress, id uint64) int { return cmp.Compare(a.Node, id) })
 	if known {
 		level = list[at].Level
 		list = slices.Delete(list, at, at+1)

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -131,7 +132,7 @@ func (v *vhost) queueByID(id uint32) *queue {
 }
 
 func searchQueue(list []*queue, id uint32) (at int, ok bool) {
-	return slices.BinarySearchFunc(list, id, func(q *queue, id uint32) int { return compare(q.ID, id) })
+	return slices.BinarySearchFunc(list, id, func(q *queue, id uint32) int { return cmp.Compare(q.ID, id) })
 }
 
 func (v *vhost) addQueue(row queueRow, policies chosen) *queue {
@@ -366,7 +367,7 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 	if len(gone) == 0 {
 		return
 	}
-	at, _ := searchQueue(v.queues, slices.MinFunc(gone, func(a, b *queue) int { return compare(a.ID, b.ID) }).ID)
+	at, _ := searchQueue(v.queues, slices.MinFunc(gone, func(a, b *queue) int { return cmp.Compare(a.ID, b.ID) }).ID)
 	if len(gone) == 1 {
 		m.steps += (len(v.queues) - at) / pointersMoved
 		v.queues = slices.Delete(v.queues, at, at+1)

@@ -108,7 +108,7 @@ func (in *importer) consumer() {
 	c.Vhost = in.v.Vhost
 	c.Session = s.ID
 	h := s.channel(c.Channel)
-	at, _ := slices.BinarySearchFunc(h.consumers, c, func(a, b *consumer) int { return compare(a.Number, b.Number) })
+	at, _ := slices.BinarySearchFunc(h.consumers, c, func(a, b *consumer) int { return cmp.Compare(a.Number, b.Number) })
 	in.m.linkConsumer(c, q, h)
 	h.consumers = slices.Insert(h.consumers[:len(h.consumers)-1], at, c)
 	if active {

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -155,7 +156,7 @@ func byIndex[T any](e *exporter, list []T, index *uint64, export func(T)) (done 
 // byID exports the objects of a sorted list from the cursor's Object on, and reports whether it has
 // ended. export may use the cursor's other fields, and reports whether its object has ended.
 func byID[T object](e *exporter, list []T, id func(T) uint64, export func(T) (done bool)) (done bool) {
-	at, _ := slices.BinarySearchFunc(list, e.at.Object, func(o T, want uint64) int { return compare(id(o), want) })
+	at, _ := slices.BinarySearchFunc(list, e.at.Object, func(o T, want uint64) int { return cmp.Compare(id(o), want) })
 	for _, o := range list[at:] {
 		if id(o) != e.at.Object {
 			e.at.Object = id(o)

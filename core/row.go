@@ -241,13 +241,3 @@ func (c *rowCoder) parts(v *[]message.Part) {
 		*v = nil
 	}
 }
-
-func compare[T uint16 | uint32 | uint64](a, b T) int {
-	switch {
-	case a < b:
-		return -1
-	case a > b:
-		return 1
-	}
-	return 0
-}

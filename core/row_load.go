@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -360,10 +361,10 @@ func (m *Machine) Loaded() error {
 		for _, h := range s.channels {
 			h.flight.Loaded(h.LastTag)
 			h.countHoldings()
-			slices.SortFunc(h.consumers, func(a, b *consumer) int { return compare(a.Number, b.Number) })
+			slices.SortFunc(h.consumers, func(a, b *consumer) int { return cmp.Compare(a.Number, b.Number) })
 		}
 	})
-	slices.SortFunc(m.dedup.windows.list, func(a, b *window) int { return compare(a.Chunk, b.Chunk) })
+	slices.SortFunc(m.dedup.windows.list, func(a, b *window) int { return cmp.Compare(a.Chunk, b.Chunk) })
 	m.live.buckets = m.live.buckets[:0]
 	m.contents(func(loc message.Loc, size uint32) { m.live.add(uint64(loc), size) })
 	m.each(func(o object) { o.state().hash = m.rowHash(o) })
@@ -417,7 +418,7 @@ func (m *Machine) linkQueue(q *queue) error {
 		p.restock(q)
 	}
 	ring := slices.Clone(q.consumers)
-	slices.SortFunc(ring, func(a, b *consumer) int { return compare(a.Turn, b.Turn) })
+	slices.SortFunc(ring, func(a, b *consumer) int { return cmp.Compare(a.Turn, b.Turn) })
 	for _, c := range ring {
 		if c.Turn != 0 {
 			q.link(c)

@@ -12,8 +12,6 @@ type numbered struct {
 	number int
 }
 
-func (n *numbered) code(*rowCoder) {}
-
 func TestASeriesKeepsItsOrderWhateverGoes(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	var s series[*numbered]

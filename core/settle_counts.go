@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"math"
 	"slices"
 
@@ -28,7 +29,7 @@ func (t *remarksRow) codeReleases(c *rowCoder) {
 }
 
 func (t *remarksRow) searchReleases(queue uint32) (at int, ok bool) {
-	return slices.BinarySearchFunc(t.Releases, queue, func(x releases, id uint32) int { return compare(x.Queue, id) })
+	return slices.BinarySearchFunc(t.Releases, queue, func(x releases, id uint32) int { return cmp.Compare(x.Queue, id) })
 }
 
 // countRelease counts a requeue that was no failure, if the queue shows such counts to clients.

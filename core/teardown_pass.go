@@ -1,6 +1,9 @@
 package core
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // A pass visits all sessions or queues of a vhost in the order of their ids, for example when a
 // node is down. It starts within its command, and becomes a task when the slice is spent.
@@ -42,7 +45,7 @@ func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
 // visitSessions continues a pass over sessions, and reports whether it is finished.
 func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 	search := func(id uint64) int {
-		at, _ := slices.BinarySearchFunc(v.sessions.list, id, func(s *session, id uint64) int { return compare(s.ID, id) })
+		at, _ := slices.BinarySearchFunc(v.sessions.list, id, func(s *session, id uint64) int { return cmp.Compare(s.ID, id) })
 		return at
 	}
 	for at := search(t.Cursor); at < len(v.sessions.list); at++ {

@@ -1,6 +1,9 @@
 package core
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // roomAfter subtracts the steps for deleting the queue from room, like the function of that name.
 func (q *queue) roomAfter(room int) int {
@@ -87,7 +90,7 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 	}
 	var batch []*delayed
 	list := q.vhost.delayed.list
-	at, _ := slices.BinarySearchFunc(list, t.Cursor, func(x *delayed, id uint64) int { return compare(x.ID, id) })
+	at, _ := slices.BinarySearchFunc(list, t.Cursor, func(x *delayed, id uint64) int { return cmp.Compare(x.ID, id) })
 	t.Cursor = 0
 	for _, x := range list[at:] {
 		if x.gone {

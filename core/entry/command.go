@@ -306,97 +306,100 @@ func (o Outcome) Fate() Outcome { return o &^ (ByNack | Settled) }
 
 func (o *Outcome) code(c *coder) { c.u8((*uint8)(o)) }
 
-var makers = [kindEnd]func() Command{
-	KindNodeUp:          func() Command { return new(NodeUp) },
-	KindNodeDown:        func() Command { return new(NodeDown) },
-	KindLeaderUp:        func() Command { return new(LeaderUp) },
-	KindTick:            func() Command { return new(Tick) },
-	KindClusterInit:     func() Command { return new(ClusterInit) },
-	KindVhostCreate:     func() Command { return new(VhostCreate) },
-	KindAttach:          func() Command { return new(Attach) },
-	KindDetach:          func() Command { return new(Detach) },
-	KindEnd:             func() Command { return new(End) },
-	KindChannelOpen:     func() Command { return new(ChannelOpen) },
-	KindChannelClose:    func() Command { return new(ChannelClose) },
-	KindConfirmSelect:   func() Command { return new(ConfirmSelect) },
-	KindQos:             func() Command { return new(Qos) },
-	KindExchangeDeclare: func() Command { return new(ExchangeDeclare) },
-	KindExchangeDelete:  func() Command { return new(ExchangeDelete) },
-	KindExchangeBind:    func() Command { return new(ExchangeBind) },
-	KindExchangeUnbind:  func() Command { return new(ExchangeUnbind) },
-	KindQueueDeclare:    func() Command { return new(QueueDeclare) },
-	KindQueueDelete:     func() Command { return new(QueueDelete) },
-	KindQueuePurge:      func() Command { return new(QueuePurge) },
-	KindQueueBind:       func() Command { return new(QueueBind) },
-	KindQueueUnbind:     func() Command { return new(QueueUnbind) },
-	KindConsume:         func() Command { return new(Consume) },
-	KindCancel:          func() Command { return new(Cancel) },
-	KindGet:             func() Command { return new(Get) },
-	KindPublish:         func() Command { return new(Publish) },
-	KindFragment:        func() Command { return new(Fragment) },
-	KindSettle:          func() Command { return new(Settle) },
-	KindRecover:         func() Command { return new(Recover) },
-	KindWritten:         func() Command { return new(Written) },
-	KindTxSelect:        func() Command { return new(TxSelect) },
-	KindTxCommit:        func() Command { return new(TxCommit) },
-	KindTxRollback:      func() Command { return new(TxRollback) },
-	KindVhostDelete:     func() Command { return new(VhostDelete) },
-	KindVhostLimit:      func() Command { return new(VhostLimit) },
-	KindPolicySet:       func() Command { return new(PolicySet) },
-	KindPolicyDelete:    func() Command { return new(PolicyDelete) },
-}
-
-// maker returns the constructor for a kind of command, or nil for an unknown kind.
-func maker(k Kind) func() Command {
-	switch {
-	case k < kindEnd:
-		return makers[k]
-	case KindUserPut <= k && k < kindAccessEnd:
-		return accessMakers[k-KindUserPut]
-	case KindVhostPut <= k && k < kindVhostsEnd:
-		return vhostMakers[k-KindVhostPut]
-	case KindLinkAttach <= k && k < kindLinkEnd:
-		return linkMakers[k-KindLinkAttach]
-	case KindAnswered <= k && k < kindSessionsEnd:
-		return sessionMakers[k-KindAnswered]
-	case KindNodeAlarm <= k && k < kindNodesEnd:
-		return nodeMakers[k-KindNodeAlarm]
-	case KindFragmentedPut <= k && k < kindFragmentsEnd:
-		return fragmentMakers[k-KindFragmentedPut]
-	case KindPullOffer <= k && k < kindPullEnd:
-		return pullMakers[k-KindPullOffer]
-	case KindVhostPlace <= k && k < kindRelocateEnd:
-		return relocateMakers[k-KindVhostPlace]
-	case k == KindCredit:
-		return func() Command { return new(Credit) }
-	case k == KindDischarge:
-		return func() Command { return new(Discharge) }
-	case k == KindModify:
-		return func() Command { return new(Modify) }
-	case k == KindParameter:
-		return func() Command { return new(Parameter) }
-	case k == KindLetterRead:
-		return func() Command { return new(LetterRead) }
-	case k == KindProgress:
-		return func() Command { return new(Progress) }
-	case k == KindVhostParameter:
-		return func() Command { return new(VhostParameter) }
-	case k == KindNodeAddress:
-		return func() Command { return new(NodeAddress) }
-	case k == KindBrowse:
-		return func() Command { return new(Browse) }
-	case k == KindBar:
-		return func() Command { return new(Bar) }
-	case k == KindAttachOwned:
-		return func() Command { return new(AttachOwned) }
-	case k == KindAttachClient:
-		return func() Command { return new(AttachClient) }
-	case k == KindMove:
-		return func() Command { return new(Move) }
-	case k == KindQueuePause:
-		return func() Command { return new(QueuePause) }
-	}
-	return nil
+// makers has the constructor for each kind of command, and nil for unknown kinds.
+var makers = [256]func() Command{
+	KindNodeUp:               func() Command { return new(NodeUp) },
+	KindNodeDown:             func() Command { return new(NodeDown) },
+	KindLeaderUp:             func() Command { return new(LeaderUp) },
+	KindTick:                 func() Command { return new(Tick) },
+	KindClusterInit:          func() Command { return new(ClusterInit) },
+	KindVhostCreate:          func() Command { return new(VhostCreate) },
+	KindAttach:               func() Command { return new(Attach) },
+	KindDetach:               func() Command { return new(Detach) },
+	KindEnd:                  func() Command { return new(End) },
+	KindChannelOpen:          func() Command { return new(ChannelOpen) },
+	KindChannelClose:         func() Command { return new(ChannelClose) },
+	KindConfirmSelect:        func() Command { return new(ConfirmSelect) },
+	KindQos:                  func() Command { return new(Qos) },
+	KindExchangeDeclare:      func() Command { return new(ExchangeDeclare) },
+	KindExchangeDelete:       func() Command { return new(ExchangeDelete) },
+	KindExchangeBind:         func() Command { return new(ExchangeBind) },
+	KindExchangeUnbind:       func() Command { return new(ExchangeUnbind) },
+	KindQueueDeclare:         func() Command { return new(QueueDeclare) },
+	KindQueueDelete:          func() Command { return new(QueueDelete) },
+	KindQueuePurge:           func() Command { return new(QueuePurge) },
+	KindQueueBind:            func() Command { return new(QueueBind) },
+	KindQueueUnbind:          func() Command { return new(QueueUnbind) },
+	KindConsume:              func() Command { return new(Consume) },
+	KindCancel:               func() Command { return new(Cancel) },
+	KindGet:                  func() Command { return new(Get) },
+	KindPublish:              func() Command { return new(Publish) },
+	KindFragment:             func() Command { return new(Fragment) },
+	KindSettle:               func() Command { return new(Settle) },
+	KindRecover:              func() Command { return new(Recover) },
+	KindWritten:              func() Command { return new(Written) },
+	KindTxSelect:             func() Command { return new(TxSelect) },
+	KindTxCommit:             func() Command { return new(TxCommit) },
+	KindTxRollback:           func() Command { return new(TxRollback) },
+	KindVhostDelete:          func() Command { return new(VhostDelete) },
+	KindVhostLimit:           func() Command { return new(VhostLimit) },
+	KindPolicySet:            func() Command { return new(PolicySet) },
+	KindPolicyDelete:         func() Command { return new(PolicyDelete) },
+	KindUserPut:              func() Command { return new(UserPut) },
+	KindUserDelete:           func() Command { return new(UserDelete) },
+	KindUserLimits:           func() Command { return new(UserLimits) },
+	KindPermissionSet:        func() Command { return new(PermissionSet) },
+	KindPermissionClear:      func() Command { return new(PermissionClear) },
+	KindTopicPermissionSet:   func() Command { return new(TopicPermissionSet) },
+	KindTopicPermissionClear: func() Command { return new(TopicPermissionClear) },
+	KindRefuse:               func() Command { return new(Refuse) },
+	KindAnswered:             func() Command { return new(Answered) },
+	KindSessionStatus:        func() Command { return new(SessionStatus) },
+	KindSessionClose:         func() Command { return new(SessionClose) },
+	KindLinkAttach:           func() Command { return new(LinkAttach) },
+	KindLinkAccept:           func() Command { return new(LinkAccept) },
+	KindLinkCancel:           func() Command { return new(LinkCancel) },
+	KindLinkPromote:          func() Command { return new(LinkPromote) },
+	KindLinkDrain:            func() Command { return new(LinkDrain) },
+	KindLinkFence:            func() Command { return new(LinkFence) },
+	KindLinkFenceCancel:      func() Command { return new(LinkFenceCancel) },
+	KindLinkFenced:           func() Command { return new(LinkFenced) },
+	KindLinkGate:             func() Command { return new(LinkGate) },
+	KindLinkGuard:            func() Command { return new(LinkGuard) },
+	KindLinkRegister:         func() Command { return new(LinkRegister) },
+	KindVhostPut:             func() Command { return new(VhostPut) },
+	KindVhostBury:            func() Command { return new(VhostBury) },
+	KindVhostFound:           func() Command { return new(VhostFound) },
+	KindNodeAlarm:            func() Command { return new(NodeAlarm) },
+	KindLevelRaise:           func() Command { return new(LevelRaise) },
+	KindFragmentedPut:        func() Command { return new(FragmentedPut) },
+	KindFragmentedFound:      func() Command { return new(FragmentedFound) },
+	KindFragmentCreate:       func() Command { return new(FragmentCreate) },
+	KindTopologyProbe:        func() Command { return new(TopologyProbe) },
+	KindTopologyRequest:      func() Command { return new(TopologyRequest) },
+	KindTopologyCopy:         func() Command { return new(TopologyCopy) },
+	KindTopologyReply:        func() Command { return new(TopologyReply) },
+	KindPullOffer:            func() Command { return new(PullOffer) },
+	KindPullPart:             func() Command { return new(PullPart) },
+	KindPullAccept:           func() Command { return new(PullAccept) },
+	KindVhostPlace:           func() Command { return new(VhostPlace) },
+	KindCopyStep:             func() Command { return new(CopyStep) },
+	KindCopyContent:          func() Command { return new(CopyContent) },
+	KindCopyState:            func() Command { return new(CopyState) },
+	KindCredit:               func() Command { return new(Credit) },
+	KindDischarge:            func() Command { return new(Discharge) },
+	KindModify:               func() Command { return new(Modify) },
+	KindParameter:            func() Command { return new(Parameter) },
+	KindLetterRead:           func() Command { return new(LetterRead) },
+	KindProgress:             func() Command { return new(Progress) },
+	KindVhostParameter:       func() Command { return new(VhostParameter) },
+	KindNodeAddress:          func() Command { return new(NodeAddress) },
+	KindBrowse:               func() Command { return new(Browse) },
+	KindBar:                  func() Command { return new(Bar) },
+	KindAttachOwned:          func() Command { return new(AttachOwned) },
+	KindAttachClient:         func() Command { return new(AttachClient) },
+	KindMove:                 func() Command { return new(Move) },
+	KindQueuePause:           func() Command { return new(QueuePause) },
 }
 
 // Append appends an encoded command to dst.
@@ -414,7 +417,7 @@ func Next(b []byte) (cmd Command, rest []byte, err error) {
 		return nil, nil, fmt.Errorf("%w: empty command", ErrMalformed)
 	}
 	k := Kind(b[0])
-	make := maker(k)
+	make := makers[k]
 	if make == nil {
 		return nil, nil, fmt.Errorf("%w: command kind %d", ErrUnknown, k)
 	}

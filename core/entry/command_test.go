@@ -42,7 +42,7 @@ func known() []Kind {
 func commands(t testing.TB) []Command {
 	var all []Command
 	for _, k := range known() {
-		make := maker(k)
+		make := makers[k]
 		if make == nil {
 			t.Fatalf("kind %d has no maker", k)
 		}

@@ -167,14 +167,3 @@ func (x *TopologyReply) code(c *coder) {
 	c.u32(&x.Consumers)
 	c.boolean(&x.Created)
 }
-
-// fragmentMakers are in the order of the kinds.
-var fragmentMakers = [kindFragmentsEnd - KindFragmentedPut]func() Command{
-	func() Command { return new(FragmentedPut) },
-	func() Command { return new(FragmentedFound) },
-	func() Command { return new(FragmentCreate) },
-	func() Command { return new(TopologyProbe) },
-	func() Command { return new(TopologyRequest) },
-	func() Command { return new(TopologyCopy) },
-	func() Command { return new(TopologyReply) },
-}

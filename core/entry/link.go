@@ -204,21 +204,6 @@ func (x *LinkGate) code(c *coder) {
 	c.str(&x.Text)
 }
 
-// linkMakers are in the order of the kinds.
-var linkMakers = [kindLinkEnd - KindLinkAttach]func() Command{
-	func() Command { return new(LinkAttach) },
-	func() Command { return new(LinkAccept) },
-	func() Command { return new(LinkCancel) },
-	func() Command { return new(LinkPromote) },
-	func() Command { return new(LinkDrain) },
-	func() Command { return new(LinkFence) },
-	func() Command { return new(LinkFenceCancel) },
-	func() Command { return new(LinkFenced) },
-	func() Command { return new(LinkGate) },
-	func() Command { return new(LinkGuard) },
-	func() Command { return new(LinkRegister) },
-}
-
 // replayVersion is the first byte of a standby's entry that wraps an entry of the primary.
 const replayVersion = Version | 1<<7
 

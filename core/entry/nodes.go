@@ -24,9 +24,3 @@ func (x *NodeAlarm) code(c *coder) {
 	c.u64(&x.Incarnation)
 	c.u8(&x.Alarms)
 }
-
-// nodeMakers are in the order of the kinds.
-var nodeMakers = [kindNodesEnd - KindNodeAlarm]func() Command{
-	func() Command { return new(NodeAlarm) },
-	func() Command { return new(LevelRaise) },
-}

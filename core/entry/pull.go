@@ -59,12 +59,6 @@ type Carrier interface {
 func (x *PullPart) SetContent(b []byte)   { x.Piece = b }
 func (x *PullAccept) SetContent(b []byte) { x.Record = b }
 
-var pullMakers = [...]func() Command{
-	func() Command { return new(PullOffer) },
-	func() Command { return new(PullPart) },
-	func() Command { return new(PullAccept) },
-}
-
 // Kind implements Command.
 func (*PullOffer) Kind() Kind  { return KindPullOffer }
 func (*PullPart) Kind() Kind   { return KindPullPart }

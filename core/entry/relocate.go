@@ -80,13 +80,6 @@ type (
 	}
 )
 
-var relocateMakers = [...]func() Command{
-	func() Command { return new(VhostPlace) },
-	func() Command { return new(CopyStep) },
-	func() Command { return new(CopyContent) },
-	func() Command { return new(CopyState) },
-}
-
 // Kind implements Command.
 func (*VhostPlace) Kind() Kind  { return KindVhostPlace }
 func (*CopyStep) Kind() Kind    { return KindCopyStep }

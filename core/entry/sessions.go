@@ -105,9 +105,3 @@ func (x *SessionClose) code(c *coder) {
 	c.u64(&x.Session)
 	c.str(&x.Text)
 }
-
-var sessionMakers = [kindSessionsEnd - KindAnswered]func() Command{
-	func() Command { return new(Answered) },
-	func() Command { return new(SessionStatus) },
-	func() Command { return new(SessionClose) },
-}

@@ -142,18 +142,6 @@ func (x *Refuse) code(c *coder) {
 	c.str(&x.Text)
 }
 
-// accessMakers are in the order of the kinds.
-var accessMakers = [kindAccessEnd - KindUserPut]func() Command{
-	func() Command { return new(UserPut) },
-	func() Command { return new(UserDelete) },
-	func() Command { return new(UserLimits) },
-	func() Command { return new(PermissionSet) },
-	func() Command { return new(PermissionClear) },
-	func() Command { return new(TopicPermissionSet) },
-	func() Command { return new(TopicPermissionClear) },
-	func() Command { return new(Refuse) },
-}
-
 // ChannelNumber is the channel that a command is for.
 func (r *Ref) ChannelNumber() uint16 { return r.Channel }
 

@@ -66,10 +66,3 @@ func (x *VhostFound) code(c *coder) {
 	c.str(&x.QueueType)
 	c.u64(&x.Group)
 }
-
-// vhostMakers are in the order of the kinds.
-var vhostMakers = [kindVhostsEnd - KindVhostPut]func() Command{
-	func() Command { return new(VhostPut) },
-	func() Command { return new(VhostBury) },
-	func() Command { return new(VhostFound) },
-}

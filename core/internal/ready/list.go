@@ -297,13 +297,6 @@ func (l *List) Clear(p *Pool) {
 	l.n = 0
 }
 
-// Bytes sums the sizes of the messages' records, in time proportional to their number.
-func (l *List) Bytes() uint64 {
-	n := uint64(0)
-	l.Each(func(r Ref) { n += uint64(r.Size) })
-	return n
-}
-
 // Head is the first message. The list must not be empty.
 func (l *List) Head() Ref {
 	c := l.chunks[l.head]

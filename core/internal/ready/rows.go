@@ -1,6 +1,9 @@
 package ready
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Changes reports which chunks differ from what the last call reported, and which are gone. The
 // slices given to put are valid during the call only, and may begin with references that are
@@ -45,12 +48,7 @@ func (l *List) Load(p *Pool, id uint32, refs []Ref) {
 
 // Loaded ends loading: messages before number first are consumed.
 func (l *List) Loaded(first uint64) {
-	slices.SortFunc(l.chunks, func(a, b *chunk) int {
-		if a.refs[0].Number < b.refs[0].Number {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(l.chunks, func(a, b *chunk) int { return cmp.Compare(a.refs[0].Number, b.refs[0].Number) })
 	for i, c := range l.chunks {
 		for i == 0 && c.start < len(c.refs)-1 && c.refs[c.start].Number < first {
 			c.start++

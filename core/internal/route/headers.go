@@ -2,6 +2,7 @@ package route
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/understudy-mq/understudy/core/message"
@@ -107,10 +108,10 @@ func equal(a, b any) bool {
 	switch x := a.(type) {
 	case message.Table:
 		y, ok := b.(message.Table)
-		return ok && equalTables(x, y)
+		return ok && slices.EqualFunc(x, y, func(f, g message.Field) bool { return f.Key == g.Key && equal(f.Value, g.Value) })
 	case []any:
 		y, ok := b.([]any)
-		return ok && equalArrays(x, y)
+		return ok && slices.EqualFunc(x, y, equal)
 	case []byte:
 		return equalText(x, b)
 	case string:
@@ -131,30 +132,6 @@ func equal(a, b any) bool {
 	x, xNegative, ok := whole(a)
 	y, yNegative, both := whole(b)
 	return ok && both && x == y && xNegative == yNegative
-}
-
-func equalTables(a, b message.Table) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i].Key != b[i].Key || !equal(a[i].Value, b[i].Value) {
-			return false
-		}
-	}
-	return true
-}
-
-func equalArrays(a, b []any) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if !equal(a[i], b[i]) {
-			return false
-		}
-	}
-	return true
 }
 
 func equalText[T string | []byte](a T, b any) bool {
