@@ -48,7 +48,9 @@ func (m *Machine) Traits(vhost string) VhostTraits {
 	if v == nil {
 		return t
 	}
-	t.Events, t.Log, t.Firehose = m.HasBindings(vhost, ExchangeEvent), m.HasBindings(vhost, ExchangeLog), v.taps > 0
+	t.Events = m.HasBindings(vhost, ExchangeEvent)
+	t.Log = m.HasBindings(vhost, ExchangeLog)
+	t.Firehose = v.taps > 0
 	for _, p := range v.policies {
 		_, traces := p.definition.Get(policyTrace)
 		t.SessionPolicies = t.SessionPolicies || p.ApplyTo == "connections"

@@ -439,7 +439,8 @@ func (m *Machine) ownGeneration() entry.Generation {
 
 // liftFence resumes deliveries.
 func (m *Machine) liftFence(f *Fence) {
-	*f, m.fx.outdated = Fence{Cancelled: f.Cancelled}, true
+	*f = Fence{Cancelled: f.Cancelled}
+	m.fx.outdated = true
 	m.touch(&m.link)
 	m.passOverGroup(passWake, 0)
 }

@@ -260,7 +260,9 @@ func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 	c := v.change
 	m.fx.outdated = true
-	*v.rankingOf(c.operator), v.change, v.rollout = c.ranking, nil, rollout{}
+	*v.rankingOf(c.operator) = c.ranking
+	v.change = nil
+	v.rollout = rollout{}
 	if old := c.old; old != nil {
 		at, _ := v.searchPolicy(old.Name, old.Operator)
 		v.policies = slices.Delete(v.policies, at, at+1)

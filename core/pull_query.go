@@ -82,11 +82,14 @@ func (q *queue) stock() Stock {
 	if x.Served && q.pulled > 0 {
 		oldest := uint64(ready.High)
 		q.ready.heads(func(r ready.Ref) { oldest = min(oldest, r.Number) })
-		x.Reserved, x.ReservedSince, cursor = int(q.pulled), q.vhost.arrivedAt(oldest), pastPulled
+		x.Reserved = int(q.pulled)
+		x.ReservedSince = q.vhost.arrivedAt(oldest)
+		cursor = pastPulled
 	}
 	if x.Ready = q.ready.len() - x.Reserved; x.Ready > 0 {
 		r := q.ready.after(cursor, 1)[0]
-		x.Head, x.Top = q.headOf(&r), min(x.Ready, q.ready.lane(priorityOf(&r)).Len())
+		x.Head = q.headOf(&r)
+		x.Top = min(x.Ready, q.ready.lane(priorityOf(&r)).Len())
 		if q.vhost.isPulled(&r) {
 			x.Stranded = min(int(q.pulled), x.Top)
 		}
@@ -294,7 +297,8 @@ func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, of
 		r := x.ref()
 		t := InTransit{Sequence: x.ID, Record: message.Part{Loc: x.Loc, Size: x.Size}, Parts: v.partsOf(&r)}
 		if q := v.queue[x.Queue]; q != nil {
-			t.Queue, t.History = x.RemoteQueue, q.appendHistory(nil, &r)
+			t.Queue = x.RemoteQueue
+			t.History = q.appendHistory(nil, &r)
 		} else {
 			t.History = (&queue{vhost: v}).appendHistory(nil, &ready.Ref{})
 		}

@@ -355,7 +355,8 @@ func (q *queue) info() QueueInfo {
 		Purged:              q.Purged,
 	}
 	if q.stream != nil {
-		x.ReadyBytes, x.Stream = q.stream.bytes, q.stream.info()
+		x.ReadyBytes = q.stream.bytes
+		x.Stream = q.stream.info()
 	}
 	return x
 }

@@ -152,7 +152,8 @@ func (in *importer) delayed() {
 	if !ok {
 		return
 	}
-	row.Vhost, row.Loc = in.v.Vhost, message.Loc(r.Loc)
+	row.Vhost = in.v.Vhost
+	row.Loc = message.Loc(r.Loc)
 	if row.Annotations.Vhost != 0 {
 		row.Annotations.Vhost = row.Vhost
 	}

@@ -144,7 +144,9 @@ func (in *importer) window() {
 	}
 	m.header.Chunks++
 	m.touch(&m.header)
-	w.Session, w.Chunk, w.Digests = w.session.ID, m.header.Chunks, w.session.mask(w.Digests)
+	w.Session = w.session.ID
+	w.Chunk = m.header.Chunks
+	w.Digests = w.session.mask(w.Digests)
 	m.dedup.add(w)
 	m.touch(w)
 	for len(m.dedup.seen) > m.bounds.groupIDs {

@@ -116,7 +116,9 @@ func (e *exporter) queues() bool {
 func (in *importer) queue() {
 	var row queueRow
 	in.row(&row)
-	v, owner, maker := in.v, in.sessionByKey(), in.sessionByKey()
+	v := in.v
+	owner := in.sessionByKey()
+	maker := in.sessionByKey()
 	if !in.need((owner == nil) == (row.Owner == 0) && (maker == nil) == (row.Maker == 0)) {
 		return
 	}
@@ -129,10 +131,12 @@ func (in *importer) queue() {
 	}
 	q := v.addQueue(row, v.chosenBefore(subject{}, row.chosenRow, false))
 	if owner != nil {
-		q.Owner, owner.exclusive = owner.ID, append(owner.exclusive, q)
+		q.Owner = owner.ID
+		owner.exclusive = append(owner.exclusive, q)
 	}
 	if maker != nil {
-		q.Maker, maker.generated = maker.ID, append(maker.generated, q)
+		q.Maker = maker.ID
+		maker.generated = append(maker.generated, q)
 	}
 	in.m.touch(q)
 }

@@ -196,7 +196,10 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 	}
 	m.tries(c.queue, r.Number)
 	if e := m.emit(h.session, EffectDelivered, h.Number); e != nil {
-		e.Name, e.Tag, e.Windowed, e.Resent = c.Tag, tag, c.windowed(), true
+		e.Name = c.Tag
+		e.Tag = tag
+		e.Windowed = c.windowed()
+		e.Resent = true
 		m.describe(e, c.queue, &r.Ref)
 	}
 }

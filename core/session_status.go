@@ -58,7 +58,8 @@ func (m *Machine) applySessionStatus(x *entry.SessionStatus) {
 	}
 	m.steps += (len(s.channels) + min(s.flying, statusTagsMax+s.noAck)) * stepsVisit
 	if e := m.emit(s, EffectStatus, x.Channel); e != nil {
-		e.Command, e.Status = entry.KindSessionStatus, s.status()
+		e.Command = entry.KindSessionStatus
+		e.Status = s.status()
 	}
 }
 

@@ -157,7 +157,11 @@ func (m *Machine) beginReading(c *consumer) {
 		c.place, _ = s.place(tableOf(c.Arguments), m.header.Stamp)
 	}
 	if e := m.emit(c.channel.session, EffectReading, c.Channel); e != nil {
-		e.Name, e.Tag, e.Number, e.Request, e.Count = c.Tag, s.number(), c.Offset, uint64(c.NotBefore), cmp.Or(c.Limit, unsettledMax)
+		e.Name = c.Tag
+		e.Tag = s.number()
+		e.Number = c.Offset
+		e.Request = uint64(c.NotBefore)
+		e.Count = cmp.Or(c.Limit, unsettledMax)
 		e.Record = c.Arguments
 		e.Incarnation = uint64(m.header.Stamp)
 		e.NoAck = c.NoAck

@@ -86,7 +86,9 @@ func (s *vhostRegistry) count(r *registeredRow, n int) {
 // add takes a row into the list and the indexes.
 func (s *vhostRegistry) add(row registeredRow) *registered {
 	if s.byID == nil {
-		s.byID, s.byName, s.inGroup = map[string]*registered{}, map[string]*registered{}, map[uint64]int{}
+		s.byID = map[string]*registered{}
+		s.byName = map[string]*registered{}
+		s.inGroup = map[uint64]int{}
 	}
 	r := &registered{registeredRow: row, at: len(s.list)}
 	s.list = append(s.list, r)

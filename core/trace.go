@@ -206,7 +206,8 @@ func (m *Machine) addTraced(v *vhost, t *traced) {
 		v.sieve = &sieve{}
 	}
 	v.sieve[t.Number%sieveSize]++
-	t.vhost, v.traced[t.Number] = v, t
+	t.vhost = v
+	v.traced[t.Number] = t
 	m.traced.add(t)
 }
 

@@ -156,7 +156,8 @@ func (m *Machine) gather(
 		}
 	}
 	if v := h.session.vhost; wait > 0 || m.needsAnnotations(v, meta) {
-		p.Annotated, p.Annotations = true, annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, wait > 0)}
+		p.Annotated = true
+		p.Annotations = annotationsRow{sideRow{Vhost: v.Vhost}, m.newAnnotations(v, meta, wait > 0)}
 	}
 	m.live.add(uint64(p.Loc), p.Size)
 	h.Pending = append(h.Pending, p)

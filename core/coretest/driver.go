@@ -335,7 +335,9 @@ func (d *Driver) Standby() *Standby { return d.standby }
 func (d *Driver) Promote() {
 	d.t.Helper()
 	d.standby.Own(&entry.LinkPromote{Generation: entry.Generation{Number: 1, Cluster: StandbyCluster}})
-	d.Machine, d.Index, d.shared = d.standby.Machine, d.standby.Index, d.standby.Index
+	d.Machine = d.standby.Machine
+	d.Index = d.standby.Index
+	d.shared = d.standby.Index
 	d.rows = map[string][]byte{}
 	d.entries = d.standby.entries
 	d.Checkpoint()
