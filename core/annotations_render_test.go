@@ -97,7 +97,7 @@ func TestNewKeyOfADeadLetterReplacesCC(t *testing.T) {
 	expectText(t, "key, and is there a CC", fmt.Sprintf("%s %v", r.RoutingKey, hasCC), "new false")
 }
 
-func TestE1_RepublishedDeadLetterGoesOnCounting(t *testing.T) {
+func TestARepublishedDeadLetterContinuesItsDeathCount(t *testing.T) {
 	d := mortal(t)
 	record := coretest.Record("amq.topic", "k", nil, "body")
 	for n := 1; n <= 3; n++ {
@@ -114,7 +114,7 @@ func TestE1_RepublishedDeadLetterGoesOnCounting(t *testing.T) {
 	}
 }
 
-func TestB18_MalformedDeathsOfAPublisherAreReplaced(t *testing.T) {
+func TestMalformedDeathsOfAPublisherAreReplaced(t *testing.T) {
 	uncounted := []any{message.Table{{Key: "queue", Value: "other"}, {Key: "reason", Value: "expired"}}}
 	for _, bad := range []any{
 		uncounted, "text", int32(1), []any{"text", int32(7)}, []any{message.Table{{Key: "count", Value: int32(3)}}}, message.Table{},
@@ -181,7 +181,7 @@ func TestPlainRecordIsRenderedAsItIs(t *testing.T) {
 	}
 }
 
-func TestE2_ChainOfManyQueuesIsWalkedWithoutRecursion(t *testing.T) {
+func TestAChainOfManyQueuesIsWalkedWithoutRecursion(t *testing.T) {
 	d := started(t)
 	const n = 2000
 	var cmds []entry.Command

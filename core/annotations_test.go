@@ -13,7 +13,7 @@ import (
 
 // Dead letters with the same history share their annotation data, so each takes little memory, even
 // after a restart.
-func TestDeadLettersOfAKindAreSmall(t *testing.T) {
+func TestDeadLettersWithTheSameHistoryShareMemory(t *testing.T) {
 	const letters, bytesMax = 20_000, 250
 	before := heap()
 	m := withDeadLetters(t, letters)

@@ -59,9 +59,9 @@ func (m *Machine) allow(h *channel, limit int64) {
 	}
 }
 
-// lookAgain makes a vhost's channels check their deliveries again after a policy has changed. No
-// timeout has become shorter than limit.
-func (m *Machine) lookAgain(v *vhost, limit int64) {
+// recheckTimeouts makes a vhost's channels check their deliveries again after a policy has changed.
+// No timeout has become shorter than limit.
+func (m *Machine) recheckTimeouts(v *vhost, limit int64) {
 	if limit < consumerTimeout {
 		m.passOver(v, passShortenTimeout, uint64(limit))
 	}

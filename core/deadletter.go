@@ -77,10 +77,10 @@ func (q *queue) address(x *delayedRow) {
 type missingPart uint8
 
 const (
-	nothing missingPart = iota
-	aReader             // the leader must first read the message from the log
-	aWay                // it has no destination, and its queue dead-letters at least once
-	aBudget             // routing it is over budget
+	nothing     missingPart = iota
+	needsRead               // the leader must first read the message from the log
+	needsRoute              // it has no destination, and its queue dead-letters at least once
+	needsBudget             // routing it is over budget
 )
 
 // post is publishLetter for a message that has died in the current command.
@@ -89,18 +89,18 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	if m.isFresh(q.vhost, &r) && !m.header.guarded() { // limitSpread does this from level 3 on
 		if m.cascade++; m.cascade > m.bounds.cascades {
 			q.vhost.noteLimit(&m.work.Limits.Cascades, "queue", q.Name)
-			return m.noWay(q, x)
+			return m.ifUnroutable(q, x)
 		}
 	}
 	if q.unread > 0 { // do not overtake earlier dead letters that wait to be read
-		return aReader
+		return needsRead
 	}
 	if m.lettersSpent() { // later LetterRead commands publish the rest, in order
-		return aReader
+		return needsRead
 	}
 	missing := m.publishLetter(q.vhost, x, nil)
-	if missing == aReader && !m.lettersSpent() {
-		if said := m.readAtHand(x); said != nil {
+	if missing == needsRead && !m.lettersSpent() {
+		if said := m.readFromEntry(x); said != nil {
 			m.steps += len(said.Headers)
 			missing = m.publishLetter(q.vhost, x, said)
 		}
@@ -108,11 +108,11 @@ func (m *Machine) post(q *queue, x *delayedRow) missingPart {
 	return missing
 }
 
-// noWay decides whether an unroutable dead letter waits or is dropped. It waits only if its queue
-// dead-letters at least once, and it did not die of overflow. q may be nil.
-func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
+// ifUnroutable decides whether an unroutable dead letter waits or is dropped. It waits only if its
+// queue dead-letters at least once, and it did not die of overflow. q may be nil.
+func (m *Machine) ifUnroutable(q *queue, x *delayedRow) missingPart {
 	if m.header.Level >= 2 && q != nil && q.set.deadNoLoss && reason(x.Reason) != reasonMaxLength {
-		return aWay
+		return needsRoute
 	}
 	return nothing
 }
@@ -120,19 +120,19 @@ func (m *Machine) noWay(q *queue, x *delayedRow) missingPart {
 // publishLetter publishes a dead letter, or returns why it must wait. said is the routing data from
 // its record, or nil if that has not been read. It skips full queues that reject it, and queues
 // that would form a cycle without a client's reject. If the exchange is missing or the dead letter
-// cannot arrive, noWay decides whether it is dropped.
+// cannot arrive, ifUnroutable decides whether it is dropped.
 func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) missingPart {
 	q := v.queue[x.Queue]
-	noWay := m.noWay(q, x)
+	ifUnroutable := m.ifUnroutable(q, x)
 	if x.Exchange != "" && v.exchange[x.Exchange] == nil || v.sealed(x.Exchange) {
-		return noWay
+		return ifUnroutable
 	}
 	old := said
 	if a := v.annotations.of[x.Number]; a != nil {
 		old = a.annotationData
 	}
 	if old == nil && m.header.Level >= 2 && (q == nil || !q.set.deadAlways) {
-		return aReader
+		return needsRead
 	}
 	p := afterDeath(x, old)
 	p.EarlierFailures = m.failuresAtDeath(q, x, old)
@@ -142,15 +142,15 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	m.steps += size / 4
 	if !m.routed(v, len(routes), size+said.size()) {
 		m.holdBack(m.tooMuchRouting(v, x.Exchange))
-		return aBudget
+		return needsBudget
 	}
 	if m.unread {
-		return aReader
+		return needsRead
 	}
 	if size > m.budget.sideRow && m.header.guarded() {
 		m.holdBack(fmt.Sprintf("its history of deaths in %s exceeds the limit of %d bytes: purge the queue",
 			v.named("queue", x.From), m.budget.sideRow))
-		return aBudget
+		return needsBudget
 	}
 	routes = m.confineLetter(v, x, routes)
 	full := false
@@ -172,8 +172,8 @@ func (m *Machine) publishLetter(v *vhost, x *delayedRow, said *annotationData) m
 	}
 	routes, p.Spread = m.limitSpread(v, x.Exchange, routes, p.Spread, (*queue).diesAlone)
 	held := v.router.Held()
-	if noWay != nothing && (full || len(routes)+len(held) == 0) {
-		return noWay
+	if ifUnroutable != nothing && (full || len(routes)+len(held) == 0) {
+		return ifUnroutable
 	}
 	for _, name := range held {
 		m.delayLetter(v, x, name, p, old, said)

@@ -75,17 +75,17 @@ const letterRetryMax = 10_000
 // keepLetter keeps a dead letter in its queue until it can be published.
 func (m *Machine) keepLetter(v *vhost, x *delayedRow, missing missingPart) {
 	x.Until = m.waitOfLetter(v, x, missing)
-	m.addDelay(v, *x).markOverBudget(missing == aBudget)
-	m.fx.Unread = m.fx.Unread || missing == aReader
+	m.addDelay(v, *x).markOverBudget(missing == needsBudget)
+	m.fx.Unread = m.fx.Unread || missing == needsRead
 }
 
 // waitOfLetter returns the time of a dead letter's next try, or 0 if it waits for its record to be
 // read.
 func (m *Machine) waitOfLetter(v *vhost, x *delayedRow, missing missingPart) int64 {
-	if missing == aReader {
+	if missing == needsRead {
 		return 0
 	}
-	if missing == aBudget {
+	if missing == needsBudget {
 		return m.nextTry(v)
 	}
 	limit := int64(letterRetryMax)
@@ -115,8 +115,8 @@ func (m *Machine) postpone(x *delayed, missing missingPart) {
 	x.vhost.countUnread(x, -1)
 	x.Until = m.waitOfLetter(x.vhost, &x.delayedRow, missing)
 	x.vhost.countUnread(x, 1)
-	x.markOverBudget(missing == aBudget)
-	m.fx.Unread = m.fx.Unread || missing == aReader
+	x.markOverBudget(missing == needsBudget)
+	m.fx.Unread = m.fx.Unread || missing == needsRead
 	m.touch(x)
 }
 
@@ -186,15 +186,15 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	if said := readLetter(x.Record); said != nil {
 		m.tryLetter(letter, said)
 	} else {
-		m.postpone(letter, aWay)
+		m.postpone(letter, needsRoute)
 	}
 	m.serve()
 	m.reading.steps += m.steps
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }
 
-// readAtHand calls readLetter if the record is in the current entry, and otherwise returns nil.
-func (m *Machine) readAtHand(x *delayedRow) *annotationData {
+// readFromEntry calls readLetter if the record is in the current entry, and otherwise returns nil.
+func (m *Machine) readFromEntry(x *delayedRow) *annotationData {
 	if x.Loc.Index() != m.index {
 		return nil
 	}

@@ -105,8 +105,8 @@ type Effect struct {
 // Content says where a message's content is.
 type Content struct {
 	Number uint64         // vhost-wide message number
-	Loc    message.Loc    // of the record
-	Size   uint32         // of the record, in bytes
+	Loc    message.Loc    // the record's location in the log
+	Size   uint32         // the record's size in bytes
 	Record []byte         // the record, if it is in the current entry; otherwise nil, and read from Loc
 	Parts  []message.Part // the leading parts of a large body, which precede the record's own body; usually nil
 	Extra  *Extra         // the broker's additions, for Render; may be nil

@@ -8,7 +8,7 @@ import (
 
 // A nonce of 0 tells a node that it was marked down, and must close its clients and register again.
 // It tells the leader that the node need not be marked down again.
-func TestNonceOfANodeThatIsDownIsNotAnswered(t *testing.T) {
+func TestANodeThatIsDownHasNonceZero(t *testing.T) {
 	d := started(t)
 	if incarnation, nonce, seq := d.Machine.Incarnation(1); incarnation != 1 || nonce != 7 || seq != 2 {
 		t.Fatalf("up: incarnation %d, nonce %d, seq %d; want 1, 7, 2", incarnation, nonce, seq)

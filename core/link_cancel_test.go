@@ -10,7 +10,7 @@ import (
 
 // Different nodes propose a switchover's drain, fence and cancellation, so they can reach the log
 // in any order.
-func TestWhatComesLateOfASwitchThatWasTakenBackDoesNothing(t *testing.T) {
+func TestLateCommandsOfACancelledSwitchoverAreIgnored(t *testing.T) {
 	drain := &entry.LinkDrain{Cluster: coretest.SourceCluster, Switch: "a", Millis: 60_000}
 	fence := &entry.LinkFence{Cluster: coretest.SourceCluster, Switch: "a"}
 	cancel := &entry.LinkFenceCancel{Cluster: coretest.SourceCluster, Switch: "a"}

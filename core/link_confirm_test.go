@@ -13,7 +13,7 @@ func confirmPolicy(name, pattern string, fields ...any) *entry.PolicySet {
 	return &entry.PolicySet{Vhost: "/", Name: name, Pattern: pattern, ApplyTo: "vhost", Definition: table(fields...)}
 }
 
-func TestAVhostsConfirmsAreAPolicysWord(t *testing.T) {
+func TestAPolicySetsAVhostsConfirmMode(t *testing.T) {
 	for _, c := range []struct {
 		fields []any
 		want   core.Confirm // zero for a policy that is refused

@@ -80,7 +80,7 @@ func TestOnlyThePromotionCountsOfItsEntry(t *testing.T) {
 
 // A replayed promotion changes nothing if it is of another generation, or if the standby was not
 // rewound.
-func TestAPromotionIsReplayedOnlyByWhoWasWoundBackToIt(t *testing.T) {
+func TestOnlyARewoundGroupReplaysAPromotion(t *testing.T) {
 	d := started(t)
 	back := d.Rewound(promotion.Generation)
 	before := back.Machine.Fingerprint()
@@ -91,7 +91,7 @@ func TestAPromotionIsReplayedOnlyByWhoWasWoundBackToIt(t *testing.T) {
 }
 
 // A rewound group still expects the promotion if it restarts between its LinkAttach and that entry.
-func TestThatThePromotionComesNextOutlivesARestart(t *testing.T) {
+func TestARewoundGroupExpectsThePromotionAfterARestart(t *testing.T) {
 	d := started(t)
 	s, back := d.Standby(), d.Rewound(promotion.Generation)
 	m := core.New(1)

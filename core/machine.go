@@ -104,7 +104,7 @@ type scratch struct {
 
 	publish          entry.Publish
 	marked           bool  // publish has a deduplication token
-	token            token // of publish
+	token            token // the current publish's deduplication token
 	hashing          []byte
 	settle           entry.Settle
 	written          entry.Written

@@ -11,7 +11,7 @@ type nodeRow struct {
 	Node        uint64
 	Incarnation uint64
 	Nonce       uint64
-	Seq         uint64 // of the last batch applied
+	Seq         uint64 // sequence number of the last applied batch
 	Up          bool
 	Alarms      uint8 // resource alarms; opaque to this package
 }

@@ -37,7 +37,7 @@ func TestAStandbyLearnsItsOwnAddresses(t *testing.T) {
 
 // A node whose supported level changes may still be downgraded, so the change cancels the scheduled
 // rise of the cluster's level.
-func TestARiseIsOfNoNodeAndEndsWithAnyNodesChange(t *testing.T) {
+func TestAChangeOfANodesLevelCancelsAScheduledRise(t *testing.T) {
 	m, rise := New(0), Rise{Level: 2, From: 1_700_000_000_000}
 	m.apply(&entry.ClusterInit{ID: "mine"})
 	for _, x := range []struct {

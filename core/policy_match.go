@@ -286,7 +286,7 @@ func (m *Machine) finishChange(v *vhost, kind entry.Kind) {
 func (m *Machine) rollOut(v *vhost) bool {
 	timeout := int64(consumerTimeout)
 	begun := m.steps
-	defer func() { m.lookAgain(v, timeout) }()
+	defer func() { m.recheckTimeouts(v, timeout) }()
 	for at, _ := searchQueue(v.queues, v.NextQueue); at < len(v.queues); at++ {
 		q := v.queues[at]
 		if q.ID != v.NextQueue {
@@ -404,7 +404,7 @@ func (m *Machine) matchAnew(v *vhost) {
 		x.chosen, _ = v.choose(exchangeSubject(x.Name), math.MaxInt)
 		m.reconfigureExchange(v, x)
 	}
-	m.lookAgain(v, timeout)
+	m.recheckTimeouts(v, timeout)
 }
 
 // recordAllChosen stores the names of their policies in the rows of a vhost's queues and exchanges.

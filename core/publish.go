@@ -52,7 +52,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		}
 		if len(m.routes) == 0 {
 			m.live.removeParts(parts)
-			m.rememberAtHand(h.session)
+			m.rememberPublish(h.session)
 			m.confirm(h, EffectConfirmed, "")
 			if traced != nil {
 				m.published(h, x, 0, traced, "")
@@ -84,7 +84,7 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 		cause = m.unroutable(h, x, &r, parts)
 	default:
 		m.enqueueAll(v, r, &meta, &with)
-		m.rememberAtHand(h.session)
+		m.rememberPublish(h.session)
 	}
 	if e := m.confirm(h, EffectConfirmed, ""); e != nil {
 		e.Messages = m.backlog(v)

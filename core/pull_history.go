@@ -15,7 +15,7 @@ type history struct {
 	Expires     int64 // stamp, 0 for never
 	Remarks     []byte
 	Annotations *annotationData // may be nil
-	Attempts    uint32          // of a traced message
+	Attempts    uint32          // delivery attempts, if the message is traced
 	tracing
 }
 

@@ -13,7 +13,7 @@ type VhostInfo struct {
 	Name, ID  string
 	Queues    int
 	Exchanges int // the default one included
-	Consumers int // of its queues
+	Consumers int
 	Sessions  int
 	Named     int // named sessions
 	Detached  int // named sessions without a connection
@@ -230,7 +230,7 @@ func (s *streamState) from(offset uint64) uint64 {
 type NodeInfo struct {
 	Node, Incarnation, Nonce, Seq uint64
 	Up                            bool
-	Alarms                        uint8 // of the newest NodeAlarm
+	Alarms                        uint8 // the node's current resource alarms
 }
 
 // Nodes lists every node ever registered in the group, by id.

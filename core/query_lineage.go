@@ -17,7 +17,7 @@ const unknownHistory = "?"
 type Lineage struct {
 	name              string
 	next              uint64
-	nextPulled        uint64 // of a fragment; 0 otherwise
+	nextPulled        uint64 // the next number for a pulled message; 0 unless the vhost is fragmented
 	present, previous entry.Generation
 }
 

@@ -136,7 +136,7 @@ func TestWhatStaysIsListedOnceHoweverManyAreReadAtATime(t *testing.T) {
 }
 
 // The work for each page is bounded, even if almost no object matches.
-func TestAListingOfNothingTakesManyLooksToo(t *testing.T) {
+func TestAListingWithoutMatchesIsPagedToo(t *testing.T) {
 	c, at := newComings(t, 1), entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	c.d.Batch(1, &entry.ChannelOpen{Ref: at})
 	for i := range 100 {

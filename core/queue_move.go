@@ -54,7 +54,7 @@ func (m *Machine) applyMove(x *entry.Move) {
 			left++
 		default:
 			m.taken(from, &r)
-			m.rehouse(from, to, &r, head)
+			m.enqueueMoved(from, to, &r, head)
 			moved++
 		}
 	}
@@ -62,8 +62,8 @@ func (m *Machine) applyMove(x *entry.Move) {
 	m.replyNamed(h, entry.KindMove, false, to.Name, moved, left)
 }
 
-// rehouse enqueues a message that a move has removed from another queue.
-func (m *Machine) rehouse(from, to *queue, r *ready.Ref, head []byte) {
+// enqueueMoved enqueues a message that a move has removed from another queue.
+func (m *Machine) enqueueMoved(from, to *queue, r *ready.Ref, head []byte) {
 	v := from.vhost
 	meta := messageMeta{ttl: none, body: from.bodyOf(r)}
 	var p *annotationData

@@ -141,7 +141,7 @@ func TestManyDeletionsInOneEntryShareItsBudget(t *testing.T) {
 
 // The driver compares with a replica that never restarted, and whose unordered lists therefore have
 // a different order.
-func TestReplicasAgreeOnWhatOfADeletedVhostAnEntryLetsGoOf(t *testing.T) {
+func TestReplicasFreeADeletedVhostInTheSameOrder(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		make func(d *coretest.Driver, name string) entry.Command

@@ -11,7 +11,7 @@ import (
 
 // Below feature level 2, a hash-header with the property prefix is an ordinary header, so all
 // messages without it go to the same queue.
-func TestAHeaderThatIsCalledAsAPropertyIsOneBeforeTheFeatureLevel(t *testing.T) {
+func TestAPropertyPrefixNamesAHeaderBelowLevel2(t *testing.T) {
 	m := New(1)
 	apply, ref := applierOf(t, m), entry.Ref{Session: 1, Epoch: 1, Channel: 1}
 	apply(0, &entry.LevelRaise{Level: 1}, &entry.NodeUp{Node: 1, Nonce: 7}, &entry.VhostCreate{ID: "v", Name: "/"})

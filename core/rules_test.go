@@ -98,7 +98,7 @@ func TestControlBatchSpeaksForNoSession(t *testing.T) {
 	}
 }
 
-func TestRegistrationIsTold(t *testing.T) {
+func TestARegistrationIsReported(t *testing.T) {
 	d := started(t)
 	incarnation, nonce, seq := d.Machine.Incarnation(1)
 	if incarnation != 1 || nonce != 7 || seq != 2 {
@@ -186,7 +186,7 @@ func TestPoliciesAreChecked(t *testing.T) {
 	}
 }
 
-func TestC18_FailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
+func TestFailedDeliveriesOfAQuorumQueueAreShownAndLimited(t *testing.T) {
 	d := started(t)
 	d.Batch(1, &entry.QueueDeclare{Ref: ref, Name: "dlq"}, &entry.QueueDeclare{
 		Ref:  ref,

@@ -26,7 +26,7 @@ type digest [digestBytes]byte
 type windowRow struct {
 	Session uint64
 	Chunk   uint64 // number within the group: the order in which chunks were begun
-	Stamp   int64  // of the newest id
+	Stamp   int64  // when the newest id was recorded
 	Digests []byte
 }
 
@@ -123,16 +123,16 @@ func (s *session) mask(digests []byte) []byte {
 	return digests
 }
 
-// familiarity is the result of checking a publish for duplication.
-type familiarity uint8
+// dedupResult is the result of checking a publish for duplication.
+type dedupResult uint8
 
 const (
-	isNew familiarity = iota
+	isNew dedupResult = iota
 	isRepeated
 	isTooOld // the sequence number is too old to check
 )
 
-func (m *Machine) recognise(s *session, t *token) familiarity {
+func (m *Machine) recognise(s *session, t *token) dedupResult {
 	if len(t.Digest) > 0 {
 		if _, ok := m.dedup.seen[digest(t.Digest)]; ok {
 			return isRepeated
@@ -239,8 +239,8 @@ func (m *Machine) identify(h *channel, x *entry.Publish) (done bool) {
 
 const tooOldText = "the sequence number is too far behind the publisher's highest to detect a duplicate: publish with a new number"
 
-// rememberAtHand records the deduplication token of the current publish, once it is enqueued.
-func (m *Machine) rememberAtHand(s *session) {
+// rememberPublish records the deduplication token of the current publish, once it is enqueued.
+func (m *Machine) rememberPublish(s *session) {
 	if m.marked {
 		m.remember(s, &m.token)
 	}

@@ -55,7 +55,7 @@ func (p *publisherRow) bit(sequence uint64) (at int, mask byte) {
 	return int(i / 8), 1 << (i % 8)
 }
 
-func (p *publisherRow) recognise(sequence uint64) familiarity {
+func (p *publisherRow) recognise(sequence uint64) dedupResult {
 	switch {
 	case sequence > p.Highest:
 		return isNew

@@ -36,7 +36,7 @@ type settings struct {
 	ttl            int64 // x-message-ttl
 	expires        int64 // x-expires: how long the queue may stay unused
 	maxLength      int64 // ready messages
-	maxBytes       int64 // of the ready messages' bodies
+	maxBytes       int64 // limit on the body bytes of the ready messages
 	overflow       overflow
 	deadLetters    bool
 	deadExchange   string

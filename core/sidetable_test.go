@@ -128,7 +128,7 @@ func eachReference(m *Machine, v *vhost, visit func(*ready.Ref)) {
 	})
 }
 
-func TestAMessageThatIsMadeOfAnotherHasWhatLiesBesideIt(t *testing.T) {
+func TestADerivedMessageInheritsSideRows(t *testing.T) {
 	m := populated(t)
 	v := m.vhosts[0]
 	big, annotated := v.contents.list[0], v.annotations.list[0]

@@ -77,7 +77,7 @@ type streamState struct {
 	queue  *queue
 	timer  timer
 	closed []*closedSegment // by offset
-	bytes  uint64           // of all segments
+	bytes  uint64           // total size of all segments
 	count  uint64           // messages in all segments
 	entry  uint64           // index of the entry that appended the message at Block
 
@@ -169,11 +169,11 @@ type Kept struct {
 	Stream uint64 // number of the stream in its group
 	// Kind determines the meaning of Offset: the new message's for KeptMessage, the first remaining
 	// message's for KeptFrom.
-	Kind    KeptKind
-	Offset  uint64
-	Begins  bool  // a segment begins with the message
-	Stamp   int64 // arrival time, Unix ms
-	Content       // of the message
+	Kind   KeptKind
+	Offset uint64
+	Begins bool  // a segment begins with the message
+	Stamp  int64 // arrival time, Unix ms
+	Content
 }
 
 // Streams visits each stream with the half-open ranges of its offsets, in order. There is at least

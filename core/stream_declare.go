@@ -32,7 +32,7 @@ func (of queueTypes) target() string {
 // streamSettings are those that streams alone have; the zero value is that of all other queues.
 type streamSettings struct {
 	stream       bool
-	maxAge       int64 // of messages, in milliseconds
+	maxAge       int64 // x-max-age, in milliseconds
 	streamBytes  int64 // limit on the stored size of the messages
 	segmentBytes int64
 }

@@ -2,7 +2,7 @@ package core
 
 import "testing"
 
-func TestTheLagOfAReaderIsWhatIsThere(t *testing.T) {
+func TestAReadersLagCountsOnlyExistingMessages(t *testing.T) {
 	s := &streamState{streamRow: streamRow{Next: 100, segment: segment{First: 80}}, closed: []*closedSegment{
 		{segmentRow: segmentRow{Next: 50, segment: segment{First: 10}}},
 		{segmentRow: segmentRow{Next: 70, segment: segment{First: 50}}},

@@ -54,7 +54,7 @@ const (
 
 // task is the part of a backlog row that describes unfinished work.
 type task struct {
-	Ending  ending // of the channel or session
+	Ending  ending // how the channel or session ends
 	Kind    taskKind
 	Subject uint64
 	Channel uint16

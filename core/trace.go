@@ -33,7 +33,7 @@ type Step struct {
 	Multiple bool
 	// Generation is the cluster's: how often it was promoted.
 	Generation uint64
-	Stamp      int64 // of the entry, Unix ms
+	Stamp      int64 // the entry's timestamp, Unix ms
 	Applied    int64 // Unix ns; the receiver of the effects sets it before sharing the step
 }
 
@@ -58,7 +58,7 @@ type Trouble string
 
 // The causes of failure.
 const (
-	TroubleNoRoute       Trouble = "no-route" // of a mandatory message
+	TroubleNoRoute       Trouble = "no-route" // a mandatory message was unroutable
 	TroubleQueueFull     Trouble = "queue-full"
 	TroubleDeliveryLimit Trouble = "delivery-limit"
 	TroubleLate          Trouble = "consumer-timeout"

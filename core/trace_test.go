@@ -32,7 +32,7 @@ func applierOf(t *testing.T, m *Machine) func(node uint64, commands ...entry.Com
 
 // Only a bounded number of unconsumed messages is traced: the newest. Their trace rows are deleted
 // with them.
-func TestTracingCase18_NoMoreMessagesAreFollowedThanTheBound(t *testing.T) {
+func TestTheNumberOfTracedMessagesIsBounded(t *testing.T) {
 	m := New(1)
 	apply := applierOf(t, m)
 	ref := entry.Ref{Session: 1, Epoch: 1, Channel: 1}

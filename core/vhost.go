@@ -57,7 +57,7 @@ type vhost struct {
 	traced                   map[uint64]*traced // by message
 	sieve                    *sieve
 	sharing                  sharing   // cache of recent annotation data
-	settings                 *settings // of the queue configured last
+	settings                 *settings // the last configured queue's settings, for the next to share
 	rejecting                int       // queues that refuse messages when they are full
 	deadLettering            int       // queues that dead-letter
 	argumentBytes            int       // of the queues that have large arguments

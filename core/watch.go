@@ -35,7 +35,7 @@ type Watcher interface {
 
 // Tap is a publish or a delivery for the firehose. The node of the client's session reports it.
 type Tap struct {
-	Index                   uint64 // of the entry
+	Index                   uint64 // the entry's Raft index
 	Node                    uint64 // the reporting node
 	Vhost, User, Connection string
 	Channel                 uint16

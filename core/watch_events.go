@@ -13,7 +13,7 @@ import (
 
 // Event is a change for the event exchange, with RabbitMQ's routing key and header names.
 type Event struct {
-	Index   uint64 // of the entry
+	Index   uint64 // the entry's Raft index
 	Node    uint64 // the reporting node
 	Stamp   int64  // Unix ms
 	Key     string

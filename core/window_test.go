@@ -104,7 +104,7 @@ func TestPiecesOfABigMessageAreBounded(t *testing.T) {
 	}
 }
 
-func TestAConfirmTellsHowManyWaitWhereConsumersAre(t *testing.T) {
+func TestAConfirmReportsTheBacklogOfAQueueWithConsumers(t *testing.T) {
 	d := started(t)
 	told := func() uint32 {
 		fx := only(d.Batch(1, publish("x"), publish("x")), core.EffectConfirmed)

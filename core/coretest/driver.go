@@ -28,7 +28,7 @@ type Driver struct {
 	rows    map[string][]byte
 	entries map[uint64][]byte // the log
 
-	Index uint64 // of the last entry
+	Index uint64 // Raft index of the last entry
 	Data  []byte // the last entry
 	Stamp int64  // of the next entry, Unix ms
 

@@ -116,7 +116,7 @@ func (d *Driver) sameReports(node uint64, all, got *core.Effects, watched bool) 
 		d.t.Fatalf("entry %d: node %d reports another node's event: %+v", d.Index, node, got.Events)
 	}
 	sameTap := func(a, b core.Tap) bool {
-		b.Index = b.Index-replicaAhead
+		b.Index = b.Index - replicaAhead
 		b.Content = d.movedContent(b.Content)
 		return equivalent(a, b)
 	}

@@ -9,7 +9,7 @@ import (
 
 // The fast path must decode even damaged bytes exactly like the general coder, or replicas could
 // diverge.
-func TestThePlainFormOfAPublishIsTheCodersOwn(t *testing.T) {
+func TestTheFastPublishDecoderAgreesWithTheGeneralOne(t *testing.T) {
 	rng, plain := rand.New(rand.NewPCG(1, 2)), 0
 	number := func() uint64 { return rng.Uint64() >> rng.IntN(65) }
 	for range 50_000 {

@@ -20,9 +20,9 @@ const (
 	CopyClosing             // it ignores its clients, which still receive their last confirms
 	CopyPaused              // it has no clients, and no timer runs
 	CopyRetired             // it is paused and hidden, because another copy has taken over
-	CopyArriving            // it is hidden and incomplete
-	CopyArrived             // it is hidden and complete
-	CopyDiscarded           // it is being deleted
+	CopyArriving            // the new copy is hidden and incomplete
+	CopyArrived             // the new copy is hidden and complete
+	CopyDiscarded           // the copy is being deleted
 )
 
 // CopyKey names one copy of the vhost with an ID. Copy is the number of the move that made the

@@ -53,7 +53,7 @@ func TestWhatRegexpKnowsItMatches(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoPatternIsRefusedByWhatTheUserWrote(t *testing.T) {
+func TestErrorsQuoteTheUsersOwnPattern(t *testing.T) {
 	for text, want := range map[string]string{
 		`(`:         "missing closing )",
 		`(?!a`:      "missing closing )",

@@ -118,10 +118,10 @@ var operations = map[string]operation{
 	"<=": notMore,
 	">":  ordered(func(order int) bool { return order > 0 }),
 	">=": notLess,
-	"+":  reckoned(func(a, b int64) any { return a + b }, func(a, b float64) float64 { return a + b }),
-	"-":  reckoned(func(a, b int64) any { return a - b }, func(a, b float64) float64 { return a - b }),
-	"*":  reckoned(func(a, b int64) any { return a * b }, func(a, b float64) float64 { return a * b }),
-	"/":  reckoned(quotient, func(a, b float64) float64 { return a / b }),
+	"+":  arithmetic(func(a, b int64) any { return a + b }, func(a, b float64) float64 { return a + b }),
+	"-":  arithmetic(func(a, b int64) any { return a - b }, func(a, b float64) float64 { return a - b }),
+	"*":  arithmetic(func(a, b int64) any { return a * b }, func(a, b float64) float64 { return a * b }),
+	"/":  arithmetic(quotient, func(a, b float64) float64 { return a / b }),
 }
 
 func quotient(a, b int64) any {
@@ -231,7 +231,7 @@ func ordered(is func(order int) bool) operation {
 	}
 }
 
-func reckoned(whole func(a, b int64) any, broken func(a, b float64) float64) operation {
+func arithmetic(whole func(a, b int64) any, broken func(a, b float64) float64) operation {
 	return func(a, b any) any {
 		x, isX := a.(int64)
 		y, isY := b.(int64)

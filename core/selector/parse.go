@@ -17,7 +17,7 @@ const (
 // Selector is a parsed condition on a message's fields.
 type Selector struct {
 	root   node
-	length int // of its text
+	length int // length of the source text
 }
 
 // parser is a recursive descent parser. Each method parses the construct that it is named after,

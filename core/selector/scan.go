@@ -21,7 +21,7 @@ const (
 type token struct {
 	kind
 	text  string
-	value any // of a literal
+	value any // set for a literal
 	at    int // byte offset in the selector
 }
 

@@ -10,7 +10,7 @@ import (
 
 // A newer Pebble must not write directories that the previous release cannot open. The first
 // release wrote format 24. Read the comment on the constant format before changing the number.
-func TestPebblesFormatIsRaisedByUsAlone(t *testing.T) {
+func TestPebblesFormatIsPinned(t *testing.T) {
 	const released = 24
 	r := newRig(t, vfs.NewMem(), 1)
 	r.random(10, 10)

@@ -151,7 +151,7 @@ func TestASnapshotOfANewerFormatIsRefusedWithWhatReadsIt(t *testing.T) {
 	}
 }
 
-func TestSnapshotOfWellSummedNonsenseIsRefused(t *testing.T) {
+func TestAnInvalidSnapshotWithAValidChecksumIsRefused(t *testing.T) {
 	key, value := []byte{0, 1}, make([]byte, 20)
 	binary.BigEndian.PutUint32(value[8:], 3)
 	row := append(append([]byte{0, 0, 0, 2}, key...), value...)

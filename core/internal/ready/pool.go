@@ -15,7 +15,7 @@ const pooledMax = 256
 type Ref struct {
 	Number uint64 // vhost-wide message number; never 0
 	Loc    uint64 // a message.Loc: where the record lies on this node
-	Size   uint32 // of the record, in bytes
+	Size   uint32 // the record's size in bytes
 	Flags  uint32 // defined by package core
 }
 

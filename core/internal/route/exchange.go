@@ -25,7 +25,7 @@ type binding struct {
 // bucket holds bindings that match together, in no particular order (results are sorted).
 type bucket struct {
 	list   []*binding
-	weight int    // of all its bindings
+	weight int    // the sum of the bindings' weights
 	round  uint64 // the last walk that followed it
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-func TestAWayHasAllThatAMessageComesBy(t *testing.T) {
+func TestExplainListsTheCompleteRoute(t *testing.T) {
 	r := New()
 	r.Declare("in", Topic)
 	r.Declare("copies", Fanout)

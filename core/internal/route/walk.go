@@ -19,7 +19,7 @@ type walk struct {
 	kinds     uint8  // of a restricted message, or 0
 	held      []string
 	seed      uint64
-	steps     int // of the last run
+	steps     int // the work of the last run
 	limit     int // the maximum steps of a run
 	exchanges map[string]*exchange
 	way       *Way // records the route for Explain; nil otherwise

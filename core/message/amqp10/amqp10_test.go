@@ -73,7 +73,7 @@ func section(s Section, value any) []byte { return AppendSection(nil, s, value) 
 
 func join(parts ...[]byte) []byte { return bytes.Join(parts, nil) }
 
-func TestTheHeadOfAMessageIsTold(t *testing.T) {
+func TestParseHeadFindsTheSectionsBeforeTheBody(t *testing.T) {
 	header := section(SectionHeader, List{true})
 	properties := section(SectionProperties, List{"id"})
 	annotations := section(SectionMessageAnnotations, Map{{Symbol("x-a"), "b"}})

@@ -103,7 +103,7 @@ func TestTheNewestIsFetchedFirst(t *testing.T) {
 	}
 }
 
-func TestDamageAndGapsAreMended(t *testing.T) {
+func TestDamageAndGapsAreRepaired(t *testing.T) {
 	from := source(t, 3000)
 	for name, break_ := range map[string]func(t *testing.T, r *rig){
 		"a byte":          func(t *testing.T, r *rig) { flip(t, r, 700, 9000) },
@@ -213,7 +213,7 @@ func TestOneDamagedBlockIsLackingAndNothingElse(t *testing.T) {
 	}
 }
 
-func TestWhoReadsFromATimeOnGetsWhatItsNodeLacks(t *testing.T) {
+func TestReadingFromATimestampFetchesMissingMessages(t *testing.T) {
 	from := source(t, 3000)
 	r := newRig(t)
 	r.wanted = func() {}
@@ -282,7 +282,7 @@ func (r *rig) copyWhole(to *rig, next uint64) error {
 	return r.set.Whole(1, 0, next, func(blocks []byte, begins bool) error { return to.set.Take(1, blocks, begins) })
 }
 
-func TestASnapshotHasEachMessageOnceOrIsNone(t *testing.T) {
+func TestASnapshotHasEachMessageOnceOrFails(t *testing.T) {
 	r, to := newRig(t), newRig(t)
 	for i := range uint64(10) {
 		r.add(1, i, 1, false)
@@ -306,7 +306,7 @@ func TestASnapshotHasEachMessageOnceOrIsNone(t *testing.T) {
 	}
 }
 
-func TestAReaderIsToldWhatNobodyHas(t *testing.T) {
+func TestAReaderGetsAnErrorForLostMessages(t *testing.T) {
 	r := newRig(t)
 	r.wanted = func() {}
 	r.set = New(r.fs, "data/streams", r.wanted)

@@ -240,7 +240,7 @@ func TestFilesThatAreFullDoNotStayOpen(t *testing.T) {
 	}
 }
 
-func TestDamageIsTold(t *testing.T) {
+func TestDamageIsReported(t *testing.T) {
 	r := newRig(t)
 	for i := range uint64(1000) {
 		r.add(1, i, int64(i), false)
