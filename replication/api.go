@@ -91,6 +91,10 @@ type Options struct {
 	// Answer handles the requests that other nodes send with Ask. If it is nil, they get no response.
 	// It is called concurrently, and may keep question.
 	Answer func(peer uint64, question []byte) []byte
+
+	// Opened is called once the groups are open, before they run and before any peer is admitted. It
+	// may be nil.
+	Opened func(*Node)
 	// Summary returns a few bytes about a group's state, which nodes without a replica get from
 	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
 	// goroutine after each run of entries, and must not change the bytes later. May be nil.

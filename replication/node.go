@@ -142,6 +142,9 @@ func (n *Node) open() error {
 	if err := n.loadFault(); err != nil {
 		return fmt.Errorf("read %s: %w", n.faultPath(), err)
 	}
+	if n.opts.Opened != nil {
+		n.opts.Opened(n)
+	}
 	close(n.opened)
 	return nil
 }

@@ -47,7 +47,7 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	}
 	for _, s := range n.groups.Statuses() {
 		if was := s.Addresses[n.cfg.NodeID]; was != want && slices.Equal(s.Voters, []uint64{n.cfg.NodeID}) {
-			if err := n.raft.Readdress(ctx, want); err == nil {
+			if err := n.groups.Node().Readdress(ctx, want); err == nil {
 				n.log.Info("corrected this node's recorded peer address", "from", was, "to", want)
 			} else if ctx.Err() == nil {
 				n.log.Warn("cannot correct this node's recorded peer address", "recorded", was, "error", err)

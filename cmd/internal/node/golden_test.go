@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
+	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
 // The files of a data folder beside the log and the store. The first one's format is the folder's.
@@ -24,4 +25,15 @@ func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 		now.WriteString(x.file + " " + golden.Fields(x.v))
 	}
 	golden.Check(t, "testdata/files.golden", now.String())
+}
+
+// Nodes of different releases call each other. Package groups pins the bodies of fetch and query.
+func TestRequestsBetweenNodesKeepTheirBytes(t *testing.T) {
+	nodetest.Simulate(t, func(t *testing.T) {
+		var now strings.Builder
+		for _, request := range serving(t, settings(t, 1)).groups.Peers().Examples(func(q any) { golden.Fields(q) }) {
+			fmt.Fprintf(&now, "%+q\n", request)
+		}
+		golden.Check(t, "testdata/requests.golden", now.String())
+	})
 }

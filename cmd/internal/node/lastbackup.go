@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/replication/durable"
@@ -17,11 +18,8 @@ import (
 
 const (
 	lastBackupFile = "last-backup.json"
-	wantLastBackup = "last-backup"
-	// lastBackupShare is how often nodes compare their records without a change, and
-	// lastBackupTimeout how long one may take to answer.
-	lastBackupShare   = 10 * time.Second
-	lastBackupTimeout = 2 * time.Second
+	// lastBackupShare is how often nodes compare their records without a change.
+	lastBackupShare = 10 * time.Second
 )
 
 // lastBackup is the newest moment that a backup of this cluster is known to contain. A backup
@@ -35,10 +33,16 @@ type lastBackup struct {
 	changed chan struct{} // wakes Run
 }
 
-// backupRecord is the content of the file, and the question and answer between nodes.
-type backupRecord struct {
-	Want  string `json:"want,omitempty"`
+// savedRecord is the content of the file, and the response to another node. Earlier releases ignore
+// a response without Want.
+type savedRecord struct {
+	Want  string `json:"want"`
 	Until int64  `json:"until"`
+}
+
+// backupRecord is the request to another node.
+type backupRecord struct {
+	Until int64 `json:"until"`
 }
 
 // note records a moment unless a later one is known. The future counts as now.
@@ -63,20 +67,15 @@ func (l *lastBackup) age() *float64 {
 	return new(max(0, time.Since(time.UnixMilli(until)).Seconds()))
 }
 
-// answer exchanges records with another node, and reports whether it asked for that.
-func (l *lastBackup) answer(question []byte) (answer []byte, about bool) {
-	var theirs backupRecord
-	if json.Unmarshal(question, &theirs) != nil || theirs.Want != wantLastBackup {
-		return nil, false
-	}
+var lastBackupMethod = peer.Method[backupRecord, savedRecord]{Name: "last-backup"}
+
+// exchange takes another node's record, and returns that of this node.
+func (l *lastBackup) exchange(theirs backupRecord) savedRecord {
 	l.note(theirs.Until)
-	return l.record(), true
+	return l.record()
 }
 
-func (l *lastBackup) record() []byte {
-	b, _ := json.Marshal(backupRecord{wantLastBackup, l.until.Load()}) // it cannot fail
-	return b
-}
+func (l *lastBackup) record() savedRecord { return savedRecord{lastBackupMethod.Name, l.until.Load()} }
 
 // load reads the saved record. A damaged file does not stop the node.
 func (l *lastBackup) load() {
@@ -101,25 +100,18 @@ func (l *lastBackup) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 		if until := l.until.Load(); until != saved {
-			if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), l.record()); err != nil {
+			text, _ := json.Marshal(l.record()) // a string and a number cannot fail
+			if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), text); err != nil {
 				l.log.Warn("the time of the last backup cannot be saved", "error", err)
 			} else {
 				saved = until
 			}
 		}
-		for _, peer := range l.groups.Members() {
-			if peer != l.groups.Self() && saved != 0 && ctx.Err() == nil {
-				l.tell(ctx, peer)
+		if saved != 0 {
+			records, _ := lastBackupMethod.CallAll(ctx, l.groups.Peers(), l.groups.Members(), backupRecord{l.until.Load()})
+			for _, theirs := range records {
+				l.note(theirs.Until)
 			}
 		}
-	}
-}
-
-// tell sends the record to a node. One that does not answer gets it in the next round.
-func (l *lastBackup) tell(ctx context.Context, peer uint64) {
-	ctx, cancel := context.WithTimeout(ctx, lastBackupTimeout)
-	defer cancel()
-	if answer, err := l.groups.Node().Ask(ctx, peer, l.record()); err == nil {
-		l.answer(answer)
 	}
 }

@@ -24,7 +24,7 @@ func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
 	c.LinkFenceTokenFile = site.LinkFenceTokenFile
 	c.LinkSource, c.LinkTokenFile = site.LinkSource, site.LinkTokenFile
 	succeed(t, member.mover.SetBalance(t.Context(), false))
-	succeed(t, member.raft.Change(t.Context(), groups.System, replication.Add, id, c.Peer))
+	succeed(t, member.groups.Node().Change(t.Context(), groups.System, replication.Add, id, c.Peer))
 	n := start(t, c)
 	ready(t, n)
 	return n
@@ -141,7 +141,7 @@ func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) 
 			return strings.Contains(text, "waiting for standby-")
 		})
 		for _, n := range []*Node{old, next} {
-			if holds := n.raft.Holds(); len(holds) != 1 || !holds[0].Holding {
+			if holds := n.groups.Node().Holds(); len(holds) != 1 || !holds[0].Holding {
 				t.Errorf("%s: %+v", n.Name(), holds)
 			}
 		}

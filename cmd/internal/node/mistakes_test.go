@@ -38,7 +38,7 @@ func TestALeaderWhoseClockIsADayAheadExpiresNothingWhenAllNodesStart(t *testing.
 		}
 		ready(t, nodes...)
 		for _, g := range nodes[0].groups.All() {
-			eventually(t, "node 1 leads", func() bool { return nodes[0].raft.TransferLeader(t.Context(), g, 1) == nil })
+			eventually(t, "node 1 leads", func() bool { return nodes[0].groups.Node().TransferLeader(t.Context(), g, 1) == nil })
 		}
 		send(t, dial(t, nodes[0]), "work", "stamped by node 1")
 		if !slices.ContainsFunc(queuesOf(nodes[0], "/"), func(q api.Queue) bool { return q.Name == "hourly" }) {

@@ -28,7 +28,7 @@ func joinWithSettings(t *testing.T, member *Node, c config.Config) *Node {
 	t.Helper()
 	c.Join = "http://" + address(member, protocolHTTP)
 	succeeds(t, member.mover.SetBalance(t.Context(), false))
-	if err := member.raft.Change(t.Context(), 0, replication.Add, c.NodeID, c.Peer); err != nil {
+	if err := member.groups.Node().Change(t.Context(), 0, replication.Add, c.NodeID, c.Peer); err != nil {
 		t.Fatal(err)
 	}
 	n := start(t, c)
@@ -41,16 +41,16 @@ func moveReplica(t *testing.T, group uint64, from, to *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
-	err := to.raft.Change(ctx, 0, replication.Promote, to.cfg.NodeID, "") // or the mover empties it again
+	err := to.groups.Node().Change(ctx, 0, replication.Promote, to.cfg.NodeID, "") // or the mover empties it again
 	if err == nil {
-		err = to.raft.AddReplica(ctx, group)
+		err = to.groups.Node().AddReplica(ctx, group)
 	}
 	if err == nil {
-		err = to.raft.SwapVoters(ctx, group, to.cfg.NodeID, from.cfg.NodeID)
+		err = to.groups.Node().SwapVoters(ctx, group, to.cfg.NodeID, from.cfg.NodeID)
 	}
 	if err == nil {
 		eventually(t, "the new replica has the streams", func() bool { return to.streams.copied(ctx, group, from.cfg.NodeID) == nil })
-		err = to.raft.RetireReplica(ctx, group, from.cfg.NodeID)
+		err = to.groups.Node().RetireReplica(ctx, group, from.cfg.NodeID)
 	}
 	if err != nil {
 		t.Fatalf("moving group %d from %s to %s: %v", group, from.Name(), to.Name(), err)

@@ -111,7 +111,6 @@ type Node struct {
 	dir    *datadir.Dir
 	groups *groups.Set
 	store  *store.DB
-	raft   *replication.Node
 	broker *session.Broker
 
 	lookups lookups
@@ -262,12 +261,11 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.startRaft(n.cfg.Peer); err != nil {
 		return err
 	}
-	n.management.Begin(n.raft)
 	work, stop := context.WithCancel(context.Background())
 	n.stop = stop
 	if err := errors.Join(n.site.Start(work), n.serveAdmin()); err != nil {
 		stop()
-		return errors.Join(err, n.raft.Stop(ctx))
+		return errors.Join(err, n.groups.Node().Stop(ctx))
 	}
 	n.runTasks(work)
 	return nil
@@ -407,7 +405,8 @@ func (n *Node) startRaft(listen string) error {
 		machines[r.ID] = r.State
 	}
 	n.mover.Load()
-	n.raft, err = replication.Start(replication.Options{
+	_, err = replication.Start(replication.Options{
+		Opened:  n.groups.Attach,
 		NodeID:  n.cfg.NodeID,
 		Dir:     n.dir.Path(datadir.LogDir),
 		FS:      n.dir.FS(),
@@ -439,39 +438,12 @@ func (n *Node) startRaft(listen string) error {
 		Boot:   n.o.Boot,
 
 		Summary: n.groups.Summarize,
-		Answer: func(from uint64, question []byte) []byte {
-			if answer, about := n.groups.AnswerQuery(question); about {
-				return answer
-			}
-			if answer, about := n.groups.Answer(question); about {
-				return answer
-			}
-			if answer, about := n.site.Failover().AnswerPeer(from, question); about {
-				return answer
-			}
-			if answer, about := n.mover.Answer(question); about {
-				return answer
-			}
-			if answer, about := n.streams.answer(question); about {
-				return answer
-			}
-			if answer, about := n.backedUp.answer(question); about {
-				return answer
-			}
-			if answer, about := n.rejoin.Answer(question); about {
-				return answer
-			}
-			return n.management.Answer(question)
-		},
+		Answer:  n.groups.Peers().Answer,
 	})
 	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
 		return occupied("peer", at)
 	}
-	if err != nil {
-		return err
-	}
-	n.groups.Attach(n.raft)
-	return nil
+	return err
 }
 
 func (n *Node) peerTLS() (*tls.Config, error) {
@@ -528,7 +500,7 @@ func (n *Node) Ready() error {
 	if !n.formed.Load() || n.bootstrapping.Load() {
 		return errForming
 	}
-	if full, why := n.raft.ReadOnly(); full {
+	if full, why := n.groups.Node().ReadOnly(); full {
 		return errors.New(why)
 	}
 	if n.loader.pending.Load() != nil {

@@ -339,7 +339,7 @@ func TestADrainMovesLeadershipBeforeClientsAreClosed(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		for _, group := range nodes[0].groups.All() {
-			if err := nodes[0].raft.TransferLeader(ctx, group, 1); err != nil {
+			if err := nodes[0].groups.Node().TransferLeader(ctx, group, 1); err != nil {
 				t.Fatal(err)
 			}
 		}

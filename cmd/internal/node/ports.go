@@ -75,7 +75,7 @@ func occupied(flag string, err error) error {
 
 // clientsMax is how many clients may be connected: what the limit of open files leaves beside the
 // log, the store and other ports.
-func (n *Node) clientsMax() int { return n.shares.Clients(n.raft.Stats().Segments) }
+func (n *Node) clientsMax() int { return n.shares.Clients(n.groups.Node().Stats().Segments) }
 
 // These bound what a slow or silent caller can hold.
 const (
@@ -138,7 +138,7 @@ func (c complaints) Write(line []byte) (int, error) {
 }
 
 // LogReads returns the number of reads from the log's files so far. The node must have started.
-func (n *Node) LogReads() uint64 { return n.raft.LogReads() }
+func (n *Node) LogReads() uint64 { return n.groups.Node().LogReads() }
 
 // Listeners are the open ports.
 func (n *Node) Listeners() []api.Listener {

@@ -145,7 +145,7 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 			n := provoke(t)
 			eventually(t, "it is seen", func() bool { // as the node tells the others: people are told of some only after a minute or a week
 				var seen health.Report
-				succeed(t, json.Unmarshal(n.management.Answer([]byte(`{"want":"health"}`)), &seen))
+				succeed(t, json.Unmarshal(n.groups.Peers().Answer(0, []byte(`{"want":"health"}`)), &seen))
 				return slices.ContainsFunc(seen.Findings, func(p api.Problem) bool { return p.ID == id && p.Why != "" && p.Remedy != "" })
 			})
 		})

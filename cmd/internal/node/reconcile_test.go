@@ -126,7 +126,7 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 		held, _ := heldFirst(old.groups)
 		return hasUsers(old.groups) && held.ID == id
 	})
-	if err := old.raft.Stop(ctx); err != nil {
+	if err := old.groups.Node().Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
 	if err := old.release(); err != nil {

@@ -109,7 +109,7 @@ func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err erro
 	r.ClusterID = uuid.NewString()
 	err = n.renew(ctx, r.ClusterID)
 	r.Groups = n.groups.Statuses()
-	if err = errors.Join(err, n.raft.Stop(ctx)); err != nil {
+	if err = errors.Join(err, n.groups.Node().Stop(ctx)); err != nil {
 		return r, err
 	}
 	return r, n.dir.ReplaceClusterID(r.ClusterID)

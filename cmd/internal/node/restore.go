@@ -51,7 +51,7 @@ func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restor
 	r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, record, past)
 	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
 	defer cancel()
-	if err = errors.Join(err, n.raft.Stop(stop)); err != nil {
+	if err = errors.Join(err, n.groups.Node().Stop(stop)); err != nil {
 		return r, err
 	}
 	if err := n.dir.SetGroups(len(n.groups.Data())); err != nil {

@@ -28,7 +28,7 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 		if r := standby.site.Link(); r.Role != "standby" || len(standby.groups.All()) != len(source.groups.All()) {
 			t.Errorf("%+v", r)
 		}
-		if readers := source.raft.Holds(); len(readers) != 1 || readers[0].Name != readerName(standby.ClusterID()) {
+		if readers := source.groups.Node().Holds(); len(readers) != 1 || readers[0].Name != readerName(standby.ClusterID()) {
 			t.Errorf("holds %+v", readers)
 		}
 		stop(t, standby)

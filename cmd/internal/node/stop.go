@@ -12,13 +12,13 @@ import (
 func (n *Node) Stop(ctx context.Context) error {
 	n.draining.Store(true)
 	n.log.Info("stopping", "clients", n.clients.Open())
-	n.raft.HandOver(ctx)
+	n.groups.Node().HandOver(ctx)
 	n.closeClients(ctx)
 	n.reports.flush(ctx)
 	done := make(chan error, 1)
 	go func() {
 		n.levels.record()
-		err := n.raft.Stop(ctx)
+		err := n.groups.Node().Stop(ctx)
 		n.stop()
 		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())
 		n.background.Wait()

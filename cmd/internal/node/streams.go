@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
 
@@ -31,7 +31,6 @@ var unreadable = []byte("unreadable")
 // streamQuestion requests messages of a stream from another node. The response has them in the
 // format of its files, and is empty if that node is missing them too.
 type streamQuestion struct {
-	Want   string `json:"want"` // wantStream
 	Group  uint64 `json:"group"`
 	Stream uint64 `json:"stream"`
 	From   uint64 `json:"from"`
@@ -39,7 +38,7 @@ type streamQuestion struct {
 	Newest bool   `json:"newest,omitempty"`
 }
 
-const wantStream = "stream"
+var streamMethod = peer.Method[streamQuestion, []byte]{Name: "stream", Timeout: streamTimeout}
 
 // streamFetcher copies missing messages of streams from other nodes, and serves their requests.
 type streamFetcher struct {
@@ -48,24 +47,20 @@ type streamFetcher struct {
 	woken  chan struct{}
 }
 
-// answer responds to a streamQuestion, and reports whether text was one.
-func (f *streamFetcher) answer(text []byte) (answer []byte, about bool) {
-	var q streamQuestion
-	if json.Unmarshal(text, &q) != nil || q.Want != wantStream {
-		return nil, false
-	}
+// answer returns the stream messages that another node has requested.
+func (f *streamFetcher) answer(q streamQuestion) []byte {
 	g, ok := f.groups.Local(q.Group)
 	if !ok {
-		return nil, true
+		return nil
 	}
 	answer, err := g.State.Files().Copy(q.Stream, q.From, q.To, q.Newest, streamPart)
 	if err != nil {
 		f.log.Warn("cannot read stream messages that another node requested", "group", q.Group, "error", err)
 		if len(answer) == 0 {
-			return unreadable, true
+			return unreadable
 		}
 	}
-	return answer, true
+	return answer
 }
 
 // kindComplete asks a replica whether it has all messages of its streams. The response is empty.
@@ -142,26 +137,16 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 		return false
 	}
 	files := group.State.Files()
-	question, err := json.Marshal(streamQuestion{
-		Want:   wantStream,
-		Group:  group.ID,
-		Stream: l.Stream,
-		From:   l.From,
-		To:     l.To,
-		Newest: !l.Wanted,
-	})
-	if err != nil {
-		return false
-	}
+	question := streamQuestion{Group: group.ID, Stream: l.Stream, From: l.From, To: l.To, Newest: !l.Wanted}
 	silent := false
 	status := f.groups.Status(group.ID)
-	for _, peer := range slices.Concat(status.Voters, status.Learners) {
-		if peer == f.groups.Self() {
+	for _, id := range slices.Concat(status.Voters, status.Learners) {
+		if id == f.groups.Self() {
 			continue
 		}
-		answer, err := f.ask(ctx, peer, question)
+		answer, err := streamMethod.Call(ctx, f.groups.Peers(), id, question)
 		if err != nil {
-			f.log.Debug("a node did not answer a request for stream messages", "node", peer, "error", err)
+			f.log.Debug("a node did not answer a request for stream messages", "node", id, "error", err)
 			silent = true
 			continue
 		}
@@ -169,7 +154,7 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 			continue
 		}
 		if err := files.Fill(l.Stream, answer); err != nil {
-			f.log.Warn("cannot store stream messages from another node", "node", peer, "error", err)
+			f.log.Warn("cannot store stream messages from another node", "node", id, "error", err)
 			silent = true
 			continue
 		}
@@ -180,12 +165,6 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 		files.Lost(l)
 	}
 	return !silent
-}
-
-func (f *streamFetcher) ask(ctx context.Context, peer uint64, question []byte) ([]byte, error) {
-	ctx, stop := context.WithTimeout(ctx, streamTimeout)
-	defer stop()
-	return f.groups.Node().Ask(ctx, peer, question)
 }
 
 // nextGap returns the most urgent gap.

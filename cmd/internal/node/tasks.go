@@ -46,6 +46,8 @@ func (n *Node) newTasks() {
 			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
 		},
 	}
+	lastBackupMethod.Serve(set.Peers(), n.backedUp.exchange)
+	streamMethod.Serve(set.Peers(), n.streams.answer)
 	n.pulls = pull.New(pull.Options{
 		Groups: set, Logger: log, Pulled: n.metrics.Pulled, Failed: n.metrics.PullFailed,
 		AwaitStandby: func(ctx context.Context, group uint64, vhost string) error { return n.gate.Await(ctx, group, vhost) },

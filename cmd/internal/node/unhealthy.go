@@ -89,7 +89,7 @@ func (n *Node) servesInPart(since *time.Time) bool {
 // excluded returns the cause and the remedy if this node's data directory keeps it out of its
 // cluster.
 func (n *Node) excluded() error {
-	for _, f := range n.raft.Faults() {
+	for _, f := range n.groups.Node().Faults() {
 		if f.Node == n.cfg.NodeID {
 			return f
 		}

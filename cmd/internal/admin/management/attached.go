@@ -10,7 +10,7 @@ type SessionRef struct {
 
 // Attached asks a node which of the sessions are attached to it.
 func (c *Cluster) Attached(ctx context.Context, node uint64, sessions []SessionRef) ([]bool, error) {
-	return askNode[[]bool](ctx, c, node, question{Want: "attached", Sessions: sessions})
+	return attachedMethod.Call(ctx, c.groups.Peers(), node, attachedRequest{Sessions: sessions})
 }
 
 // attachedHere says of each of the sessions whether it is attached to this node.

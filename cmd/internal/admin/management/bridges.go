@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 )
@@ -111,7 +112,7 @@ func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 // Two nodes report a shovel while it moves.
 func (c *Cluster) reportedShovels(ctx context.Context) map[[2]string]api.Shovel {
 	newest := map[[2]string]api.Shovel{}
-	for _, list := range askAll[[]api.Shovel](ctx, c, question{Want: "shovels"}) {
+	for _, list := range askAll(ctx, c, shovelsMethod, peer.None{}) {
 		for _, x := range list {
 			if key := [2]string{x.Vhost, x.Name}; x.Timestamp > newest[key].Timestamp {
 				newest[key] = x
@@ -169,7 +170,7 @@ func (c *Cluster) FederationLinks(ctx context.Context, vhost string) []api.Feder
 	}) {
 		return rows
 	}
-	for _, list := range askAll[[]api.FederationLink](ctx, c, question{Want: "federation-links"}) {
+	for _, list := range askAll(ctx, c, linksMethod, peer.None{}) {
 		for _, x := range list {
 			if vhost == "" || x.Vhost == vhost {
 				rows = append(rows, x)
@@ -217,7 +218,7 @@ func (c *Cluster) ownFederationLinks() []api.FederationLink {
 
 // RestartBridge implements admin.Bridges.
 func (c *Cluster) RestartBridge(ctx context.Context, component, vhost, name string) error {
-	for _, here := range askAll[bool](ctx, c, question{Want: "restart-bridge", Vhost: vhost, Component: component, Name: name}) {
+	for _, here := range askAll(ctx, c, restartMethod, restartRequest{Vhost: vhost, Component: component, Name: name}) {
 		if here {
 			return nil
 		}

@@ -14,7 +14,8 @@ const (
 func (c *Cluster) estimateClocks(ctx context.Context) {
 	estimated := map[uint64]time.Time{}
 	for {
-		clocks, pause := c.raft.Clocks(), time.Second
+		clocks := c.groups.Node().Clocks()
+		pause := time.Second
 		for _, id := range c.groups.Members() {
 			if clock, known := clocks[id]; known && (!clock.Estimated || time.Since(estimated[id]) < estimateEvery) {
 				continue
@@ -36,13 +37,11 @@ func (c *Cluster) estimateClocks(ctx context.Context) {
 // estimateClock derives a node's clock from its newest history sample, which every release dates
 // by its wall clock. It reports whether there was a sample.
 func (c *Cluster) estimateClock(ctx context.Context, id uint64) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	samples, err := askNode[[][]float64](ctx, c, id, question{Want: "history"})
+	samples, err := historyMethod.Call(ctx, c.groups.Peers(), id, historyRequest{})
 	if err != nil || len(samples) == 0 || len(samples[len(samples)-1]) == 0 {
 		return false
 	}
-	c.raft.EstimateClock(id, estimate(time.UnixMilli(int64(samples[len(samples)-1][0])), time.Now()))
+	c.groups.Node().EstimateClock(id, estimate(time.UnixMilli(int64(samples[len(samples)-1][0])), time.Now()))
 	return true
 }
 

@@ -35,7 +35,7 @@ func (c *Cluster) Cluster() api.Cluster {
 	if !service.Ready {
 		about.Reason = service.Reason
 	}
-	if full, why := c.raft.ReadOnly(); full {
+	if full, why := c.groups.Node().ReadOnly(); full {
 		about.ReadOnly = why
 	}
 	alarms := c.memberAlarms()
@@ -134,7 +134,9 @@ func (c *Cluster) RemoveMember(ctx context.Context, by string, id uint64, force 
 // TransferLeader makes a node the leader of a group.
 func (c *Cluster) TransferLeader(ctx context.Context, by string, group, id uint64) error {
 	text := fmt.Sprintf("group: %d, to: %d", group, id)
-	return c.place(ctx, by, "leader_transferred", text, func(ctx context.Context) error { return c.raft.TransferLeader(ctx, group, id) })
+	return c.place(ctx, by, "leader_transferred", text, func(ctx context.Context) error {
+		return c.groups.Node().TransferLeader(ctx, group, id)
+	})
 }
 
 // change bounds a change in time and classes its error: not now (unavailable) or not at all

@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontable"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -55,7 +56,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 // Connections lists the clients of all nodes that answer, by name.
 func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 	rows := []api.Connection{}
-	for _, own := range askAll[[]api.Connection](ctx, c, question{Want: "connections"}) {
+	for _, own := range askAll(ctx, c, connectionsMethod, peer.None{}) {
 		rows = append(rows, own...)
 	}
 	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
@@ -75,7 +76,7 @@ func (c *Cluster) secured(port int) bool {
 // CloseConnection closes a client's connection with 320, at whatever node it is; false if there is
 // none of that name.
 func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
-	answers := askAll[bool](ctx, c, question{Want: "close", Name: name, Reason: reason})
+	answers := askAll(ctx, c, closeMethod, closeRequest{Name: name, Reason: reason})
 	for _, closed := range answers {
 		if closed {
 			return true, nil
@@ -94,7 +95,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reaso
 			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
 		}
 	}
-	return c.heardAll(len(askAll[bool](ctx, c, question{Want: "close-user", Name: user, Principal: principal, Reason: reason})))
+	return c.heardAll(len(askAll(ctx, c, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
 }
 
 func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
@@ -107,7 +108,7 @@ func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason s
 }
 
 // closeOwnConnectionsOf is CloseConnectionsOf for this node's clients.
-func (c *Cluster) closeOwnConnectionsOf(q question) bool {
+func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 	if q.Principal == "" {
 		c.clients.CloseConnectionsOf(q.Name, q.Reason)
 	} else {
@@ -127,7 +128,7 @@ func (c *Cluster) heardAll(answers int) error {
 // ConnectionsByUser counts the clients of all nodes that answer.
 func (c *Cluster) ConnectionsByUser(ctx context.Context) map[string]int {
 	users := map[string]int{}
-	for _, own := range askAll[map[string]int](ctx, c, question{Want: "users"}) {
+	for _, own := range askAll(ctx, c, usersMethod, peer.None{}) {
 		for user, connections := range own {
 			users[user] += connections
 		}

@@ -36,7 +36,7 @@ func (c *Cluster) controlGroup(
 	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
 		return err
 	}
-	if full, why := c.raft.ReadOnly(); full {
+	if full, why := c.groups.Node().ReadOnly(); full {
 		return api.Unavailable{Err: errors.New(why)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)

@@ -1,14 +1,14 @@
 package management
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 )
 
 // countTimeout is how long a node may take to count its files.
@@ -25,45 +25,28 @@ type Encryption interface {
 
 // Encryption returns the state of every member's files.
 func (c *Cluster) Encryption(ctx context.Context) api.Encryption {
-	return c.askEncryption(ctx, "encryption")
+	return c.askEncryption(ctx, encryptionMethod)
 }
 
 // BeginRewrite starts the rewrite of outdated files on every member that answers.
 func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
 	c.Record(ctx, by, "encryption_rewrite")
-	return c.askEncryption(ctx, "encryption-rewrite")
+	return c.askEncryption(ctx, rewriteMethod)
 }
 
 // askEncryption lists members that do not answer too: their keys must not be taken for unneeded.
-func (c *Cluster) askEncryption(ctx context.Context, want string) api.Encryption {
-	ctx, cancel := context.WithTimeout(ctx, countTimeout)
-	defer cancel()
-	system := c.groups.Status(groups.System)
+func (c *Cluster) askEncryption(ctx context.Context, m peer.Method[peer.None, api.NodeEncryption]) (all api.Encryption) {
+	ids := slices.Compact(slices.Sorted(slices.Values(append(c.groups.Members(), c.cfg.NodeID))))
 	running := c.running()
-	ids := slices.Concat(system.Voters, system.Learners, []uint64{c.cfg.NodeID})
-	slices.Sort(ids)
-	ids = slices.Compact(ids)
-	nodes := make([]api.NodeEncryption, len(ids))
-	var wait sync.WaitGroup
-	for i, id := range ids {
-		nodes[i] = api.NodeEncryption{
-			Node:  api.NodeName(id),
-			State: api.EncryptionUnknown,
-			Keys:  []api.EncryptionKey{},
-			Error: "it is not running",
+	asked := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return id != c.cfg.NodeID && !slices.Contains(running, id) })
+	responses, failed := m.CallAll(ctx, c.groups.Peers(), asked, peer.None{})
+	for _, id := range ids {
+		n, answered := responses[id]
+		if !answered {
+			n = api.NodeEncryption{Node: api.NodeName(id), State: api.EncryptionUnknown, Keys: []api.EncryptionKey{}}
+			n.Error = cmp.Or(failed[id], errors.New("it is not running")).Error()
 		}
-		if id != c.cfg.NodeID && !slices.Contains(running, id) {
-			continue
-		}
-		wait.Go(func() {
-			defer panics.Recover(c.log, panics.Request, nil)
-			if n, err := askNode[api.NodeEncryption](ctx, c, id, question{Want: want}); err == nil {
-				nodes[i] = n
-			} else {
-				nodes[i].Error = err.Error()
-			}
-		})
+		all.Nodes = append(all.Nodes, n)
 	}
-	wait.Wait()
-	return api.Encryption{Nodes: nodes}
+	return all
 }

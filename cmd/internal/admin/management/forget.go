@@ -17,7 +17,7 @@ func (c *Cluster) Forget(ctx context.Context, name string) error {
 			return api.Conflict{Err: fmt.Errorf("%s is connected: stop it first", name)}
 		}
 	}
-	answers := askAll[bool](ctx, c, question{Want: "forget", Name: name})
+	answers := askAll(ctx, c, forgetMethod, forgetRequest{Name: name})
 	for _, id := range c.groups.Members() {
 		if _, answered := answers[id]; !answered {
 			return api.Unavailable{Err: fmt.Errorf("%s is unreachable or runs an older release, and may still retain the log for %s: "+

@@ -50,7 +50,7 @@ func (c *Cluster) facts() *health.Facts {
 		Bridges: c.o.Bridges.Status(), LostMessages: c.lost(), BackupAgeMax: c.cfg.BackupAgeLimit(),
 		Work: map[uint64]core.Work{}, Limits: c.o.Limits.Reached(), Panics: panics.Recorded(c.log),
 	}
-	if full, why := c.raft.ReadOnly(); full {
+	if full, why := c.groups.Node().ReadOnly(); full {
 		f.ReadOnly = why
 	}
 	encryption := c.o.Encryption.Last()
@@ -94,13 +94,13 @@ func (c *Cluster) memberFacts() health.Cluster {
 	f.Fence = c.groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
 	f.Standby = f.Standby || c.groups.IsStandby() // a starting node may have been ready as a standby
 	faults := map[uint64]*health.Exclusion{}
-	for _, x := range c.raft.Faults() {
+	for _, x := range c.groups.Node().Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}
 	}
 	for i, id := range slices.Concat(system.Voters, system.Learners) {
 		m := health.Member{ID: id, Address: system.Addresses[id], Voter: i < len(system.Voters), Fault: faults[id]}
 		m.Zone, m.Proxy, m.Draining = c.o.Mover.Member(id)
-		m.Detour = c.raft.Detour(id) != 0
+		m.Detour = c.groups.Node().Detour(id) != 0
 		c.reports.fill(&m)
 		f.Members = append(f.Members, m)
 	}
@@ -109,7 +109,7 @@ func (c *Cluster) memberFacts() health.Cluster {
 
 func (c *Cluster) clocks() health.Clocks {
 	clocks := health.Clocks{Nodes: map[uint64]time.Duration{}}
-	for id, clock := range c.raft.Clocks() {
+	for id, clock := range c.groups.Node().Clocks() {
 		clocks.Nodes[id] = clock.Ahead
 	}
 	for _, g := range c.groups.All() {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -91,22 +91,21 @@ func (c *Cluster) updateContact(id uint64, x *contact) {
 
 // askReport returns a member's report. For an older release it makes one from two other answers.
 func (c *Cluster) askReport(id uint64) (*health.Report, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), askTimeout) // it also ends when the node stops
-	defer cancel()
-	report, err := askNode[*health.Report](ctx, c, id, question{Want: "health"})
-	if !errors.Is(err, errNoSuchQuestion) {
+	ctx := context.Background() // a call also ends when the node stops
+	report, err := healthMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
+	if !errors.Is(err, peer.ErrUnknownMethod) {
 		return report, err
 	}
-	row, err := askNode[api.Node](ctx, c, id, question{Want: "node"})
+	row, err := nodeMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
 	if err != nil {
 		return nil, err
 	}
-	findings, err := askNode[[]api.Problem](ctx, c, id, question{Want: "problems"})
-	if err != nil && !errors.Is(err, errNoSuchQuestion) {
+	findings, err := problemsMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
+	if err != nil && !errors.Is(err, peer.ErrUnknownMethod) {
 		return nil, err
 	}
 	return &health.Report{
-		At:       time.Now().Add(c.raft.Clocks()[id].Ahead).UnixMilli(),
+		At:       time.Now().Add(c.groups.Node().Clocks()[id].Ahead).UnixMilli(),
 		Version:  row.Version(),
 		NotReady: row.NotReady,
 		Findings: findings,

@@ -50,7 +50,7 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 	}
 	if h.gap || hadGap {
 		for _, step := range []time.Duration{historyStep, time.Minute} {
-			for _, rows := range askAll[[][]float64](ctx, c, question{Want: "history", Name: wholeCluster, Step: step}) {
+			for _, rows := range askAll(ctx, c, historyMethod, historyRequest{Name: wholeCluster, Step: step}) {
 				h.merge(rows, step)
 			}
 		}
@@ -147,7 +147,7 @@ func (h *clusterHistory) merge(rows [][]float64, step time.Duration) {
 }
 
 // ownHistory answers a "history" question.
-func (c *Cluster) ownHistory(q question) [][]float64 {
+func (c *Cluster) ownHistory(q historyRequest) [][]float64 {
 	if q.Name == wholeCluster {
 		return c.clusterHistory.since(q.From, q.Step)
 	}

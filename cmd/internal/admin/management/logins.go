@@ -209,7 +209,7 @@ func (l *logins) all(now time.Time) (list []login) {
 
 // tellLogins has all nodes know what each knows of some logins.
 func (c *Cluster) tellLogins(ctx context.Context, of []login) {
-	for _, known := range askAll[[]login](ctx, c, question{Want: "logins", Logins: of}) {
+	for _, known := range askAll(ctx, c, loginsMethod, loginsRequest{Logins: of}) {
 		c.logins.exchange(time.Now(), known)
 	}
 }

@@ -122,7 +122,7 @@ func (c *Cluster) externalUser(ctx context.Context, secret string, x knownLogin)
 // try at once, and providers revoke a refresh token that is used twice. The running node with the
 // lowest ID decides. A node that has a later version sends it instead.
 func (c *Cluster) leaseRenewal(ctx context.Context, hash string, x knownLogin) bool {
-	answers := askAll[lease](ctx, c, question{Want: "renew-login", Logins: []login{x.told(time.Now(), hash).with(x.external)}})
+	answers := askAll(ctx, c, renewMethod, loginsRequest{Logins: []login{x.told(time.Now(), hash).with(x.external)}})
 	current := len(answers) > 0
 	for _, a := range answers {
 		c.logins.exchange(time.Now(), []login{a.Login})

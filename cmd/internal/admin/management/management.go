@@ -20,7 +20,6 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
-	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -87,8 +86,6 @@ type Cluster struct {
 	groups   *groups.Set
 	broker   *session.Broker
 	clients  *amqp.Server
-	raft     *replication.Node
-	begun    chan struct{} // closed once raft is set
 	started  time.Time
 
 	reading    *reading // nil except in the copies that For makes
@@ -111,24 +108,19 @@ type shared struct {
 	clusterHistory clusterHistory
 }
 
-// New makes a Cluster, to be used after Begin.
+// New returns a Cluster, and registers its handlers for the other nodes.
 func New(o Options) *Cluster {
-	return &Cluster{
+	c := &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
-		groups: o.Groups, started: time.Now(), begun: make(chan struct{}),
+		groups: o.Groups, started: time.Now(),
 		shared: &shared{
 			rates:  meter{series: map[subject]*series{}},
 			logins: logins{log: o.Logger, asking: make(chan struct{}, 1)}, reports: reports{of: map[uint64]*contact{}},
 		},
 	}
-}
-
-// Begin hands it the groups. They ask it for answers to other nodes already while they start: those
-// wait until now.
-func (c *Cluster) Begin(raft *replication.Node) {
-	c.raft = raft
 	c.serveQueries()
-	close(c.begun)
+	c.servePeers(o.Groups.Peers())
+	return c
 }
 
 // Run does what goes on beside the requests, until ctx is done.

@@ -135,7 +135,7 @@ func (c *Cluster) groupMetrics() []telemetry.Group {
 
 // logStats are the log's own counters.
 func (c *Cluster) logStats() telemetry.Log {
-	s := c.raft.Stats()
+	s := c.groups.Node().Stats()
 	return telemetry.Log{Bytes: s.Bytes, Writes: s.Writes, Syncs: s.Syncs, Segments: s.Segments, SegmentBytes: s.SegmentBytes}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
@@ -20,7 +21,7 @@ import (
 
 // Nodes lists the members of the cluster, each with what it says of itself.
 func (c *Cluster) Nodes(ctx context.Context) []api.Node {
-	answers := askAll[api.Node](ctx, c, question{Want: "node"})
+	answers := askAll(ctx, c, nodeMethod, peer.None{})
 	rows := []api.Node{}
 	members := c.Cluster().Members
 	reads := c.reads(members)
@@ -142,9 +143,7 @@ func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAt
 		if api.NodeName(m.ID) != name {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
-		defer cancel()
-		rows, err := askNode[[]api.LoginAttempts](ctx, c, m.ID, question{Want: "attempts"})
+		rows, err := attemptsMethod.Call(ctx, c.groups.Peers(), m.ID, peer.None{})
 		if err != nil {
 			return nil, api.Unavailable{Err: fmt.Errorf("node %s does not answer: %w", name, err)}
 		}

@@ -2,140 +2,116 @@ package management
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// What a vhost holds every node knows from its own replica. What only one node knows, the others
-// ask it for.
+// These methods ask a node for facts that only that node has, or act on its own clients.
+var (
+	nodeMethod        = peer.Method[peer.None, api.Node]{Name: "node"}
+	connectionsMethod = peer.Method[peer.None, []api.Connection]{Name: "connections"}
+	attemptsMethod    = peer.Method[peer.None, []api.LoginAttempts]{Name: "attempts"}
+	usersMethod       = peer.Method[peer.None, map[string]int]{Name: "users"}
+	problemsMethod    = peer.Method[peer.None, []api.Problem]{Name: "problems"}
+	healthMethod      = peer.Method[peer.None, *health.Report]{Name: "health"}
+	shovelsMethod     = peer.Method[peer.None, []api.Shovel]{Name: "shovels"}
+	linksMethod       = peer.Method[peer.None, []api.FederationLink]{Name: "federation-links"}
+	unsupportedMethod = peer.Method[peer.None, []unsupportedUse]{Name: "lacking"}
+	encryptionMethod  = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption", Timeout: countTimeout}
+	rewriteMethod     = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption-rewrite", Timeout: countTimeout}
+	attachedMethod    = peer.Method[attachedRequest, []bool]{Name: "attached"}
+	historyMethod     = peer.Method[historyRequest, [][]float64]{Name: "history"}
+	auditMethod       = peer.Method[auditRequest, []api.AuditLine]{Name: "audit"}
+	forgetMethod      = peer.Method[forgetRequest, bool]{Name: "forget"}
+	loginsMethod      = peer.Method[loginsRequest, []login]{Name: "logins"}
+	renewMethod       = peer.Method[loginsRequest, lease]{Name: "renew-login"}
+	restartMethod     = peer.Method[restartRequest, bool]{Name: "restart-bridge"}
+	closeMethod       = peer.Method[closeRequest, bool]{Name: "close"}
+	closeUserMethod   = peer.Method[closeRequest, bool]{Name: "close-user"}
+)
 
-const askTimeout = 2 * time.Second // for the other nodes' answers to a listing
+// servePeers registers this node's handlers of the methods.
+func (c *Cluster) servePeers(r *peer.Router) {
+	nodeMethod.Serve(r, withoutRequest(c.ownRow))
+	connectionsMethod.Serve(r, withoutRequest(c.ownConnections))
+	attemptsMethod.Serve(r, withoutRequest(c.o.Attempts))
+	usersMethod.Serve(r, withoutRequest(c.clients.Users))
+	problemsMethod.Serve(r, withoutRequest(c.lastProblems))
+	healthMethod.Serve(r, withoutRequest(c.ownReport))
+	shovelsMethod.Serve(r, withoutRequest(c.ownShovels))
+	linksMethod.Serve(r, withoutRequest(c.ownFederationLinks))
+	unsupportedMethod.Serve(r, withoutRequest(c.ownUnsupported))
+	encryptionMethod.Serve(r, withoutRequest(c.o.Encryption.Status))
+	rewriteMethod.Serve(r, withoutRequest(c.o.Encryption.BeginRewrite))
+	attachedMethod.Serve(r, func(q attachedRequest) []bool { return c.attachedHere(q.Sessions) })
+	historyMethod.Serve(r, c.ownHistory)
+	auditMethod.Serve(r, func(q auditRequest) []api.AuditLine { return c.ownAudit(q.Audit) })
+	forgetMethod.Serve(r, func(q forgetRequest) bool { return c.o.Link.Forget(q.Name) })
+	loginsMethod.Serve(r, func(q loginsRequest) []login { return c.logins.exchange(time.Now(), q.Logins) })
+	renewMethod.Serve(r, func(q loginsRequest) lease { return c.logins.lease(time.Now(), q.Logins) })
+	restartMethod.Serve(r, func(q restartRequest) bool { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) })
+	closeMethod.Serve(r, func(q closeRequest) bool { return c.clients.CloseConnection(q.Name, q.Reason) })
+	closeUserMethod.Serve(r, c.closeOwnConnectionsOf)
+}
 
-// question is what nodes ask each other, as JSON. Nodes trust each other: who may see the answer,
-// or have the thing done, is for the asking one to say.
-type question struct {
-	Want      string `json:"want"`                // one of the wants
-	Name      string `json:"name,omitempty"`      // of a connection, a user or a bridge
-	Vhost     string `json:"vhost,omitempty"`     // of a bridge,
-	Component string `json:"component,omitempty"` // and its kind
-	Reason    string `json:"reason,omitempty"`    // why it is closed
-	Principal string `json:"principal,omitempty"` // selects one of the users with that name
+func withoutRequest[T any](answer func() T) func(peer.None) T {
+	return func(peer.None) T { return answer() }
+}
 
-	Sessions []SessionRef `json:"sessions,omitempty"` // that may be attached to the node
-	Logins   []login      `json:"logins,omitempty"`   // that the asking node knows, or wants to know of
+type attachedRequest struct {
+	Sessions []SessionRef `json:"sessions,omitempty"`
+}
 
-	From int64         `json:"from,omitempty"` // of a history: Unix ms,
-	Step time.Duration `json:"step,omitempty"` // and the time between its samples
+type historyRequest struct {
+	Name string        `json:"name,omitempty"` // wholeCluster, or "" for the node's own history
+	From int64         `json:"from,omitempty"` // the time of the first sample, in Unix ms
+	Step time.Duration `json:"step,omitempty"` // the time between samples
+}
 
+type auditRequest struct {
 	Audit *api.AuditAsk `json:"audit,omitempty"`
 }
 
-// wants are the questions that a node answers, each with what askNode is asked for.
-var wants = map[string]func(*Cluster, question) any{
-	"node":             func(c *Cluster, _ question) any { return c.ownRow() },
-	"connections":      func(c *Cluster, _ question) any { return c.ownConnections() },
-	"attached":         func(c *Cluster, q question) any { return c.attachedHere(q.Sessions) },
-	"attempts":         func(c *Cluster, _ question) any { return c.o.Attempts() },
-	"users":            func(c *Cluster, _ question) any { return c.clients.Users() },
-	"history":          func(c *Cluster, q question) any { return c.ownHistory(q) },
-	"audit":            func(c *Cluster, q question) any { return c.ownAudit(q.Audit) },
-	"problems":         func(c *Cluster, _ question) any { return c.lastProblems() },
-	"health":           func(c *Cluster, _ question) any { return c.ownReport() },
-	"forget":           func(c *Cluster, q question) any { return c.o.Link.Forget(q.Name) },
-	"logins":           func(c *Cluster, q question) any { return c.logins.exchange(time.Now(), q.Logins) },
-	"renew-login":      func(c *Cluster, q question) any { return c.logins.lease(time.Now(), q.Logins) },
-	"shovels":          func(c *Cluster, _ question) any { return c.ownShovels() },
-	"federation-links": func(c *Cluster, _ question) any { return c.ownFederationLinks() },
-	"restart-bridge":   func(c *Cluster, q question) any { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) },
-	"lacking":          func(c *Cluster, _ question) any { return c.ownUnsupported() },
-	"close":            func(c *Cluster, q question) any { return c.clients.CloseConnection(q.Name, q.Reason) },
-	"close-user":       func(c *Cluster, q question) any { return c.closeOwnConnectionsOf(q) },
-
-	"encryption":         func(c *Cluster, _ question) any { return c.o.Encryption.Status() },
-	"encryption-rewrite": func(c *Cluster, _ question) any { return c.o.Encryption.BeginRewrite() },
+type forgetRequest struct {
+	Name string `json:"name,omitempty"`
 }
 
-// Answer answers another node. What it does not know, as a newer one might ask, gets no answer but
-// null.
-func (c *Cluster) Answer(text []byte) []byte {
-	select {
-	case <-c.begun:
-	case <-time.After(askTimeout): // nobody waits any more
-		return []byte("null")
-	}
-	var q question
-	var answer any
-	if err := json.Unmarshal(text, &q); err == nil {
-		if want := wants[q.Want]; want != nil {
-			answer = want(c, q)
+type loginsRequest struct {
+	Logins []login `json:"logins,omitempty"`
+}
+
+type restartRequest struct {
+	Name      string `json:"name,omitempty"`
+	Vhost     string `json:"vhost,omitempty"`
+	Component string `json:"component,omitempty"`
+}
+
+type closeRequest struct {
+	Name      string `json:"name,omitempty"` // the name of a connection or user
+	Reason    string `json:"reason,omitempty"`
+	Principal string `json:"principal,omitempty"` // selects one of several users with the same name
+}
+
+// askAll calls every running node, including this one, and returns the responses by node. It logs
+// the nodes that do not respond.
+func askAll[Q, R any](ctx context.Context, c *Cluster, m peer.Method[Q, R], q Q) map[uint64]R {
+	responses, failed := m.CallAll(ctx, c.groups.Peers(), c.running(), q)
+	for id, err := range failed {
+		level := slog.LevelWarn
+		if errors.Is(err, peer.ErrUnknownMethod) { // every call fails until that node is upgraded
+			level = slog.LevelDebug
 		}
+		c.log.Log(ctx, level, "a node is missing from a listing", "node", id, "want", m.Name, "error", err)
 	}
-	b, err := json.Marshal(answer)
-	if err != nil {
-		c.log.Error("reply to another node", "want", q.Want, "error", err)
-		return []byte("null")
-	}
-	return b
-}
-
-var errNoSuchQuestion = errors.New("the node runs another version, which does not support this query")
-
-// askNode puts a question to a node, this one included.
-func askNode[T any](ctx context.Context, c *Cluster, id uint64, q question) (answer T, err error) {
-	if id == c.cfg.NodeID {
-		return wants[q.Want](c, q).(T), nil
-	}
-	text, err := json.Marshal(q)
-	if err != nil {
-		return answer, err
-	}
-	b, err := c.raft.Ask(ctx, id, text)
-	if err != nil {
-		return answer, err
-	}
-	if string(b) == "null" {
-		return answer, fmt.Errorf("node %d: %w", id, errNoSuchQuestion)
-	}
-	return answer, json.Unmarshal(b, &answer)
-}
-
-// askAll puts a question to all nodes that run, this one included, and answers what they say, by
-// node. One that does not answer in time is missing.
-func askAll[T any](ctx context.Context, c *Cluster, q question) map[uint64]T {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
-	defer cancel()
-	var mu sync.Mutex
-	var wait sync.WaitGroup
-	answers := map[uint64]T{}
-	for _, id := range c.running() {
-		wait.Go(func() {
-			defer panics.Recover(c.log, panics.Request, nil)
-			answer, err := askNode[T](ctx, c, id, q)
-			if err != nil {
-				level := slog.LevelWarn
-				if errors.Is(err, errNoSuchQuestion) { // it says so at each call, until it is upgraded
-					level = slog.LevelDebug
-				}
-				c.log.Log(ctx, level, "a node is missing from a listing", "node", id, "want", q.Want, "error", err)
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			answers[id] = answer
-		})
-	}
-	wait.Wait()
-	return answers
+	return responses
 }
 
 // running are the nodes that the system group takes for up, and this one. On a standby that group

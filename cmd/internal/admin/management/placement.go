@@ -22,7 +22,7 @@ func (c *Cluster) Down(id uint64) time.Duration {
 		down = max(time.Since(x.at), 1)
 	}
 	c.reports.mu.Unlock()
-	for _, f := range c.raft.Faults() {
+	for _, f := range c.groups.Node().Faults() {
 		if f.Node == id {
 			down = max(down, 1)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/store/streams"
 )
@@ -58,7 +59,7 @@ func (c *Cluster) alone(ctx context.Context, id uint64) bool {
 	if ids = slices.DeleteFunc(ids, func(g uint64) bool { return !with[g] && failed[g] == nil }); len(ids) == 0 {
 		return false
 	}
-	answers := askAll[[]unsupportedUse](ctx, c, question{Want: "lacking"})
+	answers := askAll(ctx, c, unsupportedMethod, peer.None{})
 	return slices.ContainsFunc(ids, func(group uint64) bool {
 		var all [][]unsupportedUse
 		status := c.groups.Status(group)

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
@@ -31,8 +32,8 @@ type Handler func(r *Replica, body []byte) ([]byte, error)
 // ErrLater means that a replica cannot answer a request at present.
 var ErrLater = errors.New("no replica of the Raft group can answer at present")
 
-// requestPrefix begins a request. The group, the index, the kind, a zero byte and the body follow.
-const requestPrefix = "\x00fetch"
+// fetchMethod carries a Request: the group, the index, the kind, a zero byte and the body.
+var fetchMethod = peer.Method[[]byte, []byte]{Name: "fetch", Prefixed: true}
 
 // The first byte of a response. An empty response means ErrLater.
 const (
@@ -47,8 +48,6 @@ const (
 	groupFetchesAtOnce = 8
 	// silentAfter is the time without a response after which the next replica may be asked too.
 	silentAfter = 250 * time.Millisecond
-	// attemptTimeout is the time for one replica's response.
-	attemptTimeout = 2 * time.Second
 	// FetchTimeout is how long a client's request may wait for a replica to respond.
 	FetchTimeout = 15 * time.Second
 	// applyWait is how long a replica waits for the entry that a request names.
@@ -182,11 +181,7 @@ func (r *Replica) FetchFrom(ctx context.Context, node uint64, q Request) ([]byte
 	if node == r.set.self {
 		return r.serve(q)
 	}
-	question := binary.BigEndian.AppendUint64([]byte(requestPrefix), r.ID)
-	question = append(binary.BigEndian.AppendUint64(question, q.Index), q.Kind+"\x00"...)
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	response, err := r.set.node.Ask(ctx, node, append(question, q.Body...))
+	response, err := fetchMethod.Call(ctx, r.set.peers, node, q.encode(r.ID))
 	switch {
 	case err != nil || len(response) == 0:
 		return nil, ErrLater
@@ -196,24 +191,29 @@ func (r *Replica) FetchFrom(ctx context.Context, node uint64, q Request) ([]byte
 	return response[1:], nil
 }
 
-// Answer responds to another node's Request, and reports whether the question was one.
-func (s *Set) Answer(question []byte) (response []byte, known bool) {
-	q, ok := bytes.CutPrefix(question, []byte(requestPrefix))
-	if !ok || len(q) < 16 {
-		return nil, false
+func (q Request) encode(group uint64) []byte {
+	head := binary.BigEndian.AppendUint64(nil, group)
+	head = binary.BigEndian.AppendUint64(head, q.Index)
+	return slices.Concat(head, []byte(q.Kind+"\x00"), q.Body)
+}
+
+// answerFetch responds to another node's Request.
+func (s *Set) answerFetch(q []byte) []byte {
+	if len(q) < 16 {
+		return nil
 	}
 	r := s.Replica(binary.BigEndian.Uint64(q))
 	if r == nil {
-		return nil, true
+		return nil
 	}
 	kind, body, _ := bytes.Cut(q[16:], []byte{0})
 	switch body, err := r.serve(Request{string(kind), binary.BigEndian.Uint64(q[8:]), body}); {
 	case errors.Is(err, ErrLater):
-		return nil, true
+		return nil
 	case err != nil:
-		return append([]byte{responseError}, err.Error()...), true
+		return append([]byte{responseError}, err.Error()...)
 	default:
-		return append([]byte{responseBody}, body...), true
+		return append([]byte{responseBody}, body...)
 	}
 }
 

@@ -10,14 +10,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// A request is queryQuestion and a gob stream: a request, then the arguments. The response is a gob
+// queryMethod carries a Query as a gob stream: a request, then the arguments. The response is a gob
 // stream too: for each group in order a verdict and, unless that has an error, the result. It may
 // end early, and the caller asks again for the rest.
-
-const queryQuestion = "\x00query"
+var queryMethod = peer.Method[[]byte, []byte]{Name: "query", Prefixed: true, Timeout: replicaTimeout}
 
 const (
 	// catchUpTimeout is how long a replica may take to apply the entries that the caller has seen.
@@ -162,14 +162,12 @@ func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []ui
 	for _, id := range ids {
 		x.Seen = append(x.Seen, s.Replica(id).seen())
 	}
-	question := bytes.NewBufferString(queryQuestion)
+	question := new(bytes.Buffer)
 	e := gob.NewEncoder(question)
 	if err := errors.Join(e.Encode(x), e.Encode(&args)); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicaTimeout)
-	defer cancel()
-	b, err := s.node.Ask(ctx, node, question.Bytes())
+	b, err := queryMethod.Call(ctx, s.peers, node, question.Bytes())
 	if err != nil {
 		return nil, err
 	}
@@ -197,18 +195,14 @@ type answerer interface {
 	answer(s *Set, x request, args *gob.Decoder) []byte
 }
 
-// AnswerQuery answers another node's Query, and reports whether the question was one.
-func (s *Set) AnswerQuery(question []byte) (answer []byte, known bool) {
-	rest, ok := bytes.CutPrefix(question, []byte(queryQuestion))
-	if !ok {
-		return nil, false
-	}
+// answerQuery answers another node's Query.
+func (s *Set) answerQuery(question []byte) []byte {
 	var x request
-	d := gob.NewDecoder(bytes.NewReader(rest))
+	d := gob.NewDecoder(bytes.NewReader(question))
 	if d.Decode(&x) != nil || queries[x.Query] == nil || len(x.Seen) != len(x.Groups) {
-		return nil, true
+		return nil
 	}
-	return queries[x.Query].answer(s, x, d), true
+	return queries[x.Query].answer(s, x, d)
 }
 
 func (q *Query[A, R]) answer(s *Set, x request, d *gob.Decoder) []byte {

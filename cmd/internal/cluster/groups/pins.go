@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A fed node's held deliveries have their bodies on the replicas. The state machine usually refers
@@ -33,11 +35,9 @@ type pins struct {
 // Pin asks every voter to keep contents readable for a few PinIntervals.
 func (r *Replica) Pin(ctx context.Context, contents []message.Part) {
 	q := Request{Kind: kindPin, Body: appendParts(nil, contents[:min(len(contents), pinsKept)])}
-	var all sync.WaitGroup
-	for _, id := range r.set.Status(r.ID).Voters {
-		all.Go(func() { _, _ = r.FetchFrom(ctx, id, q) }) // the next renewal repeats it
-	}
-	all.Wait()
+	task.Each(r.set.log, panics.Task, r.set.Status(r.ID).Voters, func(_ int, id uint64) {
+		_, _ = r.FetchFrom(ctx, id, q) // the next renewal repeats the request
+	})
 }
 
 func servePin(r *Replica, body []byte) ([]byte, error) {

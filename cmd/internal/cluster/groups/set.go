@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
@@ -26,6 +27,7 @@ type Set struct {
 	table atomic.Pointer[table]
 	node  *replication.Node // set by Attach
 	log   *slog.Logger
+	peers *peer.Router
 
 	served   sync.Map                  // the functions of Query.Serve, by name
 	joinedAt atomic.Pointer[time.Time] // of the last registration in the system group
@@ -47,7 +49,9 @@ type table struct {
 
 // New returns the groups of node self in a cluster with the given number of data groups.
 func New(self uint64, dataGroups int, log *slog.Logger) *Set {
-	s := &Set{self: self, log: log, fetching: make(chan struct{}, fetchesAtOnce)}
+	s := &Set{self: self, log: log, peers: peer.NewRouter(self, log), fetching: make(chan struct{}, fetchesAtOnce)}
+	queryMethod.Serve(s.peers, s.answerQuery)
+	fetchMethod.Serve(s.peers, s.answerFetch)
 	t := &table{}
 	s.Serve(kindContents, serveContents)
 	s.Serve(kindPin, servePin)
@@ -114,6 +118,7 @@ func (s *Set) Grow(dataGroups int) error {
 // Attach connects the replicas to their running Raft groups.
 func (s *Set) Attach(node *replication.Node) {
 	s.node = node
+	s.peers.Connect(node)
 	for _, r := range s.Replicas() {
 		r.attach(node.Group(r.ID))
 	}
@@ -132,6 +137,9 @@ func (s *Set) Self() uint64 { return s.self }
 
 // Node returns the replication node, for everything that concerns no single group.
 func (s *Set) Node() *replication.Node { return s.node }
+
+// Peers returns the router for calls between the nodes.
+func (s *Set) Peers() *peer.Router { return s.peers }
 
 // All returns the ids of the cluster's groups, the system group first. Do not change the slice.
 func (s *Set) All() []uint64 { return s.table.Load().ids }

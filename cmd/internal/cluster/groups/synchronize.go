@@ -2,10 +2,10 @@ package groups
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // synchronizeTimeout is how long a group without a quorum can delay Synchronize.
@@ -16,14 +16,9 @@ const synchronizeTimeout = time.Second
 func (s *Set) Synchronize(ctx context.Context, ids []uint64) {
 	ctx, cancel := context.WithTimeout(ctx, synchronizeTimeout)
 	defer cancel()
-	var all sync.WaitGroup
-	for _, id := range ids {
-		all.Go(func() {
-			defer panics.Recover(s.log, panics.Request, nil)
-			_, _ = s.CatchUp(ctx, id) // a query reports a replica that has stopped
-		})
-	}
-	all.Wait()
+	task.Each(s.log, panics.Request, ids, func(_ int, id uint64) {
+		_, _ = s.CatchUp(ctx, id) // a query reports a replica that has stopped
+	})
 }
 
 // CatchUp is Synchronize for one group, without its time limit. It returns the commit index.

@@ -2,17 +2,15 @@ package mover
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -20,9 +18,7 @@ const (
 	// smallCluster is the number of voters below which a cluster grows only by "members promote".
 	smallCluster = 3
 	// settleTime is how long this node may take to hear of a change in a remote group.
-	settleTime    = 2 * time.Second
-	reportTimeout = time.Second
-	question      = `{"want":"placement"}`
+	settleTime = 2 * time.Second
 )
 
 func isMember(s replication.Status, node uint64) bool {
@@ -176,16 +172,9 @@ type report struct {
 	Bytes    map[uint64]uint64 `json:"bytes,omitempty"` // of the messages in each group that it leads
 }
 
-// Answer responds to another node's request for a report, and reports whether text was one.
-func (s *Service) Answer(text []byte) (answer []byte, about bool) {
-	if string(text) != question {
-		return nil, false
-	}
-	answer, _ = json.Marshal(s.ownReport()) // it holds only strings and numbers
-	return answer, true
-}
+var reportMethod = peer.Method[peer.None, report]{Name: "placement", Timeout: time.Second}
 
-func (s *Service) ownReport() report {
+func (s *Service) ownReport(peer.None) report {
 	r := report{Clients: s.o.Clients(), Bytes: map[uint64]uint64{}}
 	for _, replica := range s.set.Locals()[1:] {
 		if s.set.Leads(replica.ID) {
@@ -202,39 +191,19 @@ func (s *Service) ownReport() report {
 	return r
 }
 
-// ask returns a node's report, and whether the node has answered.
-func (s *Service) ask(ctx context.Context, id uint64) (r report, ok bool) {
-	if id == s.set.Self() {
-		return s.ownReport(), true
-	}
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	answer, err := s.set.Node().Ask(ctx, id, []byte(question))
-	return r, err == nil && json.Unmarshal(answer, &r) == nil
-}
-
 // poll asks the reachable members for their reports. One that does not answer keeps its last one.
 func (s *Service) poll(ctx context.Context) map[uint64]report {
-	var all sync.WaitGroup
-	reports := map[uint64]report{}
-	for _, id := range s.set.Members() {
-		all.Go(func() {
-			defer panics.Recover(s.log, panics.Peer, nil)
-			r, ok := report{}, false
-			if s.o.Down(id) == 0 {
-				r, ok = s.ask(ctx, id)
-			}
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			if reports[id] = r; !ok {
-				reports[id] = report{DiskUsed: s.reports[id].DiskUsed, DiskSize: s.reports[id].DiskSize}
-			}
-		})
-	}
-	all.Wait()
+	members := s.set.Members()
+	reachable := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return s.o.Down(id) > 0 })
+	reports, _ := reportMethod.CallAll(ctx, s.set.Peers(), reachable, peer.None{})
 	statuses := s.set.Statuses()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for _, id := range members {
+		if _, answered := reports[id]; !answered {
+			reports[id] = report{DiskUsed: s.reports[id].DiskUsed, DiskSize: s.reports[id].DiskSize}
+		}
+	}
 	for _, g := range statuses {
 		last := s.samples[g.Group]
 		if bytes, ok := reports[g.Leader].Bytes[g.Group]; ok {

@@ -76,6 +76,7 @@ func New(o Options) *Service {
 		waiting: map[uint64]string{}, samples: map[uint64]sample{},
 	}
 	s.view.Store(&view{})
+	reportMethod.Serve(s.set.Peers(), s.ownReport)
 	return s
 }
 

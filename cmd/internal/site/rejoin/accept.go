@@ -11,6 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -160,7 +162,7 @@ func (s *Service) reach(ctx context.Context, o *offer) ([]string, error) {
 	cause := errors.New("it has no link port")
 	for _, addresses := range [][]string{s.otherSite(), o.Sources} {
 		errs := make([]error, len(addresses))
-		each(s.log, addresses, func(i int, address string) {
+		task.Each(s.log, panics.Link, addresses, func(i int, address string) {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout/4) // the caller is waiting
 			defer cancel()
 			r, err := s.call(ctx, address, offer{})

@@ -19,6 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // register is the system group's register that holds the progress.
@@ -198,7 +200,7 @@ func (s *Service) drive(ctx context.Context, d *driver) {
 
 func (s *Service) send(ctx context.Context, addresses []string, o offer) []answer {
 	answers := make([]answer, len(addresses))
-	each(s.log, addresses, func(i int, address string) {
+	task.Each(s.log, panics.Link, addresses, func(i int, address string) {
 		r, err := s.call(ctx, address, o)
 		answers[i] = answer{r, address, err}
 	})

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const heartbeatInterval = 2 * time.Second
@@ -68,7 +69,7 @@ func sendHeartbeat(ctx context.Context, o Options, r *record, step string) (err 
 		return err
 	}
 	defer s.closeCallers()
-	each(o.Logger, r.Sources, func(_ int, address string) {
+	task.Each(o.Logger, panics.Link, r.Sources, func(_ int, address string) {
 		_, _ = s.call(ctx, address, offer{Heartbeat: &heartbeat{r.Plan.Standby, step}}) // a node may be down
 	})
 	return nil

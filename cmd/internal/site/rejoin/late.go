@@ -8,6 +8,8 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file lets a rejoined cluster fetch its own late nodes. The other site offers a plan only
@@ -52,7 +54,7 @@ func (s *Service) fetchLateNodes(ctx context.Context) {
 	if len(late) == 0 {
 		return
 	}
-	each(s.log, union(s.joined.Links, s.likelyLinks(late)), func(_ int, address string) {
+	task.Each(s.log, panics.Link, union(s.joined.Links, s.likelyLinks(late)), func(_ int, address string) {
 		r, err := s.callOwnSite(ctx, address, offer{})
 		if err != nil || !slices.Contains(late, r.Node) {
 			return

@@ -5,20 +5,18 @@ import (
 	"context"
 	"log/slog"
 	"net"
-	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/longlock"
-	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/link"
 )
@@ -88,6 +86,7 @@ func New(o Options) (*Service, error) {
 	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
 	s.local = link.NewCallerOn(o.Host, o.Config.LinkFenceTokenFile, secure)
 	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
+	linkAddressMethod.Serve(o.Groups.Peers(), func(peer.None) []byte { return []byte(s.linkAddress()) })
 	return s, nil
 }
 
@@ -152,28 +151,8 @@ func (s *Service) otherSite() []string {
 	return s.o.Config.LinkSources()
 }
 
-// each calls f for all items concurrently, and waits.
-func each[T any](log *slog.Logger, items []T, f func(i int, item T)) {
-	var all sync.WaitGroup
-	for i, item := range items {
-		all.Go(func() {
-			defer panics.Recover(log, panics.Link, nil)
-			f(i, item)
-		})
-	}
-	all.Wait()
-}
-
-// linkQuestion asks another member for its link address.
-const linkQuestion = `{"want":"link-address"}`
-
-// Answer responds to another member, and reports whether the question was for this package.
-func (s *Service) Answer(question []byte) ([]byte, bool) {
-	if string(question) != linkQuestion {
-		return nil, false
-	}
-	return []byte(s.linkAddress()), true
-}
+// linkAddressMethod asks a member for its link address.
+var linkAddressMethod = peer.Method[peer.None, []byte]{Name: "link-address", Timeout: time.Second}
 
 // linkAddress returns where the other site reaches this node's link port: a port that listens on
 // every address is reached at the host of the node's peer address.
@@ -192,20 +171,13 @@ func (s *Service) linkAddress() string {
 }
 
 // links returns the link addresses of the members that answer.
-func (s *Service) links(ctx context.Context) []string {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
+func (s *Service) links(ctx context.Context) (list []string) {
 	members := s.groups.Members()
-	list := make([]string, len(members))
-	each(s.log, members, func(i int, id uint64) {
-		if id == s.groups.Self() {
-			list[i] = s.linkAddress()
-		} else if b, err := s.groups.Node().Ask(ctx, id, []byte(linkQuestion)); err == nil {
-			list[i] = string(b)
+	addresses, _ := linkAddressMethod.CallAll(ctx, s.groups.Peers(), members, peer.None{})
+	for _, id := range members {
+		if len(addresses[id]) > 0 {
+			list = append(list, string(addresses[id]))
 		}
-	})
-	return slices.DeleteFunc(list, func(a string) bool {
-		_, _, err := net.SplitHostPort(a)
-		return err != nil
-	})
+	}
+	return list
 }

@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/types"
 	"regexp"
+	"strings"
 	"testing"
 )
 
@@ -76,5 +77,21 @@ func TestOnlyPackageGroupsReadsTheMachineOfAReplica(t *testing.T) {
 	}
 	if found := find(sample); len(found) != 2 {
 		t.Errorf("found %d of the 2 reads in the sample", len(found))
+	}
+}
+
+func TestOnlyPackagePeerSendsUntypedRequests(t *testing.T) {
+	senders := map[string]bool{}
+	for _, f := range allSources(t) {
+		for n := range ast.Preorder(f.ast) {
+			// replication.Node.Ask has three arguments, and the other functions of that name have more.
+			call, ok := n.(*ast.CallExpr)
+			if ok && !f.test && within(f.dir, "cmd") && len(call.Args) == 3 && strings.HasSuffix(types.ExprString(call.Fun), ".Ask") {
+				senders[f.dir] = true
+			}
+		}
+	}
+	if len(senders) != 1 || !senders["cmd/internal/cluster/peer"] {
+		t.Errorf("replication.Node.Ask is called in %v: declare a peer.Method instead", senders)
 	}
 }

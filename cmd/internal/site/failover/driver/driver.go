@@ -100,11 +100,14 @@ type sample struct {
 func New(o Options) *Driver {
 	progressQuery.Serve(o.Groups, progressOf)
 	lifetime, stop := context.WithCancel(context.Background())
-	return &Driver{
+	d := &Driver{
 		lifetime: lifetime, stop: stop, offered: map[uint64]failover.Time{},
 		o: o, began: time.Now(), process: rand.Uint64(), echoes: map[string]stamp{}, members: map[uint64]failover.Time{},
 		lent: map[uint64]failover.Time{}, groupPolicies: map[uint64]groupPolicies{},
 	}
+	digestMethod.ServeFrom(o.Groups.Peers(), d.answerDigest)
+	relayMethod.ServeFrom(o.Groups.Peers(), d.relay)
+	return d
 }
 
 // Open reads the site's state, and contacts nobody. Errors: the witness settings are wrong.

@@ -1,18 +1,19 @@
 package driver
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // envelope is what a beat or its answer carries.
@@ -108,9 +109,13 @@ func (d *Driver) Answer() []byte {
 	return d.encode(stamp{d.process, d.now()})
 }
 
-// digestPrefix begins the question of a follower. The other questions between nodes begin
-// otherwise.
-const digestPrefix = "\x00failover"
+// The callers of these methods set shorter deadlines, which depend on the failover timeout.
+var (
+	digestMethod = peer.Method[digest, digest]{Name: "failover", Prefixed: true, Timeout: time.Hour}
+	relayMethod  = peer.Method[relayMessage, relayMessage]{Name: "witness", Prefixed: true, Timeout: time.Hour}
+)
+
+var errNotOpen = errors.New("the node has not read the state of automatic failover yet")
 
 // digest is what two nodes of a site tell each other, usually a follower and the leader.
 // Times are ages.
@@ -135,7 +140,7 @@ type digest struct {
 }
 
 // digest returns this node's digest. d.mu is held.
-func (d *Driver) digest(carried notes) []byte {
+func (d *Driver) digest(carried notes) digest {
 	n, now := &d.node, d.now()
 	age := func(t failover.Time) time.Duration {
 		if t == 0 {
@@ -143,12 +148,11 @@ func (d *Driver) digest(carried notes) []byte {
 		}
 		return now - t
 	}
-	b, _ := json.Marshal(digest{
+	return digest{
 		HasWitness: d.witness != nil, Known: n.Known, Peer: n.Peer, PeerAge: age(n.PeerAt), HeardAge: age(n.Heard),
 		LeaseAge: age(n.Lease), ContactAge: age(n.Contact), Fault: n.Fault, Error: d.witnessErr,
 		PathWorks: d.path.works(), Carried: carried, Detour: d.site.Standby && now-d.detour.answered > detourAfter,
-	})
-	return b
+	}
 }
 
 // before returns the time at an age of a digest, which is never for a negative one.
@@ -212,29 +216,25 @@ func (d *Driver) borrow(ctx context.Context, s *failover.Site) {
 	d.mu.Lock()
 	slices.SortStableFunc(others, func(a, b uint64) int { return cmp.Compare(d.lent[b], d.lent[a]) })
 	d.mu.Unlock()
-	var asking sync.WaitGroup
-	for _, id := range others[:min(lenders, len(others))] {
-		asking.Go(func() {
-			defer panics.Recover(d.o.Logger, panics.Link, nil)
-			g, asked, ok := d.exchange(ctx, id, nil)
-			d.mu.Lock()
-			defer d.mu.Unlock()
-			if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
-				d.lent[id] = before(asked, g.LeaseAge)
-			}
-		})
-	}
-	asking.Wait()
+	task.Each(d.o.Logger, panics.Link, others[:min(lenders, len(others))], func(_ int, id uint64) {
+		g, asked, ok := d.exchange(ctx, id, nil)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if delete(d.lent, id); ok && g.LeaseAge >= 0 && g.LeaseAge < timeout/3 {
+			d.lent[id] = before(asked, g.LeaseAge)
+		}
+	})
 }
 
 // exchange exchanges digests with a node, and takes over its lease. Ages count from the time of the
 // question, so a shared lease never ends later than the other node's.
 func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g digest, asked failover.Time, ok bool) {
 	d.mu.Lock()
-	question := append([]byte(digestPrefix), d.digest(carried)...)
+	question := d.digest(carried)
 	asked = d.now()
 	d.mu.Unlock()
-	if answer, err := d.o.Groups.Node().Ask(ctx, node, question); err != nil || json.Unmarshal(answer, &g) != nil {
+	g, err := digestMethod.Call(ctx, d.o.Groups.Peers(), node, question)
+	if err != nil {
 		return g, asked, false
 	}
 	d.mu.Lock()
@@ -244,21 +244,12 @@ func (d *Driver) exchange(ctx context.Context, node uint64, carried notes) (g di
 	return g, asked, true
 }
 
-// AnswerPeer answers the digest or the relayed request of another node, and reports whether the
-// question was one.
-func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours bool) {
-	if request, ok := bytes.CutPrefix(question, []byte(relayPrefix)); ok {
-		return d.relay(request), true
-	}
-	question, ours = bytes.CutPrefix(question, []byte(digestPrefix))
-	var g digest
-	if !ours || json.Unmarshal(question, &g) != nil {
-		return nil, ours
-	}
+// answerDigest merges the digest of another node, and returns that of this node.
+func (d *Driver) answerDigest(from uint64, g digest) (digest, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.site.Guards == nil {
-		return nil, true
+		return digest{}, errNotOpen
 	}
 	if d.merge(&g, d.now()); g.HasWitness {
 		d.members[from] = d.now()
@@ -267,5 +258,5 @@ func (d *Driver) AnswerPeer(from uint64, question []byte) (answer []byte, ours b
 	if g.PathWorks {
 		d.offered[from] = d.now()
 	}
-	return d.digest(d.hearCarried(g.Carried)), true
+	return d.digest(d.hearCarried(g.Carried)), nil
 }

@@ -2,7 +2,6 @@ package driver
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -24,9 +23,6 @@ const (
 	storeInterval = time.Minute
 	// offerLasts is how long a follower's report of a working path counts.
 	offerLasts = 3 * shareInterval
-
-	// relayPrefix begins a request to use the receiver's path.
-	relayPrefix = "\x00witness"
 )
 
 // path is the state of this node's own path to the witness.
@@ -144,11 +140,7 @@ func (x relayed) Swap(ctx context.Context, version witness.Version, value []byte
 }
 
 func (x relayed) call(ctx context.Context, request relayMessage) (answer relayMessage, err error) {
-	question, _ := json.Marshal(request) // it holds only strings and bytes
-	text, err := x.d.o.Groups.Node().Ask(ctx, x.node, append([]byte(relayPrefix), question...))
-	if err == nil {
-		err = json.Unmarshal(text, &answer)
-	}
+	answer, err = relayMethod.Call(ctx, x.d.o.Groups.Peers(), x.node, request)
 	switch {
 	case err != nil:
 		return answer, fmt.Errorf("through %s: %w", api.NodeName(x.node), err)
@@ -161,15 +153,13 @@ func (x relayed) call(ctx context.Context, request relayMessage) (answer relayMe
 }
 
 // relay carries out another node's request to the witness.
-func (d *Driver) relay(question []byte) []byte {
-	var request, answer relayMessage
+func (d *Driver) relay(_ uint64, request relayMessage) (answer relayMessage, err error) {
 	s, _ := d.snapshot()
-	if s.Guards == nil || json.Unmarshal(question, &request) != nil { // without guards, Open has not run yet
-		return nil
+	if s.Guards == nil {
+		return answer, errNotOpen
 	}
 	ctx, cancel := context.WithTimeout(d.lifetime, s.State.Settings.Timeout())
 	defer cancel()
-	var err error
 	if request.Value == nil {
 		answer.Value, answer.Version, err = direct{d}.Get(ctx)
 	} else {
@@ -180,6 +170,5 @@ func (d *Driver) relay(question []byte) []byte {
 	if err != nil {
 		answer.Error = err.Error()
 	}
-	text, _ := json.Marshal(answer)
-	return text
+	return answer, nil
 }
