@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -114,17 +115,17 @@ func (c *Conductor) Run(ctx context.Context) {
 	context.AfterFunc(ctx, func() { c.stop() })
 	var wait sync.WaitGroup
 	delivering := map[string]bool{}
-	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.takeBack) })
-	wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, c.finishFencing) })
+	wait.Go(func() { task.Restart(ctx, c.logger, panics.Link, c.takeBack) })
+	wait.Go(func() { task.Restart(ctx, c.logger, panics.Link, c.finishFencing) })
 	for ctx.Err() == nil {
 		for _, a := range c.link.addresses() {
 			if !delivering[a] {
 				delivering[a] = true
-				wait.Go(func() { panics.Restart(ctx, c.logger, panics.Link, func(ctx context.Context) { c.deliver(ctx, a) }) })
+				wait.Go(func() { task.Restart(ctx, c.logger, panics.Link, func(ctx context.Context) { c.deliver(ctx, a) }) })
 			}
 		}
 		c.duties()
-		sleep(ctx, maintenanceInterval)
+		task.Sleep(ctx, maintenanceInterval)
 	}
 	wait.Wait()
 }
@@ -247,7 +248,7 @@ func (c *Conductor) promote(ctx context.Context, step func(Standing) error) erro
 		case first.Role == Promoted && c.cluster.Serves() == nil && c.allPromoted():
 			return nil
 		}
-		sleep(ctx, maintenanceInterval)
+		task.Sleep(ctx, maintenanceInterval)
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("the promotion is not complete (system group: %s): %w; it continues, so repeat the command", first.Role, err)
 		}
@@ -367,7 +368,7 @@ func (c *Conductor) cancel(id string, reason error) error {
 	defer stop()
 	system := c.cluster.Groups()[0]
 	last := errNoMajority
-	for ; ctx.Err() == nil; sleep(ctx, maintenanceInterval) {
+	for ; ctx.Err() == nil; task.Sleep(ctx, maintenanceInterval) {
 		first := c.cluster.Standing(system)
 		switch {
 		case first.Role == Promoted:
@@ -428,7 +429,7 @@ func (c *Conductor) sendCancellation(ctx context.Context, first Standing) error 
 // is accepted. Otherwise the primary would stay fenced.
 func (c *Conductor) takeBack(ctx context.Context) {
 	told := ""
-	for ; ctx.Err() == nil; sleep(ctx, fencePause) {
+	for ; ctx.Err() == nil; task.Sleep(ctx, fencePause) {
 		first := c.cluster.Standing(c.cluster.Groups()[0])
 		c.cancelAbandoned(first)
 		if first.Role != Standby || !first.Leads || !first.Cancelled || first.Switch == told {
@@ -444,7 +445,7 @@ func (c *Conductor) takeBack(ctx context.Context) {
 // that began it has failed. A drain ends by itself, but a fence would leave neither site serving.
 func (c *Conductor) finishFencing(ctx context.Context) {
 	seen := ""
-	for ; ctx.Err() == nil; sleep(ctx, fencePause) {
+	for ; ctx.Err() == nil; task.Sleep(ctx, fencePause) {
 		first := c.cluster.Standing(c.cluster.Groups()[0])
 		open := first.Role == Standby && first.Fence != "" && first.Switch != first.Fence // neither accepted nor cancelled
 		if open && first.Leads && first.Fence == seen {
@@ -475,7 +476,7 @@ func (c *Conductor) deliver(ctx context.Context, address string) {
 				c.logger.Info("the former primary is fenced", "address", address)
 			}
 		}
-		sleep(ctx, pause)
+		task.Sleep(ctx, pause)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -98,7 +99,7 @@ func (f *follower) run(ctx context.Context) {
 		now := f.replica.Standing()
 		if now.Role != Standby || now.Remote || !f.toRead(now) {
 			f.show(Idle, "")
-			sleep(ctx, idlePause)
+			task.Sleep(ctx, idlePause)
 			continue
 		}
 		f.try(ctx, now)
@@ -232,7 +233,7 @@ func (f *follower) concluded(ctx context.Context, err error) {
 func (f *follower) endRound(ctx context.Context, pause time.Duration) {
 	f.round = nil
 	f.tries = 0
-	sleep(ctx, pause)
+	task.Sleep(ctx, pause)
 }
 
 // read requests the next entries from one node of the primary, and forwards them as they arrive.
@@ -388,15 +389,5 @@ func (f *follower) show(s State, err string) {
 		f.logger.Warn("replication is interrupted", "state", s, "reason", err)
 	default:
 		f.logger.Info("replication changed state", "state", s)
-	}
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -174,10 +175,10 @@ func (l *Link) runUntilReaddressed(ctx context.Context) {
 	ctx, stop := l.readdress(ctx)
 	defer stop()
 	for _, f := range l.all() {
-		l.wait.Go(func() { panics.Restart(ctx, f.logger, panics.Link, f.run) })
+		l.wait.Go(func() { task.Restart(ctx, f.logger, panics.Link, f.run) })
 	}
 	for i := range l.o.Addresses {
-		l.wait.Go(func() { panics.Restart(ctx, l.o.Logger, panics.Link, func(ctx context.Context) { l.beats(ctx, i) }) })
+		l.wait.Go(func() { task.Restart(ctx, l.o.Logger, panics.Link, func(ctx context.Context) { l.beats(ctx, i) }) })
 	}
 	l.wait.Wait()
 }
@@ -193,7 +194,7 @@ func (l *Link) beats(ctx context.Context, i int) {
 		if l.o.Active() && l.o.Cluster() != "" && l.beat(ctx, i) != nil {
 			pause = 2 * beatInterval
 		}
-		sleep(ctx, pause)
+		task.Sleep(ctx, pause)
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
@@ -87,7 +88,7 @@ func FetchSeed(ctx context.Context, o SeedOptions, known Fetched, save func(Fetc
 		if f.seed.Address != o.Addresses[at] || try%seedTries == 0 {
 			at = (at + 1) % len(o.Addresses)
 		}
-		sleep(ctx, pause)
+		task.Sleep(ctx, pause)
 		pause = min(2*pause, backOffMax)
 	}
 }

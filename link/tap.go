@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -64,7 +65,7 @@ func (t *Tap) File(ctx context.Context, address string, s wire.Seed, x wire.Seed
 			return err
 		}
 		if err != nil {
-			sleep(ctx, pause)
+			task.Sleep(ctx, pause)
 			pause = min(2*pause, backOffMax)
 		}
 	}

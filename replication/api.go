@@ -95,6 +95,9 @@ type Options struct {
 	// Opened is called once the groups are open, before they run and before any peer is admitted. It
 	// may be nil.
 	Opened func(*Node)
+	// TickOrigin is the time from which the periodic timers count their intervals, so that they expire
+	// together with those of the caller. The default is the start.
+	TickOrigin time.Time
 	// Summary returns a few bytes about a group's state, which nodes without a replica get from
 	// Group.Summary. With changed, the leader sends them at once. It is called from the apply
 	// goroutine after each run of entries, and must not change the bytes later. May be nil.

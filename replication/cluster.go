@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
 
@@ -186,9 +187,7 @@ func (n *Node) membersChanged(group uint64, m membership) {
 
 // letGo closes the connections to a removed member, once it has had time to hear of its removal.
 func (n *Node) letGo(id uint64) {
-	select {
-	case <-time.After(time.Duration(n.opts.ElectionTicks) * n.opts.TickInterval):
-	case <-n.ctx.Done():
+	if !task.Sleep(n.ctx, time.Duration(n.opts.ElectionTicks)*n.opts.TickInterval) {
 		return
 	}
 	n.mu.Lock()

@@ -118,4 +118,7 @@ type Observer struct {
 	Covered func(name string, group, index uint64)
 	// Synced is called with the duration of each sync of the log.
 	Synced func(seconds float64)
+	// Changed is called when a group's Status shows another applied entry, leader, term, role,
+	// membership or error.
+	Changed func()
 }

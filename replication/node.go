@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/log"
 	"github.com/understudy-mq/understudy/replication/transport"
 )
@@ -115,7 +117,8 @@ func newNode(o Options) *Node {
 	n.groups.Store(&groupTable{})
 	n.cluster.Store(&clusterMembers{})
 	n.clocks = newClocks(o.NodeID, o.Wall, n.mono)
-	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.opts.TickOrigin = cmp.Or(o.TickOrigin, n.start)
+	n.ctx, n.cancel = context.WithCancel(task.WithOrigin(context.Background(), n.opts.TickOrigin))
 	n.snapshots.running = n.ctx
 	return n
 }
@@ -130,6 +133,7 @@ func (n *Node) open() error {
 		ClusterID: n.opts.ClusterID, Fresh: n.fresh, Admit: n.admit,
 		Receive: n.receive, Connected: n.connected, HungUp: n.hungUp, Snapshot: n.receiveSnapshot,
 		PeerAddr: n.opts.PeerAddr, Detours: n.opts.Detours, ConnectionsMax: n.opts.PeerConnectionsMax, Logger: n.logger,
+		TickOrigin: n.opts.TickOrigin,
 	})
 	if err != nil {
 		return err
@@ -214,18 +218,11 @@ func (n *Node) guard(g *Group, run func(<-chan struct{})) {
 }
 
 func (n *Node) tick() {
-	t := time.NewTicker(n.opts.TickInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			n.beat()
-			n.tickBeacons()
-			for _, g := range n.all() {
-				g.in.tick()
-			}
-		case <-n.ctx.Done():
-			return
+	for task.Tick(n.ctx, n.opts.TickInterval) {
+		n.beat()
+		n.tickBeacons()
+		for _, g := range n.all() {
+			g.in.tick()
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/log"
 )
 
@@ -125,14 +126,7 @@ type keeper struct {
 }
 
 func (k *keeper) run(ctx context.Context) {
-	tick := time.NewTicker(reclaimTicks * k.n.opts.TickInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for task.Tick(ctx, reclaimTicks*k.n.opts.TickInterval) {
 		k.round(ctx)
 	}
 }

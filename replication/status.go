@@ -46,6 +46,7 @@ func (g *Group) publish() {
 	g.statusLock.Lock()
 	defer g.statusLock.Unlock()
 	s := &g.status
+	before := *s
 	s.Group = g.id
 	s.Leader = g.leader
 	s.Term = g.term
@@ -85,6 +86,16 @@ func (g *Group) publish() {
 	if g.err != nil {
 		s.Error = g.err.Error()
 	}
+	if notify := g.env.opts.Observer.Changed; notify != nil && s.differs(&before) {
+		notify()
+	}
+}
+
+// differs reports whether Observer.Changed is due.
+func (s *Status) differs(old *Status) bool {
+	return s.Applied != old.Applied || s.Leader != old.Leader || s.Term != old.Term ||
+		s.Role != old.Role || s.Standby != old.Standby || s.Error != old.Error ||
+		!slices.Equal(s.Voters, old.Voters) || !slices.Equal(s.Learners, old.Learners)
 }
 
 func (g *Group) roleName() string {

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // topologyWaitMax is how long a command waits for the fragments of its vhost.
@@ -135,10 +136,7 @@ func (s *Session) waiting() (context.Context, context.CancelFunc) {
 		defer panics.Recover(s.group.o.Logger, panics.Task, nil)
 		defer cancel()
 		for ctx.Err() == nil && !s.endpoint.Ending() {
-			select {
-			case <-ctx.Done():
-			case <-time.After(endingEvery):
-			}
+			task.Sleep(ctx, endingEvery)
 		}
 	}()
 	return ctx, cancel

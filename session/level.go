@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // levelPollInterval is how often awaitLevel checks the feature level.
@@ -24,9 +25,7 @@ func (b *Broker) awaitLevel(ctx context.Context, group, level uint64) error {
 		case held != "":
 			return notYet(held)
 		}
-		select {
-		case <-time.After(levelPollInterval):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, levelPollInterval) {
 			return notYet("the cluster's upgrade is not finished")
 		}
 	}

@@ -1,11 +1,9 @@
 package panics
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
-	"time"
 )
 
 // Scope is the kind of work that a panic ends. It is a label of a metric.
@@ -71,31 +69,4 @@ func Try(log *slog.Logger, scope Scope, f func() error) (err error) {
 		}
 	}()
 	return f()
-}
-
-// The pause before a restart doubles, so that a task that always panics does not fill the log.
-const (
-	pauseMin = time.Second
-	pauseMax = time.Minute
-)
-
-// Restart runs task until it returns or ctx is done. After a panic it pauses and runs task again,
-// with a new context: goroutines that the failed run started end with the old one.
-func Restart(ctx context.Context, log *slog.Logger, scope Scope, task func(context.Context)) {
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
-		run, cancel := context.WithCancel(ctx)
-		err := Try(log, scope, func() error {
-			task(run)
-			return nil
-		})
-		cancel()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-	}
 }

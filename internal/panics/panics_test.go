@@ -1,13 +1,10 @@
 package panics
 
 import (
-	"context"
 	"errors"
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 )
 
 func TestAPanicIsLoggedWithItsStackAndCountedOnce(t *testing.T) {
@@ -37,22 +34,4 @@ func TestAPanicInTheCleanupIsRecoveredToo(t *testing.T) {
 	if got := Recorded(log)[Peer]; got.Count != 2 || got.Value != "second" {
 		t.Errorf("recorded %+v", got)
 	}
-}
-
-func TestATaskIsRestartedWithGrowingPauses(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var runs []context.Context
-		start := time.Now()
-		Restart(t.Context(), nil, Task, func(ctx context.Context) {
-			if len(runs) > 0 && runs[len(runs)-1].Err() == nil {
-				t.Error("the context of the failed run is still alive")
-			}
-			if runs = append(runs, ctx); len(runs) < 4 {
-				panic("again")
-			}
-		})
-		if len(runs) != 4 || time.Since(start) != 7*time.Second {
-			t.Errorf("%d runs in %v", len(runs), time.Since(start))
-		}
-	})
 }

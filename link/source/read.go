@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -77,7 +78,7 @@ func (s *Server) await(ctx context.Context, log Log, q wire.ReadRequest) {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(min(max(q.WaitMillis, 0), wire.WaitMillisMax))*time.Millisecond)
 	defer cancel()
 	if early := pace - s.sinceAnswer(q); early > 0 && !s.o.Notes.Hurried(q.After.Group) {
-		pause(ctx, early)
+		task.Sleep(ctx, early)
 	}
 	awaitEntry(ctx, log, q.After.Index, nil)
 }
@@ -105,15 +106,6 @@ func awaitEntry(ctx context.Context, log Log, index uint64, tick <-chan time.Tim
 			return
 		case <-ctx.Done():
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }
 

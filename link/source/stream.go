@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/internal/duplex"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -151,7 +152,7 @@ func (x *stream) send(ctx context.Context) error {
 		}
 		if early := pace - time.Since(began); early > 0 && x.read.After.Index >= head.Applied &&
 			!x.server.o.Notes.Hurried(x.read.After.Group) {
-			pause(ctx, early)
+			task.Sleep(ctx, early)
 		}
 		if awaitEntry(ctx, x.log, x.read.After.Index, tick.C); ctx.Err() != nil {
 			return ctx.Err()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // errCrowded is logged when incoming connections exceed Options.ConnectionsMax.
@@ -24,10 +25,7 @@ func (t *Transport) accept() {
 			if suppressed, say := t.incomingErrors(0).tell(err, time.Now()); say {
 				t.opts.Logger.Warn("cannot accept a peer", "error", err, "failures_before", suppressed)
 			}
-			select {
-			case <-time.After(backoffMin):
-			case <-t.ctx.Done():
-			}
+			task.Sleep(t.ctx, backoffMin)
 			continue
 		}
 		select {

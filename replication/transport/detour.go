@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A detour is a connection to a peer through a third node, which only copies bytes. The two ends
@@ -65,7 +66,7 @@ func (t *Transport) forwarders(to uint64) []uint64 {
 func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
-	running.Go(func() { panics.Restart(ctx, p.t.opts.Logger, panics.Peer, p.runDetours) })
+	running.Go(func() { task.Restart(ctx, p.t.opts.Logger, panics.Peer, p.runDetours) })
 	return func() {
 		cancel()
 		running.Wait()
@@ -74,7 +75,7 @@ func (p *pipe) beginDetours(ctx context.Context) (end func()) {
 
 func (p *pipe) runDetours(ctx context.Context) {
 	pause := firstDetourPause
-	for turn := p.t.opts.Self + p.to; sleep(ctx, pause); turn++ {
+	for turn := p.t.opts.Self + p.to; task.Sleep(ctx, pause); turn++ {
 		ids := p.t.forwarders(p.to)
 		if len(ids) == 0 {
 			continue

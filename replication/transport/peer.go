@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -125,7 +126,7 @@ func (p *pipe) run(ctx context.Context) {
 			return
 		}
 		p.log(err)
-		if !sleep(ctx, backoffMin) {
+		if !task.Sleep(ctx, backoffMin) {
 			return
 		}
 	}
@@ -145,19 +146,9 @@ func (p *pipe) awaitDirect(ctx context.Context) (net.Conn, *frameReader) {
 			return conn, fr
 		}
 		p.log(err)
-		if !sleep(ctx, wait) {
+		if !task.Sleep(ctx, wait) {
 			return nil, nil
 		}
-	}
-}
-
-// sleep waits, and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -242,6 +233,7 @@ func (p *pipe) send(conn net.Conn, failed chan error) error {
 			failed <- err
 			return nil
 		case <-ping.C:
+			ping.Reset(task.UntilTick(p.t.ctx, pingEvery))
 			frames = append(p.take(frames), Frame{Kind: kindPing})
 		case <-p.wake:
 			frames = p.take(frames)

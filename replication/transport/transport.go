@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Options configure a Transport. The functions are called from its goroutines, and must not be nil
@@ -48,6 +49,9 @@ type Options struct {
 	ConnectionsMax int
 
 	Logger *slog.Logger
+
+	// TickOrigin is the time from which the intervals between pings are counted. It may be zero.
+	TickOrigin time.Time
 }
 
 const (
@@ -86,7 +90,7 @@ func Start(o Options) (*Transport, error) {
 	}
 	t := &Transport{opts: o, peers: map[uint64]*peer{}, errorLogs: map[uint64]*errorLog{}, slots: make(chan struct{}, o.ConnectionsMax)}
 	t.host.Network = o.Network
-	t.ctx, t.cancel = context.WithCancel(context.Background())
+	t.ctx, t.cancel = context.WithCancel(task.WithOrigin(context.Background(), o.TickOrigin))
 	if o.Listen == "" {
 		return t, nil
 	}
@@ -99,7 +103,7 @@ func Start(o Options) (*Transport, error) {
 	if o.TLS != nil {
 		t.listener = tls.NewListener(l, o.TLS)
 	}
-	t.wait.Go(func() { panics.Restart(t.ctx, t.opts.Logger, panics.Peer, func(context.Context) { t.accept() }) })
+	t.wait.Go(func() { task.Restart(t.ctx, t.opts.Logger, panics.Peer, func(context.Context) { t.accept() }) })
 	return t, nil
 }
 
@@ -133,8 +137,8 @@ func (t *Transport) SetPeer(id uint64, address string) {
 	}
 	p := newPeer(t, id, address)
 	t.peers[id] = p
-	t.wait.Go(func() { panics.Restart(p.ctx, t.opts.Logger, panics.Peer, p.bulk.run) })
-	t.wait.Go(func() { panics.Restart(p.ctx, t.opts.Logger, panics.Peer, p.urgent.run) })
+	t.wait.Go(func() { task.Restart(p.ctx, t.opts.Logger, panics.Peer, p.bulk.run) })
+	t.wait.Go(func() { task.Restart(p.ctx, t.opts.Logger, panics.Peer, p.urgent.run) })
 }
 
 // Refusal returns why the last attempt to connect to a peer was refused at the hello, or "" if it

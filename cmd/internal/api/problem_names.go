@@ -4,6 +4,7 @@ package api
 const (
 	ProblemPanic        = "panic"
 	ProblemGroupStalled = "group-stalled"
+	ProblemTaskFailing  = "task-failing"
 
 	ProblemGroupQuorum  = "group-without-quorum"
 	ProblemFewReplicas  = "too-few-replicas"

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v10/wire"
 	"github.com/understudy-mq/understudy/core/message"
 	values "github.com/understudy-mq/understudy/core/message/amqp10"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 type source10 struct {
 	client10
 	deliveries chan *parcel
-	echoes     chan struct{}
+	echoes     task.Signal
 	partial    *parcel // the incomplete delivery; owned by the reading goroutine
 	partialID  uint32
 
@@ -38,7 +39,7 @@ type source10 struct {
 
 // source10 attaches a receiver. Without an offset it returns errStream if the address is a stream.
 func (w *world) source10(ctx context.Context, at place, from *terminus, by caller, prefetch int, offset any) (*source10, error) {
-	s := &source10{deliveries: make(chan *parcel, prefetch), echoes: make(chan struct{}, 1)}
+	s := &source10{deliveries: make(chan *parcel, prefetch), echoes: task.NewSignal()}
 	s.event = s.handle
 	s.detached = s.lose
 	if err := w.open10(ctx, at, by, &s.client10); err != nil {
@@ -108,7 +109,7 @@ func (s *source10) handle(x wire.Composite, payload []byte) error {
 	switch x := x.(type) {
 	case *wire.Flow:
 		if x.Handle.Set {
-			signal(s.echoes)
+			s.echoes.Wake()
 		}
 	case *wire.Transfer:
 		return s.gather(x, payload)

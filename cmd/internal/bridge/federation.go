@@ -13,6 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // The components of federation's parameters.
@@ -252,10 +253,8 @@ func (l *federation) runQueue(ctx context.Context, w *worker, at place) error {
 	for {
 		w.setState(Running, "")
 		for mood() != Draw {
-			select {
-			case <-ctx.Done():
+			if !task.Sleep(ctx, idleInterval) {
 				return context.Cause(ctx)
-			case <-time.After(idleInterval):
 			}
 		}
 		if err := l.drawQueue(ctx, w, at, far, mood); err != nil && !errors.Is(err, errDone) {

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -30,13 +32,13 @@ type outlet struct {
 	reason     error // why messages do not pass, nil while they do
 	backoff    time.Duration
 	notBefore  time.Time
-	due        chan struct{} // is signalled at notBefore
+	due        task.Signal // is signalled at notBefore
 	graceUntil time.Time
 }
 
 // connect makes the first connection. A bridge consumes nothing before it has succeeded.
 func (o *outlet) connect(ctx context.Context) error {
-	o.due = make(chan struct{}, 1)
+	o.due = task.NewSignal()
 	if err := o.establish(ctx); err != nil {
 		o.part(ctx)
 		return fmt.Errorf("destination: %w", err)
@@ -105,7 +107,7 @@ func (o *outlet) pause(reason error) {
 func (o *outlet) schedule(minimum, limit time.Duration) {
 	o.backoff = min(max(2*o.backoff, minimum), limit)
 	o.notBefore = time.Now().Add(o.backoff)
-	time.AfterFunc(o.backoff, func() { signal(o.due) })
+	time.AfterFunc(o.backoff, func() { o.due.Wake() })
 }
 
 func (o *outlet) isDue() bool { return !time.Now().Before(o.notBefore) }

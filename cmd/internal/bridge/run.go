@@ -104,7 +104,7 @@ func (r *run) takeReturned() bool {
 	m := <-r.from.messages()
 	if m.redelivered {
 		r.take(m)
-		signal(r.to.due)
+		r.to.due.Wake()
 	}
 	return m.redelivered
 }

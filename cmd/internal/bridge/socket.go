@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // messageBytesMax bounds one message from a source. It is RabbitMQ's upper limit.
@@ -27,8 +29,8 @@ type socket struct {
 	gone   chan struct{} // closed when the connection has ended
 	reason error         // set before gone is closed
 	ending sync.Once
-	wake   chan struct{}
-	room   chan struct{}
+	wake   task.Signal
+	room   task.Signal
 
 	mu        sync.Mutex
 	queued    [][]byte
@@ -39,7 +41,7 @@ type socket struct {
 }
 
 func newSocket(ctx context.Context, conn net.Conn) *socket {
-	s := &socket{conn: conn, gone: make(chan struct{}), wake: make(chan struct{}, 1), room: make(chan struct{}, 1)}
+	s := &socket{conn: conn, gone: make(chan struct{}), wake: task.NewSignal(), room: task.NewSignal()}
 	s.in = bufio.NewReaderSize(s, 32<<10)
 	go contain(ctx, s.writeQueued)
 	go contain(ctx, func() { s.failOnPanic(ctx) })
@@ -61,13 +63,6 @@ func (w *world) connect(ctx context.Context, p place, by caller, handshake func(
 		return s.reason
 	}
 	return nil
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // Read implements io.Reader with the socket's timeout.
@@ -97,7 +92,7 @@ func (s *socket) write(pieces ...[]byte) {
 	s.mu.Lock()
 	s.queued = append(s.queued, pieces...)
 	s.mu.Unlock()
-	signal(s.wake)
+	s.wake.Wake()
 }
 
 // keepAlive sends frame whenever nothing was written for an interval.
@@ -106,7 +101,7 @@ func (s *socket) keepAlive(frame []byte, every time.Duration) {
 	s.beat = frame
 	s.beatEvery = every
 	s.mu.Unlock()
-	signal(s.wake)
+	s.wake.Wake()
 }
 
 func (s *socket) writeQueued() {
@@ -182,7 +177,7 @@ func (s *socket) stopHolding() {
 	s.mu.Lock()
 	s.parting = true
 	s.mu.Unlock()
-	signal(s.room)
+	s.room.Wake()
 }
 
 // hand passes a message on, and then stops the reader while more than heldBytesMax are unreleased.
@@ -213,7 +208,7 @@ func (s *socket) release(m *parcel) {
 	s.mu.Lock()
 	s.heldBytes -= m.size
 	s.mu.Unlock()
-	signal(s.room)
+	s.room.Wake()
 }
 
 // await returns the next value of c, or the reason why none will come.

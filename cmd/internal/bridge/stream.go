@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // ComponentPosition is the component of the hidden parameters that hold shovels' positions in
@@ -68,7 +69,7 @@ type stream struct {
 	known     *anchor // messages up to this anchor are skipped
 	saved     *parcel // the last message whose position is stored
 	out       chan *parcel
-	due       chan struct{}
+	due       task.Signal
 	stop      context.CancelFunc
 	stopped   sync.WaitGroup
 
@@ -95,7 +96,7 @@ func (s *stream) open(ctx context.Context, stored string, start any, prefetch in
 		return err
 	}
 	s.out = make(chan *parcel, prefetch)
-	s.due = make(chan struct{}, 1)
+	s.due = task.NewSignal()
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.stopped.Go(func() { contain(ctx, func() { s.pump(ctx, first) }) })
 	s.stopped.Go(func() { contain(ctx, func() { s.keep(ctx) }) })
@@ -271,7 +272,7 @@ func (s *stream) settle(m *parcel) {
 	s.mu.Lock()
 	s.settled = m
 	s.mu.Unlock()
-	signal(s.due)
+	s.due.Wake()
 }
 
 func (s *stream) why() error {

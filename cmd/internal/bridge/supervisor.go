@@ -12,6 +12,7 @@ import (
 
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Bridge is the definition of a shovel or a federation link.
@@ -68,7 +69,7 @@ const (
 type Supervisor struct {
 	o     Options
 	world world
-	kick  chan struct{}
+	kick  task.Signal
 
 	mu      sync.Mutex
 	workers map[key]*worker  // all bridges of this node, also waiting and ended ones
@@ -80,32 +81,23 @@ type Supervisor struct {
 // New returns a Supervisor, which starts no bridge until Run is called.
 func New(o Options) *Supervisor {
 	return &Supervisor{
-		o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: make(chan struct{}, 1),
+		o: o, world: world{guard: o.Guard, here: o.Here, rights: &o.Rights}, kick: task.NewSignal(),
 		workers: map[key]*worker{}, active: map[*worker]bool{},
 	}
 }
 
 // Run runs the wanted bridges until ctx ends, and waits for them.
 func (s *Supervisor) Run(ctx context.Context) {
-	tick := time.NewTicker(pollInterval)
-	defer tick.Stop()
 	for ctx.Err() == nil {
 		s.adjust(ctx)
-		select {
-		case <-ctx.Done():
-		case <-tick.C:
-		case <-s.kick:
-		}
+		s.kick.Sleep(ctx, task.UntilTick(ctx, pollInterval))
 	}
 	s.running.Wait()
 }
 
 // Look wakes the supervisor to check which bridges should run. It does not block.
 func (s *Supervisor) Look() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
+	s.kick.Wake()
 }
 
 // adjust ends the bridges that should no longer run here, and adds the new ones. A changed or
@@ -175,7 +167,7 @@ func (s *Supervisor) start(ctx context.Context, w *worker) {
 	w.setState(Starting, "")
 	reportPrefetch(s.o.Logger, w.bridge)
 	s.active[w] = true
-	s.running.Go(func() { panics.Restart(own, w.log, panics.Bridge, w.work) })
+	s.running.Go(func() { task.Restart(own, w.log, panics.Bridge, w.work) })
 }
 
 // vacate frees the slot of a worker that has ended. The worker's status stays listed.

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // The states of a bridge.
@@ -164,10 +166,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 	w.vacate()
 	<-limited.Done()
 	for ctx.Err() == nil && w.s.o.Finished(ctx, w.bridge) != nil {
-		select {
-		case <-ctx.Done():
-		case <-time.After(pollInterval):
-		}
+		task.Sleep(ctx, pollInterval)
 	}
 }
 
@@ -197,10 +196,8 @@ func (w *worker) retry(ctx context.Context, j job) {
 		}
 		w.setState(Retrying, err.Error())
 		w.log.Warn("bridge is interrupted", "reason", err, "again_in", delay)
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, delay) {
 			return
-		case <-time.After(delay):
 		}
 		delay = max(j.retries(), min(2*delay, delayMax))
 	}

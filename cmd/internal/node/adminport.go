@@ -103,6 +103,7 @@ func (n *Node) manage() {
 		Version:      n.o.Version,
 		Logger:       n.log,
 		Audit:        n.audit,
+		Tasks:        n.runner,
 		Accounts:     n.accounts,
 		Groups:       n.groups,
 		Broker:       n.broker,

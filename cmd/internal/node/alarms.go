@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -57,21 +56,7 @@ func (a *alarms) change(edit func(*alarm.Limits)) alarm.Limits {
 
 func (a *alarms) own() alarm.Alarms { return alarm.Alarms(a.now.Load()) }
 
-// Run evaluates the gauges, replicates the alarms, and blocks or unblocks publishers, until ctx is
-// done.
-func (a *alarms) Run(ctx context.Context) {
-	tick := time.NewTicker(alarmInterval)
-	defer tick.Stop()
-	for {
-		a.evaluate()
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-	}
-}
-
+// evaluate reads the gauges, replicates the alarms, and blocks or unblocks publishers.
 func (a *alarms) evaluate() {
 	a.mu.Lock()
 	defer a.mu.Unlock()

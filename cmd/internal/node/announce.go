@@ -6,11 +6,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/understudy-mq/understudy/amqp/v091"
+	v091 "github.com/understudy-mq/understudy/amqp/v091"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -49,33 +50,37 @@ type announcer struct {
 	ready   func() error
 	hosts   func() []string
 	pending chan toSay
+	woken   task.Signal
 }
 
 // sayToQueue schedules an announcement to one queue.
 func (a *announcer) sayToQueue(vhost, queue string, properties, body []byte) {
 	select {
 	case a.pending <- toSay{vhost: vhost, key: queue, properties: properties, body: body}:
+		a.woken.Wake()
 	default:
 		a.log.Warn("dropped an announcement: too many are pending", "vhost", vhost, "queue", queue)
 	}
 }
 
-// Run publishes pending announcements and changes, until ctx is done.
-func (a *announcer) Run(ctx context.Context) {
-	look := time.NewTicker(changesEvery)
-	defer look.Stop()
+// Task returns the task that publishes pending announcements and changes.
+func (a *announcer) Task() task.Task {
 	told := map[uint64]standing{}
-	for {
-		select {
-		case m := <-a.pending:
-			a.say(ctx, m)
-		case <-look.C:
-			if a.ready() == nil {
-				a.tellChanges(ctx, told)
+	return task.Task{
+		Name:     "announcements",
+		Interval: changesEvery,
+		On:       a.groups.Changes(),
+		Wake:     a.woken,
+		Step: func(ctx context.Context) error {
+			for range len(a.pending) {
+				a.say(ctx, <-a.pending)
 			}
-		case <-ctx.Done():
-			return
-		}
+			if a.ready() != nil {
+				return task.Again
+			}
+			a.tellChanges(ctx, told)
+			return nil
+		},
 	}
 }
 

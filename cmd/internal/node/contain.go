@@ -1,18 +1,12 @@
 package node
 
 import (
-	"context"
 	"encoding/json"
 	"net/http"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
-
-// spawn runs task in the background until ctx is done, and restarts it after a panic.
-func (n *Node) spawn(ctx context.Context, scope panics.Scope, task func(context.Context)) {
-	n.background.Go(func() { panics.Restart(ctx, n.log, scope, task) })
-}
 
 // contained returns a handler that answers 500 when next panics. If the response has begun, the
 // connection is aborted, so that the caller cannot mistake a part for the whole.

@@ -15,7 +15,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 		n.site.Applied(fx)
 	}
 	if fx.Unread {
-		n.letters.wake()
+		n.letters.woken.Wake()
 	}
 	if len(fx.Steps) > 0 {
 		n.stepsOver(group, fx)
@@ -33,6 +33,7 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	n.broker.Pause(group, fx)
 	if n.gate.Dispatch(group, fx); fx.Linked {
 		n.readers.changed(group)
+		n.groups.Changes().Notify() // the status of a remote group may show the entry later
 	}
 }
 

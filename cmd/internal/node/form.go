@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -102,6 +103,7 @@ func (n *Node) learn() error {
 	if !n.groups.IsStandby() && servesFirstVhost(n.groups, n.cfg.DefaultVhost) && hasUsers(n.groups) {
 		n.accounts.Refresh()
 		n.formed.Store(true)
+		n.groups.Changes().Notify()
 	}
 	return nil
 }
@@ -194,8 +196,6 @@ func (n *Node) standbyReady() error {
 // serveAsPromoted waits until the node serves as a primary. If the former primary was lost before
 // its first vhost or user was replicated, they are created as in a new cluster.
 func (n *Node) serveAsPromoted(ctx context.Context) {
-	tick := time.NewTicker(formInterval)
-	defer tick.Stop()
 	var proposed proposal
 	for {
 		if err := n.learn(); err != nil {
@@ -208,9 +208,7 @@ func (n *Node) serveAsPromoted(ctx context.Context) {
 		if !n.formed.Load() {
 			n.propose(&proposed)
 		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !task.Sleep(ctx, formInterval) {
 			return
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
@@ -37,10 +38,7 @@ func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) 
 		}); err == nil {
 			break
 		}
-		select {
-		case <-time.After(awaitTurn / 10):
-		case <-ctx.Done():
-		}
+		task.Sleep(ctx, awaitTurn/10)
 		err = ctx.Err()
 	}
 	return err
@@ -66,19 +64,12 @@ func (h *holding) pinned(group uint64, visit func(message.Loc, uint32)) {
 // pinHeld pins the bodies of effects that this node has held for a groups.PinInterval, in the
 // groups in which it is fed, until ctx is done.
 func (h *holding) pinHeld(ctx context.Context) {
-	tick := time.NewTicker(groups.PinInterval)
-	defer tick.Stop()
 	type held struct {
 		group uint64
 		message.Part
 	}
 	var before map[held]bool
-	for {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for task.Tick(ctx, groups.PinInterval) {
 		now := map[held]bool{}
 		for _, r := range h.groups.Replicas()[1:] {
 			if r.Current() {

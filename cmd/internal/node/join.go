@@ -19,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -93,9 +94,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 		if last == nil || bounded.Err() == nil { // what is broken off says nothing
 			last = err
 		}
-		select {
-		case <-time.After(j.pause):
-		case <-bounded.Done():
+		if !task.Sleep(bounded, j.pause) {
 			if ctx.Err() != nil {
 				return api.Cluster{}, fmt.Errorf("stopped before this node could join the cluster:\n%w", last)
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -29,8 +30,9 @@ type lastBackup struct {
 	groups  *groups.Set
 	dir     *datadir.Dir
 	log     *slog.Logger
-	until   atomic.Int64  // Unix ms, 0 for no backup
-	changed chan struct{} // wakes Run
+	until   atomic.Int64 // Unix ms, 0 for no backup
+	changed task.Signal
+	saved   int64 // the value of until in the file
 }
 
 // savedRecord is the content of the file, and the response to another node. Earlier releases ignore
@@ -50,10 +52,7 @@ func (l *lastBackup) note(until int64) {
 	until = min(until, time.Now().UnixMilli())
 	for was := l.until.Load(); until > was; was = l.until.Load() {
 		if l.until.CompareAndSwap(was, until) {
-			select {
-			case l.changed <- struct{}{}:
-			default:
-			}
+			l.changed.Wake()
 		}
 	}
 }
@@ -88,30 +87,34 @@ func (l *lastBackup) load() {
 		l.log.Warn("the time of the last backup cannot be read", "file", lastBackupFile, "error", jsontext.Explain(err))
 	}
 	l.until.Store(saved.Until)
+	l.saved = saved.Until
 }
 
-// Run saves the record and exchanges it with the other nodes until ctx ends.
-func (l *lastBackup) Run(ctx context.Context) {
-	saved := l.until.Load()
-	for ctx.Err() == nil {
-		select {
-		case <-l.changed:
-		case <-time.After(lastBackupShare):
-		case <-ctx.Done():
-		}
-		if until := l.until.Load(); until != saved {
-			text, _ := json.Marshal(l.record()) // a string and a number cannot fail
-			if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), text); err != nil {
-				l.log.Warn("the time of the last backup cannot be saved", "error", err)
-			} else {
-				saved = until
-			}
-		}
-		if saved != 0 {
-			records, _ := lastBackupMethod.CallAll(ctx, l.groups.Peers(), l.groups.Members(), backupRecord{l.until.Load()})
-			for _, theirs := range records {
-				l.note(theirs.Until)
-			}
+// Task returns the task that saves the record and exchanges it with the other nodes.
+func (l *lastBackup) Task() task.Task {
+	return task.Task{Name: "time of the last backup", Interval: lastBackupShare, Wake: l.changed, Step: l.share, Close: l.save}
+}
+
+func (l *lastBackup) share(ctx context.Context) error {
+	l.save()
+	if l.saved != 0 {
+		records, _ := lastBackupMethod.CallAll(ctx, l.groups.Peers(), l.groups.Members(), backupRecord{l.until.Load()})
+		for _, theirs := range records {
+			l.note(theirs.Until)
 		}
 	}
+	return nil
+}
+
+func (l *lastBackup) save() {
+	record := l.record()
+	if record.Until == l.saved {
+		return
+	}
+	text, _ := json.Marshal(record) // a string and a number cannot fail
+	if err := durable.Replace(l.dir.FS(), l.dir.Path(lastBackupFile), text); err != nil {
+		l.log.Warn("the time of the last backup cannot be saved", "error", err)
+		return
+	}
+	l.saved = record.Until
 }

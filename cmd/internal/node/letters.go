@@ -9,14 +9,15 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // The limits of one batch of dead letters, in letters and bytes, and the time after which a batch
 // that was not applied is read again.
 const (
-	lettersMax  = 1000
-	lettersSize = 1 << 20
-	lettersLook = time.Second
+	lettersMax   = 1000
+	lettersSize  = 1 << 20
+	lettersRetry = time.Second
 )
 
 // letterReader reads the messages of dead letters from the log, which a state machine cannot do.
@@ -24,35 +25,31 @@ const (
 type letterReader struct {
 	groups *groups.Set
 	log    *slog.Logger
-	woken  chan struct{}
+	woken  task.Signal
 }
 
-// wake wakes Run.
-func (l *letterReader) wake() {
-	select {
-	case l.woken <- struct{}{}:
-	default:
-	}
-}
-
-// Run reads pending dead letters in the groups that this node leads, until ctx is done.
-func (l *letterReader) Run(ctx context.Context) {
-	look := time.NewTicker(lettersLook)
-	defer look.Stop()
+// Task returns the task that reads pending dead letters in the groups that this node leads.
+func (l *letterReader) Task() task.Task {
 	work := map[uint64]core.Work{}
 	told := map[uint64]core.Unread{} // the first letter of the last batch, by group
-	for {
-		select {
-		case <-l.woken:
-		case <-look.C:
-			clear(told)
-			l.logOverruns(work)
-		case <-ctx.Done():
-			return
-		}
-		for _, g := range l.groups.Locals() {
-			l.read(g.ID, told)
-		}
+	var due time.Time
+	return task.Task{
+		Name:     "dead letters",
+		Interval: lettersRetry,
+		On:       l.groups.Changes(),
+		Wake:     l.woken,
+		Step: func(ctx context.Context) error {
+			early := time.Now().Before(due)
+			if !early {
+				due = time.Now().Add(task.UntilTick(ctx, lettersRetry))
+				clear(told)
+				l.logOverruns(work)
+			}
+			for _, g := range l.groups.Locals() {
+				l.read(g.ID, told)
+			}
+			return task.AgainIf(early || len(told) > 0)
+		},
 	}
 }
 

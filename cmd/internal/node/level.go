@@ -13,11 +13,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// levelLook is the interval between checks whether the feature level can be raised.
-const levelLook = time.Second
+// levelInterval is the interval between checks whether the feature level can be raised.
+const levelInterval = time.Second
 
 // levelTimeout is how long a new cluster waits for all members to report their feature level before
 // it serves clients.
@@ -35,6 +36,7 @@ type leveler struct {
 	clusterID             func() string
 	met                   <-chan struct{} // as in Node
 	formed, bootstrapping *atomic.Bool    // likewise
+	heldBy                string          // the reader that limits the level, as last logged
 }
 
 // readers returns the members, and the standbys with retained log, each with its reported feature
@@ -94,44 +96,42 @@ func (l *leveler) readable(data []byte) error {
 	return entry.Readable(data, level)
 }
 
-// Run raises the feature level of the groups that this node leads when that is due. The data groups
-// follow the system group.
-func (l *leveler) Run(ctx context.Context) {
+// step repeats adjust until all groups are at the feature level that this node reads.
+func (l *leveler) step(ctx context.Context) error {
 	select {
 	case <-l.met:
 	case <-ctx.Done():
-		return
+		return nil
 	}
-	held := ""
-	for {
-		pause := levelLook
-		if l.bootstrapping.Load() {
-			pause = formInterval
-		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return
-		}
-		if err := l.dir.RaiseLevel(l.written()); err != nil {
-			l.log.Debug("cannot record the feature level in the data directory", "error", err)
-		}
-		if !l.formed.Load() || l.groups.IsStandby() || l.groups.Fenced() {
-			continue
-		}
-		level, by := l.raisable()
-		if !l.bootstrapping.Load() { // a new cluster's members have yet to report
-			if by != held && by != "" {
-				l.log.Info("the feature level is limited by a node or standby that has not reported a newer one",
-					"all_read", level, "this_node_reads", l.reads, "held_by", by)
-			}
-			held = by
-		}
-		if !l.due(level) {
-			level = l.groups.Level(groups.System)
-		}
-		l.raise(level)
+	if err := l.adjust(); err != nil {
+		return err
 	}
+	if l.bootstrapping.Load() {
+		return task.After(formInterval)
+	}
+	return task.AgainIf(slices.ContainsFunc(l.groups.All(), func(g uint64) bool { return l.groups.Level(g) < l.reads }))
+}
+
+// adjust raises the feature level of the groups that this node leads when that is due. The data
+// groups follow the system group. The error is that of recording the level in the data directory.
+func (l *leveler) adjust() error {
+	err := l.dir.RaiseLevel(l.written())
+	if !l.formed.Load() || l.groups.IsStandby() || l.groups.Fenced() {
+		return err
+	}
+	level, by := l.raisable()
+	if !l.bootstrapping.Load() { // a new cluster's members have yet to report
+		if by != l.heldBy && by != "" {
+			l.log.Info("the feature level is limited by a node or standby that has not reported a newer one",
+				"all_read", level, "this_node_reads", l.reads, "held_by", by)
+		}
+		l.heldBy = by
+	}
+	if !l.due(level) {
+		level = l.groups.Level(groups.System)
+	}
+	l.raise(level)
+	return err
 }
 
 // unraised reports whether the cluster is new and has no feature level yet. A cluster created by
@@ -217,7 +217,7 @@ func (l *leveler) written() (level uint64) {
 func (l *leveler) record() {
 	var level uint64
 	l.groups.TryView(groups.System, func(m *core.Machine) { level = m.Level() })
-	_ = l.dir.RaiseLevel(level) // Run tries again after the next start
+	_ = l.dir.RaiseLevel(level) // adjust tries again after the next start
 }
 
 // status returns the feature levels for the API.

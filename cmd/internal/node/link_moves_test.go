@@ -221,7 +221,7 @@ func TestNoClientEntersAGroupThatLacksTheGuardOfTheSystemGroup(t *testing.T) {
 		succeed(t, n.groups.CommitLocal(t.Context(), group, cmd, func() bool { return n.groups.Link(group).Guard.Holds() }))
 	}
 	succeed(t, n.mover.AddGroups(t.Context(), placement.DefaultRule, 3))
-	n.stop() // ends the driver, which would repair the guards
+	n.runner.Stop() // ends the driver, which would repair the guards
 	guard(groups.System)
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -21,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // At a cluster's first start, the definitions of --load-definitions are validated before anything
@@ -244,10 +245,8 @@ func (n *Node) loadDefinitions(ctx context.Context) {
 			n.loader.pending.Store(nil)
 			return
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, loadAgainAfter) {
 			return
-		case <-time.After(loadAgainAfter):
 		}
 	}
 }

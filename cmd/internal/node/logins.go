@@ -55,9 +55,12 @@ func (n *Node) openAccounts() {
 	n.accounts = management.NewAccounts(management.AccountsOptions{
 		Loopback: n.cfg.LoopbackUsers(), View: n.groups.System().State.View, Submit: n.groups.System().Submit,
 		ReadOnly: func() error { return n.site.ReadOnly() },
-		Changed:  func() { awaitBriefly(n.log, n.broker.Reauthorize) },
-		Audit:    func(e audit.Event) { n.audit.Keep(e) },
-		Events:   n.reports.Hub,
+		Changed: func() {
+			n.groups.Changes().Notify()
+			awaitBriefly(n.log, n.broker.Reauthorize)
+		},
+		Audit:  func(e audit.Event) { n.audit.Keep(e) },
+		Events: n.reports.Hub,
 	})
 	users := auth.New(auth.Options{Users: n.accounts.Registry()})
 	n.identities = identity.New(identity.Options{

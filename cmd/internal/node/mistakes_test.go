@@ -138,7 +138,7 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 			if sum != last || time.Now().Before(due) {
 				last, since = sum, time.Now()
 			}
-			return time.Since(since) > 2*levelLook
+			return time.Since(since) > 2*levelInterval
 		})
 	})
 }

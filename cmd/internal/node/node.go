@@ -42,6 +42,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/gate"
@@ -75,6 +76,8 @@ type Options struct {
 	Newer uint64
 	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
+	// TaskFallback is the fallback time of task.NewRunner.
+	TaskFallback time.Duration
 	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
 	DrillChild []string
 	// NoBridges keeps shovels and federation links from running, and reports from being published,
@@ -160,7 +163,7 @@ type Node struct {
 	meetOnce      sync.Once
 	ready         chan struct{} // closed when clients were first served
 	readyOnce     sync.Once
-	stop          context.CancelFunc // ends the background work
+	runner        *task.Runner
 	background    sync.WaitGroup
 }
 
@@ -201,6 +204,7 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 	n.closeLinks = closeLinks
 	n.log = panics.Recording(reached.Recording(n.newReports(o.Logger)))
 	n.o.Logger, n.metrics = n.log, telemetry.NewMetrics(n.log)
+	n.runner = task.NewRunner(n.log, o.TaskFallback)
 	n.Control = &Control{n: n, suspending: make(chan struct{})}
 	n.metrics.WatchReports(n.reports.Counts)
 	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
@@ -261,13 +265,11 @@ func (n *Node) start(ctx context.Context) error {
 	if err := n.startRaft(n.cfg.Peer); err != nil {
 		return err
 	}
-	work, stop := context.WithCancel(context.Background())
-	n.stop = stop
-	if err := errors.Join(n.site.Start(work), n.serveAdmin()); err != nil {
-		stop()
+	if err := errors.Join(n.site.Start(n.runner), n.serveAdmin()); err != nil {
+		defer n.runner.Stop()
 		return errors.Join(err, n.groups.Node().Stop(ctx))
 	}
-	n.runTasks(work)
+	n.runTasks()
 	return nil
 }
 
@@ -324,7 +326,7 @@ func (n *Node) openStore() error {
 		Level:    n.levels.reads,
 		Skip:     skip,
 		SyncLog:  n.groups.SyncLog,
-		Wanted:   n.streams.wake,
+		Wanted:   n.streams.woken.Wake,
 		Streams:  n.dir.Path(datadir.StreamsDir),
 		Metrics:  store.Metrics{Checkpoint: n.metrics.Checkpoint, Evacuated: n.metrics.Evacuated},
 	})
@@ -437,8 +439,9 @@ func (n *Node) startRaft(listen string) error {
 		Wall:   n.o.Wall,
 		Boot:   n.o.Boot,
 
-		Summary: n.groups.Summarize,
-		Answer:  n.groups.Peers().Answer,
+		TickOrigin: n.runner.Origin(),
+		Summary:    n.groups.Summarize,
+		Answer:     n.groups.Peers().Answer,
 	})
 	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
 		return occupied("peer", at)
@@ -464,17 +467,20 @@ func (n *Node) observer() replication.Observer {
 			n.gate.Refresh(group) // a snapshot may have changed the guard
 			n.broker.Registered(group, incarnation)
 			n.groups.SetRegistered(group, true)
+			n.groups.Changes().Notify()
 		},
 		Unregistered: func(group uint64, reason string) {
 			n.groups.SetRegistered(group, false)
 			n.broker.Unregistered(group, reason)
-			n.gate.Refresh(group)                           // a snapshot may be about to replace the state
+			n.gate.Refresh(group) // a snapshot may be about to replace the state
+			n.groups.Changes().Notify()
 			if group == groups.System && n.clients != nil { // permissions may be out of date
 				n.clients.CloseAll(reason)
 			}
 		},
-		Leader: func(_, _, _ uint64) { n.metrics.LeaderChanged() },
-		Synced: n.metrics.Synced,
+		Leader:  func(_, _, _ uint64) { n.metrics.LeaderChanged() },
+		Synced:  n.metrics.Synced,
+		Changed: n.groups.Changes().Notify,
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A cluster manager starts all nodes with the same settings, whenever they come: --cluster and
@@ -80,9 +81,7 @@ func (n *Node) becomeVoter(ctx context.Context) {
 		if n.Ready() == nil && (n.mover.Planned() || n.management.PromoteMember(ctx, n.Name(), n.cfg.NodeID) == nil) {
 			return
 		}
-		select {
-		case <-time.After(joinPause):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, joinPause) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/vhosts"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // reconcileInterval is the interval between checks that the groups agree on the vhosts. A request
@@ -24,30 +25,16 @@ type reconciler struct {
 	groups *groups.Set
 	log    *slog.Logger
 	formed func() bool
+	seen   map[string]bool // the commands that were missing at the previous check
 }
 
-// Run checks the vhosts while this node leads the system group, until ctx is done.
-func (r *reconciler) Run(ctx context.Context) {
-	tick := time.NewTicker(reconcileInterval)
-	defer tick.Stop()
-	var seen map[string]bool
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if r.formed() && !r.groups.IsStandby() && !r.groups.Fenced() && r.groups.Leads(groups.System) {
-			seen = r.reconcileOnce(seen)
-		}
-	}
-}
-
-// reconcileOnce proposes the steps that were also missing at the previous check, since a request
-// may be working on newer ones. It returns the steps that it saw. The data groups are read first,
-// so that the system group's state is not older.
-func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool) {
-	if !r.groups.Registered(groups.System) {
+// step proposes the commands that were also missing at the previous check, since a request may be
+// working on newer ones. Only the system group's leader does so. The data groups are read first, so
+// that the system group's state is not older.
+func (r *reconciler) step(context.Context) error {
+	before := r.seen
+	r.seen = nil
+	if !r.formed() || r.groups.IsStandby() || r.groups.Fenced() || !r.groups.Leads(groups.System) || !r.groups.Registered(groups.System) {
 		return nil
 	}
 	held := heldVhosts(r.groups)
@@ -55,10 +42,11 @@ func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool
 	r.groups.View(groups.System, func(m *core.Machine) { known = m.RegisteredVhosts() })
 	plan := vhosts.Plan(groups.System, known, held)
 	commands := map[uint64][]byte{}
-	seen = make(map[string]bool, len(plan))
+	r.seen = make(map[string]bool, len(plan))
 	for _, step := range plan[:min(len(plan), stepsLimit)] {
 		b := entry.Append(nil, step.Command)
-		if seen[string(b)] = true; before[string(b)] {
+		r.seen[string(b)] = true
+		if before[string(b)] {
 			commands[step.Group] = append(commands[step.Group], b...)
 		}
 	}
@@ -68,7 +56,7 @@ func (r *reconciler) reconcileOnce(before map[string]bool) (seen map[string]bool
 			r.log.Debug("proposal refused", "group", group, "error", err)
 		}
 	}
-	return seen
+	return task.AgainIf(len(plan) > 0 || len(held) < len(r.groups.Data()))
 }
 
 // heldVhosts returns the vhosts of the data groups that are up to date: this node is registered in

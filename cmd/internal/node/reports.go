@@ -15,6 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -126,8 +127,9 @@ var listenersQuery = groups.NewQuery("report-listeners", (*core.Machine).Listene
 
 // evictListeners closes this node's consumers of reports whose users have lost the right to them.
 // Its work grows with those consumers, not with all clients. A group without a replica here is
-// asked only while one of its exchanges of reports has a binding.
-func (r reports) evictListeners(ctx context.Context) {
+// asked only while one of its exchanges of reports has a binding. It reports whether there are such
+// consumers at all.
+func (r reports) evictListeners(ctx context.Context) (found bool) {
 	bound := func(t core.VhostTraits) bool { return t.Events || t.Log || t.Firehose }
 	for _, replica := range r.n.groups.Replicas()[1:] {
 		var listeners []core.Listener
@@ -140,8 +142,10 @@ func (r reports) evictListeners(ctx context.Context) {
 		}
 		if len(listeners) > 0 && !r.n.groups.IsStandby() {
 			r.n.broker.EvictListeners(replica.ID, listeners)
+			found = true
 		}
 	}
+	return found
 }
 
 // StreamRead implements session.Reports.
@@ -227,20 +231,13 @@ func (r reports) fetchBindings(ctx context.Context) {
 	}
 }
 
-// watchBindings keeps the bindings up to date, and evicts listeners, until ctx is done.
-func (r reports) watchBindings(ctx context.Context) {
-	tick := time.NewTicker(bindingsInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			r.readBindings()
-			r.fetchBindings(ctx)
-			r.evictListeners(ctx)
-		case <-ctx.Done():
-			return
-		}
-	}
+// checkBindings updates the bindings, and evicts listeners. It polls while a group is remote,
+// because a request to that group may fail.
+func (r reports) checkBindings(ctx context.Context) error {
+	r.readBindings()
+	r.fetchBindings(ctx)
+	found := r.evictListeners(ctx)
+	return task.AgainIf(found || slices.ContainsFunc(r.n.groups.Replicas(), (*groups.Replica).Remote))
 }
 
 func (r reports) run(ctx context.Context) { r.Run(ctx, r.n.log) }

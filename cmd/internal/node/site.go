@@ -28,7 +28,7 @@ func (n *Node) openSite() {
 		ClusterID: n.ClusterID, Hosts: n.hosts, ClientAddress: n.clientAddress, VhostHome: n.vhostHome,
 		Ready: n.Ready, Served: n.served.Load, Stopping: n.draining.Load, Promoted: n.serveAsPromoted,
 		Levels: n.levels.status, MembersLevel: n.levels.membersLevel, Readable: n.levels.readable, RoomForSeed: n.alarms.roomForSeed,
-		BackedUp: n.backedUp.note, Spawn: n.spawn,
+		BackedUp: n.backedUp.note,
 		Encrypts: n.encryption.Encrypts,
 		Alert:    func() *wire.Alert { return n.management.Alert() },
 		Audit:    func(e audit.Event) { n.audit.Keep(e) },

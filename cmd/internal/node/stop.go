@@ -19,7 +19,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	go func() {
 		n.levels.record()
 		err := n.groups.Node().Stop(ctx)
-		n.stop()
+		n.runner.Stop()
 		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())
 		n.background.Wait()
 		for _, group := range n.groups.All() { // or the node's own sessions would retry their last command forever

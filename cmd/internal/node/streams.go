@@ -11,11 +11,12 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core/store/streams"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
-	// streamLook is the interval between checks for missing stream messages.
-	streamLook = 5 * time.Second
+	// streamInterval is the interval between checks for missing stream messages.
+	streamInterval = 5 * time.Second
 	// streamAgain is the time after which messages that no node had are requested again.
 	streamAgain = time.Minute
 	// streamPart is the approximate size of one response, in bytes.
@@ -42,9 +43,10 @@ var streamMethod = peer.Method[streamQuestion, []byte]{Name: "stream", Timeout: 
 
 // streamFetcher copies missing messages of streams from other nodes, and serves their requests.
 type streamFetcher struct {
-	groups *groups.Set
-	log    *slog.Logger
-	woken  chan struct{}
+	groups  *groups.Set
+	log     *slog.Logger
+	woken   task.Signal // a reader waits for missing messages
+	retried time.Time   // when lost messages were last requested again
 }
 
 // answer returns the stream messages that another node has requested.
@@ -74,7 +76,7 @@ func (f *streamFetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, erro
 	if missing == 0 {
 		return nil, nil
 	}
-	f.wake()
+	f.woken.Wake()
 	return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
 }
 
@@ -100,34 +102,19 @@ func (f *streamFetcher) copied(ctx context.Context, group, from uint64) error {
 	return nil
 }
 
-// wake signals that a reader waits for missing messages.
-func (f *streamFetcher) wake() {
-	select {
-	case f.woken <- struct{}{}:
-	default:
-	}
-}
-
-// Run fetches missing messages until ctx is done. They are missing after a snapshot, which has
-// none, or the loss of a file.
-func (f *streamFetcher) Run(ctx context.Context) {
-	again := time.NewTicker(streamAgain)
-	defer again.Stop()
-	for {
-		select {
-		case <-f.woken:
-		case <-again.C:
-			for _, replica := range f.groups.Locals() {
-				replica.State.Files().AskAgain()
-			}
-		case <-time.After(streamLook):
-		case <-ctx.Done():
-			return
-		}
-		for f.fetch(ctx) {
-			continue // the most urgent gap may have changed
+// step fetches missing messages. They are missing after a snapshot, which has none, or the loss of
+// a file.
+func (f *streamFetcher) step(ctx context.Context) error {
+	if time.Since(f.retried) >= streamAgain {
+		f.retried = time.Now()
+		for _, replica := range f.groups.Locals() {
+			replica.State.Files().AskAgain()
 		}
 	}
+	for f.fetch(ctx) {
+		continue // the most urgent gap may have changed
+	}
+	return nil
 }
 
 // fetch fetches one part. It returns false if none is missing or no node responds.

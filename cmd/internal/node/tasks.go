@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"slices"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
@@ -10,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // tasks are the parts of a node that own some state and work in the background.
@@ -32,15 +34,22 @@ type tasks struct {
 func (n *Node) newTasks() {
 	set, log := n.groups, n.log
 	n.tasks = tasks{
-		alarms:     &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
-		announcer:  &announcer{groups: set, log: log, ready: n.Ready, hosts: n.hosts, pending: make(chan toSay, announcementsMax)},
-		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: make(chan struct{}, 1)},
+		alarms: &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
+		announcer: &announcer{
+			groups:  set,
+			log:     log,
+			ready:   n.Ready,
+			hosts:   n.hosts,
+			pending: make(chan toSay, announcementsMax),
+			woken:   task.NewSignal(),
+		},
+		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: task.NewSignal()},
 		fragments:  newFragments(n),
-		letters:    &letterReader{groups: set, log: log, woken: make(chan struct{}, 1)},
+		letters:    &letterReader{groups: set, log: log, woken: task.NewSignal()},
 		mover:      n.newMover(),
 		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
 		relocator:  newRelocator(n),
-		streams:    &streamFetcher{groups: set, log: log, woken: make(chan struct{}, 1)},
+		streams:    &streamFetcher{groups: set, log: log, woken: task.NewSignal()},
 		levels: &leveler{
 			groups: set, log: log, dir: n.dir, reads: n.o.program().Level, clusterID: n.ClusterID,
 			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
@@ -64,17 +73,37 @@ func (n *Node) newTasks() {
 	}
 }
 
-// runTasks starts all background work, which ends with ctx.
-func (n *Node) runTasks(ctx context.Context) {
-	for _, run := range []func(context.Context){
-		n.accounts.Watch, n.management.Run, n.form, n.becomeVoter, n.tellAddress, n.correctPeerAddress, n.watchTraces,
-		n.alarms.Run, n.announcer.Run, n.backedUp.Run, n.letters.Run, n.levels.Run, n.reconciler.Run, n.streams.Run,
-		n.identities.Run, n.rejoin.Run, n.drills.Run, n.reports.run, n.reports.watchBindings, n.holding.pinHeld,
-		n.mover.Run, n.pulls.Run, n.encryption.WatchKeys, n.encryption.Run, n.fragments.Run, n.relocator.Run,
-	} {
-		n.spawn(ctx, panics.Task, run)
-	}
+// runTasks starts all background work.
+func (n *Node) runTasks() {
+	changes := n.groups.Changes()
+	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), []task.Task{
+		n.accounts.Task(changes),
+		n.announcer.Task(),
+		n.backedUp.Task(),
+		n.fragments.Task(),
+		n.letters.Task(),
+		n.pulls.Task(),
+		{Name: "feature level", Interval: levelInterval, On: changes, Step: n.levels.step},
+		{Name: "interrupted changes of vhosts", Interval: reconcileInterval, On: changes, Step: n.reconciler.step},
+		{Name: "bindings of reports", Interval: bindingsInterval, On: changes, Step: n.reports.checkBindings},
+		{Name: "trace policies", Interval: tracesEvery, On: changes, Step: n.readTracePolicies},
+		{Name: "missing messages of streams", Interval: streamInterval, Wake: n.streams.woken, Step: n.streams.step},
+		task.Every("alarms", alarmInterval, func(context.Context) { n.alarms.evaluate() }),
+		task.Once("cluster formation", panics.Task, n.form),
+		task.Once("promotion to a voter", panics.Task, n.becomeVoter),
+		task.Once("client address", panics.Task, n.tellAddress),
+		task.Once("peer address", panics.Task, n.correctPeerAddress),
+		task.Once("login backends", panics.Task, n.identities.Run),
+		task.Once("drills", panics.Task, n.drills.Run),
+		task.Once("reports", panics.Task, n.reports.run),
+		task.Once("pins", panics.Task, n.holding.pinHeld),
+		task.Once("encryption keys", panics.Task, n.encryption.WatchKeys),
+		task.Once("encryption of files", panics.Task, n.encryption.Run),
+	})...)
 	if !n.o.NoBridges {
-		n.spawn(ctx, panics.Bridge, n.bridges.Run)
+		n.runner.Start(task.Once("shovels and federation", panics.Bridge, n.bridges.Run))
 	}
 }
+
+// Tasks returns the runner of the node's background work.
+func (n *Node) Tasks() *task.Runner { return n.runner }

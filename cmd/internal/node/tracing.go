@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -70,25 +71,21 @@ type tracePolicies struct {
 // tracesEvery is the time after which a policy that says what is traced counts at the latest.
 const tracesEvery = time.Second
 
-// watchTraces looks whether policies say what is traced, until ctx is done.
-func (n *Node) watchTraces(ctx context.Context) {
-	tick := time.NewTicker(tracesEvery)
-	defer tick.Stop()
-	for n.tracer != nil {
-		p := &tracePolicies{}
-		for _, r := range n.groups.Locals()[1:] {
-			r.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
-		}
-		if len(p.vhosts) == 0 {
-			p = nil
-		}
-		n.traces.Store(p)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+// readTracePolicies finds the vhosts whose policies configure tracing, and empties the cache of
+// their samplings.
+func (n *Node) readTracePolicies(context.Context) error {
+	if n.tracer == nil {
+		return task.ErrDone
 	}
+	p := &tracePolicies{}
+	for _, r := range n.groups.Locals()[1:] {
+		r.View(func(m *core.Machine) { p.vhosts = append(p.vhosts, m.TracePolicies()...) })
+	}
+	if len(p.vhosts) == 0 {
+		p = nil
+	}
+	n.traces.Store(p)
+	return nil
 }
 
 // sampling is what counts for a message: ours, unless a policy says something else.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -60,8 +61,8 @@ type Options struct {
 type Log struct {
 	o     Options
 	dir   string
-	wake  chan struct{} // signals pending lines; closed by Close
-	hurry chan struct{} // signals that a caller waits for the pending lines
+	wake  task.Signal   // signals pending lines; closed by Close
+	hurry task.Signal   // signals that a caller waits for the pending lines
 	done  chan struct{} // closed when run has ended
 
 	mu     sync.Mutex
@@ -98,7 +99,7 @@ func Open(dir string, o Options) (*Log, error) {
 	}
 	l := &Log{
 		o: o, dir: dir, next: newBatch(),
-		wake: make(chan struct{}, 1), hurry: make(chan struct{}, 1), done: make(chan struct{}),
+		wake: task.NewSignal(), hurry: task.NewSignal(), done: make(chan struct{}),
 	}
 	if err := l.open(); err != nil {
 		return nil, fmt.Errorf("audit log: %w", err)
@@ -156,15 +157,8 @@ func (l *Log) Note(e Event) { l.add(e) }
 // Keep appends a line, and returns once it is on disk, with all before it.
 func (l *Log) Keep(e Event) {
 	over := l.add(e)
-	nudge(l.hurry)
+	l.hurry.Wake()
 	<-over
-}
-
-func nudge(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // add puts a line into the next batch. It returns a channel that is closed once that batch is
@@ -191,7 +185,7 @@ func (l *Log) add(e Event) (over <-chan struct{}) {
 		l.settle(b, errors.New("the log is closed"))
 		l.next = newBatch()
 	} else {
-		nudge(l.wake)
+		l.wake.Wake()
 	}
 	return b.over
 }
@@ -315,7 +309,7 @@ func (l *Log) Close() error {
 		return nil
 	}
 	close(l.wake) // add no longer sends once closed is set
-	nudge(l.hurry)
+	l.hurry.Wake()
 	<-l.done
 	if l.file == nil {
 		return nil

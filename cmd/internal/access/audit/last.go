@@ -45,8 +45,8 @@ func (l *Log) awaitWritten() {
 	l.mu.Lock()
 	over, closed := l.next.over, l.closed
 	if !closed {
-		nudge(l.wake)
-		nudge(l.hurry)
+		l.wake.Wake()
+		l.hurry.Wake()
 	}
 	l.mu.Unlock()
 	if !closed {

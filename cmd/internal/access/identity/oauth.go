@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -115,15 +116,8 @@ func (o *OAuth) Probe(ctx context.Context) error {
 
 // Run implements Backend: it fetches keys and replicates them.
 func (o *OAuth) Run(ctx context.Context) {
-	tick := time.NewTicker(tendInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			o.tend(ctx)
-		}
+	for task.Tick(ctx, tendInterval) {
+		o.tend(ctx)
 	}
 }
 

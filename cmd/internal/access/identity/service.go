@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -55,7 +56,7 @@ func New(o Options) *Service {
 		o: o, oauth: newOAuth(o.Host, o.Keys),
 		tokenFailures: auth.NewThrottle(auth.Limit{}), directoryFailures: auth.NewThrottle(auth.Limit{}),
 		directoryTurns: make(chan struct{}, directoryLoginsMax), logins: map[string]*tally{LocalName: {}},
-		probes: probes{wake: make(chan struct{}, 1)},
+		probes: probes{wake: task.NewSignal()},
 	}
 	if s.backends = []Backend{s.oauth}; o.Directory != nil {
 		s.backends = append(s.backends, o.Directory)
@@ -152,9 +153,9 @@ func (s *Service) Restore(backend string, record []byte) (*auth.Identity, error)
 func (s *Service) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	for _, b := range s.backends {
-		all.Go(func() { panics.Restart(ctx, s.o.Host.Logger, panics.Task, b.Run) })
+		all.Go(func() { task.Restart(ctx, s.o.Host.Logger, panics.Task, b.Run) })
 	}
-	all.Go(func() { panics.Restart(ctx, s.o.Host.Logger, panics.Task, s.probe) })
+	all.Go(func() { task.Restart(ctx, s.o.Host.Logger, panics.Task, s.probe) })
 	all.Wait()
 }
 

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -41,17 +43,14 @@ type Status struct {
 
 // probes are the results of the last probes.
 type probes struct {
-	wake chan struct{} // triggers a probe; has capacity 1
+	wake task.Signal // triggers a probe; has capacity 1
 
 	mu      sync.Mutex
 	results map[string]string
 }
 
 func (p *probes) soon() {
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	p.wake.Wake()
 }
 
 // CountLogin counts the result of a login.

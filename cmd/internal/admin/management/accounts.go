@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/longlock"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -49,7 +50,7 @@ type Accounts struct {
 	predates atomic.Bool
 
 	refreshing sync.Mutex
-	wake       chan struct{} // holds one: something may have changed
+	wake       task.Signal // holds one: something may have changed
 
 	mu      sync.Mutex
 	request uint64
@@ -59,7 +60,7 @@ type Accounts struct {
 // NewAccounts makes Accounts that know nobody before the first Refresh.
 func NewAccounts(o AccountsOptions) *Accounts {
 	return &Accounts{
-		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: make(chan struct{}, 1),
+		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: task.NewSignal(),
 		request: rand.Uint64(), // unlike an earlier run's, whose changes may still be applied
 		waiting: map[uint64]chan core.Effect{},
 	}
@@ -74,19 +75,12 @@ func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.ho
 // PredatesReportRules reports whether a version before feature level 4 has run the cluster.
 func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
 
-// Watch follows the system group until ctx is done.
-func (a *Accounts) Watch(ctx context.Context) {
-	tick := time.NewTicker(accessInterval)
-	defer tick.Stop()
-	for {
-		a.Refresh()
-		select {
-		case <-ctx.Done():
-			return
-		case <-a.wake:
-		case <-tick.C:
-		}
-	}
+// Task returns the task that follows the system group. changes reports new entries and snapshots.
+func (a *Accounts) Task(changes *task.Changes) task.Task {
+	t := task.Every("users and vhosts", accessInterval, func(context.Context) { a.Refresh() })
+	t.On = changes
+	t.Wake = a.wake
+	return t
 }
 
 // Refresh makes the registry what the system group says.
@@ -122,10 +116,7 @@ func (a *Accounts) Applied(node uint64, fx *core.Effects) {
 		if e.Session != 0 || e.Command < entry.KindUserPut {
 			continue
 		}
-		select {
-		case a.wake <- struct{}{}:
-		default:
-		}
+		a.wake.Wake()
 		if e.Node == node {
 			a.answer(e)
 		}

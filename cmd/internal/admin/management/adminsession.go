@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -24,7 +25,7 @@ const (
 type adminSession struct {
 	*session.Session
 
-	wake   chan struct{} // holds one: there is something
+	wake   task.Signal // holds one: there is something
 	mu     sync.Mutex
 	heard  []session.Event
 	closed *session.Error
@@ -37,7 +38,7 @@ func (t *adminSession) Events(events []session.Event) {
 	t.mu.Lock()
 	t.heard = append(t.heard, events...)
 	t.mu.Unlock()
-	t.signal()
+	t.wake.Wake()
 }
 
 // Closed implements session.Endpoint.
@@ -45,7 +46,7 @@ func (t *adminSession) Closed(err *session.Error) {
 	t.mu.Lock()
 	t.closed = err
 	t.mu.Unlock()
-	t.signal()
+	t.wake.Wake()
 }
 
 // Ending implements session.Endpoint.
@@ -55,17 +56,10 @@ func (t *adminSession) Ending() bool {
 	return t.closed != nil
 }
 
-func (t *adminSession) signal() {
-	select {
-	case t.wake <- struct{}{}:
-	default:
-	}
-}
-
 // adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of
 // refusal.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
-	t := &adminSession{wake: make(chan struct{}, 1)}
+	t := &adminSession{wake: task.NewSignal()}
 	return c.begin(ctx, t, session.Attach{
 		Vhost: vhost, User: user, Connection: adminSessionName, Own: api.IsLocal(ctx),
 		Lease: auth.NewLease(auth.FromContext(ctx)),
@@ -74,7 +68,7 @@ func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminS
 
 // trusted is errand for what an administrator may have done in any vhost.
 func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSession, error) {
-	t := &adminSession{wake: make(chan struct{}, 1)}
+	t := &adminSession{wake: task.NewSignal()}
 	a := session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true}
 	if who := auth.FromContext(ctx); who != nil {
 		// This lease only keeps the session from counting as a local namesake's. It never ends,

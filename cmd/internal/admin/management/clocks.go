@@ -3,6 +3,8 @@ package management
 import (
 	"context"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -26,9 +28,7 @@ func (c *Cluster) estimateClocks(ctx context.Context) {
 				pause = estimateRetry
 			}
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !task.Tick(ctx, pause) {
 			return
 		}
 	}

@@ -75,19 +75,6 @@ func (c *Cluster) Plan(ctx context.Context) api.LinkPlan {
 	return c.o.Link.WithProgress(p)
 }
 
-func (c *Cluster) watchHealth(ctx context.Context) {
-	tick := time.NewTicker(assessEvery)
-	defer tick.Stop()
-	for {
-		c.Status(ctx)
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
 // ownReport answers another member.
 func (c *Cluster) ownReport() *health.Report {
 	v, at := c.assessment.get()

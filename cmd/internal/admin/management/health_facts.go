@@ -49,6 +49,7 @@ func (c *Cluster) facts() *health.Facts {
 		Certificates: c.Certificates(), Guest: c.hasGuest(), Accepted: c.acceptedWarnings(),
 		Bridges: c.o.Bridges.Status(), LostMessages: c.lost(), BackupAgeMax: c.cfg.BackupAgeLimit(),
 		Work: map[uint64]core.Work{}, Limits: c.o.Limits.Reached(), Panics: panics.Recorded(c.log),
+		FailingTasks: c.o.Tasks.Failing(),
 	}
 	if full, why := c.groups.Node().ReadOnly(); full {
 		f.ReadOnly = why

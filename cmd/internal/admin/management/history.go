@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -103,15 +104,10 @@ func (h *history) since(from int64, step time.Duration) [][]float64 {
 
 // keepHistory samples the totals of the node and of the cluster until ctx is done.
 func (c *Cluster) keepHistory(ctx context.Context) {
-	for {
-		select {
-		case <-time.After(time.Until(time.Now().Truncate(historyStep).Add(historyStep))):
-			now := time.Now()
-			c.history.take(now, c.gauges(), c.counters())
-			c.sampleCluster(ctx, now)
-		case <-ctx.Done():
-			return
-		}
+	for task.Sleep(ctx, time.Until(time.Now().Truncate(historyStep).Add(historyStep))) {
+		now := time.Now()
+		c.history.take(now, c.gauges(), c.counters())
+		c.sampleCluster(ctx, now)
 	}
 }
 

@@ -214,20 +214,10 @@ func (c *Cluster) tellLogins(ctx context.Context, of []login) {
 	}
 }
 
-// shareLogins has the nodes tell each other what logins are used and which have ended, until ctx is
-// done: one that was cut off hears it late.
+// shareLogins tells the other nodes which logins are in use and which have ended.
 func (c *Cluster) shareLogins(ctx context.Context) {
-	tick := time.NewTicker(loginsToldEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		if all := c.logins.all(time.Now()); all != nil {
-			c.tellLogins(ctx, all)
-		}
+	if all := c.logins.all(time.Now()); all != nil {
+		c.tellLogins(ctx, all)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -188,9 +189,6 @@ func (c *Cluster) awaitRenewal(ctx context.Context, hash string, version int, wa
 		if !wait || x.over(time.Now()) || x.external.Version > version || ctx.Err() != nil {
 			return x
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(50 * time.Millisecond):
-		}
+		task.Sleep(ctx, 50*time.Millisecond)
 	}
 }

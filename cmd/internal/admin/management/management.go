@@ -3,7 +3,6 @@ package management
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/amqp"
@@ -20,6 +19,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -31,6 +31,7 @@ type Options struct {
 	Logger    *slog.Logger
 	Limits    *limits.Tally // of Logger; may be nil
 	Audit     *audit.Log
+	Tasks     *task.Runner
 	Accounts  *Accounts
 	Groups    *groups.Set
 	Mover     *mover.Service
@@ -123,13 +124,15 @@ func New(o Options) *Cluster {
 	return c
 }
 
-// Run does what goes on beside the requests, until ctx is done.
-func (c *Cluster) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	for _, work := range []func(context.Context){c.sampleQueues, c.shareLogins, c.keepHistory, c.estimateClocks, c.watchHealth} {
-		all.Go(func() { panics.Restart(ctx, c.log, panics.Task, work) })
+// Tasks returns the background work.
+func (c *Cluster) Tasks() []task.Task {
+	return []task.Task{
+		task.Once("samples of queues", panics.Task, c.sampleQueues),
+		task.Once("history", panics.Task, c.keepHistory),
+		task.Once("clocks of older nodes", panics.Task, c.estimateClocks),
+		task.Every("browser logins", loginsToldEvery, c.shareLogins),
+		task.Every("health", assessEvery, func(ctx context.Context) { c.Status(ctx) }),
 	}
-	all.Wait()
 }
 
 // Name is the node as listings name it.

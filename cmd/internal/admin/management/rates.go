@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -221,9 +222,7 @@ func (c *Cluster) sampleQueues(ctx context.Context) {
 			c.sample(began)
 			wait = max(time.Until(began.Truncate(sampleEvery).Add(sampleEvery)), sampleShare*time.Since(began))
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, wait) {
 			return
 		}
 	}

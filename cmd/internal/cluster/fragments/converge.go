@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -124,10 +125,7 @@ func (s *Service) converge(ctx context.Context, v session.Fragmented, version ui
 			reason = err
 		}
 		if all == nil || maps.Equal(all, before) {
-			select {
-			case <-time.After(retryPause):
-			case <-ctx.Done():
-			}
+			task.Sleep(ctx, retryPause)
 		}
 		if ctx.Err() != nil {
 			return 0, reason
@@ -189,26 +187,26 @@ func (s *Service) commit(
 	return x, errors.Join(err, failure)
 }
 
-// Run completes interrupted changes, until ctx is done. The leader of a vhost's first available
-// fragment does that.
-func (s *Service) Run(ctx context.Context) {
-	tick := time.NewTicker(reconcileInterval)
-	defer tick.Stop()
-	for watched := (map[string]stalled{}); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
-		list, next := s.o.Vhosts(), map[string]stalled{}
-		s.forgetLoads(list)
-		for _, registered := range list {
-			v := Of(registered)
-			if ids := s.available(v, 0); len(ids) > 0 && s.set.Leads(ids[0]) && !s.set.IsStandby() && !s.set.Link(ids[0]).Fence.Fenced {
-				next[v.ID] = s.reconcile(ctx, v, watched[v.ID])
+// Task returns the task that completes interrupted changes. The leader of a vhost's first available
+// fragment does that work.
+func (s *Service) Task() task.Task {
+	var watched map[string]stalled
+	return task.Task{
+		Name:     "topology of fragments",
+		Interval: reconcileInterval,
+		On:       s.set.Changes(),
+		Step: func(ctx context.Context) error {
+			list, next := s.o.Vhosts(), map[string]stalled{}
+			s.forgetLoads(list)
+			for _, registered := range list {
+				v := Of(registered)
+				if ids := s.available(v, 0); len(ids) > 0 && s.set.Leads(ids[0]) && !s.set.IsStandby() && !s.set.Link(ids[0]).Fence.Fenced {
+					next[v.ID] = s.reconcile(ctx, v, watched[v.ID])
+				}
 			}
-		}
-		watched = next
+			watched = next
+			return task.AgainIf(len(list) > 0)
+		},
 	}
 }
 

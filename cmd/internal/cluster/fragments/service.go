@@ -50,7 +50,7 @@ type Service struct {
 
 var _ session.Fragments = (*Service)(nil)
 
-// New returns a Service. Run completes interrupted changes.
+// New returns a Service.
 func New(o Options) *Service {
 	return &Service{o: o, set: o.Groups, repairing: make(chan struct{}, 1), leaderless: map[uint64]time.Time{}, loads: map[string]*load{}}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A Request is for message bodies, which a Query would copy and encode, and load on the leader. It
@@ -77,9 +78,7 @@ func (r *Replica) Fetch(ctx context.Context, q Request) ([]byte, error) {
 		if !errors.Is(err, ErrLater) {
 			return response, err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pause) {
 			return nil, err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/store"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -28,6 +29,8 @@ type Set struct {
 	node  *replication.Node // set by Attach
 	log   *slog.Logger
 	peers *peer.Router
+
+	changes task.Changes
 
 	served   sync.Map                  // the functions of Query.Serve, by name
 	joinedAt atomic.Pointer[time.Time] // of the last registration in the system group
@@ -111,6 +114,7 @@ func (s *Set) Grow(dataGroups int) error {
 		}
 		r.attach(g)
 		s.table.Store(&table{append(slices.Clip(t.ids), r.ID), append(slices.Clip(t.replicas), r)})
+		s.changes.Notify()
 	}
 	return nil
 }
@@ -140,6 +144,11 @@ func (s *Set) Node() *replication.Node { return s.node }
 
 // Peers returns the router for calls between the nodes.
 func (s *Set) Peers() *peer.Router { return s.peers }
+
+// Changes wakes the tasks that read replicated state. It is notified when a group applies an entry,
+// or changes its leader, members or registration. The owner of a cache of that state notifies it
+// again after updating the cache.
+func (s *Set) Changes() *task.Changes { return &s.changes }
 
 // All returns the ids of the cluster's groups, the system group first. Do not change the slice.
 func (s *Set) All() []uint64 { return s.table.Load().ids }

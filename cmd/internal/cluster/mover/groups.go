@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // foundingAtOnce is the number of groups that are founded at the same time.
@@ -106,7 +107,7 @@ func (s *Service) AddGroups(ctx context.Context, rule string, total int) error {
 		if len(ids) >= total && !slices.ContainsFunc(ids, func(id uint64) bool { return !s.serves(v, id) }) {
 			return nil
 		}
-		if !pause(ctx, lookInterval) {
+		if !task.Sleep(ctx, stepInterval) {
 			return errors.Join(errors.New("the new groups do not serve yet: repeat the request to wait for them"), ctx.Err())
 		}
 	}
@@ -237,37 +238,35 @@ func (s *Service) placeRecorded(v *view) error {
 
 // openGroups opens the groups that the system group has recorded, and founds those that this node
 // is a first voter of.
-func (s *Service) openGroups(ctx context.Context) {
-	s.repeat(ctx, func(ctx context.Context, v *view) error {
-		if total := int(v.groups()); total > len(s.set.Data()) {
-			err := s.o.Dir.SetGroups(total) // first, so that a restart opens all that have data
-			if err == nil {
-				err = s.set.Grow(total)
-			}
-			if err != nil {
-				s.log.Error("cannot open a new Raft group", "error", err)
-				pause(ctx, stepTimeout)
-				return err
-			}
+func (s *Service) openGroups(ctx context.Context, v *view) error {
+	if total := int(v.groups()); total > len(s.set.Data()) {
+		err := s.o.Dir.SetGroups(total) // first, so that a restart opens all that have data
+		if err == nil {
+			err = s.set.Grow(total)
 		}
-		var serving []uint64
-		for _, f := range v.Founding {
-			if f.Group > uint64(len(s.set.Data())) {
-				continue
-			}
-			if ready, err := s.start(ctx, f, v.level); err != nil {
-				return err
-			} else if ready {
-				serving = append(serving, f.Group)
-			}
+		if err != nil {
+			s.log.Error("cannot open a new Raft group", "error", err)
+			<-ctx.Done() // one attempt and one log line in each stepTimeout
+			return err
 		}
-		if serving == nil {
-			return nil
+	}
+	var serving []uint64
+	for _, f := range v.Founding {
+		if f.Group > uint64(len(s.set.Data())) {
+			continue
 		}
-		return s.change(ctx, func(v *view) error {
-			v.Founding = slices.DeleteFunc(v.Founding, func(f founding) bool { return slices.Contains(serving, f.Group) })
-			return nil
-		})
+		if ready, err := s.start(ctx, f, v.level); err != nil {
+			return err
+		} else if ready {
+			serving = append(serving, f.Group)
+		}
+	}
+	if serving == nil {
+		return task.AgainIf(len(v.Founding) > 0)
+	}
+	return s.change(ctx, func(v *view) error {
+		v.Founding = slices.DeleteFunc(v.Founding, func(f founding) bool { return slices.Contains(serving, f.Group) })
+		return nil
 	})
 }
 

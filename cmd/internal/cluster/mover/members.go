@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -84,7 +85,7 @@ func (s *Service) PromoteMember(ctx context.Context, id uint64) error {
 		if err == nil && pending == 0 {
 			return nil
 		}
-		if err != nil || !pause(ctx, lookInterval) {
+		if err != nil || !task.Sleep(ctx, stepInterval) {
 			if ctx.Err() == nil {
 				return err
 			}

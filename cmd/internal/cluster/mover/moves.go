@@ -6,12 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -88,37 +87,13 @@ func (s *Service) drives(m intent) bool {
 }
 
 // driveMoves runs a goroutine for each move that this node drives.
-func (s *Service) driveMoves(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	running := map[intent]context.CancelFunc{}
-	for {
-		select {
-		case <-s.woken:
-		case <-time.After(lookInterval):
-		case <-ctx.Done():
-			return
-		}
-		moves := s.read().Moves
-		s.mu.Lock()
-		s.noteEnded()
-		s.mu.Unlock()
-		for m, stop := range running {
-			if !slices.Contains(moves, m) || !s.drives(m) {
-				stop()
-				delete(running, m)
-			}
-		}
-		for _, m := range moves {
-			if running[m] == nil && s.drives(m) {
-				one, stop := context.WithCancel(ctx)
-				running[m] = stop
-				all.Go(func() { panics.Restart(one, s.log, panics.Task, func(ctx context.Context) { s.drive(ctx, m) }) })
-			}
-		}
-	}
+func (s *Service) driveMoves(ctx context.Context, v *view) error {
+	s.mu.Lock()
+	s.noteEnded()
+	s.mu.Unlock()
+	own := slices.DeleteFunc(slices.Clone(v.Moves), func(m intent) bool { return !s.drives(m) })
+	s.drivers.Set(ctx, s.log, own, s.drive)
+	return nil
 }
 
 // drive repeats a move's remaining steps until they succeed or ctx ends.
@@ -148,7 +123,7 @@ func (s *Service) drive(ctx context.Context, m intent) {
 		if cancel(); err == nil {
 			return
 		}
-		if s.setWaiting(m.Group, err); !pause(ctx, retryPause) {
+		if s.setWaiting(m.Group, err); !task.Sleep(ctx, retryPause) {
 			return
 		}
 	}
@@ -208,7 +183,7 @@ func (s *Service) undo(ctx context.Context, m intent) error {
 	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 {
 		return nil
 	}
-	if !pause(ctx, retryPause) { // the target asks for its replica until it sees the cancellation
+	if !task.Sleep(ctx, retryPause) { // the target asks for its replica until it sees the cancellation
 		return ctx.Err()
 	}
 	if slices.Contains(s.set.Status(m.Group).Voters, m.To) {

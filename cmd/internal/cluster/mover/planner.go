@@ -1,6 +1,7 @@
 package mover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -20,33 +22,47 @@ const (
 )
 
 // lead does the work of the system group's leader: it plans, cancels moves, and adds groups.
-func (s *Service) lead(ctx context.Context) {
-	var planned, polled time.Time
-	var revision uint64
-	s.repeat(ctx, func(ctx context.Context, v *view) error {
-		if time.Since(planned) < planInterval && v.revision == revision && len(v.Founding) == 0 {
-			return nil
-		}
-		planned, revision = time.Now(), v.revision
-		c := s.cluster(v)
-		s.placed.Store(!c.Manual || slices.ContainsFunc(c.Nodes, func(n placement.Node) bool { return n.Draining }))
-		if !s.set.Leads(groups.System) {
-			return nil
-		}
-		if s.Placed() && time.Since(polled) > pollInterval {
-			s.poll(ctx)
-			polled = time.Now()
-		}
-		err := s.tendGroups(ctx, v)
-		draft := *v
-		if draft.state = decode(v.stored); !s.plan(&draft) {
-			return err
-		}
-		return errors.Join(err, s.change(ctx, func(v *view) error {
-			s.plan(v)
-			return nil
-		}))
-	})
+func (s *Service) lead(ctx context.Context, v *view) error {
+	p := &s.planner
+	if time.Now().Before(p.due) && v.revision == p.revision && len(v.Founding) == 0 {
+		return p.result
+	}
+	p.due = time.Now().Add(task.UntilTick(ctx, planInterval))
+	p.revision = v.revision
+	err := s.planOnce(ctx, v)
+	p.result = cmp.Or[error](err, task.After(planInterval))
+	if err == nil && !s.set.Leads(groups.System) {
+		return nil
+	}
+	return p.result // the leader's plan also depends on time, disks and unreachable nodes
+}
+
+// planner remembers the latest plan, so that a busy cluster plans once in each planInterval.
+type planner struct {
+	due, polled time.Time
+	revision    uint64
+	result      error
+}
+
+func (s *Service) planOnce(ctx context.Context, v *view) error {
+	c := s.cluster(v)
+	s.placed.Store(!c.Manual || slices.ContainsFunc(c.Nodes, func(n placement.Node) bool { return n.Draining }))
+	if !s.set.Leads(groups.System) {
+		return nil
+	}
+	if s.Placed() && time.Since(s.planner.polled) > pollInterval {
+		s.poll(ctx)
+		s.planner.polled = time.Now()
+	}
+	err := s.tendGroups(ctx, v)
+	draft := *v
+	if draft.state = decode(v.stored); !s.plan(&draft) {
+		return err
+	}
+	return errors.Join(err, s.change(ctx, func(v *view) error {
+		s.plan(v)
+		return nil
+	}))
 }
 
 // plan forgets former members, reviews the moves in progress and starts new ones. It reports

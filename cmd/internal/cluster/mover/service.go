@@ -13,11 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
-	lookInterval = 200 * time.Millisecond // between looks at the system group's state
+	stepInterval = 200 * time.Millisecond // between steps while the groups keep changing
 	planInterval = time.Second            // between plans while nothing changes
 	stepTimeout  = 10 * time.Second       // of one attempt at a step
 
@@ -59,7 +59,12 @@ type Service struct {
 	view    atomic.Pointer[view]
 	placed  atomic.Bool
 	drained atomic.Bool
-	woken   chan struct{}
+	woken   task.Signal
+
+	// Each of these belongs to one task.
+	drivers task.Workers[intent]
+	planner planner
+	portion int // the number of clients that a drained node closes in each step
 
 	mu      sync.Mutex
 	waiting map[uint64]string // by group: why the move that this node drives has not finished
@@ -72,7 +77,7 @@ type Service struct {
 // New returns a Service. Only Load and Class may be called before the Raft groups run.
 func New(o Options) *Service {
 	s := &Service{
-		o: o, set: o.Groups, log: o.Logger, woken: make(chan struct{}, 1),
+		o: o, set: o.Groups, log: o.Logger, woken: task.NewSignal(),
 		waiting: map[uint64]string{}, samples: map[uint64]sample{},
 	}
 	s.view.Store(&view{})
@@ -83,64 +88,58 @@ func New(o Options) *Service {
 // Load reads the system group's state, once the store is open.
 func (s *Service) Load() { s.read() }
 
-// Run does the background work until ctx ends.
-func (s *Service) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	for _, work := range []func(context.Context){s.announce, s.openGroups, s.driveMoves, s.lead, s.closeClients} {
-		all.Go(func() { panics.Restart(ctx, s.log, panics.Task, work) })
-	}
-	all.Wait()
-}
-
-func (s *Service) wake() {
-	select {
-	case s.woken <- struct{}{}:
-	default:
+// Tasks returns the background work.
+func (s *Service) Tasks() []task.Task {
+	moves := s.task("replica moves", s.driveMoves)
+	moves.Wake = s.woken
+	moves.Close = s.drivers.Wait
+	return []task.Task{
+		moves,
+		s.task("placement settings", limited(s.announce)),
+		s.task("new groups", limited(s.openGroups)),
+		s.task("placement planner", limited(s.lead)),
+		s.task("drained clients", s.closeClients),
 	}
 }
 
-// pause waits, and reports whether ctx is still live.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+type step func(context.Context, *view) error
 
-// repeat calls step at each look from feature level 3 on, with a time limit.
-func (s *Service) repeat(ctx context.Context, step func(context.Context, *view) error) {
-	for pause(ctx, lookInterval) {
+// task returns a task that takes a step after changes of the groups, from feature level 3 on.
+func (s *Service) task(name string, take step) task.Task {
+	return task.Task{Name: name, Interval: stepInterval, On: s.set.Changes(), Step: func(ctx context.Context) error {
 		if v := s.read(); v.level >= entry.LevelGuards && v.cluster != "" {
-			once, cancel := context.WithTimeout(ctx, stepTimeout)
-			err := step(once, v)
-			if cancel(); err != nil {
-				s.log.Debug("a step of placement has to wait", "error", err)
-			}
+			return take(ctx, v)
 		}
+		return nil
+	}}
+}
+
+// limited ends a step after stepTimeout.
+func limited(take step) step {
+	return func(ctx context.Context, v *view) error {
+		ctx, cancel := context.WithTimeout(ctx, stepTimeout)
+		defer cancel()
+		return take(ctx, v)
 	}
 }
 
 // announce keeps this node's record equal to its settings.
-func (s *Service) announce(ctx context.Context) {
+func (s *Service) announce(ctx context.Context, v *view) error {
 	self := s.set.Self()
-	s.repeat(ctx, func(ctx context.Context, v *view) error {
-		if !slices.Contains(s.set.Members(), self) || v.Nodes[self] == s.record(v) {
-			return nil
+	if !slices.Contains(s.set.Members(), self) || v.Nodes[self] == s.record(v) {
+		return nil
+	}
+	return s.change(ctx, func(v *view) error {
+		v.Nodes[self] = s.record(v)
+		if v.Balance == nil && s.o.Dir.Identity().Balance {
+			v.Balance = new(true)
 		}
-		return s.change(ctx, func(v *view) error {
-			v.Nodes[self] = s.record(v)
-			if v.Balance == nil && s.o.Dir.Identity().Balance {
-				v.Balance = new(true)
+		for _, status := range s.set.Statuses() {
+			if status.LastIndex > 0 || len(status.Voters) > 0 {
+				v.Founded = max(v.Founded, status.Group)
 			}
-			for _, status := range s.set.Statuses() {
-				if status.LastIndex > 0 || len(status.Voters) > 0 {
-					v.Founded = max(v.Founded, status.Group)
-				}
-			}
-			return nil
-		})
+		}
+		return nil
 	})
 }
 
@@ -190,21 +189,19 @@ func (s *Service) Drained() error {
 }
 
 // Draining reports whether a member is being drained, or has been.
-func (s *Service) Draining(node uint64) bool { return s.view.Load().Nodes[node].Draining }
+func (s *Service) Draining(node uint64) bool { return s.read().Nodes[node].Draining }
 
 // closeClients closes a drained node's clients in portions, so that they do not all arrive at the
 // other nodes at once.
-func (s *Service) closeClients(ctx context.Context) {
-	self, portion := s.set.Self(), 0
-	s.repeat(ctx, func(_ context.Context, v *view) error {
-		drained := v.Nodes[self].Draining && !s.holds(self)
-		if s.drained.Swap(drained) != drained && drained {
-			s.log.Info("this node is drained, and closes its clients", "clients", s.o.Clients())
-			portion = s.o.Clients()/clientPortions + 1
-		}
-		if drained {
-			s.o.CloseClients(portion, ErrDrained.Error())
-		}
-		return nil
-	})
+func (s *Service) closeClients(_ context.Context, v *view) error {
+	self := s.set.Self()
+	drained := v.Nodes[self].Draining && !s.holds(self)
+	if s.drained.Swap(drained) != drained && drained {
+		s.log.Info("this node is drained, and closes its clients", "clients", s.o.Clients())
+		s.portion = s.o.Clients()/clientPortions + 1
+	}
+	if drained {
+		s.o.CloseClients(s.portion, ErrDrained.Error())
+	}
+	return task.AgainIf(drained)
 }

@@ -192,7 +192,8 @@ func (s *Service) change(ctx context.Context, edit func(*view) error) error {
 		if err := s.set.CommitLocal(ctx, groups.System, swap, func() bool { return s.read().revision > v.revision }); err != nil {
 			return errors.Join(s.set.NotServing(groups.System), err)
 		}
-		if s.wake(); s.read().stored == string(after) {
+		s.woken.Wake()
+		if s.read().stored == string(after) {
 			return nil
 		}
 	}

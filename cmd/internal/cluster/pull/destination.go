@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -37,7 +38,7 @@ const (
 type destination struct {
 	*vhost
 	group    uint64
-	woken    signal
+	woken    task.Signal
 	consumed atomic.Bool // the fragment has consumers
 }
 
@@ -66,7 +67,7 @@ func (d *destination) serve(ctx context.Context) {
 		changed := raft.Changed()
 		stocked, wanted := d.pull(ctx, routes)
 		if rest := time.Duration(stocked) * pausePerQueue; rest >= consumedPause {
-			sleep(ctx, min(rest, planInterval), nil)
+			task.Sleep(ctx, min(rest, planInterval))
 		}
 		pause := unconsumedPause
 		if wanted > 0 {
@@ -76,7 +77,7 @@ func (d *destination) serve(ctx context.Context) {
 		}
 		select {
 		case <-changed:
-			sleep(ctx, pause, d.woken)
+			d.woken.Sleep(ctx, pause)
 		case <-d.woken:
 		case <-time.After(planInterval):
 		case <-ctx.Done():
@@ -120,7 +121,7 @@ func (d *destination) demands(queues []string) (list []core.Demand) {
 	}
 	if was := d.consumed.Swap(consumed); consumed && !was {
 		for _, o := range d.origins {
-			o.woken.send()
+			o.woken.Wake()
 		}
 	}
 	return list
@@ -154,7 +155,7 @@ func (d *destination) begin(ctx context.Context, r *route, from *source, wants [
 	r.running = t
 	d.work.Go(func() {
 		r.result <- panics.Try(d.o.Logger, panics.Task, func() error { return t.run(ctx) })
-		d.woken.send()
+		d.woken.Wake()
 	})
 }
 
@@ -173,7 +174,7 @@ func (d *destination) collect(ctx context.Context, r *route) {
 		if r.failingAt = (time.Time{}); moved == 0 { // the supply may be as it was
 			r.notBefore = now.Add(firstPoll)
 		}
-		r.woken.send()
+		r.woken.Wake()
 		return
 	}
 	d.o.Failed()

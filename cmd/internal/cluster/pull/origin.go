@@ -5,6 +5,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // The interval at which an origin is asked doubles from the first to one of the others.
@@ -23,7 +25,7 @@ const (
 type origin struct {
 	*vhost
 	group  uint64
-	woken  signal
+	woken  task.Signal
 	latest atomic.Pointer[snapshot] // nil while the fragment does not answer
 }
 
@@ -39,14 +41,14 @@ func (o *origin) watch(ctx context.Context) {
 		o.latest.Store(x)
 		if x != nil && (len(x.Stocks) > 0 || slices.Max(x.InTransit) > 0) {
 			for _, d := range o.destinations {
-				d.woken.send()
+				d.woken.Wake()
 			}
 			if rest := time.Duration(len(x.Stocks)) * pollPerStock; rest >= firstPoll {
-				sleep(ctx, min(rest, unconsumedPoll/2), nil)
+				task.Sleep(ctx, min(rest, unconsumedPoll/2))
 			}
 		}
 		began := time.Now()
-		if !sleep(ctx, pause, o.woken) {
+		if !o.woken.Sleep(ctx, pause) {
 			return
 		}
 		if time.Since(began) < pause { // woken: more is likely to follow

@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -55,7 +56,7 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 			continue
 		}
 		// A transfer moves nothing if another one has come first.
-		if len(wants) == 0 || moved > 0 || !sleep(ctx, pause, nil) {
+		if len(wants) == 0 || moved > 0 || !task.Sleep(ctx, pause) {
 			return
 		}
 		pause *= 2

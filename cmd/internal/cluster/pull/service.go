@@ -10,6 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Options configure a Service.
@@ -44,14 +45,11 @@ const (
 	scanInterval = time.Second
 )
 
-// Run pulls for the fragments whose groups this node leads, until ctx is done.
-func (s *Service) Run(ctx context.Context) {
+// Task returns the task that pulls for the fragments whose groups this node leads.
+func (s *Service) Task() task.Task {
 	var work sync.WaitGroup
-	defer work.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	running := map[core.Fragment]*vhost{}
-	for {
+	step := func(ctx context.Context) error {
 		led, held := s.ledFragments()
 		for f, v := range running {
 			if !slices.Equal(v.led, led[f]) {
@@ -64,14 +62,12 @@ func (s *Service) Run(ctx context.Context) {
 				running[f] = s.start(ctx, &work, f, ids)
 			}
 		}
-		interval := scanInterval
-		if held {
-			interval = leadInterval
+		if held { // the reachability of leaders is not replicated state
+			return task.After(leadInterval)
 		}
-		if !sleep(ctx, interval, nil) {
-			return
-		}
+		return nil
 	}
+	return task.Task{Name: "pulls", Interval: scanInterval, On: s.groups.Changes(), Step: step, Close: work.Wait}
 }
 
 // ledFragments returns, for each fragmented vhost, the groups that this node leads. It also reports
@@ -119,40 +115,18 @@ func (s *Service) start(ctx context.Context, work *sync.WaitGroup, f core.Fragme
 	var tasks []func(context.Context)
 	for _, id := range f.Fragments.Groups() {
 		if len(led) > 1 || led[0] != id {
-			o := &origin{vhost: v, group: id, woken: make(signal, 1)}
+			o := &origin{vhost: v, group: id, woken: task.NewSignal()}
 			v.origins = append(v.origins, o)
 			tasks = append(tasks, o.watch)
 		}
 	}
 	for _, id := range led {
-		d := &destination{vhost: v, group: id, woken: make(signal, 1)}
+		d := &destination{vhost: v, group: id, woken: task.NewSignal()}
 		v.destinations = append(v.destinations, d)
 		tasks = append(tasks, d.serve)
 	}
-	for _, task := range tasks {
-		work.Go(func() { panics.Restart(ctx, s.o.Logger, panics.Task, task) })
+	for _, run := range tasks {
+		work.Go(func() { task.Restart(ctx, s.o.Logger, panics.Task, run) })
 	}
 	return v
-}
-
-// signal wakes a goroutine. Its capacity is 1.
-type signal chan struct{}
-
-func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-// sleep waits for d or for wake, which may be nil. It returns false if ctx is done.
-func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-wake:
-	case <-ctx.Done():
-	}
-	return ctx.Err() == nil
 }

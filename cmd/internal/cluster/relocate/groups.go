@@ -1,13 +1,12 @@
 package relocate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
@@ -15,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file reads and changes the groups, of which this node may have no replica.
@@ -95,22 +95,7 @@ func (s *Service) change(ctx context.Context, group uint64, k entry.CopyKey, cmd
 
 // inEach runs f for several groups at once, and returns the first error.
 func (s *Service) inEach(ids []uint64, f func(group uint64) error) error {
-	var all errgroup.Group
-	for _, id := range ids {
-		all.Go(func() (err error) {
-			defer panics.Recover(s.log, panics.Task, nil)
-			err = errors.New("internal error")
-			return f(id)
-		})
-	}
-	return all.Wait()
-}
-
-// pause waits, and returns the error of ctx.
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
+	errs := slices.Repeat([]error{errors.New("internal error")}, len(ids)) // stays after a panic
+	task.Each(s.log, panics.Task, ids, func(i int, id uint64) { errs[i] = f(id) })
+	return cmp.Or(errs...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -110,7 +111,7 @@ func (m *move) handle(ctx context.Context, err error) {
 		}
 	})
 	if m.Waiting != "" {
-		_ = pause(ctx, retryPause)
+		task.Sleep(ctx, retryPause)
 	}
 }
 
@@ -192,8 +193,8 @@ func (m *move) pauseOrigin(ctx context.Context) error {
 	if err := m.stepOrigin(ctx, entry.CopyClosing); err != nil {
 		return err
 	}
-	if err := errors.Join(m.awaitStandby(ctx, m.From, m.origin(), []uint64{m.From}), pause(ctx, releaseTime)); err != nil {
-		return err
+	if err := m.awaitStandby(ctx, m.From, m.origin(), []uint64{m.From}); !task.Sleep(ctx, releaseTime) || err != nil {
+		return errors.Join(err, ctx.Err())
 	}
 	if err := m.stepOrigin(ctx, entry.CopyPaused); err != nil {
 		return err
@@ -272,8 +273,8 @@ func (m *move) releaseOrigin(ctx context.Context) error {
 	if err := m.awaitReaders(ctx); err != nil {
 		return err
 	}
-	if err := pause(ctx, keepTime); err != nil {
-		return err
+	if !task.Sleep(ctx, keepTime) {
+		return ctx.Err()
 	}
 	// Once the record says that the move is done, the sweep discards the origin.
 	return m.inEach(m.To, func(group uint64) error { return m.checkArrival(ctx, group) })

@@ -3,20 +3,17 @@ package relocate
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// The intervals at which a node looks for moves to drive: while some vhost moves, and otherwise.
-const (
-	busyInterval = 100 * time.Millisecond
-	idleInterval = time.Second
-)
+// driveInterval is the shortest time between two searches for moves, and between two attempts to
+// drive one.
+const driveInterval = 100 * time.Millisecond
 
 // Options connect a Service to its node.
 type Options struct {
@@ -45,36 +42,23 @@ type Service struct {
 // New returns a Service.
 func New(o Options) *Service { return &Service{o: o, set: o.Groups, log: o.Logger} }
 
-// Run drives the moves while this node leads the system group, until ctx ends.
-func (s *Service) Run(ctx context.Context) {
-	var all sync.WaitGroup
-	defer all.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	var running sync.Map
-	start := func(key string, work func()) {
-		if _, begun := running.LoadOrStore(key, true); !begun {
-			all.Go(func() {
-				defer running.Delete(key)
-				defer panics.Recover(s.log, panics.Task, nil)
-				work()
-			})
-		}
-	}
+// Tasks returns the tasks that drive the moves and remove their remains, while this node leads the
+// system group.
+func (s *Service) Tasks() []task.Task {
+	var drivers task.Workers[string]
 	var moving movingVhosts
-	var swept time.Time
-	for pause(ctx, moving.interval()) == nil {
+	step := func(ctx context.Context) error {
 		s.set.TryView(groups.System, moving.refresh)
-		if !s.drives() {
-			continue
-		}
-		for _, id := range moving.ids {
-			start(id, func() { s.drive(ctx, id) })
-		}
-		if time.Since(swept) >= sweepInterval {
-			swept = time.Now()
-			start("", func() { s.sweep(ctx) })
-		}
+		drivers.Set(ctx, s.log, moving.ids, func(ctx context.Context, id string) {
+			for task.Sleep(ctx, driveInterval) {
+				s.drive(ctx, id)
+			}
+		})
+		return nil
+	}
+	return []task.Task{
+		{Name: "vhost moves", Interval: driveInterval, On: s.set.Changes(), Step: step, Close: drivers.Wait},
+		{Name: "remains of vhost moves", Interval: sweepInterval, On: s.set.Changes(), Step: s.sweep},
 	}
 }
 
@@ -98,11 +82,4 @@ func (x *movingVhosts) refresh(m *core.Machine) {
 			x.ids = append(x.ids, v.ID)
 		}
 	}
-}
-
-func (x *movingVhosts) interval() time.Duration {
-	if len(x.ids) > 0 {
-		return busyInterval
-	}
-	return idleInterval
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A standby or a backup cuts each group at its own point. This file has the waits that leave a
@@ -19,7 +20,7 @@ var errStandby = errors.New("waiting for the synchronous standby")
 // await polls a condition on the standby for a limited time.
 func await(ctx context.Context, holds func() bool) error {
 	for began := time.Now(); !holds(); {
-		if pause(ctx, pollPause) != nil || time.Since(began) > requestTimeout {
+		if !task.Sleep(ctx, pollPause) || time.Since(began) > requestTimeout {
 			return errStandby
 		}
 	}
@@ -81,7 +82,8 @@ func (m *move) awaitReadersOf(ctx context.Context, group, index uint64) error {
 			reader := slices.Min(slices.Collect(maps.Keys(behind)))
 			err = m.save(ctx, &m.vhost, func(r *record) { r.Waiting = "the old copy stays until " + reader + " has caught up" })
 		}
-		if err := errors.Join(err, pause(ctx, retryPause), m.proceed(ctx)); err != nil {
+		task.Sleep(ctx, retryPause)
+		if err := errors.Join(err, ctx.Err(), m.proceed(ctx)); err != nil {
 			return err
 		}
 	}

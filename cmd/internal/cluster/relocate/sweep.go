@@ -8,6 +8,7 @@ import (
 
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // This file removes the remains of moves: old copies, cancelled attempts, the effects of late
@@ -43,8 +44,11 @@ func (s *Service) look(ctx context.Context, id string, ids []uint64) (copies []p
 }
 
 // sweep tidies every vhost that has a copy which does not serve in the vhost's groups.
-func (s *Service) sweep(ctx context.Context) {
-	copies, _ := s.look(ctx, "", s.set.Data())
+func (s *Service) sweep(ctx context.Context) error {
+	if !s.drives() {
+		return nil
+	}
+	copies, err := s.look(ctx, "", s.set.Data())
 	suspects := map[string][]uint64{}
 	for _, x := range copies {
 		if v := decode(s.read(x.ID)); x.Phase != entry.CopyServing || !v.isHome(x) {
@@ -54,6 +58,7 @@ func (s *Service) sweep(ctx context.Context) {
 	for id, ids := range suspects {
 		_ = s.tidy(ctx, id, append(ids, s.read(id).Groups()...)) // the next sweep tries again
 	}
+	return task.AgainIf(err != nil || len(suspects) > 0)
 }
 
 // tidy proposes the corrections of a vhost's copies in some groups, and returns nil if there are

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -76,8 +77,8 @@ func (s *Service) rewrite(ctx context.Context) error {
 		case len(files) > 0 && time.Since(progressed) > busyTimeout:
 			return fmt.Errorf("%s has been in use for %v: check the node's log and its free disk space", files[0].Paths[0], busyTimeout)
 		}
-		if err := sleep(ctx, passPause); err != nil {
-			return err
+		if !task.Sleep(ctx, passPause) {
+			return ctx.Err()
 		}
 	}
 }
@@ -108,7 +109,8 @@ func (s *Service) rewriteFile(ctx context.Context, f *datadir.File) error {
 		s.mu.Lock()
 		s.rewritten += bytes
 		s.mu.Unlock()
-		err := sleep(ctx, time.Since(began))
+		task.Sleep(ctx, time.Since(began))
+		err := ctx.Err()
 		began = time.Now()
 		return err
 	})

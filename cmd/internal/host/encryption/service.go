@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/host/keyring"
 	"github.com/understudy-mq/understudy/internal/atrest"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Intervals of the background work.
@@ -74,7 +75,7 @@ func (s *Service) WatchKeys(ctx context.Context) {
 	if s.o.Keys.Command != "" {
 		interval = commandInterval
 	}
-	for sleep(ctx, interval) == nil {
+	for task.Tick(ctx, interval) {
 		_ = s.reload(ctx) // it is logged, and shown as a problem
 	}
 }
@@ -96,14 +97,6 @@ func (s *Service) Run(ctx context.Context) {
 			return
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	}
-	return ctx.Err()
 }
 
 // reload reads the master keys and applies them.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // A message passes between goroutines about six times in a node. While a processor is idle, the
@@ -39,15 +41,8 @@ const (
 // to its default otherwise. It runs until ctx ends.
 func FitProcessors(ctx context.Context, pausesExpected func() bool) {
 	defer runtime.SetDefaultGOMAXPROCS()
-	tick := time.NewTicker(sampleInterval)
-	defer tick.Stop()
 	var l lightness
-	for at, used := time.Now(), processorTime(); ; {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+	for at, used := time.Now(), processorTime(); task.Tick(ctx, sampleInterval); {
 		now := time.Now()
 		total := processorTime()
 		was := l.light()

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -47,7 +48,7 @@ type feed struct {
 type Hub struct {
 	o                   Options
 	events, log, traces feed
-	wake                chan struct{} // an outbox needs its goroutine
+	wake                task.Signal // an outbox needs its goroutine
 
 	mu     sync.Mutex
 	boxes  map[address]*outbox
@@ -56,7 +57,7 @@ type Hub struct {
 
 // New returns a Hub, which publishes once Run is called.
 func New(o Options) *Hub {
-	h := &Hub{o: o, wake: make(chan struct{}, 1), boxes: map[address]*outbox{}}
+	h := &Hub{o: o, wake: task.NewSignal(), boxes: map[address]*outbox{}}
 	h.events.exchange, h.log.exchange, h.traces.exchange = core.ExchangeEvent, core.ExchangeLog, core.ExchangeTrace
 	h.events.boundIn, h.log.boundIn = map[uint64]bool{}, map[uint64]bool{}
 	return h
@@ -104,7 +105,7 @@ func (h *Hub) drop(to address, n int, cause string) {
 	defer h.mu.Unlock()
 	if to.feed.cause == "" {
 		to.feed.cause = fmt.Sprintf("exchange '%s' in vhost '%s' (%s)", to.feed.exchange, to.vhost, cause)
-		signal(h.wake)
+		h.wake.Wake()
 	}
 }
 
@@ -127,7 +128,7 @@ func (h *Hub) Run(ctx context.Context, log *slog.Logger) {
 		}
 		h.mu.Lock()
 		for _, b := range h.unsent {
-			senders.Go(func() { panics.Restart(ctx, log, panics.Task, b.run) })
+			senders.Go(func() { task.Restart(ctx, log, panics.Task, b.run) })
 		}
 		h.unsent = nil
 		h.mu.Unlock()
@@ -163,11 +164,4 @@ func (h *Hub) pendingBytes() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.events.bytes + h.log.bytes + h.traces.bytes
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

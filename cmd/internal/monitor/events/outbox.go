@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -37,7 +38,7 @@ var errSkip = errors.New("the message is not reported")
 type outbox struct {
 	hub     *Hub
 	to      address
-	wake    chan struct{}
+	wake    task.Signal
 	pending []report // guarded by hub.mu
 }
 
@@ -57,14 +58,14 @@ func (h *Hub) enqueue(to address, r report) bool {
 	}
 	b := h.boxes[to]
 	if b == nil {
-		b = &outbox{hub: h, to: to, wake: make(chan struct{}, 1)}
+		b = &outbox{hub: h, to: to, wake: task.NewSignal()}
 		h.boxes[to] = b
 		h.unsent = append(h.unsent, b)
-		signal(h.wake)
+		h.wake.Wake()
 	}
 	to.feed.bytes += r.bytes
 	b.pending = append(b.pending, r)
-	signal(b.wake)
+	b.wake.Wake()
 	return true
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/core/message"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -73,7 +74,7 @@ func (p *publisher) attach(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	for {
-		r := &results{changed: make(chan struct{}, 1), stopped: stopped}
+		r := &results{changed: task.NewSignal(), stopped: stopped}
 		s, err := p.hub.o.Attach(ctx, session.Attach{Vhost: p.to.vhost, Connection: core.ReportsConnection, Own: true}, r)
 		if err == nil {
 			p.session = s
@@ -85,9 +86,7 @@ func (p *publisher) attach(ctx context.Context) error {
 		if p.unwanted() {
 			return err
 		}
-		select {
-		case <-time.After(attachPause):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, attachPause) {
 			return err
 		}
 	}
@@ -122,7 +121,7 @@ func (p *publisher) encode(r report) error {
 
 // results is the endpoint of a publisher's session.
 type results struct {
-	changed chan struct{}
+	changed task.Signal
 	stopped func() error // returns an error once the node is stopping
 
 	mu                sync.Mutex
@@ -133,7 +132,7 @@ type results struct {
 
 // Events implements session.Endpoint.
 func (r *results) Events(events []session.Event) {
-	defer signal(r.changed)
+	defer r.changed.Wake()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i := range events {

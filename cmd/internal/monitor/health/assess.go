@@ -22,7 +22,7 @@ type Verdict struct {
 var rules = []func(*Facts) []api.Problem{
 	excludedNodes, unreachableNodes, partitions, leaderlessGroups, unreadyNodes,
 	groupsWithoutQuorum, missingReplicas, unpromotedNodes, unmetRules, stuckMoves, blockedDrains, lostWrites,
-	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics,
+	stoppedGroups, stalledGroups, shortages, damagedStreams, recentPanics, failingTasks,
 	skewedClocks, driftedTime, misaddressedNode, plainPort, defaultUser, expiringCertificates, mixedVersions,
 	failingBridges, overruns, reachedLimits, staleBackups, silentBackends,
 	unencryptedCopies, unusableKeys,

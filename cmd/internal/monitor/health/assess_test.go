@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -204,6 +205,9 @@ var states = append(placementStates, []state{
 	{"group-stopped!", "damage", changes{func(f *Facts) { f.Groups[1] = Group{ID: 1, Error: "damage"} }}},
 	{"group-stalled!", "stalled on understudy@1, understudy@2 and understudy@3", changes{stalled, on(3, stalled), on(2, stalled)}},
 	{"stream-damaged!", "has lost 5", changes{func(f *Facts) { f.LostMessages = map[string]uint64{"s": 5} }}},
+	{"task-failing", "no room", changes{func(f *Facts) {
+		f.FailingTasks = []task.Failure{{Name: "new groups", Err: errors.New("no room"), Since: start}}
+	}}},
 	{"panic", "boom", changes{func(f *Facts) {
 		f.Panics = map[panics.Scope]panics.Summary{panics.Task: {Count: 1, Last: start, Value: "boom"}}
 	}}},

@@ -9,6 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/limits"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 	"github.com/understudy-mq/understudy/replication"
 )
@@ -45,6 +46,7 @@ type Facts struct {
 	Work         map[uint64]core.Work
 	Limits       map[*limits.Limit]limits.Summary
 	Panics       map[panics.Scope]panics.Summary
+	FailingTasks []task.Failure
 }
 
 // Cluster is the part of the facts that decides which nodes run and whether this one serves.

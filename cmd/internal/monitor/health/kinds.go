@@ -63,6 +63,7 @@ var kinds = map[string]kind{
 	api.ProblemPeerAddress: {},
 	api.ProblemStreamLost:  {},
 	api.ProblemPanic:       {},
+	api.ProblemTaskFailing: {canWait: true},
 
 	api.ProblemFewReplicas:  {delay: 8 * time.Second, ownView: true, relayed: true},
 	api.ProblemUnpromoted:   {delay: 5 * time.Second, ownView: true, acceptable: true},

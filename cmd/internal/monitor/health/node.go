@@ -100,3 +100,15 @@ func recentPanics(f *Facts) (found []api.Problem) {
 	}
 	return found
 }
+
+func failingTasks(f *Facts) (found []api.Problem) {
+	for _, t := range f.FailingTasks {
+		found = append(found, api.Problem{
+			ID: api.ProblemTaskFailing, Severity: api.Warning, Node: f.name(), About: t.Name,
+			What:   fmt.Sprintf("the background task %q keeps failing on %s", t.Name, f.name()),
+			Why:    fmt.Sprintf("Every attempt since %s has failed: %v", t.Since.UTC().Format(time.RFC3339), t.Err),
+			Remedy: "Solve the other problems first, and then the cause that the error names. The node retries by itself.",
+		})
+	}
+	return found
+}

@@ -26,6 +26,8 @@ import (
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // destination is where spans go.
@@ -179,9 +181,7 @@ func (e *exporter) export(spans wire, n int) {
 	defer cancel()
 	err := e.load(spans)
 	for wait, again := retryFirst, err == nil; again; wait = min(2*wait, retryMax) {
-		select {
-		case <-time.After(time.Until(e.resume)):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, time.Until(e.resume)) {
 			e.failed.Add(uint64(n))
 			return
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
@@ -41,7 +42,7 @@ type Tracer struct {
 	begun    limit
 
 	finished chan finished
-	hurry    chan struct{} // wakes the worker when finished is half full
+	hurry    task.Signal // wakes the worker when finished is half full
 	quit     chan struct{}
 	done     chan struct{}
 	giveUp   context.CancelFunc
@@ -89,7 +90,7 @@ func begin(o Options) (*Tracer, error) {
 		step:     o.Step,
 		begun:    limit{limit: float64(o.PerSecondMax)},
 		finished: make(chan finished, batching("MAX_QUEUE_SIZE", finishedMax, spansMax)),
-		hurry:    make(chan struct{}, 1),
+		hurry:    task.NewSignal(),
 		quit:     make(chan struct{}),
 		done:     make(chan struct{}),
 		giveUp:   giveUp,
@@ -193,10 +194,7 @@ func (t *Tracer) enqueue(x finished) {
 		t.dropped.Add(1)
 	}
 	if len(t.finished) >= cap(t.finished)/2 {
-		select {
-		case t.hurry <- struct{}{}:
-		default:
-		}
+		t.hurry.Wake()
 	}
 }
 

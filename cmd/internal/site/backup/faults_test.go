@@ -68,7 +68,7 @@ func TestABackupThatIsFollowedWaitsForRoomAndLacksNothing(t *testing.T) {
 		first := reaches(t, o.To)
 		place.room.Store(0)
 		nodetest.Send(t, client, "work", "1")
-		time.Sleep(10 * o.Pace.Look)
+		time.Sleep(10 * o.Pace.Poll)
 		if b := list(t, o.To)[0]; b.ID != first.ID {
 			t.Errorf("another backup has begun: %+v", b)
 		}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // follow keeps a backup up to date until ctx ends. It starts a new backup when the current one is
@@ -42,13 +44,13 @@ func (r *run) follow(ctx context.Context) error {
 			t.retire()
 			// Wait between starts. If every backup fails, the cluster would otherwise take snapshots
 			// continuously.
-			pause(ctx, r.o.Pace.Again-time.Since(r.began))
+			task.Sleep(ctx, r.o.Pace.Again-time.Since(r.began))
 			if t, err = r.anew(ctx, 0); err != nil { // ctx has ended
 				return nil
 			}
 		case err != nil:
 			r.o.Logger.Error("the backup failed temporarily; retrying", "backup", t.id, "until", t.until, "error", err)
-			pause(ctx, r.o.Pace.Retry)
+			task.Sleep(ctx, r.o.Pace.Retry)
 		}
 	}
 	return t.suspend()
@@ -80,7 +82,7 @@ func (t *taking) step(ctx context.Context) error {
 	if _, a := t.watch.serving(""); a.Cluster != t.m.Seed.Cluster && a.Generation.Over(t.m.Seed.Generation) {
 		return fmt.Errorf("%w: %s", errReplaced, a.Cluster)
 	}
-	pause(ctx, t.o.Pace.Look)
+	task.Sleep(ctx, t.o.Pace.Poll)
 	return nil
 }
 

@@ -21,7 +21,7 @@ import (
 
 // quick has short intervals, for tests.
 var quick = Pace{
-	Look: 20 * time.Millisecond, Piece: 50 * time.Millisecond, Mark: time.Minute, Renew: time.Hour, Again: time.Millisecond,
+	Poll: 20 * time.Millisecond, Piece: 50 * time.Millisecond, Mark: time.Minute, Renew: time.Hour, Again: time.Millisecond,
 	Timeout: 5 * time.Second, Retry: 50 * time.Millisecond,
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 )
 
@@ -32,7 +33,7 @@ type RunOptions struct {
 
 // Pace holds the intervals and timeouts of a backup run.
 type Pace struct {
-	Look    time.Duration // interval between polls for new entries
+	Poll    time.Duration // interval between polls for new entries
 	Piece   time.Duration // age of the oldest buffered entry at which a log piece is written
 	Mark    time.Duration // idle time after which an empty log piece advances the recovery point
 	Renew   time.Duration // age at which a continuous backup is replaced by a new one
@@ -43,7 +44,7 @@ type Pace struct {
 
 // DefaultPace is the pace that Run uses if RunOptions.Pace is zero.
 var DefaultPace = Pace{
-	Look: time.Second, Piece: 8 * time.Second, Mark: 5 * time.Minute, Renew: 7 * 24 * time.Hour, Again: 10 * time.Minute,
+	Poll: time.Second, Piece: 8 * time.Second, Mark: 5 * time.Minute, Renew: 7 * 24 * time.Hour, Again: 10 * time.Minute,
 	Timeout: 15 * time.Second, Retry: 5 * time.Second,
 }
 
@@ -101,7 +102,7 @@ func (r *run) begin(ctx context.Context, tries int) (*taking, error) {
 			return nil, err
 		}
 		r.o.Logger.Warn("the backup must start again", "error", err)
-		pause(ctx, r.o.Pace.Retry)
+		task.Sleep(ctx, r.o.Pace.Retry)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -189,7 +190,7 @@ func (t *taking) catchUp(ctx context.Context) error {
 			end = time.Now().Add(t.o.Pace.Timeout)
 			continue
 		}
-		pause(ctx, t.o.Pace.Look/10)
+		task.Sleep(ctx, t.o.Pace.Poll/10)
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/wire"
 )
@@ -71,7 +72,7 @@ func (w *watch) run(ctx context.Context) {
 		wait.Go(func() {
 			for ctx.Err() == nil {
 				w.beat(ctx, i)
-				pause(ctx, beatEvery)
+				task.Sleep(ctx, beatEvery)
 			}
 		})
 	}
@@ -270,13 +271,4 @@ func (w *watch) complete(at []wire.Position) (moment time.Time) {
 		}
 	}
 	return moment
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -122,10 +123,7 @@ func redeemAt(ctx context.Context, port *Port, v invitation, log *slog.Logger, w
 			log.Info("waiting for the primary to accept the invitation", "reason", reason)
 			waiting("the node waits for the primary to accept its invitation: " + reason)
 		}
-		select {
-		case <-time.After(redeemPause):
-		case <-ctx.Done():
-		}
+		task.Sleep(ctx, redeemPause)
 	}
 }
 

@@ -2,6 +2,7 @@ package pairing
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -21,6 +22,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
@@ -201,32 +204,20 @@ func (s *Service) publish(ctx context.Context) error {
 	}))
 }
 
-// Run keeps the keyring and the register up to date until ctx ends. It passes the other site's
-// link addresses to sources after each look.
-func (s *Service) Run(ctx context.Context, sources func([]string)) {
-	logged := ""
-	every(ctx, syncInterval, func() {
-		err := s.adopt()
-		if err == nil && s.keys.hasKey() {
-			err = errors.Join(s.publish(ctx), s.addMembers(ctx))
-			sources(s.keys.Sources())
+// Tasks returns the tasks that keep the keyring and the register up to date. They pass the other
+// site's link addresses to sources.
+func (s *Service) Tasks(sources func([]string)) []task.Task {
+	update := func(ctx context.Context) error {
+		if err := s.adopt(); err != nil || !s.keys.hasKey() {
+			return err
 		}
-		if err == nil {
-			logged = ""
-		} else if ctx.Err() == nil && err.Error() != logged {
-			logged = err.Error()
-			s.o.Logger.Warn("the pair's keys and members cannot be updated; retrying", "error", err)
-		}
-	})
-}
-
-func every(ctx context.Context, interval time.Duration, do func()) {
-	for ctx.Err() == nil {
-		do()
-		select {
-		case <-time.After(interval):
-		case <-ctx.Done():
-		}
+		err := errors.Join(s.publish(ctx), s.addMembers(ctx))
+		sources(s.keys.Sources())
+		return cmp.Or[error](err, task.Again) // the other site changes the keyring too
+	}
+	return []task.Task{
+		{Name: "keys and members of the pair", Scope: panics.Link, Interval: syncInterval, On: s.set.Changes(), Step: update},
+		task.Once("key exchange", panics.Link, s.exchangeKeys),
 	}
 }
 
@@ -254,17 +245,16 @@ func (s *Service) addMembers(ctx context.Context) error {
 	})
 }
 
-// Exchange sends this site's committed list of nodes to the other site and merges the answer,
+// exchangeKeys sends this site's committed list of nodes to the other site and merges the answer,
 // until ctx ends. Every node does so, because the other site may not have pinned the leader yet.
-func (s *Service) Exchange(ctx context.Context) {
+func (s *Service) exchangeKeys(ctx context.Context) {
 	client := newClient(s.o.Port.host, s.keys.clientTLS(func(key string) bool { return pinned(s.keys.Pair().Other.Nodes, key) }))
 	defer client.CloseIdleConnections()
-	turn := 0
-	every(ctx, exchangeInterval, func() {
+	for turn := 0; ctx.Err() == nil; task.Tick(ctx, exchangeInterval) {
 		other := s.keys.Pair().Other
 		all := addresses(other.Nodes)
 		if len(all) == 0 {
-			return
+			continue
 		}
 		turn++
 		var answer nodeList
@@ -275,7 +265,7 @@ func (s *Service) Exchange(ctx context.Context) {
 		if err != nil { // the status of replication reports an unreachable site
 			s.o.Logger.Debug("cannot exchange keys with the other site", "error", err)
 		}
-	})
+	}
 }
 
 // exchanged is the other end of Exchange.

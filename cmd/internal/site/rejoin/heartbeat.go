@@ -41,9 +41,7 @@ func ReportProgress(
 		defer panics.Recover(log, panics.Link, nil)
 		o := Options{Config: cfg, Host: host.Until(lifetime), Dir: dir, Logger: log}
 		for {
-			select {
-			case <-time.After(heartbeatInterval):
-			case <-lifetime.Done():
+			if !task.Sleep(lifetime, heartbeatInterval) {
 				return
 			}
 			if advanced := step.Swap(nil); advanced != nil {

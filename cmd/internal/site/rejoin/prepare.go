@@ -21,6 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
@@ -190,9 +191,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 	cuts, err := standby.AskCuts(ctx, o, p.Plan.Standby)
 	for pause := offerInterval; err != nil && !errors.Is(err, standby.ErrNoRewind); pause = min(2*pause, callTimeout) {
 		p.log.Warn("cannot reach the new primary to rewind; trying again", "error", err)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pause) {
 			return err
 		}
 		cuts, err = standby.AskCuts(ctx, o, p.Plan.Standby)

@@ -18,6 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 )
 
@@ -108,27 +109,24 @@ func tokenFile(c *config.Config) string { return cmp.Or(c.LinkTokenFile, c.LinkF
 // it again.
 func (s *Service) Accepted() <-chan struct{} { return s.accepted }
 
-// Run offers plans, adds members and removes old data, until ctx ends.
-func (s *Service) Run(ctx context.Context) {
-	defer s.closeCallers()
+// Tasks returns the tasks that offer plans, add members and remove old data.
+func (s *Service) Tasks() []task.Task {
 	var d driver
-	var cleaned, fetched time.Time
-	for {
-		if time.Since(cleaned) > time.Hour {
-			cleaned = time.Now()
-			removeFormer(s.o.Dir, s.log, func(_ string, exported time.Time) bool { return time.Since(exported) > formerKept })
-		}
+	var fetched time.Time
+	step := func(ctx context.Context) error {
 		s.addMembers(ctx)
 		s.drive(ctx, &d)
 		if time.Since(fetched) > lateInterval {
 			s.fetchLateNodes(ctx)
 			fetched = time.Now()
 		}
-		select {
-		case <-time.After(offerInterval):
-		case <-ctx.Done():
-			return
-		}
+		return task.AgainIf(s.joined != nil || s.promoted()) // a rejoin depends on nodes outside this cluster
+	}
+	return []task.Task{
+		{Name: "rejoin", Interval: offerInterval, On: s.groups.Changes(), Step: step, Close: s.closeCallers},
+		task.Every("removal of a former primary's data", time.Hour, func(context.Context) {
+			removeFormer(s.o.Dir, s.log, func(_ string, exported time.Time) bool { return time.Since(exported) > formerKept })
+		}),
 	}
 }
 

@@ -4,27 +4,23 @@ import (
 	"context"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // gateInterval is how often the standby's lag is checked.
 const gateInterval = 100 * time.Millisecond
 
-// watchGate runs the gate's timeouts and blocks or unblocks publishers, until ctx is done.
-func (s *Site) watchGate(ctx context.Context) {
-	tick := time.NewTicker(gateInterval)
-	defer tick.Stop()
+// gateTask returns the task that runs the gate's timeouts, and blocks or unblocks publishers.
+func (s *Site) gateTask() task.Task {
 	var waits map[string]string
-	for {
-		select {
-		case <-tick.C:
-			s.gate.Decide()
-			waits = s.SlowPublishers(waits)
-		case <-ctx.Done():
-			return
-		}
-	}
+	return task.Task{Name: "synchronous replication", Interval: gateInterval, On: s.groups.Changes(), Step: func(context.Context) error {
+		s.gate.Decide()
+		waits = s.SlowPublishers(waits)
+		return task.AgainIf(len(waits) > 0 || s.gate.Wants(groups.System))
+	}}
 }
 
 // HandingOver is the reason for blocking publishers while a switchover drains this cluster.

@@ -1,13 +1,11 @@
 package standby
 
 import (
-	"context"
-
-	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // startPairing keeps the pinned keys up to date, and with them the addresses of a paired primary.
-func (s *Site) startPairing(work context.Context) {
+func (s *Site) startPairing(tasks *task.Runner) {
 	warned := false
 	sources := func(list []string) {
 		if s.follow == nil && len(list) > 0 && s.groups.IsStandby() && !warned {
@@ -18,6 +16,5 @@ func (s *Site) startPairing(work context.Context) {
 	if s.follow != nil && s.o.Pairing.Keyring().Applies(&s.cfg) {
 		sources = s.follow.SetAddresses
 	}
-	s.o.Spawn(work, panics.Link, func(ctx context.Context) { s.o.Pairing.Run(ctx, sources) })
-	s.o.Spawn(work, panics.Link, s.o.Pairing.Exchange)
+	tasks.Start(s.o.Pairing.Tasks(sources)...)
 }

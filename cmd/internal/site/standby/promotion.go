@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // PromotionFile holds the report of the cluster's promotion, as this node saw it.
@@ -101,9 +102,7 @@ func (s *Site) promotedWhole(ctx context.Context, timeout time.Duration) bool {
 	}
 	for _, g := range s.groups.AwaitListed() {
 		for s.groups.Await(ctx, g, func() bool { return Serving(s.groups, g) }) != nil { // or it is not open yet
-			select {
-			case <-time.After(parkInterval):
-			case <-ctx.Done():
+			if !task.Sleep(ctx, parkInterval) {
 				return false
 			}
 		}

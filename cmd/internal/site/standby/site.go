@@ -20,6 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/platform"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/link"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -65,8 +66,6 @@ type Options struct {
 	Routes func() map[string]http.HandlerFunc
 	// Serve serves the link port, with TLS if the configuration is not nil.
 	Serve func(http.Handler, *tls.Config) *http.Server
-	// Spawn runs a task that the node waits for when it stops, and restarts it after a panic.
-	Spawn func(context.Context, panics.Scope, func(context.Context))
 }
 
 // Site is one node's part in replication between clusters, on a primary or on a standby.
@@ -128,18 +127,17 @@ func (s *Site) Gate() *gate.Gate { return s.gate }
 // Switch returns the handler of a standby's requests to drain and to fence this cluster.
 func (s *Site) Switch() source.Switch { return s.switchover }
 
-// Start serves standbys and replicates from a primary, as configured, until work ends.
-func (s *Site) Start(work context.Context) error {
-	s.takeover.work = work
+// Start serves standbys and replicates from a primary, as configured, until the tasks are stopped.
+func (s *Site) Start(tasks *task.Runner) error {
+	s.takeover.work = tasks.Context()
 	if err := s.failover.Open(); err != nil {
 		return err
 	}
 	if err := s.serveLink(); err != nil {
 		return err
 	}
-	s.o.Spawn(work, panics.Link, s.failover.Run)
-	s.o.Spawn(work, panics.Task, s.watchGate)
-	defer s.startPairing(work) // once s.follow is set
+	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
+	defer s.startPairing(tasks) // once s.follow is set
 	if len(s.cfg.LinkSources()) == 0 {
 		return nil
 	}
@@ -177,9 +175,11 @@ func (s *Site) Start(work context.Context) error {
 	}
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)
 	s.recallReport()
-	s.o.Spawn(work, panics.Link, s.follow.Run)
-	s.o.Spawn(work, panics.Link, s.conductor.Run)
-	s.o.Spawn(work, panics.Link, s.watchPromotion)
+	tasks.Start(
+		task.Once("replication from the primary", panics.Link, s.follow.Run),
+		task.Once("fences", panics.Link, s.conductor.Run),
+		task.Once("promotion", panics.Link, s.watchPromotion),
+	)
 	return nil
 }
 
@@ -187,6 +187,7 @@ func (s *Site) Start(work context.Context) error {
 func (s *Site) Close() error {
 	err := s.server.Close()
 	s.source.Close()
+	s.failover.Close()
 	return errors.Join(err, s.o.Pairing.Close())
 }
 

@@ -47,6 +47,8 @@ func startProcess(n *Node) *process {
 		Boot:    fmt.Sprint("boot ", n.boots),
 		Export:  n.Export,
 		Fatal:   p.exit,
+
+		TaskFallback: 1000 * time.Hour, // so that a missed change shows as a lack of progress
 	}
 	w.running.Go(func() {
 		defer close(p.ended)

@@ -12,6 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Verdict returns the cluster's health as the node sees it. An older release without /api/status
@@ -98,9 +99,7 @@ func (g stopGate) wait(ctx context.Context) (reason string, err error) {
 		} else if time.Since(lastResolved) >= unresolvedFor {
 			return "the cluster is being removed", nil
 		}
-		select {
-		case <-time.After(stopPoll):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, stopPoll) {
 			return "", errors.New("--timeout has passed, and stopping this node is still unsafe: run understudy problems to find the failed node")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -100,9 +101,7 @@ func (c *Client) Rejoin(ctx context.Context) (*api.Rejoin, error) {
 			fmt.Fprintln(c.Progress, r.Reason)
 			shown = r
 		}
-		select {
-		case <-time.After(rejoinPoll):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, rejoinPoll) {
 			return nil, errors.New("interrupted: the rejoin continues; run this command again to see its progress")
 		}
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // refusal is a response with an error status.
@@ -141,10 +142,8 @@ func poll(ctx context.Context, attempt func() (done bool, err error)) (done bool
 		if last = err; done {
 			return true, err
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pollInterval) {
 			return false, last
-		case <-time.After(pollInterval):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/node"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/losttail"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Run tunes the Go runtime, and runs a node until a signal stops it. It starts the node again, in
@@ -92,7 +93,7 @@ func awaitStop(n *node.Node, signals <-chan os.Signal) stopCause {
 		case <-started:
 			fmt.Println("ready:", n.Describe())
 			if os.Getenv("GOMAXPROCS") == "" {
-				go process.FitProcessors(up, process.WatchPauses(n.LogReads))
+				go process.FitProcessors(task.WithOrigin(up, n.Tasks().Origin()), process.WatchPauses(n.LogReads))
 			}
 		case <-signals:
 			return signalled

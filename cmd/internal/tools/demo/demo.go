@@ -25,6 +25,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/adminclient"
 	"github.com/understudy-mq/understudy/cmd/loopback"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/resume"
 )
 
@@ -326,9 +327,7 @@ func (n *node) get(ctx context.Context, path string, v any) error {
 
 func (d *demo) await(ctx context.Context, what string, is func() bool) error {
 	for !is() {
-		select {
-		case <-time.After(20 * time.Millisecond):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			return fmt.Errorf("timed out waiting until %s: check that this host is not overloaded", what)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -45,7 +46,7 @@ type Directory struct {
 	now     func() time.Time
 	salt    []byte
 	flights singleflight.Group
-	wake    chan struct{}
+	wake    task.Signal
 	life    context.Context // ends when Run returns
 	stop    context.CancelFunc
 
@@ -83,7 +84,7 @@ func New(host identity.Host, s Settings) (*Directory, error) {
 		}
 	}
 	d := &Directory{
-		host: host, now: time.Now, salt: []byte(rand.Text()), wake: make(chan struct{}, 1),
+		host: host, now: time.Now, salt: []byte(rand.Text()), wake: task.NewSignal(),
 		members: map[string]*member{}, logins: map[string]cachedLogin{}, accounts: map[string]string{},
 	}
 	d.servers = &servers{
@@ -143,15 +144,7 @@ func (d *Directory) Configure(text []byte) {
 			m.retryAt = time.Time{}
 		}
 	}
-	d.signal()
-}
-
-// signal makes Run look for work, and pass changed rights on to the sessions.
-func (d *Directory) signal() {
-	select {
-	case d.wake <- struct{}{}:
-	default:
-	}
+	d.wake.Wake()
 }
 
 func (d *Directory) currentRules() *Rules {

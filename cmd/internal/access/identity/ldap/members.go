@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -123,7 +124,7 @@ func (d *Directory) update(r *Rules, e entry, began time.Time) (*member, error) 
 		m.groups = e.groups
 		m.readAt = began
 		if m.grant(d.rules) {
-			d.signal()
+			d.wake.Wake()
 		}
 	}
 	m.usedAt = d.now()
@@ -136,7 +137,7 @@ func (d *Directory) remove(m *member, reason error) {
 	if d.members[m.name] == m {
 		delete(d.members, m.name)
 	}
-	d.signal()
+	d.wake.Wake()
 }
 
 // Restore implements identity.Backend. It reads the user's groups unless they are recent. If the
@@ -222,9 +223,9 @@ func (d *Directory) Run(ctx context.Context) {
 	defer notifier.Wait()
 	changed := make(chan struct{}, 1)
 	notifier.Go(func() { // in its own goroutine, so that a slow refresh delays no revocation
-		panics.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) { d.notify(ctx, changed) })
+		task.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) { d.notify(ctx, changed) })
 	})
-	panics.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) {
+	task.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) {
 		for ctx.Err() == nil {
 			var next <-chan time.Time
 			if r := d.currentRules(); r != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -36,7 +37,7 @@ func (d *Driver) act(ctx context.Context, _ *failover.Site) {
 		}
 		if err := d.carryOut(ctx, &s, a); err != nil {
 			d.o.Logger.Debug("a step of automatic failover has to wait", "kind", a.Kind, "error", err)
-			sleep(ctx, retryPause)
+			task.Sleep(ctx, retryPause)
 			return
 		}
 		last = a

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // commandTimeout bounds an operator's command.
@@ -68,7 +69,7 @@ func (d *Driver) change(ctx context.Context, edit func(*failover.Site, *failover
 
 // await reports whether a condition came true before ctx ended.
 func (d *Driver) await(ctx context.Context, holds func(*failover.Site, *failover.Node) bool) bool {
-	for ; ctx.Err() == nil; sleep(ctx, stepInterval) {
+	for ; ctx.Err() == nil; task.Sleep(ctx, stepInterval) {
 		if s, n := d.snapshot(); holds(&s, &n) {
 			return true
 		}
@@ -138,7 +139,7 @@ func (d *Driver) testWitness(ctx context.Context) error {
 		} else if err != nil {
 			return err
 		}
-		sleep(ctx, stepInterval)
+		task.Sleep(ctx, stepInterval)
 	}
 	theirs := d.getRace()
 	if theirs.Error != "" {

@@ -16,6 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/longlock"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -54,9 +55,10 @@ type Driver struct {
 	began   time.Time
 	process uint64 // tells this process's stamps from those of an earlier one
 
-	lifetime context.Context // ends with Run
+	lifetime context.Context // ends with Close
 	stop     context.CancelFunc
 
+	observed task.Changes   // notified after observe has updated site
 	commands longlock.Mutex // held during an operator's command
 
 	mu         sync.Mutex
@@ -96,7 +98,7 @@ type sample struct {
 	at      failover.Time
 }
 
-// New returns a Driver. Call Open and then Run once the Raft groups have started.
+// New returns a Driver. Call Open and then start its Tasks once the Raft groups have started.
 func New(o Options) *Driver {
 	progressQuery.Serve(o.Groups, progressOf)
 	lifetime, stop := context.WithCancel(context.Background())
@@ -128,55 +130,61 @@ func (d *Driver) snapshot() (failover.Site, failover.Node) {
 	return d.site, d.node
 }
 
-// Run works until ctx ends.
-func (d *Driver) Run(ctx context.Context) {
-	context.AfterFunc(ctx, func() { d.stop() })
-	var tasks sync.WaitGroup
-	for _, t := range []struct {
-		step     func(context.Context, *failover.Site)
-		interval time.Duration
-		always   bool // also while failover is off
-	}{
-		{d.observe, stepInterval, true},
-		{d.joinRace, shareInterval, true},
-		{d.act, stepInterval, true}, // a standby learns from a note that failover is enabled
-		{d.poll, readInterval, true},
-		{d.probe, readInterval, true},
-		{d.prove, shareInterval, false},
-		{d.proveStandby, time.Second, false},
-		{d.share, shareInterval, false},
-		{d.borrow, shareInterval, false},
-		{d.readPolicies, time.Second, false},
-	} {
-		tasks.Go(func() {
-			panics.Restart(ctx, d.o.Logger, panics.Link, func(ctx context.Context) { d.repeat(ctx, t.step, t.interval, t.always) })
-		})
+// Tasks returns the background work. The tasks poll while the node has a witness or failover is on,
+// because leases depend on time. Otherwise they wait for a change.
+func (d *Driver) Tasks() []task.Task {
+	observer := d.task("observer", stepInterval, d.observe)
+	observer.On = d.o.Groups.Changes()
+	return []task.Task{
+		observer,
+		d.task("witness test", shareInterval, d.joinRace),
+		d.task("actions", stepInterval, d.act), // also while off: a standby learns from a note that failover is enabled
+		d.task("witness reads", readInterval, d.poll),
+		d.task("witness probes", readInterval, d.probe),
+		d.task("proof of quorums", shareInterval, whileOn(d.prove)),
+		d.task("proof of the standby", time.Second, whileOn(d.proveStandby)),
+		d.task("digests", shareInterval, whileOn(d.share)),
+		d.task("borrowed leases", shareInterval, whileOn(d.borrow)),
+		d.task("policies", time.Second, whileOn(d.readPolicies)),
 	}
-	if tasks.Wait(); d.witness != nil {
+}
+
+// Close ends the requests to the witness.
+func (d *Driver) Close() {
+	d.stop()
+	if d.witness != nil {
 		d.witness.Close()
 	}
 }
 
-func (d *Driver) repeat(ctx context.Context, step func(context.Context, *failover.Site), interval time.Duration, always bool) {
-	for ctx.Err() == nil {
-		site, _ := d.snapshot()
-		if always || site.On() {
-			step(ctx, &site)
-		}
-		if site.On() {
-			sleep(ctx, interval)
-		} else {
-			sleep(ctx, idleInterval)
-		}
+type step func(context.Context, *failover.Site)
+
+func (d *Driver) task(name string, interval time.Duration, take step) task.Task {
+	return task.Task{
+		Name:     "failover " + name,
+		Scope:    panics.Link,
+		Interval: max(interval, idleInterval),
+		On:       &d.observed,
+		Step: func(ctx context.Context) error {
+			site, _ := d.snapshot()
+			take(ctx, &site)
+			switch now, _ := d.snapshot(); {
+			case site.On():
+				return task.After(interval)
+			case now.On() || d.witness != nil:
+				return task.After(idleInterval)
+			}
+			return nil
+		},
 	}
 }
 
-func sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
+// whileOn skips a step while failover is off.
+func whileOn(take step) step {
+	return func(ctx context.Context, site *failover.Site) {
+		if site.On() {
+			take(ctx, site)
+		}
 	}
 }
 
@@ -255,6 +263,7 @@ func (d *Driver) observe(_ context.Context, was *failover.Site) {
 	}
 	d.refresh()
 	d.report()
+	d.observed.Notify()
 }
 
 // measureLag returns for how long the standby has lacked an entry that this node had applied.

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
 )
 
@@ -117,7 +118,7 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 	if s, _ := d.snapshot(); !s.On() && !slices.ContainsFunc(set.All(), func(id uint64) bool { return set.Link(id).Guard.On() }) {
 		return nil
 	}
-	for ids := set.All(); len(ids) > 0; sleep(ctx, stepInterval) {
+	for ids := set.All(); len(ids) > 0; task.Sleep(ctx, stepInterval) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -139,7 +140,7 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 // that was just added has none, and waits as the system group does.
 func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
 	set := d.o.Groups
-	for ; ctx.Err() == nil; sleep(ctx, 2*time.Millisecond) {
+	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {
 		l := set.Link(id)
 		if l.Guard.Number == 0 {
 			l = set.Link(groups.System)

@@ -11,6 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // closeInterval is the time between two closings of all clients while the lease has ended.
@@ -52,7 +53,7 @@ func (d *Driver) Enabled() bool {
 // would turn failover off. A primary without a witness sends none, so the wait for the first note
 // is bounded. The error is that of ctx.
 func (d *Driver) AwaitSettings(ctx context.Context) error {
-	for began := time.Now(); d.witness != nil && ctx.Err() == nil; sleep(ctx, stepInterval) {
+	for began := time.Now(); d.witness != nil && ctx.Err() == nil; task.Sleep(ctx, stepInterval) {
 		s, n := d.snapshot()
 		heard := n.Heard != 0 || s.State.Settings.Enabled || time.Since(began) > queryTimeout
 		if !s.Standby || heard && n.Offered.Revision <= s.State.Settings.Revision {
