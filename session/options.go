@@ -148,3 +148,22 @@ func (o *Options) ensureDefaults() {
 		}
 	}
 }
+
+// Hooks are the Options of the same names, for parts of a node that themselves need the Broker.
+type Hooks struct {
+	Admit     func(ctx context.Context) error
+	Enter     func(ctx context.Context, group uint64) error
+	Withheld  func(group, session uint64, on func(channel uint16) bool) []Delivery
+	Pull      func(cmd entry.Command, v core.Fragment, group uint64)
+	Fragments Fragments
+}
+
+// SetHooks replaces those Options. It must be called before any session attaches.
+func (b *Broker) SetHooks(h Hooks) {
+	b.o.Admit = h.Admit
+	b.o.Enter = h.Enter
+	b.o.Withheld = h.Withheld
+	b.o.Pull = h.Pull
+	b.o.Fragments = h.Fragments
+	b.o.ensureDefaults()
+}

@@ -213,3 +213,6 @@ type LinkLoss struct {
 	LagEntries uint64   `json:"lag_entries"`  // entries that the primary is known to have and this node does not
 	Seconds    *float64 `json:"loss_seconds"` // null if unknown
 }
+
+// StandbyReason is the text with which a standby refuses clients and changes.
+const StandbyReason = "standby, not promoted"

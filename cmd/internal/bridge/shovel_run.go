@@ -96,7 +96,7 @@ func (s *shovel) keepBuffer(ctx context.Context, w *worker, at place) {
 
 // open starts to consume, and returns how many messages are to be taken.
 func (s *shovel) open(ctx context.Context, w *worker, at place) (src source, left int, err error) {
-	stored, err := w.s.o.Positions.Load(ctx, w.bridge)
+	stored, err := w.s.store.BridgePosition(ctx, w.bridge)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -124,7 +124,7 @@ func (s *shovel) open(ctx context.Context, w *worker, at place) (src source, lef
 			subscribe: subscribe,
 			at:        position{Source: s.sourceDigest()},
 			store: func(ctx context.Context, value string) error {
-				return w.s.o.Positions.Store(ctx, w.bridge, value)
+				return w.s.store.StoreBridgePosition(ctx, w.bridge, value)
 			},
 		}
 		src, err = reader, reader.open(ctx, stored, s.firstOffset(), s.prefetch)

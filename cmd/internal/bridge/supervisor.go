@@ -43,20 +43,20 @@ type Options struct {
 	// returns nil while the node does not know them.
 	Known func() map[Bridge]bool
 	// Here opens a connection to this cluster that logs in as a user without a password.
-	Here      func(user, vhost, title string) (net.Conn, error)
-	Look      Look
-	Positions Positions
+	Here func(user, vhost, title string) (net.Conn, error)
+	Look Look
 	// Cluster is this cluster's name, for headers.
 	Cluster func() string
-	// Finished removes the parameter of a bridge that has done its work.
-	Finished func(context.Context, Bridge) error
-	Logger   *slog.Logger
+	Logger  *slog.Logger
 }
 
-// Positions keeps shovels' positions in streams in the replicated state.
-type Positions struct {
-	Load  func(context.Context, Bridge) (string, error) // "" for none
-	Store func(ctx context.Context, b Bridge, value string) error
+// Store keeps the progress of bridges in the replicated state.
+type Store interface {
+	// BridgePosition returns a shovel's position in its stream, or "".
+	BridgePosition(context.Context, Bridge) (string, error)
+	StoreBridgePosition(ctx context.Context, b Bridge, value string) error
+	// FinishBridge removes the parameter of a bridge that has done its work.
+	FinishBridge(context.Context, Bridge) error
 }
 
 const (
@@ -67,6 +67,7 @@ const (
 
 // Supervisor runs the bridges of a node.
 type Supervisor struct {
+	store Store
 	o     Options
 	world world
 	kick  task.Signal
@@ -85,6 +86,9 @@ func New(o Options) *Supervisor {
 		workers: map[key]*worker{}, active: map[*worker]bool{},
 	}
 }
+
+// Connect sets the Store. It must be called before Run.
+func (s *Supervisor) Connect(store Store) { s.store = store }
 
 // Run runs the wanted bridges until ctx ends, and waits for them.
 func (s *Supervisor) Run(ctx context.Context) {

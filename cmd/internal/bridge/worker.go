@@ -165,7 +165,7 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 	w.retry(limited, j)
 	w.vacate()
 	<-limited.Done()
-	for ctx.Err() == nil && w.s.o.Finished(ctx, w.bridge) != nil {
+	for ctx.Err() == nil && w.s.store.FinishBridge(ctx, w.bridge) != nil {
 		task.Sleep(ctx, pollInterval)
 	}
 }
@@ -177,7 +177,7 @@ func (w *worker) retry(ctx context.Context, j job) {
 		err := runContained(ctx, w.log, func(ctx context.Context) error { return j.run(ctx, w, attempt) })
 		w.counts.pending.Store(0)
 		if errors.Is(err, errDone) {
-			err = w.s.o.Finished(ctx, w.bridge)
+			err = w.s.store.FinishBridge(ctx, w.bridge)
 			if err == nil {
 				w.log.Info("bridge has moved all requested messages", "messages", w.counts.forwarded.Load())
 				return

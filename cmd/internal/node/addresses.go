@@ -20,7 +20,7 @@ func (n *Node) tellAddress(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.clientAddress(), Level: n.levels.reads}
+	own := core.NodeAddress{Node: n.cfg.NodeID, Address: n.ClientAddress(), Level: n.levels.reads}
 	known := func() bool { return slices.Contains(reported(n.groups), own) }
 	if known() {
 		return
@@ -57,9 +57,9 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	}
 }
 
-// clientAddress is where clients find this node: as configured, or the AMQP port at the host where
+// ClientAddress is where clients find this node: as configured, or the AMQP port at the host where
 // the other nodes find it.
-func (n *Node) clientAddress() string {
+func (n *Node) ClientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {
 		return n.cfg.AMQPAdvertise
 	}
@@ -85,9 +85,9 @@ func (n *Node) addresses() map[uint64]string {
 	return known
 }
 
-// hosts are the addresses of the cluster's nodes for clients, this node's first. Draining nodes are
+// Hosts are the addresses of the cluster's nodes for clients, this node's first. Draining nodes are
 // left out.
-func (n *Node) hosts() []string {
+func (n *Node) Hosts() []string {
 	known := n.addresses()
 	var hosts []string
 	add := func(id uint64) {

@@ -96,8 +96,8 @@ func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.
 	}
 }
 
-// manage makes what the admin API shows and changes.
-func (n *Node) manage() {
+// openManagement creates the logic behind the admin API.
+func (n *Node) openManagement() error {
 	n.management = management.New(management.Options{
 		Config:       n.cfg,
 		Version:      n.o.Version,
@@ -110,9 +110,8 @@ func (n *Node) manage() {
 		Clients:      n.clients,
 		Bridges:      n.bridges,
 		ClusterID:    n.ClusterID,
-		VhostHome:    n.vhostHome,
+		VhostHome:    n.VhostHome,
 		Ready:        n.Ready,
-		ReadOnly:     n.site.ReadOnly,
 		Listeners:    n.Listeners,
 		Attempts:     n.logins.Attempts,
 		Alarms:       n.alarms.own,
@@ -133,6 +132,7 @@ func (n *Node) manage() {
 		Rejoin:       func() (api.Rejoin, []string) { return n.rejoin.Status(), n.rejoin.LostTails() },
 		LoginProbes:  func() map[string]string { return n.identities.Status().Probes },
 	})
+	return nil
 }
 
 // showMeanwhile answers on the admin port while the node is not started yet: that it lives, that it
@@ -170,18 +170,17 @@ func (f *swappableHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // openAdmin has the admin port answer by page from now on, and the port for metrics, which is for
 // everybody, by plain.
 func (n *Node) openAdmin(page, plain http.Handler) {
-	n.adminHandler.now.Store(&page)
 	n.metricsHandler.now.Store(&plain)
-	if n.admin != nil {
+	if n.adminHandler.now.Swap(&page) != nil { // the ports are served already
 		return
 	}
 	if n.adminTLS == nil {
-		n.admin = n.serveHTTP(protocolHTTP, &n.adminHandler, nil, n.shares.Admin)
+		n.serveOn(n.listeners, protocolHTTP, &n.adminHandler, nil, n.shares.Admin)
 	} else {
-		n.admin = n.serveHTTP(protocolHTTPS, strictly(&n.adminHandler), n.adminTLS, n.shares.Admin)
+		n.serveOn(n.listeners, protocolHTTPS, strictly(&n.adminHandler), n.adminTLS, n.shares.Admin)
 	}
-	n.socketServer = serveSocket(n)
-	n.metricsServer = n.serveHTTP(protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
+	serveSocket(n)
+	n.serveOn(n.listeners, protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
 }
 
 // strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its

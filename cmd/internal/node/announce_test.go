@@ -13,7 +13,7 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 	t.Parallel() // it waits for the most part
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	eventually(t, "the cluster knows this node's address", func() bool { return len(n.hosts()) == 1 })
+	eventually(t, "the cluster knows this node's address", func() bool { return len(n.Hosts()) == 1 })
 	ch, err := dial(t, n).Channel()
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +64,7 @@ func TestAClientFindsANodeWhereItsPeersDoUnlessItIsSaid(t *testing.T) {
 		s := settings(t, 1)
 		s.AMQPAdvertise, s.AMQP = c.advertise, c.amqp
 		n := start(t, s)
-		host, port := management.HostPort(n.clientAddress())
+		host, port := management.HostPort(n.ClientAddress())
 		if host != c.host || port == 0 || c.advertise != "" && port != 5999 {
 			t.Errorf("%+v: %s:%d", c, host, port)
 		}

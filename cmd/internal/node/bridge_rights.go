@@ -23,7 +23,7 @@ func (n *Node) isAdministrator(owner string) bool {
 // clients.
 func (n *Node) isOwnPort(port int) bool {
 	return slices.ContainsFunc(n.Listeners(), func(l api.Listener) bool { return l.Port == port }) ||
-		slices.ContainsFunc(n.hosts(), func(address string) bool {
+		slices.ContainsFunc(n.Hosts(), func(address string) bool {
 			_, advertised := management.HostPort(address)
 			return advertised == port
 		})

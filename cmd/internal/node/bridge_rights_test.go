@@ -177,7 +177,7 @@ func TestQueuesThatFederateEachOtherComeToRest(t *testing.T) {
 		for vhost, ch := range channels {
 			succeed(t, ch.Publish("", "q", false, false, amqp.Publishing{}))
 			<-deliveries[vhost]
-			if d := bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
+			if d := bridgesLook(vhostReader{n.groups, n.VhostHome}, n.fragments).Queue(vhost, "q"); d.Consumers != 1 || d.Waiting != 0 {
 				t.Errorf("with its only application busy, %s has the demand %+v", vhost, d)
 			}
 		}

@@ -28,17 +28,10 @@ func (n *Node) openBridges() error {
 		Guard:   guard,
 		Rights:  n.bridgeRights(),
 		Known:   n.newBridgeFinder().knownBridges,
-		Look:    bridgesLook(vhostReader{n.groups, n.vhostHome}, n.fragments),
+		Look:    bridgesLook(vhostReader{n.groups, n.VhostHome}, n.fragments),
 		Here:    n.enter,
 		Cluster: n.ClusterID,
 		Logger:  n.log,
-		Positions: bridge.Positions{
-			Load: func(ctx context.Context, b bridge.Bridge) (string, error) { return n.management.BridgePosition(ctx, b) },
-			Store: func(ctx context.Context, b bridge.Bridge, value string) error {
-				return n.management.StoreBridgePosition(ctx, b, value)
-			},
-		},
-		Finished: func(ctx context.Context, b bridge.Bridge) error { return n.management.FinishBridge(ctx, b) },
 	})
 	return nil
 }
@@ -56,7 +49,7 @@ type bridgeFinder struct {
 
 func (n *Node) newBridgeFinder() *bridgeFinder {
 	return &bridgeFinder{
-		groups: n.groups, ready: n.Ready, vhostHome: n.vhostHome, isAdministrator: n.isAdministrator, federates: map[string]federated{},
+		groups: n.groups, ready: n.Ready, vhostHome: n.VhostHome, isAdministrator: n.isAdministrator, federates: map[string]federated{},
 	}
 }
 

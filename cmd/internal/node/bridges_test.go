@@ -109,7 +109,7 @@ func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *tes
 		if err != nil {
 			t.Fatal(err)
 		}
-		home, _ := nodes[0].vhostHome(firstVhost)
+		home, _ := nodes[0].VhostHome(firstVhost)
 		go func() { // in time with the messages that have come
 			out, err := nodetest.Dial(t, nodes[0]).Channel()
 			for i := 0; i < messages && err == nil; i++ {

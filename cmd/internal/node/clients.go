@@ -7,21 +7,24 @@ import (
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/amqp/endpoint"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
-	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/tracing"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
 )
 
 // openClients makes the AMQP server; its listeners are served once the node is ready.
 func (n *Node) openClients() error {
-	if n.cfg.AMQPS != "" {
-		var err error
-		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}
-		if n.clientTLS, err = certs.Server(files, n.log); err != nil {
-			return err
-		}
+	n.announcer = &announcer{
+		groups:  n.groups,
+		broker:  n.broker,
+		log:     n.log,
+		ready:   n.Ready,
+		hosts:   n.Hosts,
+		pending: make(chan toSay, announcementsMax),
+		woken:   task.NewSignal(),
 	}
 	var delivered func(endpoint.Delivery)
 	var injected func(*core.Step) string
@@ -31,10 +34,10 @@ func (n *Node) openClients() error {
 			injected = n.tracer.Context
 		}
 	}
-	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.vhostHome, drained: n.mover.Drained}
+	holders := &occupancy{groups: n.groups, broker: n.broker, vhostHome: n.VhostHome, drained: n.mover.Drained}
 	holders.roll = newRoll(func(ctx context.Context, node uint64, sessions []management.SessionRef) (attached []bool, err error) {
 		defer panics.Recover(n.log, panics.Peer, nil)
-		return n.management.Attached(ctx, node, sessions)
+		return management.Attached(ctx, n.groups.Peers(), node, sessions)
 	})
 	n.clients = amqp.New(amqp.Options{
 		Endpoint: endpoint.Options{
@@ -47,7 +50,7 @@ func (n *Node) openClients() error {
 			Product:         n.cfg.Product(),
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
-			Hosts:           func() []string { return append(n.hosts(), n.site.Failover().StandbyHosts()...) },
+			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
 			Announce:        n.announcer.sayToQueue,
 			Occupied:        holders.occupied,
 			OccupiedWait:    holderWaitMax,
@@ -75,16 +78,22 @@ func (n *Node) serveClients() {
 		default:
 			continue
 		}
-		n.background.Go(func() {
-			if err := n.clients.Serve(context.Background(), l.Listener, secure); err != nil {
+		n.runner.Start(task.Once(l.protocol+" port", panics.Connection, func(ctx context.Context) {
+			if err := n.clients.Serve(ctx, l.Listener, secure); err != nil {
 				n.o.Fatal(err)
 			}
-		})
+		}))
 	}
 }
 
-// vhostHome answers where a vhost is.
-func (n *Node) vhostHome(name string) (session.Home, bool) {
+// VhostHome answers where a vhost is.
+func (n *Node) VhostHome(name string) (session.Home, bool) {
 	v, ok := n.accounts.Vhost(name)
 	return session.Home{ID: v.ID, Group: v.Group, Fragments: v.Fragments}, ok && (n.formed.Load() || n.groups.IsStandby())
+}
+
+// readableHome is VhostHome for reads of the topology, which any fragment can answer.
+func (n *Node) readableHome(name string) (session.Home, bool) {
+	home, ok := n.VhostHome(name)
+	return fragments.Readable(n.groups, home), ok
 }

@@ -14,7 +14,7 @@ import (
 
 // home is the group of the first vhost.
 func home(n *Node) uint64 {
-	at, _ := n.vhostHome(firstVhost)
+	at, _ := n.VhostHome(firstVhost)
 	return at.Group
 }
 
@@ -23,7 +23,7 @@ func confirmPolicy(t *testing.T, n *Node, fields ...message.Field) {
 	t.Helper()
 	definition := message.AppendTable(nil, message.Table(fields))
 	eventually(t, "the vhost is there", func() bool {
-		_, ok := n.vhostHome(firstVhost)
+		_, ok := n.VhostHome(firstVhost)
 		return ok
 	})
 	pattern := ".*"

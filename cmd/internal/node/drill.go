@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 
-	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/site/drill"
@@ -23,7 +22,7 @@ func (n *Node) Accounts() *management.Accounts { return n.accounts }
 func newDrills(n *Node) *drill.Service {
 	return drill.New(drill.Options{
 		Dir: n.dir, Groups: n.groups, Logger: n.log, Version: n.o.Version, Child: n.o.DrillChild, Link: n.site.Link,
-		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.alarms.spareBytes, Audit: func(e audit.Event) { n.audit.Keep(e) },
+		Witness: witnessCheck(n.o.host(), &n.cfg), Spare: n.alarms.spareBytes, Audit: n.audit.Keep,
 	})
 }
 

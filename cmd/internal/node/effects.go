@@ -3,14 +3,18 @@ package node
 import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/core"
-	"github.com/understudy-mq/understudy/core/entry"
-	"github.com/understudy-mq/understudy/replication"
-	"github.com/understudy-mq/understudy/session/gate"
+	"github.com/understudy-mq/understudy/core/message"
 )
 
-// dispatch passes the effects of an applied entry on: those of the system group to the accounts,
+// effects is the node as a groups.Receiver.
+type effects struct {
+	*Node
+	core.Watcher
+}
+
+// Applied passes the effects of an applied entry on: those of the system group to the accounts,
 // those of a data group through the gate to the broker. It runs in the group's apply goroutine.
-func (n *Node) dispatch(group uint64, fx *core.Effects) {
+func (n effects) Applied(group uint64, fx *core.Effects) {
 	if fx.Linked {
 		n.site.Applied(fx)
 	}
@@ -37,31 +41,13 @@ func (n *Node) dispatch(group uint64, fx *core.Effects) {
 	}
 }
 
-// serveFedNodes makes this node's replicas answer the requests of nodes that have none.
-func (n *Node) serveFedNodes() {
-	later := func() *gate.Gate { return n.gate } // it does not exist yet
-	n.readers.gate = later
-	n.readers.log = n.log
-	n.holding = holding{n.groups, later}
-	n.lookups.groups = n.groups
-	n.lookups.home = n.fragments.Readable
-	n.groups.Serve(kindRead, n.readers.serve)
-	n.groups.Serve(kindComplete, n.streams.serveComplete)
-	n.groups.Serve(kindAwait, n.holding.serveAwait)
-}
+// Kept tells the gate of the changes to streams.
+func (n effects) Kept(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) }
 
-// codec returns the functions with which replication builds entries without knowing their format.
-func codec() replication.Codec {
-	return replication.Codec{
-		AppendHeader:    entry.AppendHeader,
-		AppendBatch:     entry.AppendBatch,
-		AppendBatchHead: entry.AppendBatchHead,
-		NodeUp:          func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
-		NodeDown: func(node, incarnation uint64) []byte {
-			return entry.Append(nil, &entry.NodeDown{Node: node, Incarnation: incarnation})
-		},
-		LeaderUp: func(node, term uint64) []byte { return entry.Append(nil, &entry.LeaderUp{Node: node, Term: term}) },
-		Hash:     entry.Hash,
-		Tick:     func() []byte { return entry.Append(nil, &entry.Tick{}) },
+// Pinned visits the bodies that the gate or another node still needs.
+func (n effects) Pinned(group uint64, visit func(message.Loc, uint32)) {
+	n.gate.Contents(group, visit)
+	if r := n.groups.Replica(group); r != nil {
+		r.Pinned(visit)
 	}
 }

@@ -193,9 +193,9 @@ func (n *Node) standbyReady() error {
 	return nil
 }
 
-// serveAsPromoted waits until the node serves as a primary. If the former primary was lost before
+// ServeAsPromoted waits until the node serves as a primary. If the former primary was lost before
 // its first vhost or user was replicated, they are created as in a new cluster.
-func (n *Node) serveAsPromoted(ctx context.Context) {
+func (n *Node) ServeAsPromoted(ctx context.Context) {
 	var proposed proposal
 	for {
 		if err := n.learn(); err != nil {

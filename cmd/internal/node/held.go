@@ -13,7 +13,7 @@ import (
 // holding connects the gate of a node without a replica to the replicas, in both directions.
 type holding struct {
 	groups *groups.Set
-	gate   func() *gate.Gate
+	gate   *gate.Gate
 }
 
 // kindAwait requests gate.Await for the vhost that the body names.
@@ -27,7 +27,7 @@ const awaitTurn = 1500 * time.Millisecond
 func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) error {
 	r := h.groups.Replica(group)
 	if r == nil || r.Current() {
-		return h.gate().Await(ctx, group, vhost)
+		return h.gate.Await(ctx, group, vhost)
 	}
 	index, err := r.Raft().Committed(ctx)
 	for err == nil {
@@ -47,18 +47,10 @@ func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) 
 func (h *holding) serveAwait(r *groups.Replica, vhost []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), awaitTurn)
 	defer cancel()
-	if !r.Current() || h.gate().Await(ctx, r.ID, string(vhost)) != nil {
+	if !r.Current() || h.gate.Await(ctx, r.ID, string(vhost)) != nil {
 		return nil, groups.ErrLater
 	}
 	return nil, nil
-}
-
-// pinned is store.GroupOptions.Pinned.
-func (h *holding) pinned(group uint64, visit func(message.Loc, uint32)) {
-	h.gate().Contents(group, visit)
-	if r := h.groups.Replica(group); r != nil {
-		r.Pinned(visit)
-	}
 }
 
 // pinHeld pins the bodies of effects that this node has held for a groups.PinInterval, in the
@@ -76,7 +68,7 @@ func (h *holding) pinHeld(ctx context.Context) {
 				continue
 			}
 			var old []message.Part
-			h.gate().Contents(r.ID, func(loc message.Loc, size uint32) {
+			h.gate.Contents(r.ID, func(loc message.Loc, size uint32) {
 				x := held{r.ID, message.Part{Loc: loc, Size: size}}
 				if before[x] && !now[x] {
 					old = append(old, x.Part)

@@ -70,8 +70,8 @@ func (l *leveler) lowest(readers []api.Reads) (level uint64, by string) {
 	return level, by
 }
 
-// membersLevel returns the feature level that all members support, or 0 while one has not reported.
-func (l *leveler) membersLevel() uint64 {
+// MembersLevel returns the feature level that all members support, or 0 while one has not reported.
+func (l *leveler) MembersLevel() uint64 {
 	members, _ := l.readers()
 	level, _ := l.lowest(members)
 	return level
@@ -84,9 +84,9 @@ func (l *leveler) raisable() (level uint64, by string) {
 	return l.lowest(slices.Concat(members, standbys))
 }
 
-// readable returns an error if a member of this standby cannot read an entry of the primary.
+// Readable returns an error if a member of this standby cannot read an entry of the primary.
 // Members that never ran are ignored.
-func (l *leveler) readable(data []byte) error {
+func (l *leveler) Readable(data []byte) error {
 	level, members := l.reads, l.groups.Members()
 	for _, a := range reported(l.groups) {
 		if slices.Contains(members, a.Node) {
@@ -220,9 +220,9 @@ func (l *leveler) record() {
 	_ = l.dir.RaiseLevel(level) // adjust tries again after the next start
 }
 
-// status returns the feature levels for the API.
-func (l *leveler) status() api.LinkLevel {
-	out := api.LinkLevel{Now: l.groups.Level(groups.System), Reads: l.reads, Members: l.membersLevel()}
+// Status returns the feature levels for the API.
+func (l *leveler) Status() api.LinkLevel {
+	out := api.LinkLevel{Now: l.groups.Level(groups.System), Reads: l.reads, Members: l.MembersLevel()}
 	_, out.HeldBy = l.raisable()
 	return out
 }

@@ -74,7 +74,7 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 
 		source = startNewer(t, from)
 		ready(t, source)
-		eventually(t, "the source's member has told what it reads", func() bool { return source.levels.membersLevel() == newest })
+		eventually(t, "the source's member has told what it reads", func() bool { return source.levels.MembersLevel() == newest })
 		if level, by := source.levels.raisable(); level != entry.Level || by != reader {
 			t.Errorf("it may be raised to %d; held by %q, want %q", level, by, reader)
 		}

@@ -129,7 +129,7 @@ func TestClientsOfAStandbyAreToldAtOpenAndMayComeBackAfterThePromotion(t *testin
 			t.Fatalf("dialled a standby: %v", err)
 		}
 		eventually(t, "the standby knows the vhost", func() bool {
-			_, ok := standby.vhostHome("/")
+			_, ok := standby.VhostHome("/")
 			return ok
 		})
 		for what, change := range map[string]func() error{
@@ -310,7 +310,7 @@ func TestAStandbyKnowsWhereItsClientsWillFindIt(t *testing.T) {
 		source, standby := start(t, from), start(t, to)
 		ready(t, source, standby)
 		want := address(standby, protocolAMQP)
-		eventually(t, "the standby knows its address", func() bool { return slices.Equal(standby.hosts(), []string{want}) })
+		eventually(t, "the standby knows its address", func() bool { return slices.Equal(standby.Hosts(), []string{want}) })
 	})
 }
 
@@ -430,7 +430,7 @@ func TestAPromotionDuringCatchUpCutsWhereTheStandbyIs(t *testing.T) {
 			send(t, c, "work", strconv.Itoa(i))
 		}
 		standby := start(t, to)
-		home, _ := source.vhostHome("/")
+		home, _ := source.VhostHome("/")
 		eventually(t, "the standby has begun", func() bool { return standby.groups.Link(home.Group).Position.Index > 20 })
 		p, err := standby.site.Promote(t.Context())
 		if err != nil {

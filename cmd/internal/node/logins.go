@@ -4,6 +4,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
+
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/signin"
@@ -18,17 +20,23 @@ import (
 // openAudit opens the audit log.
 func (n *Node) openAudit() (err error) {
 	n.audit, err = audit.Open(n.cfg.Data, audit.Options{FS: n.dir.FS(), Logger: n.log})
+	if err == nil {
+		n.onClose(n.audit.Close)
+	}
 	return err
 }
 
-// identityHost returns what login backends need of the node, once it has started.
-func identityHost(n *Node) identity.Host {
-	return identity.Host{
-		Local:     func(name string) (auth.User, bool) { return n.accounts.Registry().User(name) },
-		Connected: func() []*auth.Identity { return n.broker.External() },
-		Changed:   func() { awaitBriefly(n.log, n.broker.Reauthorize) },
-		Logger:    n.log,
-	}
+// checkLDAP returns an error if the files of the LDAP settings cannot be used.
+func (n *Node) checkLDAP() error {
+	n.ldap = n.cfg.LDAP()
+	_, err := ldap.New(identity.Host{Logger: n.log}, n.ldap)
+	return err
+}
+
+// accessChanged applies a change of users, login rules or vhosts to the tasks and the sessions.
+func (n *Node) accessChanged() {
+	n.groups.Changes().Notify()
+	awaitBriefly(n.log, n.broker.Reauthorize)
 }
 
 // reauthorizeWait bounds the time for which a change waits until all sessions are checked. New
@@ -50,31 +58,31 @@ func awaitBriefly(log *slog.Logger, check func()) {
 	}
 }
 
-// openAccounts creates the node's view of users and permissions, and the logins that use it.
-func (n *Node) openAccounts() {
-	n.accounts = management.NewAccounts(management.AccountsOptions{
-		Loopback: n.cfg.LoopbackUsers(), View: n.groups.System().State.View, Submit: n.groups.System().Submit,
-		ReadOnly: func() error { return n.site.ReadOnly() },
-		Changed: func() {
-			n.groups.Changes().Notify()
-			awaitBriefly(n.log, n.broker.Reauthorize)
-		},
-		Audit:  func(e audit.Event) { n.audit.Keep(e) },
-		Events: n.reports.Hub,
+func (n *Node) newAccounts() *management.Accounts {
+	return management.NewAccounts(management.AccountsOptions{
+		Loopback: n.cfg.LoopbackUsers(),
+		View:     n.groups.System().State.View,
+		Submit:   n.groups.System().Submit,
+		ReadOnly: n.groups.ReadOnly,
+		Audit:    n.audit.Keep,
+		Events:   n.reports.Hub,
 	})
+}
+
+// openLogins creates the login backends, and the service that all entrances use.
+func (n *Node) openLogins() error {
+	host := identity.Host{Local: n.accounts.Registry().User, Connected: n.broker.External, Changed: n.accessChanged, Logger: n.log}
+	directory, err := ldap.New(host, n.ldap)
+	if err != nil {
+		return err
+	}
 	users := auth.New(auth.Options{Users: n.accounts.Registry()})
-	n.identities = identity.New(identity.Options{
-		Host:      identityHost(n),
-		Users:     users,
-		Keys:      keyStore{n.accounts, n.groups},
-		Directory: n.ldap,
-	})
+	n.identities = identity.New(identity.Options{Host: host, Users: users, Keys: keyStore{n.accounts, n.groups}, Directory: directory})
 	n.signIn = signin.New(n.identities.OAuth())
-	n.accounts.UseLoginRules(n.identities)
 	n.logins = login.New(login.Options{
 		Users: users, Identities: n.identities, Logger: n.log,
 		Accounts: n.accounts, CertificateName: n.cfg.TLSLoginFrom, DefaultUser: n.cfg.DefaultUser, Standby: n.groups.IsStandby,
-		Audit: func(e audit.Event) { n.audit.Note(e) },
+		Audit: n.audit.Note,
 		Stale: func() error {
 			if n.groups.Registered(groups.System) || n.groups.IsStandby() || n.site.JustPromoted() {
 				return nil // users do not change during a promotion
@@ -82,6 +90,7 @@ func (n *Node) openAccounts() {
 			return standby.ErrUnregistered
 		},
 	})
+	return nil
 }
 
 // keyStore replicates the keys of OAuth 2 providers through the system group.

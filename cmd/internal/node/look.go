@@ -74,7 +74,7 @@ func lookUp[A, R any](l *looker, vhost string, q *groups.Query[A, R], args A) R 
 
 // look implements endpoint.Options.LookFor.
 func (n *Node) look(failed func(error)) endpoint.Look {
-	l := &looker{vhostReader{n.groups, n.fragments.Readable}, n.fragments, n.lookups.exchangeType, failed}
+	l := &looker{vhostReader{n.groups, n.readableHome}, n.fragments, n.lookups.exchangeType, failed}
 	return endpoint.Look{
 		Queue: l.queue, Exchange: l.exchange,
 		Lineage: func(vhost string, stream uint64) (core.Lineage, bool) {

@@ -49,7 +49,7 @@ func moveReplica(t *testing.T, group uint64, from, to *Node) {
 		err = to.groups.Node().SwapVoters(ctx, group, to.cfg.NodeID, from.cfg.NodeID)
 	}
 	if err == nil {
-		eventually(t, "the new replica has the streams", func() bool { return to.streams.copied(ctx, group, from.cfg.NodeID) == nil })
+		eventually(t, "the new replica has the streams", func() bool { return to.streams.MayRetire(ctx, group, from.cfg.NodeID) == nil })
 		err = to.groups.Node().RetireReplica(ctx, group, from.cfg.NodeID)
 	}
 	if err != nil {

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/platform"
@@ -15,12 +14,11 @@ import (
 
 // paired is the node's part in a pair of sites.
 type paired struct {
-	keys       *pairing.Keyring
-	linkPort   *pairing.Port
-	linkHost   platform.Host // for calls to the other site and the witness
-	closeLinks func()
-	pairing    *pairing.Service
-	invited    *api.Cluster // the standby that will add this node, by its invitation
+	keys     *pairing.Keyring
+	linkPort *pairing.Port
+	linkHost platform.Host // for calls to the other site and the witness
+	pairing  *pairing.Service
+	invited  *api.Cluster // the standby that will add this node, by its invitation
 }
 
 // acceptInvitation redeems --pair-file if the node is new.
@@ -60,7 +58,7 @@ func adoptPair(ctx context.Context, n *Node, j *joining) error {
 
 func newPairing(n *Node) *pairing.Service {
 	return pairing.New(pairing.Options{
-		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: func(e audit.Event) { n.audit.Keep(e) },
+		Keys: n.keys, Port: n.linkPort, Groups: n.groups, Logger: n.log, Audit: n.audit.Keep,
 		AddMember: func(ctx context.Context, id uint64, address string) error {
 			return n.mover.AddMember(ctx, id, address, false)
 		},

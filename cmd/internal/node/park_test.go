@@ -146,7 +146,7 @@ func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 			n.groups.SetRegistered(g, false)
 		}
 		n.served.Store(false)
-		go n.serveAsPromoted(t.Context())
+		go n.ServeAsPromoted(t.Context())
 		answer := knock(n)
 		eventually(t, "its login is judged", func() bool { return n.logins.Attempts()[0].Succeeded > 0 })
 		for i, g := range n.groups.All() {

@@ -15,8 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/amqp/listener"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/site/pairing"
 	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // port is an open one.
@@ -42,6 +44,13 @@ func (n *Node) listen() (err error) {
 		return err
 	}
 	n.linkPort = pairing.NewPort(n.linkHost, n.keys, &n.cfg)
+	n.onClose(n.closePorts)
+	if n.cfg.AMQPS != "" {
+		files := certs.Files{Cert: n.cfg.TLSCert, Key: n.cfg.TLSKey, CA: n.cfg.TLSCA}
+		if n.clientTLS, err = certs.Server(files, n.log); err != nil {
+			return err
+		}
+	}
 	if err := n.readAdminTLS(); err != nil {
 		return fmt.Errorf("--admin-tls-cert: %w", err)
 	}
@@ -68,6 +77,16 @@ func (n *Node) listen() (err error) {
 	return nil
 }
 
+// closePorts also ends the admin server of a node that has not finished its start.
+func (n *Node) closePorts() error {
+	n.runner.Stop()
+	for _, l := range n.listeners {
+		_ = l.Close() // a server may have closed it
+	}
+	n.linkPort.Close()
+	return nil
+}
+
 // occupied names the flag of an address that cannot be listened on.
 func occupied(flag string, err error) error {
 	return fmt.Errorf("--%s: %w (choose another address, or stop the process that uses it)", flag, err)
@@ -84,13 +103,8 @@ const (
 	httpIdleTimeout   = 2 * time.Minute
 )
 
-// serveHTTP serves the port of a protocol, with TLS if secure is not nil, to so many connections at
-// once.
-func (n *Node) serveHTTP(protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
-	return n.serveOn(n.listeners, protocol, h, secure, connectionsMax)
-}
-
-// serveOn is serveHTTP for the given ports.
+// serveOn serves those of the ports that have the given protocol, until the node stops. It uses TLS
+// if secure is not nil.
 func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tls.Config, connectionsMax int) *http.Server {
 	var open listener.Count
 	scope := panics.Request
@@ -111,11 +125,13 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 		if secure != nil {
 			l = tls.NewListener(l, secure)
 		}
-		n.background.Go(func() {
+		n.runner.Start(task.Once(protocol+" port", scope, func(ctx context.Context) {
+			context.AfterFunc(ctx, func() { _ = s.Close() })
+			defer s.Close() // waits until the connections are closed too
 			if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 				n.o.Fatal(fmt.Errorf("%s port: %w", protocol, err))
 			}
-		})
+		}))
 	}
 	return s
 }

@@ -102,7 +102,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		large := numberedBody(0, 1300<<10)
 		publishBody(t, early, "nowhere", large)
 		eventually(t, "the replica keeps the fragments of a held return", func() (pinned bool) {
-			source.holding.pinned(home(source), func(message.Loc, uint32) { pinned = true })
+			effects{Node: source}.Pinned(home(source), func(message.Loc, uint32) { pinned = true })
 			return pinned
 		})
 		start(t, to)

@@ -110,15 +110,8 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 	old := newNode(options(t, c), dir)
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for _, step := range []func() error{
-		old.takePassword, func() error {
-			return old.claim(ctx, nil)
-		}, old.openAudit, old.openStore, old.openClients, func() error { return old.startRaft("") },
-	} {
-		if err := step(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	succeed(t, old.take(ctx, append(old.offlineSteps(ctx), old.takePassword)))
+	succeed(t, old.startRaft(""))
 	id, user := uuid.NewString(), old.firstUser()
 	eventually(t, "the older version's first start", func() bool {
 		_ = old.groups.System().Raft().Control(entry.Append(entry.Append(nil, &entry.ClusterInit{ID: uuid.NewString()}), user))
@@ -126,12 +119,7 @@ func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
 		held, _ := heldFirst(old.groups)
 		return hasUsers(old.groups) && held.ID == id
 	})
-	if err := old.groups.Node().Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if err := old.release(); err != nil {
-		t.Fatal(err)
-	}
+	succeed(t, old.close(ctx))
 	n := start(t, c)
 	ready(t, n)
 	if v := vhostOf(t, n, "/"); v.ID != id || v.Group != 1 {

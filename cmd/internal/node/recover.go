@@ -73,13 +73,10 @@ func offline(ctx context.Context, o Options, work func(*Node) error) error {
 	}
 	o.Config.NodeID, o.Config.Groups, o.Config.Cluster = dir.Identity().NodeID, dir.Identity().Groups, ""
 	n := newNode(o, dir)
-	if err = n.claim(ctx, nil); err == nil {
-		err = n.openStore()
+	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
+		return err
 	}
-	if err == nil {
-		err = work(n)
-	}
-	return errors.Join(err, n.release())
+	return errors.Join(work(n), n.close(ctx))
 }
 
 func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err error) {
@@ -102,14 +99,14 @@ func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err erro
 			return r, fmt.Errorf("group %d: %w", g.ID, err)
 		}
 	}
-	if err := n.startRaft(""); err != nil {
-		return r, err
-	}
-	r.Former = n.groups.ClusterID()
-	r.ClusterID = uuid.NewString()
-	err = n.renew(ctx, r.ClusterID)
-	r.Groups = n.groups.Statuses()
-	if err = errors.Join(err, n.groups.Node().Stop(ctx)); err != nil {
+	err = n.withRaft(ctx, func() error {
+		r.Former = n.groups.ClusterID()
+		r.ClusterID = uuid.NewString()
+		err := n.renew(ctx, r.ClusterID)
+		r.Groups = n.groups.Statuses()
+		return err
+	})
+	if err != nil {
 		return r, err
 	}
 	return r, n.dir.ReplaceClusterID(r.ClusterID)

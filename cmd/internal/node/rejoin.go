@@ -1,7 +1,6 @@
 package node
 
 import (
-	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
 )
 
@@ -22,8 +21,8 @@ func (n *Node) openRejoin() (err error) {
 		Host:          n.linkHost,
 		Lossless:      n.site.Lossless,
 		HeardLossless: n.site.HeardLossless,
-		Automatic:     func() bool { return n.site.Failover().Enabled() },
-		Audit:         func(e audit.Event) { n.audit.Keep(e) },
+		Automatic:     n.site.Failover().Enabled,
+		Audit:         n.audit.Keep,
 	}
 	for _, l := range n.listeners {
 		if l.protocol == protocolLink {

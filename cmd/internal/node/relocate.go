@@ -17,13 +17,13 @@ const (
 	movePoll = 20 * time.Millisecond
 )
 
-// newRelocator creates the service that moves vhosts. The gate and the site do not exist yet.
+// newRelocator creates the service that moves vhosts.
 func newRelocator(n *Node) *relocate.Service {
 	return relocate.New(relocate.Options{
-		Groups: n.groups, Logger: n.log, ClusterID: n.ClusterID, ReadOnly: func() error { return n.site.ReadOnly() },
+		Groups: n.groups, Logger: n.log, ClusterID: n.ClusterID,
 		MayLoseEntries:  func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
-		StandbyPosition: func(standby string, group uint64) uint64 { return n.gate.Position(standby, group) },
-		Readers:         func(ctx context.Context, group uint64) (map[string]uint64, error) { return n.site.Readers(ctx, group) },
+		StandbyPosition: n.gate.Position,
+		Readers:         n.site.Readers,
 		Blocked: func(group uint64) string {
 			var nodes []core.NodeInfo
 			n.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })

@@ -38,23 +38,8 @@ var _ session.ReportsGuard = reports{}
 
 // newReports creates the hub. It returns the logger that the node is to use.
 func (n *Node) newReports(log *slog.Logger) *slog.Logger {
-	n.reports = reports{n: n, guarded: new(sync.Map), Hub: events.New(events.Options{
-		Node: api.NodeName(n.cfg.NodeID), EventVhost: n.cfg.EventExchangeVhost,
-		Attach: func(ctx context.Context, a session.Attach, e session.Endpoint) (*session.Session, error) {
-			if n.o.NoBridges {
-				return nil, errors.New("the copy of a drill publishes no reports")
-			}
-			return n.broker.Attach(ctx, a, e)
-		},
-		Content: func(group uint64, loc message.Loc, size uint32) ([]byte, error) {
-			return n.groups.Content(group, loc, size)
-		},
-		Silent: func(vhost string) bool {
-			_, known := n.accounts.Vhost(vhost)
-			return n.o.NoBridges || !known && n.formed.Load() || n.groups.IsStandby() || n.groups.Fenced()
-		},
-		Alarm: func() bool { return n.broker.Flow().All() != "" },
-	})}
+	hub := events.New(events.Options{Node: n.Name(), EventVhost: n.cfg.EventExchangeVhost})
+	n.reports = reports{n: n, guarded: new(sync.Map), Hub: hub}
 	if !n.cfg.LogExchange {
 		return log
 	}
@@ -66,6 +51,28 @@ func (n *Node) newReports(log *slog.Logger) *slog.Logger {
 	return both
 }
 
+// Attach implements events.Cluster.
+func (r reports) Attach(ctx context.Context, a session.Attach, e session.Endpoint) (*session.Session, error) {
+	if r.n.o.NoBridges {
+		return nil, errors.New("the copy of a drill publishes no reports")
+	}
+	return r.n.broker.Attach(ctx, a, e)
+}
+
+// Content implements events.Cluster.
+func (r reports) Content(group uint64, loc message.Loc, size uint32) ([]byte, error) {
+	return r.n.groups.Content(group, loc, size)
+}
+
+// Silent implements events.Cluster.
+func (r reports) Silent(vhost string) bool {
+	_, known := r.n.accounts.Vhost(vhost)
+	return r.n.o.NoBridges || !known && r.n.formed.Load() || r.n.groups.IsStandby() || r.n.groups.Fenced()
+}
+
+// Alarm implements events.Cluster.
+func (r reports) Alarm() bool { return r.n.broker.Flow().All() != "" }
+
 // Traces implements core.Watcher.
 func (r reports) Traces(vhost string) bool {
 	v, _ := r.n.accounts.Vhost(vhost)
@@ -75,7 +82,7 @@ func (r reports) Traces(vhost string) bool {
 // Missing implements session.Reports.
 func (r reports) Missing(vhost, exchange string) string {
 	cfg := &r.n.cfg
-	switch home, _ := r.n.vhostHome(vhost); {
+	switch home, _ := r.n.VhostHome(vhost); {
 	case exchange == core.ExchangeEvent && vhost != cfg.EventExchangeVhost:
 		return "it is only in the vhost that --event-exchange-vhost names"
 	case exchange == core.ExchangeLog && (!cfg.LogExchange || vhost != events.LogVhost):

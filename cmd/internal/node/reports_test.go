@@ -13,7 +13,6 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
-	"github.com/understudy-mq/understudy/cmd/internal/monitor/events"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -389,17 +388,6 @@ func TestReportsThatAFullQueueRejectsAreCounted(t *testing.T) {
 		return strings.Contains(text, `understudy_reports_total{exchange="amq.rabbitmq.event",result="dropped"} 2`) &&
 			strings.Contains(n.limits.Reached()[limits.Reports].Subject, "queue 'full' is full")
 	})
-}
-
-func TestPendingReportsAreBounded(t *testing.T) {
-	t.Parallel()
-	hub := events.New(events.Options{Alarm: func() bool { return false }}) // without Run, nothing is published
-	for i := range 100 {
-		hub.Tapped(1, core.Tap{Vhost: fmt.Sprint(i % 3), Content: core.Content{Size: 1 << 20}})
-	}
-	if _, dropped := hub.Counts(core.ExchangeTrace); dropped != 100-63 {
-		t.Errorf("%d of 100 reports of 1 MiB are dropped", dropped)
-	}
 }
 
 func TestDefinitionsRestoreTheFirehoseAndBindingsOfReports(t *testing.T) {

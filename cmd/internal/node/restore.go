@@ -29,29 +29,23 @@ func Restore(ctx context.Context, o RestoreOptions) (r standby.Restored, err err
 	n.cfg.Cluster = ""
 	n.cfg.Join = ""
 	if r, err = n.restore(ctx, o.Past); err == nil {
-		return r, n.release()
+		return r, n.close(ctx)
 	}
-	return r, errors.Join(err, n.release(), dir.UndoRestore())
+	return r, errors.Join(err, n.close(ctx), dir.UndoRestore())
 }
 
 func (n *Node) restore(ctx context.Context, past standby.Past) (r standby.Restored, err error) {
-	record, err := standby.SeedFromPast(ctx, n.dir, past)
+	if n.seed, err = standby.SeedFromPast(ctx, n.dir, past); err != nil {
+		return r, err
+	}
+	if err := n.take(ctx, n.offlineSteps(ctx)); err != nil {
+		return r, err
+	}
+	err = n.withRaft(ctx, func() (err error) {
+		r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, n.seed, past)
+		return err
+	})
 	if err != nil {
-		return r, err
-	}
-	if err := errors.Join(n.claim(ctx, record), n.openStore()); err != nil {
-		return r, err
-	}
-	if err := record.Load(ctx, n.dir, n.groups, n.cfg.Peer); err != nil {
-		return r, err
-	}
-	if err := n.startRaft(""); err != nil {
-		return r, err
-	}
-	r, err = standby.Relive(ctx, n.groups, n.levels.reads, n.cfg.Peer, record, past)
-	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
-	defer cancel()
-	if err = errors.Join(err, n.groups.Node().Stop(stop)); err != nil {
 		return r, err
 	}
 	if err := n.dir.SetGroups(len(n.groups.Data())); err != nil {

@@ -104,7 +104,7 @@ func elsewhere(t *testing.T, n *Node) string {
 	for i := range 20 {
 		name := fmt.Sprint("other", i)
 		adminCall(t, n, "PUT", vhostPath(name), `{}`, 201)
-		if at, ok := n.vhostHome(name); ok && at.Group != home(n) {
+		if at, ok := n.VhostHome(name); ok && at.Group != home(n) {
 			return name
 		}
 	}

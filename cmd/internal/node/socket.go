@@ -1,8 +1,6 @@
 package node
 
 import (
-	"net/http"
-
 	"github.com/understudy-mq/understudy/cmd/internal/admin"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
@@ -12,7 +10,7 @@ const protocolLocal = "local"
 
 // serveSocket serves the admin API to the owner of the data directory. Some file systems have no
 // sockets, so a node runs without one if it must.
-func serveSocket(n *Node) *http.Server {
+func serveSocket(n *Node) {
 	var ports []port
 	if n.cfg.Admin != "" { // a drill's copy has no admin API
 		if l, err := n.dir.Listen(n.o.host()); err == nil {
@@ -22,5 +20,5 @@ func serveSocket(n *Node) *http.Server {
 				"file", n.dir.Path(datadir.SocketFile), "error", err)
 		}
 	}
-	return n.serveOn(ports, protocolLocal, admin.Local(&n.adminHandler), nil, n.shares.Admin)
+	n.serveOn(ports, protocolLocal, admin.Local(&n.adminHandler), nil, n.shares.Admin)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -18,14 +19,7 @@ func (n *Node) Stop(ctx context.Context) error {
 	done := make(chan error, 1)
 	go func() {
 		n.levels.record()
-		err := n.groups.Node().Stop(ctx)
-		n.runner.Stop()
-		err = errors.Join(err, n.admin.Close(), n.metricsServer.Close(), n.socketServer.Close(), n.site.Close())
-		n.background.Wait()
-		for _, group := range n.groups.All() { // or the node's own sessions would retry their last command forever
-			n.broker.Unregistered(group, "node is being stopped")
-		}
-		done <- errors.Join(err, n.release())
+		done <- n.close(ctx)
 	}()
 	select {
 	case err := <-done:
@@ -47,25 +41,28 @@ func (n *Node) closeClients(ctx context.Context) {
 	}
 }
 
-// release closes whatever start has opened.
-func (n *Node) release() error {
-	var errs []error
-	if n.admin != nil {
-		_ = n.admin.Close() // of a node that did not come up, too
+// onClose adds a function to those that close calls.
+func (n *Node) onClose(f func() error) {
+	n.closers = append(n.closers, func(context.Context) error { return f() })
+}
+
+// close closes everything that the node has opened, in reverse order.
+func (n *Node) close(ctx context.Context) error { return n.closeDownTo(ctx, 0) }
+
+// closeDownTo is close, but leaves the first keep things open.
+func (n *Node) closeDownTo(ctx context.Context, keep int) (err error) {
+	for _, f := range slices.Backward(n.closers[keep:]) {
+		err = errors.Join(err, f(ctx))
 	}
-	if n.metricsServer != nil {
-		_, _ = n.metricsServer.Close(), n.socketServer.Close()
+	n.closers = n.closers[:keep]
+	return err
+}
+
+// stopWork ends the tasks, the HTTP servers and the node's own sessions.
+func (n *Node) stopWork() error {
+	n.runner.Stop()
+	for _, group := range n.groups.All() { // or those sessions would retry their last command forever
+		n.broker.Unregistered(group, "node is being stopped")
 	}
-	for _, l := range n.listeners {
-		_ = l.Close() // a server may have closed it
-	}
-	n.linkPort.Close()
-	n.closeLinks()
-	if n.audit != nil {
-		errs = append(errs, n.audit.Close())
-	}
-	if n.store != nil {
-		errs = append(errs, n.store.Close())
-	}
-	return errors.Join(append(errs, n.closeTracing(), n.dir.Close())...)
+	return nil
 }

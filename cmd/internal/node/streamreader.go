@@ -43,7 +43,7 @@ var errReadResponse = errors.New("malformed stream messages from another node")
 
 // streamReaders makes the readers of streams, and serves those of nodes without a replica.
 type streamReaders struct {
-	gate func() *gate.Gate
+	gate *gate.Gate
 	log  *slog.Logger
 
 	mu     sync.Mutex
@@ -58,12 +58,12 @@ func (s *streamReaders) serve(r *groups.Replica, body []byte) (response []byte, 
 	if _, err := binary.Decode(body, binary.BigEndian, &q); err != nil {
 		return nil, err
 	}
-	if !r.Current() || !s.gate().Marked(r.ID, q.Stream) {
+	if !r.Current() || !s.gate.Marked(r.ID, q.Stream) {
 		return nil, groups.ErrLater
 	}
 	ahead := func(l streams.Lack) bool { return l.Stream == q.Stream && l.To > q.Offset }
 	lost := slices.ContainsFunc(r.State.Files().Nowhere(), ahead) // reading makes the node search again
-	from := s.gate().Reader(r.ID, q.Stream, r.State.Read(q.Stream, q.Offset, q.Since))
+	from := s.gate.Reader(r.ID, q.Stream, r.State.Read(q.Stream, q.Offset, q.Since))
 	defer from.Close()
 	list, err := from.Next(readMessages)
 	switch {
@@ -199,7 +199,7 @@ func (r *streamReader) choose() {
 		return
 	}
 	_ = r.closeLocal() // its files were only read
-	id, g := r.replica.ID, r.all.gate()
+	id, g := r.replica.ID, r.all.gate
 	if r.fedIndex = r.replica.State.Fed().Index; r.replica.Current() && (r.fedIndex == 0 || g.Marked(id, r.at.Stream)) {
 		r.local = g.Reader(id, r.at.Stream, r.replica.State.Read(r.at.Stream, r.at.Offset, r.at.Since))
 	}

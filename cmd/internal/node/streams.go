@@ -80,9 +80,9 @@ func (f *streamFetcher) serveComplete(r *groups.Replica, _ []byte) ([]byte, erro
 	return nil, fmt.Errorf("%d messages of streams are still to be copied", missing)
 }
 
-// copied returns nil if a group's streams do not depend on the replica at node from: a majority of
-// the other voters has all their messages, and no other voter is known to lack any.
-func (f *streamFetcher) copied(ctx context.Context, group, from uint64) error {
+// MayRetire returns nil if a group's streams do not depend on the replica at node from: a majority
+// of the other voters has all their messages, and no other voter is known to lack any.
+func (f *streamFetcher) MayRetire(ctx context.Context, group, from uint64) error {
 	r := f.groups.Replica(group)
 	if r == nil {
 		return groups.ErrNoReplica

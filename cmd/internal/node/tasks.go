@@ -8,7 +8,6 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/relocate"
-	"github.com/understudy-mq/understudy/cmd/internal/host/alarm"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
@@ -30,51 +29,8 @@ type tasks struct {
 	streams    *streamFetcher
 }
 
-// newTasks creates the tasks once the groups are known. The broker is filled in later.
-func (n *Node) newTasks() {
-	set, log := n.groups, n.log
-	n.tasks = tasks{
-		alarms: &alarms{groups: set, log: log, gauges: n.o.Gauges, configured: n.cfg.Alarms(), events: n.reports.Hub},
-		announcer: &announcer{
-			groups:  set,
-			log:     log,
-			ready:   n.Ready,
-			hosts:   n.hosts,
-			pending: make(chan toSay, announcementsMax),
-			woken:   task.NewSignal(),
-		},
-		backedUp:   &lastBackup{groups: set, log: log, dir: n.dir, changed: task.NewSignal()},
-		fragments:  newFragments(n),
-		letters:    &letterReader{groups: set, log: log, woken: task.NewSignal()},
-		mover:      n.newMover(),
-		reconciler: &reconciler{groups: set, log: log, formed: n.formed.Load},
-		relocator:  newRelocator(n),
-		streams:    &streamFetcher{groups: set, log: log, woken: task.NewSignal()},
-		levels: &leveler{
-			groups: set, log: log, dir: n.dir, reads: n.o.program().Level, clusterID: n.ClusterID,
-			met: n.met, formed: &n.formed, bootstrapping: &n.bootstrapping,
-		},
-	}
-	lastBackupMethod.Serve(set.Peers(), n.backedUp.exchange)
-	streamMethod.Serve(set.Peers(), n.streams.answer)
-	n.pulls = pull.New(pull.Options{
-		Groups: set, Logger: log, Pulled: n.metrics.Pulled, Failed: n.metrics.PullFailed,
-		AwaitStandby: func(ctx context.Context, group uint64, vhost string) error { return n.gate.Await(ctx, group, vhost) },
-	})
-	n.encryption = encryption.New(encryption.Options{
-		Node:   n.Name(),
-		Dir:    n.dir,
-		Keys:   n.cfg.EncryptionKeys(),
-		Spare:  n.alarms.spareBytes,
-		Logger: log,
-	})
-	if n.alarms.gauges == nil {
-		n.alarms.gauges = alarm.System(n.cfg.Data)
-	}
-}
-
-// runTasks starts all background work.
-func (n *Node) runTasks() {
+// startTasks starts all background work.
+func (n *Node) startTasks() error {
 	changes := n.groups.Changes()
 	n.runner.Start(slices.Concat(n.management.Tasks(), n.mover.Tasks(), n.relocator.Tasks(), n.rejoin.Tasks(), []task.Task{
 		n.accounts.Task(changes),
@@ -103,6 +59,7 @@ func (n *Node) runTasks() {
 	if !n.o.NoBridges {
 		n.runner.Start(task.Once("shovels and federation", panics.Bridge, n.bridges.Run))
 	}
+	return nil
 }
 
 // Tasks returns the runner of the node's background work.

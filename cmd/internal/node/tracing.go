@@ -24,6 +24,7 @@ func (n *Node) openTracing() (err error) {
 		Endpoint: n.cfg.OTLPEndpoint, Trace: n.cfg.Trace, PerSecondMax: n.cfg.TracesPerSecondMax,
 		Node: n.cfg.NodeID, Name: n.Name(), Version: n.o.Version, Logger: n.log, Step: n.metrics.Step,
 	})
+	n.onClose(n.closeTracing)
 	n.metrics.WatchSpans(func() telemetry.Spans { return telemetry.Spans(n.tracer.Counts()) })
 	return err
 }

@@ -50,7 +50,7 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 // FinishUpgrade raises the cluster's feature level to what all read, and answers once every group
 // has it here.
 func (n *Node) FinishUpgrade(ctx context.Context) error {
-	if err := n.site.ReadOnly(); err != nil {
+	if err := n.groups.ReadOnly(); err != nil {
 		return err
 	}
 	u := n.Upgrade(ctx)

@@ -7,6 +7,7 @@ import (
 
 	amqp10 "github.com/Azure/go-amqp"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
@@ -75,7 +76,7 @@ func wantUnlocked(t *testing.T, path string) {
 
 // Names of package standby, which the tests' variables hide.
 const (
-	standbyReason, parkedMax                   = standby.Reason, standby.ParkedMax
+	standbyReason, parkedMax                   = api.StandbyReason, standby.ParkedMax
 	handingOver, rewindDir                     = standby.HandingOver, standby.RewindDir
 	seedFile, seedDir, seedsDir, promotionFile = standby.SeedFile, standby.SeedDir, standby.SeedsDir, standby.PromotionFile
 )

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
-	"github.com/understudy-mq/understudy/cmd/internal/site/standby"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
@@ -140,7 +140,7 @@ func (s *Service) undecided() error {
 		s.o.Accounts.Refresh()
 	}
 	if s.awaitsUsers() {
-		return errors.New(standby.Reason)
+		return errors.New(api.StandbyReason)
 	}
 	return s.o.Stale()
 }

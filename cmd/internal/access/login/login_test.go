@@ -20,8 +20,7 @@ import (
 func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	system := coretest.New(t)
 	a := management.NewAccounts(management.AccountsOptions{
-		View:    func(look func(*core.Machine)) { look(system.Machine) },
-		Changed: func() {},
+		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	a.Refresh()
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{})})
@@ -50,8 +49,7 @@ func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})
 	a := management.NewAccounts(management.AccountsOptions{
-		View:    func(look func(*core.Machine)) { look(system.Machine) },
-		Changed: func() {},
+		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
 	a.UseLoginRules(identities)
@@ -82,7 +80,7 @@ func (carelessDirectory) Login(_ context.Context, user, password string, _ *iden
 func TestAnExternalUserNeedsAPrincipalOfItsOwn(t *testing.T) {
 	system := coretest.New(t)
 	view := func(look func(*core.Machine)) { look(system.Machine) }
-	a := management.NewAccounts(management.AccountsOptions{View: view, Changed: func() {}})
+	a := management.NewAccounts(management.AccountsOptions{View: view})
 	host := identity.Host{Local: a.Registry().User, Logger: slog.New(slog.DiscardHandler)}
 	s := New(Options{Accounts: a, Identities: identity.New(identity.Options{Host: host, Directory: carelessDirectory{}})})
 	for owner, refused := range map[string]bool{"": true, "local:guest": true, audit.Socket: true, "ldap:cn=guest": false} {

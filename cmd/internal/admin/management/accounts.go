@@ -31,8 +31,7 @@ const (
 type AccountsOptions struct {
 	View     func(func(*core.Machine)) // reads the system group
 	Submit   func(commands []byte, n int) error
-	ReadOnly func() error // as in Options
-	Changed  func()       // called after a change of the registry, the login rules or the vhosts
+	ReadOnly func() error // groups.Set.ReadOnly
 	Audit    func(audit.Event)
 	Events   *events.Hub // may be nil
 	// Loopback are the users that log in from the node's own machine only.
@@ -45,6 +44,7 @@ type Accounts struct {
 	o        AccountsOptions
 	registry *auth.Registry
 	rules    LoginRules // may be nil
+	changed  func()
 	homes    homes
 	limiting longlock.Mutex
 	predates atomic.Bool
@@ -61,6 +61,7 @@ type Accounts struct {
 func NewAccounts(o AccountsOptions) *Accounts {
 	return &Accounts{
 		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: task.NewSignal(),
+		changed: func() {},
 		request: rand.Uint64(), // unlike an earlier run's, whose changes may still be applied
 		waiting: map[uint64]chan core.Effect{},
 	}
@@ -105,7 +106,7 @@ func (a *Accounts) Refresh() {
 		a.registry.Update(version, users, permissions, topics)
 	}
 	if a.rules != nil && a.rules.Update(rules) || moved || version != known {
-		a.o.Changed()
+		a.changed()
 	}
 }
 

@@ -79,7 +79,7 @@ func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSessio
 }
 
 func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) (*adminSession, error) {
-	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
 	// so that the refusal, which names the fragment, comes first

@@ -1,6 +1,10 @@
 package management
 
-import "context"
+import (
+	"context"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+)
 
 // SessionRef names a session of a group.
 type SessionRef struct {
@@ -9,8 +13,8 @@ type SessionRef struct {
 }
 
 // Attached asks a node which of the sessions are attached to it.
-func (c *Cluster) Attached(ctx context.Context, node uint64, sessions []SessionRef) ([]bool, error) {
-	return attachedMethod.Call(ctx, c.groups.Peers(), node, attachedRequest{Sessions: sessions})
+func Attached(ctx context.Context, peers *peer.Router, node uint64, sessions []SessionRef) ([]bool, error) {
+	return attachedMethod.Call(ctx, peers, node, attachedRequest{Sessions: sessions})
 }
 
 // attachedHere says of each of the sessions whether it is attached to this node.

@@ -33,7 +33,7 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 func (c *Cluster) controlGroup(
 	ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
 ) error {
-	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return err
 	}
 	if full, why := c.groups.Node().ReadOnly(); full {

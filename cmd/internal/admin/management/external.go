@@ -27,8 +27,12 @@ type LoginRules interface {
 	Update(values map[string]string) (changed bool)
 }
 
-// UseLoginRules has the backends follow their parameters. It must be called before any Refresh.
-func (a *Accounts) UseLoginRules(rules LoginRules) { a.rules = rules }
+// Connect makes the login backends follow their parameters. changed is called after a change of the
+// users, the login rules or the vhosts. Connect must be called before any Refresh.
+func (a *Accounts) Connect(rules LoginRules, changed func()) {
+	a.rules = rules
+	a.changed = changed
+}
 
 // ruleValues returns the parameters of the backends. They mean nothing before feature level 3.
 func (a *Accounts) ruleValues(m *core.Machine) map[string]string {

@@ -176,7 +176,7 @@ func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Co
 	if text := core.FragmentRefusal(vhost, cmd); text != "" {
 		return errors.New(text)
 	}
-	if err := c.o.ReadOnly(); err != nil {
+	if err := c.groups.ReadOnly(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
@@ -193,7 +193,7 @@ func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Co
 
 // declareInFragments is declareAll for a fragmented vhost.
 func (c *Cluster) declareInFragments(ctx context.Context, by string, v core.RegisteredVhost, commands []entry.Addressed) error {
-	if err := cmp.Or(c.o.ReadOnly(), c.Err()); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return err
 	}
 	for chunk := range slices.Chunk(commands, importChunk) {
@@ -227,7 +227,7 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 // placeFragments chooses the groups of a new vhost's fragments: those of its rule that have the
 // fewest vhosts. With grow it adds the groups that the rule lacks.
 func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
-	if err := cmp.Or(c.o.ReadOnly(), levelAllows(entry.LevelGuards, c.groups.Level(0))); err != nil {
+	if err := cmp.Or(c.groups.ReadOnly(), levelAllows(entry.LevelGuards, c.groups.Level(0))); err != nil {
 		return "", fmt.Errorf("fragments: %w", err)
 	}
 	rule, total := c.o.Mover.RuleOf(vhost)

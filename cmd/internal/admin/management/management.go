@@ -47,7 +47,6 @@ type Options struct {
 	ClusterID func() string
 	VhostHome func(vhost string) (session.Home, bool) // where a vhost is that is served
 	Ready     func() error                            // nil: clients are served
-	ReadOnly  func() error                            // why the admin API changes nothing here, nil if it may
 	Listeners func() []api.Listener
 	// AwaitStandby returns once the standby has the group's present state, if the vhost's policy
 	// asks for that. May be nil.

@@ -100,7 +100,7 @@ func (c *Cluster) AddGroups(ctx context.Context, by string, g api.NewGroups) err
 // groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil
 // if the system group can choose among all.
 func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error) {
-	if err := c.o.ReadOnly(); err != nil {
+	if err := c.groups.ReadOnly(); err != nil {
 		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, accessTimeout)

@@ -72,18 +72,8 @@ func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, va
 			return &faultyConn{Conn: conn, fault: f}, nil
 		},
 		Cluster: n.ClusterID,
-		Positions: bridge.Positions{
-			Load: func(context.Context, bridge.Bridge) (string, error) {
-				f.at("worker", true)
-				return position.Load().(string), nil
-			},
-			Store: func(_ context.Context, _ bridge.Bridge, value string) error {
-				f.at("position", position.Load() != "")
-				position.Store(value)
-				return nil
-			},
-		},
 	})
+	s.Connect(faultyStore{fault: f, position: &position})
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { s.Run(ctx) })
@@ -141,4 +131,22 @@ func checkFault(t *testing.T, n *node.Node, protocol string, f *fault) {
 	}
 	stop()
 	nodetest.Eventually(t, "the connections of both runs are closed", func() bool { return f.open.Load() == 0 })
+}
+
+// faultyStore keeps one shovel's position, and panics where its fault says.
+type faultyStore struct {
+	bridge.Store
+	fault    *fault
+	position *atomic.Value
+}
+
+func (s faultyStore) BridgePosition(context.Context, bridge.Bridge) (string, error) {
+	s.fault.at("worker", true)
+	return s.position.Load().(string), nil
+}
+
+func (s faultyStore) StoreBridgePosition(_ context.Context, _ bridge.Bridge, value string) error {
+	s.fault.at("position", s.position.Load() != "")
+	s.position.Store(value)
+	return nil
 }

@@ -27,9 +27,8 @@ const (
 type Options struct {
 	Groups *groups.Set
 	Logger *slog.Logger
-	// Vhosts lists the fragmented vhosts, and Home looks up any vhost.
+	// Vhosts lists the fragmented vhosts.
 	Vhosts func() []core.RegisteredVhost
-	Home   func(vhost string) (session.Home, bool)
 	// Request is session.Broker.RequestTopology.
 	Request func(ctx context.Context, v session.Fragmented, user string, commands []entry.Addressed) ([]session.Event, error)
 	// AwaitStandby returns once the standby has a group's present state, if the vhost's policy asks
@@ -78,22 +77,6 @@ func (s *Service) downFor(group uint64) time.Duration {
 // available returns the groups of a vhost that have a leader, or have lost it less than grace ago.
 func (s *Service) available(v session.Fragmented, grace time.Duration) []uint64 {
 	return slices.DeleteFunc(v.Fragments.Groups(), func(group uint64) bool { return s.downFor(group) > grace })
-}
-
-// Readable is Options.Home for reads of the topology. Of a fragmented vhost it returns a fragment
-// that is available, and if possible one with a replica on this node.
-func (s *Service) Readable(vhost string) (session.Home, bool) {
-	home, ok := s.o.Home(vhost)
-	for _, group := range slices.Backward(home.Fragments.Groups()) {
-		if s.set.Status(group).Leader == 0 {
-			continue
-		}
-		_, local := s.set.Local(group)
-		if _, chosenLocal := s.set.Local(home.Group); local || !chosenLocal || s.set.Status(home.Group).Leader == 0 {
-			home.Group = group
-		}
-	}
-	return home, ok
 }
 
 // Ask returns the answers of a vhost's available fragments, by group.
@@ -181,4 +164,19 @@ func (s *Service) CatchUp(ctx context.Context, v session.Fragmented, version uin
 
 func (s *Service) unavailable(v session.Fragmented, group uint64, cause error) error {
 	return fmt.Errorf("fragment %d of vhost '%s' is unavailable in Raft group %d: %w", v.Fragments.Index(group), v.Name, group, cause)
+}
+
+// Readable returns the home from which to read a vhost's topology. Of a fragmented vhost it returns
+// a fragment that is available, and if possible one with a replica on this node.
+func Readable(set *groups.Set, home session.Home) session.Home {
+	for _, group := range slices.Backward(home.Fragments.Groups()) {
+		if set.Status(group).Leader == 0 {
+			continue
+		}
+		_, local := set.Local(group)
+		if _, chosenLocal := set.Local(home.Group); local || !chosenLocal || set.Status(home.Group).Leader == 0 {
+			home.Group = group
+		}
+	}
+	return home
 }

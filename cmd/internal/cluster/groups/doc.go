@@ -9,6 +9,6 @@
 // A replica without a quorum answers too, so a result may lack the newest entries. Counters that
 // are not replicated differ between replicas.
 //
-// Concurrency: Open and Attach are called once each, in that order, while the node starts. After
-// that everything may be called from any goroutine.
+// Concurrency: Open, Connect and Attach are called once each, in that order, while the node starts.
+// After that everything may be called from any goroutine.
 package groups

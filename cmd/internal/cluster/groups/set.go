@@ -8,9 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/core/message"
 	"github.com/understudy-mq/understudy/core/store"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/replication"
@@ -30,7 +32,8 @@ type Set struct {
 	log   *slog.Logger
 	peers *peer.Router
 
-	changes task.Changes
+	changes  task.Changes
+	receiver struct{ Receiver } // the stores refer to this field, which Connect fills
 
 	served   sync.Map                  // the functions of Query.Serve, by name
 	joinedAt atomic.Pointer[time.Time] // of the last registration in the system group
@@ -38,10 +41,9 @@ type Set struct {
 	handlers sync.Map      // Handler by kind
 	fetching chan struct{} // has an element for each TryFetch
 
-	adding  sync.Mutex // guards the fields below
-	db      *store.DB
-	options store.GroupOptions
-	added   []func(*Replica)
+	adding sync.Mutex // guards the fields below
+	db     *store.DB
+	added  []func(*Replica)
 }
 
 // table is the cluster's groups. It never changes: Grow replaces it.
@@ -65,10 +67,21 @@ func New(self uint64, dataGroups int, log *slog.Logger) *Set {
 	return s
 }
 
-// Open opens the state of every group. It fills in the fields of o that depend on the group.
-func (s *Set) Open(db *store.DB, o store.GroupOptions) error {
+// Receiver gets the results of applied entries. Its methods are the callbacks of
+// store.GroupOptions, and run in a group's apply goroutine.
+type Receiver interface {
+	core.Watcher
+	Applied(group uint64, fx *core.Effects)
+	Kept(group, index uint64, kept []core.Kept)
+	Pinned(group uint64, visit func(message.Loc, uint32))
+}
+
+// Connect sets the Receiver. It must be called before any entry or snapshot is applied.
+func (s *Set) Connect(r Receiver) { s.receiver.Receiver = r }
+
+// Open opens the state of every group.
+func (s *Set) Open(db *store.DB) error {
 	s.db = db
-	s.options = o
 	for _, r := range s.Replicas() {
 		if err := s.open(r); err != nil {
 			return err
@@ -78,10 +91,16 @@ func (s *Set) Open(db *store.DB, o store.GroupOptions) error {
 }
 
 func (s *Set) open(r *Replica) (err error) {
-	o := s.options
-	o.Node = s.self
-	o.ReadEntry = r.readEntry
-	o.Checksum = r.checksum
+	var to Receiver = &s.receiver
+	o := store.GroupOptions{
+		Node:      s.self,
+		ReadEntry: r.readEntry,
+		Checksum:  r.checksum,
+		Watcher:   to,
+		OnEffects: to.Applied,
+		OnKept:    to.Kept,
+		Pinned:    to.Pinned,
+	}
 	if r.State, err = s.db.Group(r.ID, o); err == nil {
 		r.opened.Store(true)
 	}
@@ -248,4 +267,16 @@ func (s *Set) Fenced() bool {
 func (s *Set) ClusterID() (id string) {
 	s.View(System, func(m *core.Machine) { id = m.ClusterID() })
 	return id
+}
+
+// ReadOnly returns an error if the admin API may change nothing on this cluster.
+func (s *Set) ReadOnly() error {
+	if s.IsStandby() {
+		return api.Unavailable{Err: errors.New(api.StandbyReason + ": make changes on the primary")}
+	}
+	if s.Fenced() { // the state machines would ignore the change
+		fence := s.Link(System).Fence
+		return api.Unavailable{Err: errors.New("fenced, so make changes on the new primary; " + fence.Reason())}
+	}
+	return nil
 }

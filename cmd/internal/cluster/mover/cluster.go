@@ -123,7 +123,14 @@ func (s *Service) nodes(v *view, all []replication.Status) (nodes []placement.No
 	s.mu.Unlock()
 	for _, id := range slices.Concat(all[0].Voters, all[0].Learners) {
 		m, r := v.Nodes[id], reports[id]
-		n := placement.Node{ID: id, Zone: m.Zone, Draining: m.Draining, Down: s.o.Down(id), DiskUsed: r.DiskUsed, DiskSize: r.DiskSize}
+		n := placement.Node{
+			ID:       id,
+			Zone:     m.Zone,
+			Draining: m.Draining,
+			Down:     s.contacts.Down(id),
+			DiskUsed: r.DiskUsed,
+			DiskSize: r.DiskSize,
+		}
 		n.ReplacedBy = m.ReplacedBy
 		votes := func(g replication.Status) bool { return slices.Contains(g.Voters, id) }
 		if !m.Proxy && (m.Active || slices.ContainsFunc(all, votes)) {
@@ -175,7 +182,7 @@ type report struct {
 var reportMethod = peer.Method[peer.None, report]{Name: "placement", Timeout: time.Second}
 
 func (s *Service) ownReport(peer.None) report {
-	r := report{Clients: s.o.Clients(), Bytes: map[uint64]uint64{}}
+	r := report{Clients: s.clients.Open(), Bytes: map[uint64]uint64{}}
 	for _, replica := range s.set.Locals()[1:] {
 		if s.set.Leads(replica.ID) {
 			s.set.TryView(replica.ID, func(m *core.Machine) {
@@ -194,7 +201,7 @@ func (s *Service) ownReport(peer.None) report {
 // poll asks the reachable members for their reports. One that does not answer keeps its last one.
 func (s *Service) poll(ctx context.Context) map[uint64]report {
 	members := s.set.Members()
-	reachable := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return s.o.Down(id) > 0 })
+	reachable := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return s.contacts.Down(id) > 0 })
 	reports, _ := reportMethod.CallAll(ctx, s.set.Peers(), reachable, peer.None{})
 	statuses := s.set.Statuses()
 	s.mu.Lock()

@@ -95,7 +95,7 @@ func (s *Service) serves(v *view, id uint64) bool {
 
 // AddGroups adds groups until a rule has the given number, and returns when they serve.
 func (s *Service) AddGroups(ctx context.Context, rule string, total int) error {
-	if err := s.o.ReadOnly(); err != nil {
+	if err := s.set.ReadOnly(); err != nil {
 		return err
 	}
 	for {
@@ -197,7 +197,7 @@ func (s *Service) tendGroups(ctx context.Context, v *view) error {
 	if v.unfounded() {
 		return s.change(ctx, s.placeRecorded)
 	}
-	if s.o.ReadOnly() != nil {
+	if s.set.ReadOnly() != nil {
 		return nil
 	}
 	var commands []byte
@@ -292,7 +292,7 @@ func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bo
 	switch {
 	case !s.set.Leads(f.Group):
 		return false, nil
-	case s.o.ReadOnly() != nil || s.set.Level(f.Group) >= level: // a standby replays the level
+	case s.set.ReadOnly() != nil || s.set.Level(f.Group) >= level: // a standby replays the level
 		return true, nil
 	}
 	return false, s.set.Propose(f.Group, entry.Append(nil, &entry.LevelRaise{Level: uint8(level)}))

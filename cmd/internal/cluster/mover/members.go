@@ -106,7 +106,7 @@ func (s *Service) promoteInGroups(ctx context.Context, id uint64) (pending int, 
 			}
 		}
 		for _, g := range s.set.Statuses()[1:] {
-			reachable := slices.DeleteFunc(slices.Clone(g.Voters), func(voter uint64) bool { return s.o.Down(voter) > 0 })
+			reachable := slices.DeleteFunc(slices.Clone(g.Voters), func(voter uint64) bool { return s.contacts.Down(voter) > 0 })
 			add := placement.Move{Group: g.Group, Kind: placement.Add, To: id, Reason: fmt.Sprintf("node %d was promoted", id)}
 			switch moving := v.moveOf(g.Group) != nil; {
 			case slices.Contains(g.Voters, id), v.founds(g.Group):
@@ -141,7 +141,7 @@ func (s *Service) promoteInGroups(ctx context.Context, id uint64) (pending int, 
 // With force it also removes a node that is down from groups that are unavailable without it.
 func (s *Service) RemoveMember(ctx context.Context, id uint64, force bool) error {
 	member := slices.Contains(s.set.Members(), id)
-	abandon := force && (!member || s.o.Down(id) > 0)
+	abandon := force && (!member || s.contacts.Down(id) > 0)
 	if member && !abandon {
 		if err := placement.CheckRemove(s.Cluster(), id); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (s *Service) RemoveMember(ctx context.Context, id uint64, force bool) error
 func (s *Service) unavailable(g replication.Status) bool {
 	members, reachable := s.set.Members(), 0
 	for _, id := range g.Voters {
-		if slices.Contains(members, id) && s.o.Down(id) == 0 {
+		if slices.Contains(members, id) && s.contacts.Down(id) == 0 {
 			reachable++
 		}
 	}

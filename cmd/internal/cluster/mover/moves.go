@@ -169,9 +169,11 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 	if err != nil || !data || m.From == 0 {
 		return err
 	}
-	if isMember(s.set.Status(m.Group), m.From) && slices.Contains(s.set.Members(), m.From) && s.o.Down(m.From) < s.o.ReplaceAfter {
-		if err := s.o.MayRetire(ctx, m.Group, m.From); err != nil {
-			return err
+	if isMember(s.set.Status(m.Group), m.From) && slices.Contains(s.set.Members(), m.From) && s.contacts.Down(m.From) < s.o.ReplaceAfter {
+		for _, r := range s.retainers {
+			if err := r.MayRetire(ctx, m.Group, m.From); err != nil {
+				return err
+			}
 		}
 	}
 	return node.RetireReplica(ctx, m.Group, m.From)

@@ -92,7 +92,7 @@ func (s *Service) plan(v *view) (changed bool) {
 // announced reports whether every reachable voter of the system group has recorded its settings.
 func (s *Service) announced(v *view) bool {
 	return !slices.ContainsFunc(s.set.Status(groups.System).Voters, func(id uint64) bool {
-		return v.Nodes[id].Weight == 0 && s.o.Down(id) == 0
+		return v.Nodes[id].Weight == 0 && s.contacts.Down(id) == 0
 	})
 }
 

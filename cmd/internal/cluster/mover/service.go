@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/amqp"
+
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
@@ -37,17 +39,20 @@ type Options struct {
 	Proxy        bool
 	ReplaceAfter time.Duration
 
-	// Down returns how long a member has been unreachable, or 0.
-	Down func(node uint64) time.Duration
 	// Disk returns the usage of this node's disk in bytes, or zeros if it is not to be limited.
 	Disk func() (used, size uint64)
+}
+
+// Contacts knows which members are reachable.
+type Contacts interface {
+	// Down returns how long a member has been unreachable, or 0.
+	Down(node uint64) time.Duration
+}
+
+// Retainer is a part of the node that may still need a replica.
+type Retainer interface {
 	// MayRetire returns the reason why a node must keep its replica, which no longer votes, or nil.
-	MayRetire func(ctx context.Context, group, node uint64) error
-	// ReadOnly returns an error on a standby and on a fenced cluster.
-	ReadOnly func() error
-	// Clients returns the number of this node's clients, and CloseClients closes up to n of them.
-	Clients      func() int
-	CloseClients func(n int, reason string)
+	MayRetire(ctx context.Context, group, node uint64) error
 }
 
 // Service is one node's part in placement.
@@ -55,6 +60,10 @@ type Service struct {
 	o   Options
 	set *groups.Set
 	log *slog.Logger
+
+	clients   *amqp.Server
+	contacts  Contacts
+	retainers []Retainer
 
 	view    atomic.Pointer[view]
 	placed  atomic.Bool
@@ -74,7 +83,7 @@ type Service struct {
 	samples map[uint64]sample
 }
 
-// New returns a Service. Only Load and Class may be called before the Raft groups run.
+// New returns a Service. Only Connect, Load and Class may be called before the Raft groups run.
 func New(o Options) *Service {
 	s := &Service{
 		o: o, set: o.Groups, log: o.Logger, woken: task.NewSignal(),
@@ -85,7 +94,15 @@ func New(o Options) *Service {
 	return s
 }
 
-// Load reads the system group's state, once the store is open.
+// Connect supplies the parts of the node that depend on the Service. It must be called before the
+// Raft groups start.
+func (s *Service) Connect(clients *amqp.Server, contacts Contacts, retainers ...Retainer) {
+	s.clients = clients
+	s.contacts = contacts
+	s.retainers = retainers
+}
+
+// Load reads the system group's state, once an initial snapshot is installed.
 func (s *Service) Load() { s.read() }
 
 // Tasks returns the background work.
@@ -197,11 +214,11 @@ func (s *Service) closeClients(_ context.Context, v *view) error {
 	self := s.set.Self()
 	drained := v.Nodes[self].Draining && !s.holds(self)
 	if s.drained.Swap(drained) != drained && drained {
-		s.log.Info("this node is drained, and closes its clients", "clients", s.o.Clients())
-		s.portion = s.o.Clients()/clientPortions + 1
+		s.log.Info("this node is drained, and closes its clients", "clients", s.clients.Open())
+		s.portion = s.clients.Open()/clientPortions + 1
 	}
 	if drained {
-		s.o.CloseClients(s.portion, ErrDrained.Error())
+		s.clients.CloseSome(s.portion, ErrDrained.Error())
 	}
 	return task.AgainIf(drained)
 }

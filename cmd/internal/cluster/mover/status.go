@@ -52,7 +52,7 @@ func (s *Service) rows(v *view, reports map[uint64]report) []api.ReplicaMove {
 		for _, report := range reports {
 			r.Waiting = max(r.Waiting, report.Waiting[m.Group])
 		}
-		if reports != nil && m.To != 0 && !m.Cancelled && s.o.Down(m.To) > 0 {
+		if reports != nil && m.To != 0 && !m.Cancelled && s.contacts.Down(m.To) > 0 {
 			r.Waiting = api.NodeName(m.To) + " is unreachable"
 		}
 		rows = append(rows, r)

@@ -81,7 +81,7 @@ func (s *Service) Cancel(ctx context.Context, id string) error {
 // request runs a change with the current record, and again if the record has changed meanwhile.
 func (s *Service) request(ctx context.Context, id string, change func(*vhost) error) error {
 	for {
-		if err := s.o.ReadOnly(); err != nil {
+		if err := s.set.ReadOnly(); err != nil {
 			return err
 		}
 		v, err := s.load(ctx, id)

@@ -17,10 +17,8 @@ const driveInterval = 100 * time.Millisecond
 
 // Options connect a Service to its node.
 type Options struct {
-	Groups *groups.Set
-	Logger *slog.Logger
-	// ReadOnly returns an error on a standby and on a fenced cluster.
-	ReadOnly  func() error
+	Groups    *groups.Set
+	Logger    *slog.Logger
 	ClusterID func() string
 	// MayLoseEntries reports whether a group is of the memory class.
 	MayLoseEntries func(group uint64) bool
@@ -63,7 +61,7 @@ func (s *Service) Tasks() []task.Task {
 }
 
 func (s *Service) drives() bool {
-	return s.set.Leads(groups.System) && s.o.ReadOnly() == nil && s.set.Level(groups.System) >= entry.LevelReports
+	return s.set.Leads(groups.System) && s.set.ReadOnly() == nil && s.set.Level(groups.System) >= entry.LevelReports
 }
 
 // movingVhosts caches the ids of the vhosts whose moves have not ended.

@@ -18,7 +18,7 @@ func (h *Hub) Tapped(group uint64, t core.Tap) {
 		return
 	}
 	to := address{&h.traces, t.Vhost}
-	if h.o.Alarm() {
+	if h.cluster.Alarm() {
 		h.drop(to, 1, "publishers are blocked by an alarm")
 		return
 	}
@@ -71,7 +71,7 @@ func (h *Hub) trace(group uint64, t *core.Tap) (message.Record, error) {
 func (h *Hub) read(group uint64, c *core.Content) (r message.Record, err error) {
 	record := c.Record
 	if record == nil {
-		if record, err = h.o.Content(group, c.Loc, c.Size); err != nil {
+		if record, err = h.cluster.Content(group, c.Loc, c.Size); err != nil {
 			return r, err
 		}
 	}
@@ -80,7 +80,7 @@ func (h *Hub) read(group uint64, c *core.Content) (r message.Record, err error) 
 	}
 	parts := make([][]byte, len(c.Parts))
 	for i, p := range c.Parts {
-		if parts[i], err = h.o.Content(group, p.Loc, p.Size); err != nil {
+		if parts[i], err = h.cluster.Content(group, p.Loc, p.Size); err != nil {
 			return r, err
 		}
 	}

@@ -19,18 +19,22 @@ import (
 // LogVhost is the vhost that contains the log exchange.
 const LogVhost = "/"
 
-// Options configure a Hub. The functions are called from any goroutine, but not before Run.
+// Options configure a Hub.
 type Options struct {
 	Node       string // the node's name
 	EventVhost string // the vhost that contains the event exchange; "" for none
-	Attach     func(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
+}
+
+// Cluster is where a Hub publishes. Its methods are called from any goroutine.
+type Cluster interface {
+	Attach(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
 	// Content reads a part of a group's log.
-	Content func(group uint64, loc message.Loc, size uint32) ([]byte, error)
+	Content(group uint64, loc message.Loc, size uint32) ([]byte, error)
 	// Silent reports whether nothing is to be published in a vhost: it was deleted, or the cluster
 	// is a standby or fenced.
-	Silent func(vhost string) bool
+	Silent(vhost string) bool
 	// Alarm reports whether publishers are blocked.
-	Alarm func() bool
+	Alarm() bool
 }
 
 // feed is the state of the event exchange, the log exchange or the firehose.
@@ -47,6 +51,7 @@ type feed struct {
 // Hub collects and publishes the reports of a node.
 type Hub struct {
 	o                   Options
+	cluster             Cluster
 	events, log, traces feed
 	wake                task.Signal // an outbox needs its goroutine
 
@@ -108,6 +113,10 @@ func (h *Hub) drop(to address, n int, cause string) {
 		h.wake.Wake()
 	}
 }
+
+// Connect must be called before Run and before any entry is applied. The Hub exists earlier, to
+// collect the log of the start.
+func (h *Hub) Connect(c Cluster) { h.cluster = c }
 
 // Run publishes reports until ctx is done. It reports drops to log, once a second at most.
 func (h *Hub) Run(ctx context.Context, log *slog.Logger) {

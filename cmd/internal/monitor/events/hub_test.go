@@ -2,6 +2,7 @@ package events
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"strings"
 	"testing"
@@ -12,7 +13,8 @@ import (
 
 // idleHub returns a hub with listeners that publishes nothing, because it does not run.
 func idleHub() *Hub {
-	h := New(Options{EventVhost: "/", Alarm: func() bool { return false }})
+	h := New(Options{EventVhost: "/"})
+	h.Connect(withoutAlarm{})
 	h.SetBindings(1, true, true)
 	return h
 }
@@ -73,5 +75,20 @@ func TestPendingEventsCountWithTheirArguments(t *testing.T) {
 	}
 	if _, dropped := h.Counts(core.ExchangeEvent); dropped != 100-63 {
 		t.Errorf("%d of 100 events of 1 MiB are dropped", dropped)
+	}
+}
+
+type withoutAlarm struct{ Cluster }
+
+func (withoutAlarm) Alarm() bool { return false }
+
+func TestPendingReportsAreBounded(t *testing.T) {
+	hub := New(Options{})
+	hub.Connect(withoutAlarm{}) // without Run, nothing is published
+	for i := range 100 {
+		hub.Tapped(1, core.Tap{Vhost: fmt.Sprint(i % 3), Content: core.Content{Size: 1 << 20}})
+	}
+	if _, dropped := hub.Counts(core.ExchangeTrace); dropped != 100-63 {
+		t.Errorf("%d of 100 reports of 1 MiB are dropped", dropped)
 	}
 }

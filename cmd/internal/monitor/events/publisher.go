@@ -55,7 +55,7 @@ func (p *publisher) publish(ctx context.Context, batch []report) {
 // unwanted reports whether nobody is to get the reports any more.
 func (p *publisher) unwanted() bool {
 	f := p.to.feed
-	return f.boundIn != nil && f.listeners.Load() == 0 || p.hub.o.Silent(p.to.vhost)
+	return f.boundIn != nil && f.listeners.Load() == 0 || p.hub.cluster.Silent(p.to.vhost)
 }
 
 func (p *publisher) drop(n int, cause string) {
@@ -75,7 +75,7 @@ func (p *publisher) attach(ctx context.Context) error {
 	defer cancel()
 	for {
 		r := &results{changed: task.NewSignal(), stopped: stopped}
-		s, err := p.hub.o.Attach(ctx, session.Attach{Vhost: p.to.vhost, Connection: core.ReportsConnection, Own: true}, r)
+		s, err := p.hub.cluster.Attach(ctx, session.Attach{Vhost: p.to.vhost, Connection: core.ReportsConnection, Own: true}, r)
 		if err == nil {
 			p.session = s
 			p.results = r

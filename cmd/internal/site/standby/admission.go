@@ -12,21 +12,6 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Reason is the text with which a standby refuses clients.
-const Reason = "standby, not promoted"
-
-// ReadOnly returns an error if the admin API may change nothing on this cluster.
-func (s *Site) ReadOnly() error {
-	if s.groups.IsStandby() {
-		return api.Unavailable{Err: errors.New(Reason + ": make changes on the primary")}
-	}
-	if s.groups.Fenced() { // the state machines would ignore the change
-		fence := s.groups.Link(groups.System).Fence
-		return api.Unavailable{Err: errors.New("fenced, so make changes on the new primary; " + fence.Reason())}
-	}
-	return nil
-}
-
 // ParkedMax limits the clients that wait at one node for a promotion. It is below
 // amqp.Options.HandshakesMax, so that further clients still receive the refusal.
 const ParkedMax = 512
@@ -60,7 +45,7 @@ func (s *Site) Admit(ctx context.Context) error {
 
 // park refuses a client of a standby, or makes it wait until this node serves as a primary.
 func (s *Site) park(ctx context.Context) error {
-	refusal := &session.Error{Code: core.CodeConnectionForced, Text: Reason}
+	refusal := &session.Error{Code: core.CodeConnectionForced, Text: api.StandbyReason}
 	if s.groups.IsStandby() {
 		if s.cfg.StandbyClients != config.ClientsPark {
 			return refusal
@@ -77,7 +62,7 @@ func (s *Site) park(ctx context.Context) error {
 		case <-ctx.Done():
 			return refusal
 		}
-		if s.o.Stopping() {
+		if s.o.Node.Stopping() {
 			return refusal
 		}
 	}
@@ -87,5 +72,5 @@ func (s *Site) park(ctx context.Context) error {
 // JustPromoted reports whether the cluster was promoted and this node has not served since. Clients
 // wait in that state. Later, a node that loses a group's leader makes no client wait.
 func (s *Site) JustPromoted() bool {
-	return !s.o.Served() && s.groups.Link(groups.System).Role == core.RolePromoted
+	return !s.o.Node.Served() && s.groups.Link(groups.System).Role == core.RolePromoted
 }

@@ -15,10 +15,10 @@ import (
 
 func (s *Site) newFailover() *driver.Driver {
 	return driver.New(driver.Options{
-		Groups: s.groups, ClusterID: s.o.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
+		Groups: s.groups, ClusterID: s.o.Node.ClusterID, Hosts: standbyCluster{s}.Hosts, Reader: ReaderName, Position: s.gate.Position,
 		Witness:   WitnessOptions(s.o.Host, &s.cfg),
-		LevelHeld: func() string { return s.o.Levels().HeldBy }, CloseClients: s.o.CloseClients, Logger: s.log,
-		Audit: func(event, text string) { s.o.Audit(audit.Event{Event: event, Text: text}) },
+		LevelHeld: func() string { return s.o.Levels.Status().HeldBy }, Logger: s.log,
+		Audit: func(event, text string) { s.o.Audit.Keep(audit.Event{Event: event, Text: text}) },
 	})
 }
 

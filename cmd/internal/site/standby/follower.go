@@ -84,13 +84,13 @@ type standbyCluster struct{ s *Site }
 
 var _ link.Cluster = standbyCluster{}
 
-func (c standbyCluster) ID() string { return c.s.o.ClusterID() }
+func (c standbyCluster) ID() string { return c.s.o.Node.ClusterID() }
 
 func (c standbyCluster) Groups() []uint64 { return c.s.groups.AwaitListed() }
 
 func (c standbyCluster) Standing(group uint64) link.Standing { return standing(c.s.groups, group) }
 
-func (c standbyCluster) Serves() error { return c.s.o.Ready() }
+func (c standbyCluster) Serves() error { return c.s.o.Node.Ready() }
 
 // Propose implements link.Cluster.
 func (c standbyCluster) Propose(group uint64, cmd entry.Command) error {
@@ -114,8 +114,8 @@ func (c standbyCluster) Begins(group uint64) link.Beginning {
 
 // Hosts implements link.Cluster. It returns this node's address until the others are known.
 func (c standbyCluster) Hosts() []string {
-	if hosts := c.s.o.Hosts(); len(hosts) > 0 {
+	if hosts := c.s.o.Node.Hosts(); len(hosts) > 0 {
 		return hosts
 	}
-	return []string{c.s.o.ClientAddress()}
+	return []string{c.s.o.Node.ClientAddress()}
 }

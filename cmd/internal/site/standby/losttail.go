@@ -9,7 +9,7 @@ import (
 
 // HasPublish implements admin.Link.
 func (s *Site) HasPublish(p api.LostPublish) string {
-	home, ok := s.o.VhostHome(p.Vhost)
+	home, ok := s.o.Node.VhostHome(p.Vhost)
 	if !ok {
 		return api.Unknown
 	}

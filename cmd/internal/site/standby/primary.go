@@ -1,6 +1,8 @@
 package standby
 
 import (
+	"net/http"
+
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/link/source"
 	"github.com/understudy-mq/understudy/link/wire"
@@ -11,7 +13,7 @@ const SeedsDir = "link-seeds"
 
 // serveLink serves the link port. Unless it is configured, it stays closed until the cluster is
 // paired.
-func (s *Site) serveLink() error {
+func (s *Site) serveLink(routes map[string]http.HandlerFunc) error {
 	secure, err := s.linkServerTLS()
 	if err != nil {
 		return err
@@ -19,7 +21,7 @@ func (s *Site) serveLink() error {
 	o := source.Options{
 		Failover: s.failover,
 		Node:     s.cfg.NodeID, CurrentLogs: s.logs, Identity: s.Identity, Notes: linkNotes{s}, Switch: s.switchover, Cuts: s.Cuts,
-		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.o.Alert,
+		Open: s.cfg.LinkTLSCA != "" && s.cfg.LinkServeTokenFile == "", Logger: s.log, Alert: s.health.Alert,
 	}
 	o.Trusted = s.o.Pairing.Trusted
 	if o.Seeds, err = source.OpenSeedsOn(s.dir.FS(), s.dir.Path(SeedsDir), nil, s.log); err != nil {
@@ -39,10 +41,10 @@ func (s *Site) serveLink() error {
 		}
 	}
 	s.source = source.New(o)
-	for pattern, handler := range s.o.Routes() {
+	for pattern, handler := range routes {
 		s.source.HandleFencing(pattern, handler)
 	}
-	s.server = s.o.Serve(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
+	s.o.Node.ServeLink(s.o.Pairing.Guard(s.source), s.o.Pairing.Keyring().ShareTLS(secure))
 	return nil
 }
 
@@ -50,7 +52,7 @@ func (s *Site) serveLink() error {
 func (s *Site) Identity() source.Identity {
 	state := s.groups.Link(groups.System)
 	id := source.Identity{
-		Cluster:    s.o.ClusterID(),
+		Cluster:    s.o.Node.ClusterID(),
 		Generation: state.Generation,
 		Former:     state.Source,
 		Role:       state.Role.String(),

@@ -85,7 +85,7 @@ func (s *Site) watchPromotion(ctx context.Context) {
 		s.keepForFormer()
 		s.report(live)
 	}
-	s.o.Promoted(ctx)
+	s.o.Node.ServeAsPromoted(ctx)
 	if !whole && fresh && s.promotedWhole(ctx, 0) {
 		s.keepForFormer()
 		s.report(live)
@@ -124,7 +124,7 @@ func (s *Site) report(live map[uint64]int) {
 	first := s.groups.Link(groups.System)
 	now := time.Now()
 	p := api.Promotion{
-		Kind: "forced", Cluster: s.o.ClusterID(), Source: first.Source, Generation: first.Generation.Number, At: now.UnixMilli(),
+		Kind: "forced", Cluster: s.o.Node.ClusterID(), Source: first.Source, Generation: first.Generation.Number, At: now.UnixMilli(),
 		FencesDelivered: s.reports.get().FencesDelivered,
 	}
 	if first.SwitchState == core.SwitchAccepted {

@@ -3,7 +3,6 @@ package standby
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"net/http"
 	"sync/atomic"
@@ -41,32 +40,44 @@ type Options struct {
 	// Downloaded reports that this process has downloaded an initial snapshot.
 	Downloaded bool
 
-	ClusterID     func() string
-	Hosts         func() []string // the nodes' addresses for clients, as far as they are known
-	ClientAddress func() string   // this node's address for clients
-	VhostHome     func(vhost string) (session.Home, bool)
+	Node   Node
+	Levels Levels
+	Audit  *audit.Log
 
-	Ready    func() error // nil if the node is ready
-	Served   func() bool  // the node has served clients as a primary
-	Stopping func() bool
-	// Promoted is called after a promotion, and returns once the node serves clients.
-	Promoted func(context.Context)
-
-	Levels       func() api.LinkLevel
-	MembersLevel func() uint64           // the feature level that all members read
-	Readable     func(data []byte) error // an error if a member cannot read this entry
-	RoomForSeed  func() error            // an error if the disk has no room for a snapshot
-
-	Encrypts     func() bool        // reports whether this node encrypts its files; may be nil
-	Alert        func() *wire.Alert // this node's worst problem, for the other cluster
-	Audit        func(audit.Event)
-	BackedUp     func(until int64) // a backup contains everything up to this time, in Unix ms
-	CloseClients func(reason string)
-	// Routes are further routes of the link port, by pattern, for callers that may fence.
-	Routes func() map[string]http.HandlerFunc
-	// Serve serves the link port, with TLS if the configuration is not nil.
-	Serve func(http.Handler, *tls.Config) *http.Server
+	RoomForSeed func() error      // returns an error if the disk has no room for a snapshot
+	Encrypts    func() bool       // reports whether this node encrypts its files
+	BackedUp    func(until int64) // a backup contains everything up to this time, in Unix ms
 }
+
+// Node is the node that a Site belongs to.
+type Node interface {
+	ClusterID() string
+	// Hosts returns the nodes' addresses for clients, and ClientAddress that of this node.
+	Hosts() []string
+	ClientAddress() string
+	VhostHome(vhost string) (session.Home, bool)
+	// Ready returns nil if the node is ready.
+	Ready() error
+	// Served reports whether this process has served clients as a primary.
+	Served() bool
+	Stopping() bool
+	// ServeAsPromoted is called after a promotion, and returns once the node serves clients.
+	ServeAsPromoted(context.Context)
+	// ServeLink serves the link port until the node stops, with TLS if the configuration is not nil.
+	ServeLink(http.Handler, *tls.Config)
+}
+
+// Levels knows the feature levels of the cluster's members.
+type Levels interface {
+	Status() api.LinkLevel
+	// MembersLevel returns the feature level that all members read.
+	MembersLevel() uint64
+	// Readable returns an error if a member cannot read an entry.
+	Readable(data []byte) error
+}
+
+// Health supplies this node's worst problem, for the other cluster.
+type Health interface{ Alert() *wire.Alert }
 
 // Site is one node's part in replication between clusters, on a primary or on a standby.
 type Site struct {
@@ -78,8 +89,9 @@ type Site struct {
 	gate   *gate.Gate
 
 	failover *driver.Driver
+	clients  driver.Clients
+	health   Health
 
-	server     *http.Server
 	source     *source.Server
 	served     atomic.Pointer[map[uint64]source.Log] // see logs
 	switchover *switchover
@@ -104,12 +116,20 @@ func New(o Options) *Site {
 	}
 	s.gate = gate.New(gate.Options{
 		Groups: data, System: s.groups.System().State, Leads: s.groups.Leads, Propose: s.groups.ProposeLocal,
-		Cluster: o.ClusterID, Changed: s.gateChanged,
+		Cluster: o.Node.ClusterID, Changed: s.gateChanged,
 		Dispatch: o.Broker.Dispatch, Connected: o.Broker.Connected, Disconnect: o.Broker.Disconnect, VhostOf: o.Broker.VhostOf,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.gate.AddGroup(r.ID, gated{r.State}) })
 	s.failover = s.newFailover()
 	return s
+}
+
+// Connect supplies the parts of the node that depend on the Site. It must be called before the Raft
+// groups start.
+func (s *Site) Connect(clients driver.Clients, health Health) {
+	s.clients = clients
+	s.health = health
+	s.failover.Connect(clients)
 }
 
 // gated is a group's state as a gate.FedGroup.
@@ -128,12 +148,13 @@ func (s *Site) Gate() *gate.Gate { return s.gate }
 func (s *Site) Switch() source.Switch { return s.switchover }
 
 // Start serves standbys and replicates from a primary, as configured, until the tasks are stopped.
-func (s *Site) Start(tasks *task.Runner) error {
+// routes are further routes of the link port, by pattern, for callers that may fence.
+func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) error {
 	s.takeover.work = tasks.Context()
 	if err := s.failover.Open(); err != nil {
 		return err
 	}
-	if err := s.serveLink(); err != nil {
+	if err := s.serveLink(routes); err != nil {
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
@@ -155,17 +176,17 @@ func (s *Site) Start(tasks *task.Runner) error {
 		Addresses: s.cfg.LinkSources(),
 		TokenFile: s.cfg.LinkTokenFile,
 		TLS:       secure,
-		Name:      func() string { return ReaderName(s.o.ClusterID()) },
-		Cluster:   s.o.ClusterID,
+		Name:      func() string { return ReaderName(s.o.Node.ClusterID()) },
+		Cluster:   s.o.Node.ClusterID,
 		Groups:    ids,
 		Replicas:  replicas,
 		Active:    s.groups.IsStandby,
 		Failover:  s.failover.Note,
 		Heard:     s.failover.Heard,
-		Readable:  s.o.Readable,
-		Level:     s.o.MembersLevel,
+		Readable:  s.o.Levels.Readable,
+		Level:     s.o.Levels.MembersLevel,
 		Logger:    s.log,
-		Alert:     s.o.Alert,
+		Alert:     s.health.Alert,
 		Compress:  s.cfg.LinkCompress,
 		Encrypts:  s.o.Encrypts,
 	})
@@ -183,12 +204,13 @@ func (s *Site) Start(tasks *task.Runner) error {
 	return nil
 }
 
-// Close closes the link port.
+// Close releases the snapshots and connections of the Site, after its tasks have stopped.
 func (s *Site) Close() error {
-	err := s.server.Close()
-	s.source.Close()
+	if s.source != nil {
+		s.source.Close()
+	}
 	s.failover.Close()
-	return errors.Join(err, s.o.Pairing.Close())
+	return s.o.Pairing.Close()
 }
 
 // Applied closes the clients when a group is fenced. It runs in the group's apply goroutine.
@@ -196,7 +218,7 @@ func (s *Site) Applied(fx *core.Effects) {
 	for i := range fx.List {
 		e := &fx.List[i]
 		if e.Kind == core.EffectLink && (e.Command == entry.KindLinkFence || e.Command == entry.KindLinkFenced) {
-			s.o.CloseClients(e.Text)
+			s.clients.CloseAll(e.Text)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 func (s *Site) Link() api.Link {
 	first := s.groups.Link(groups.System)
 	l := api.Link{
-		Role: s.role(), Cluster: s.o.ClusterID(), Generation: first.Generation.Number, GenerationCluster: first.Generation.Cluster,
+		Role: s.role(), Cluster: s.o.Node.ClusterID(), Generation: first.Generation.Number, GenerationCluster: first.Generation.Cluster,
 		Source: first.Source, Fenced: s.groups.Fenced(),
 		Groups: s.linkGroups(), Sources: s.linkSources(), Readers: s.linkReaders(), Holds: []api.LinkHold{},
 	}
@@ -28,7 +28,7 @@ func (s *Site) Link() api.Link {
 		l.FencedReason = first.Fence.Reason()
 	}
 	l.SplitBrain, l.SplitBrainReason = s.splitBrain()
-	l.Level, l.Switch, l.Failover = s.o.Levels(), s.planned(), s.failover.Status()
+	l.Level, l.Switch, l.Failover = s.o.Levels.Status(), s.planned(), s.failover.Status()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}
@@ -193,13 +193,13 @@ func (s *Site) linkSources() []api.LinkSource {
 		}
 		if h := node.Hold; h != nil {
 			row.Hold = &api.LinkHold{
-				Name:    ReaderName(s.o.ClusterID()),
+				Name:    ReaderName(s.o.Node.ClusterID()),
 				State:   h.State,
 				Holding: h.Holding,
 				Reason:  h.Reason,
 				Held:    h.Held,
 				Left:    h.Left,
-				Level:   s.o.MembersLevel(),
+				Level:   s.o.Levels.MembersLevel(),
 			}
 		}
 		rows = append(rows, row)

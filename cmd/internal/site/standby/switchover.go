@@ -87,8 +87,8 @@ func (h *switchover) fence(ctx context.Context, d wire.Drain) (wire.DrainAnswer,
 func (h *switchover) fits(d wire.Drain) error {
 	role := h.s.groups.Link(groups.System).Role
 	switch {
-	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.s.o.ClusterID():
-		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.s.o.ClusterID(), d.Cluster)
+	case d.Switch == "" || d.Cluster == "" || d.Cluster != h.s.o.Node.ClusterID():
+		return fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, h.s.o.Node.ClusterID(), d.Cluster)
 	case role == core.RoleStandby:
 		return fmt.Errorf("%w: %s", source.ErrConflict, source.ReasonStandby)
 	}
@@ -165,7 +165,7 @@ func (h *switchover) carriedOut(
 
 // Fence implements source.Switch.
 func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer, error) {
-	own := h.s.o.ClusterID()
+	own := h.s.o.Node.ClusterID()
 	switch {
 	case f.Cluster == "" || own == "":
 		return wire.FenceAnswer{}, fmt.Errorf("%w: it is cluster %s, not %s", source.ErrConflict, own, f.Cluster)

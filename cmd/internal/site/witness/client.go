@@ -15,6 +15,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/internal/platform"
 	"github.com/understudy-mq/understudy/internal/textfile"
 	"github.com/understudy-mq/understudy/internal/tokenfile"
@@ -33,9 +34,9 @@ type client struct {
 	tokenFile string
 }
 
-func newClient(at location, o Options) (*client, error) {
-	c := &client{base: url.URL{Scheme: "https", Host: at.host}, host: o.Host, tokenFile: o.TokenFile}
-	if !at.secure {
+func newClient(at config.WitnessURL, o Options) (*client, error) {
+	c := &client{base: url.URL{Scheme: "https", Host: at.Host}, host: o.Host, tokenFile: o.TokenFile}
+	if !at.Secure {
 		if c.base.Scheme = "http"; o.CA != "" || o.Cert != "" {
 			return nil, errors.New("--witness-tls-ca or --witness-tls-cert is set, but the witness URL turns TLS off: remove +http from it")
 		}

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs/certstest"
 )
@@ -54,7 +55,7 @@ func TestAURLThatNamesNoWitnessIsRefusedWithTheRemedy(t *testing.T) {
 		"etcd://h:1/mq?dc=x":           "unknown parameter dc",
 		"s3://key:se/cret@h/bucket/mq": "--witness-token-file",
 	} {
-		err := CheckURL(text)
+		_, err := config.ParseWitnessURL(text)
 		if (err == nil) != (want == "") || err != nil && (!strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "cret")) {
 			t.Errorf("%q: %v, want %q", text, err, want)
 		}

@@ -9,13 +9,15 @@ import (
 	"testing"
 )
 
-// guardedDirs serve connections, requests, bridges and exporters.
-var guardedDirs = []string{
-	"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
-	"replication", "replication/transport", "cmd/internal/admin", "cmd/internal/access/audit", "cmd/internal/admin/management",
-	"cmd/internal/bridge", "cmd/internal/access/identity/ldap", "cmd/internal/site/failover/driver",
-	"cmd/internal/site/witness", "cmd/internal/node", "cmd/internal/site/rejoin", "cmd/internal/site/standby",
-	"cmd/internal/monitor/telemetry", "cmd/internal/monitor/tracing",
+// isGuarded reports whether a directory's code runs in a serving node.
+func isGuarded(dir string) bool {
+	if area := areaOf(dir); area != "" {
+		return area != "tools" && area != "testing"
+	}
+	return slices.Contains([]string{
+		"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
+		"replication", "replication/transport",
+	}, dir)
 }
 
 // unguarded are the functions that may start goroutines without a guard, each with its reason.
@@ -27,8 +29,6 @@ var unguarded = map[string]string{
 	"cmd/internal/bridge.connect":        "the timer only closes the socket",
 	"cmd/internal/bridge.writeQueued":    "the timer only closes the socket",
 	"cmd/internal/bridge.schedule":       "the timer only signals a channel",
-	"cmd/internal/node.serveClients":     "the accept loop: a node that cannot accept clients must end",
-	"cmd/internal/node.serveOn":          "the accept loop: each request is guarded",
 	"cmd/internal/node.Stop":             "the process is ending",
 	"cmd/internal/node.call":             "the loop only calls the function given to newRoll, which is guarded",
 	"replication.run":                    "a panic in raft or in the log's upkeep ends the process; the applier guards the machine",
@@ -45,16 +45,16 @@ var unguarded = map[string]string{
 var harmless = []string{"Close", "SetDeadline", "Wait", "Now", "close", "cancel", "stop"}
 
 func TestEveryGoroutineAndTimerIsGuardedAgainstPanics(t *testing.T) {
-	for _, dir := range guardedDirs {
-		var files []*ast.File
-		for _, f := range allSources(t) {
-			if f.dir == dir && !f.test {
-				files = append(files, f.ast)
-			}
+	byDir := map[string][]*ast.File{}
+	for _, f := range allSources(t) {
+		if isGuarded(f.dir) && !f.test {
+			byDir[f.dir] = append(byDir[f.dir], f.ast)
 		}
+	}
+	for dir, files := range byDir {
 		for n, in := range unguardedStarts(files) {
 			if unguarded[dir+"."+in] == "" {
-				t.Errorf("%s: a panic here ends the process: use panics.Recover, Try or Restart (in %s)", where(n), in)
+				t.Errorf("%s: a panic here ends the process: use package task, or panics.Recover or Try (in %s)", where(n), in)
 			}
 		}
 	}
@@ -138,7 +138,8 @@ func (all functions) guarded(f ast.Expr, depth int) bool {
 			if !ok {
 				continue
 			}
-			if name := types.ExprString(call.Fun); strings.HasPrefix(name, "panics.") || lastName(call.Fun) == "contain" {
+			if name := types.ExprString(call.Fun); strings.HasPrefix(name, "panics.") ||
+				name == "task.Restart" || lastName(call.Fun) == "contain" {
 				return true
 			}
 			safe = safe && all.guarded(call.Fun, depth-1)

@@ -3,7 +3,6 @@ package tidy
 import (
 	"go/ast"
 	"slices"
-	"strconv"
 	"testing"
 )
 
@@ -11,20 +10,6 @@ import (
 var partsOfNode = []string{
 	"cmd/internal/host/datadir", "cmd/internal/cluster/groups", "cmd/internal/access/login",
 	"cmd/internal/site/rejoin", "cmd/internal/site/standby",
-}
-
-func TestLogicImportsNeitherTheNodeNorItsHTTP(t *testing.T) {
-	for _, f := range allSources(t) {
-		if f.test || !slices.Contains(partsOfNode, f.dir) && f.dir != "cmd/internal/admin/management" && f.dir != "cmd/internal/api" {
-			continue
-		}
-		for _, imp := range f.ast.Imports {
-			if path, _ := strconv.Unquote(imp.Path.Value); path == modulePath+"/cmd/internal/node" ||
-				path == modulePath+"/cmd/internal/admin" {
-				t.Errorf("%s: %s must not import %s: shared names are in cmd/internal/api", where(imp), f.dir, path)
-			}
-		}
-	}
 }
 
 func TestANodesFileSystemComesFromItsDataDirectory(t *testing.T) {

@@ -42,16 +42,16 @@ type Options struct {
 	Reader   func(cluster string) string
 	Position func(reader string, group uint64) uint64
 	// LevelHeld returns what keeps the cluster at its present feature level.
-	LevelHeld    func() string
-	CloseClients func(reason string)
-	Audit        func(event, text string)
-	Logger       *slog.Logger
+	LevelHeld func() string
+	Audit     func(event, text string)
+	Logger    *slog.Logger
 }
 
 // Driver is a node's part in automatic failover.
 type Driver struct {
 	o       Options
 	witness *witness.Witness // nil without the setting
+	clients Clients
 	began   time.Time
 	process uint64 // tells this process's stamps from those of an earlier one
 
@@ -111,6 +111,12 @@ func New(o Options) *Driver {
 	relayMethod.ServeFrom(o.Groups.Peers(), d.relay)
 	return d
 }
+
+// Clients are the connections that a node closes when its lease ends.
+type Clients interface{ CloseAll(reason string) }
+
+// Connect must be called before the Tasks start.
+func (d *Driver) Connect(clients Clients) { d.clients = clients }
 
 // Open reads the site's state, and contacts nobody. Errors: the witness settings are wrong.
 func (d *Driver) Open() (err error) {

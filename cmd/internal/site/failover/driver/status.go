@@ -197,7 +197,7 @@ func (d *Driver) report() {
 	is := *h
 	d.mu.Unlock()
 	if is.closed > was.closed {
-		d.o.CloseClients(refusal.Error())
+		d.clients.CloseAll(refusal.Error())
 	}
 	if f != nil {
 		d.announce(&was, &is, f, refusal)

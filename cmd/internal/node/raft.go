@@ -1,0 +1,140 @@
+package node
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
+	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/core/entry"
+	"github.com/understudy-mq/understudy/replication"
+)
+
+// startRaft starts the groups, and listens for peers unless listen is "". Effects flow from here
+// on.
+func (n *Node) startRaft(listen string) error {
+	peers, err := n.cfg.Members()
+	if err != nil {
+		return err
+	}
+	peerTLS, err := n.peerTLS()
+	if err != nil {
+		return err
+	}
+	machines := make(map[uint64]replication.Machine)
+	for _, r := range n.groups.Replicas() {
+		machines[r.ID] = r.State
+	}
+	n.mover.Load()
+	n.onClose(n.stopWork) // after the groups have stopped, which ends the tasks' requests to them
+	_, err = replication.Start(replication.Options{
+		Opened:  n.groups.Attach,
+		NodeID:  n.cfg.NodeID,
+		Dir:     n.dir.Path(datadir.LogDir),
+		FS:      n.dir.FS(),
+		Network: n.o.Network,
+		Listen:  listen,
+		Peers:   peers,
+		Join:    n.dir.Identity().Joined,
+		Standby: n.cfg.Standby,
+		Seeded:  n.seeded > 0, SeededGroups: n.seeded,
+		Offline:   listen == "",
+		Known:     func(node uint64) bool { return n.addresses()[node] != "" },
+		Groups:    n.groups.All(),
+		Machines:  machines,
+		Codec:     codec(),
+		Observer:  n.observer(),
+		ClusterID: n.ClusterID,
+		PeerTLS:   peerTLS,
+		Placed:    n.mover.Placed,
+		Detours:   func() bool { return n.mover.Level() >= entry.LevelReports },
+		Memory:    func(group uint64) bool { return n.mover.Class(group) == placement.Memory },
+
+		Image: n.store.Image, ImageDir: n.dir.Path(datadir.ImagesDir), Fenced: n.site.Superseded,
+		PeerConnectionsMax: n.shares.Peers,
+		HoldSilence:        n.cfg.LinkHold(), HoldDiskPercent: n.cfg.LinkHoldDiskPercent,
+
+		Logger: n.log,
+		Fatal:  n.o.Fatal,
+		Wall:   n.o.Wall,
+		Boot:   n.o.Boot,
+
+		TickOrigin: n.runner.Origin(),
+		Summary:    n.groups.Summarize,
+		Answer:     n.groups.Peers().Answer,
+	})
+	if at := (*net.OpError)(nil); errors.As(err, &at) && at.Op == "listen" {
+		return occupied("peer", at)
+	}
+	if err == nil {
+		n.closers = append(n.closers, n.groups.Node().Stop)
+	}
+	return err
+}
+
+func (n *Node) peerTLS() (*tls.Config, error) {
+	if n.cfg.PeerTLSCert == "" {
+		return nil, nil
+	}
+	return certs.Mutual(certs.Files{Cert: n.cfg.PeerTLSCert, Key: n.cfg.PeerTLSKey, CA: n.cfg.PeerTLSCA}, n.log)
+}
+
+// observer returns the callbacks for events of the Raft groups.
+func (n *Node) observer() replication.Observer {
+	return replication.Observer{
+		Covered: func(name string, group, index uint64) { n.gate.Covered(name, group, index) },
+		Registered: func(group, incarnation uint64) {
+			if r := n.groups.Replica(group); r != nil {
+				r.State.ForgetSummary()
+			}
+			n.gate.Refresh(group) // a snapshot may have changed the guard
+			n.broker.Registered(group, incarnation)
+			n.groups.SetRegistered(group, true)
+			n.groups.Changes().Notify()
+		},
+		Unregistered: func(group uint64, reason string) {
+			n.groups.SetRegistered(group, false)
+			n.broker.Unregistered(group, reason)
+			n.gate.Refresh(group) // a snapshot may be about to replace the state
+			n.groups.Changes().Notify()
+			if group == groups.System { // permissions may be out of date
+				n.clients.CloseAll(reason)
+			}
+		},
+		Leader:  func(_, _, _ uint64) { n.metrics.LeaderChanged() },
+		Synced:  n.metrics.Synced,
+		Changed: n.groups.Changes().Notify,
+	}
+}
+
+// codec returns the functions with which replication builds entries without knowing their format.
+func codec() replication.Codec {
+	return replication.Codec{
+		AppendHeader:    entry.AppendHeader,
+		AppendBatch:     entry.AppendBatch,
+		AppendBatchHead: entry.AppendBatchHead,
+		NodeUp:          func(node, nonce uint64) []byte { return entry.Append(nil, &entry.NodeUp{Node: node, Nonce: nonce}) },
+		NodeDown: func(node, incarnation uint64) []byte {
+			return entry.Append(nil, &entry.NodeDown{Node: node, Incarnation: incarnation})
+		},
+		LeaderUp: func(node, term uint64) []byte { return entry.Append(nil, &entry.LeaderUp{Node: node, Term: term}) },
+		Hash:     entry.Hash,
+		Tick:     func() []byte { return entry.Append(nil, &entry.Tick{}) },
+	}
+}
+
+// withRaft runs the groups, without a peer port, for the duration of work.
+func (n *Node) withRaft(ctx context.Context, work func() error) error {
+	opened := len(n.closers)
+	if err := n.startRaft(""); err != nil {
+		return err
+	}
+	err := work()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recoverTimeout)
+	defer cancel()
+	return errors.Join(err, n.closeDownTo(ctx, opened))
+}

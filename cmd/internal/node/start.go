@@ -1,0 +1,177 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/understudy-mq/understudy/amqp/listener"
+	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
+	"github.com/understudy-mq/understudy/cmd/internal/host/descriptors"
+	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
+	"github.com/understudy-mq/understudy/cmd/internal/site/rejoin"
+	"github.com/understudy-mq/understudy/internal/limits"
+	"github.com/understudy-mq/understudy/internal/panics"
+	"github.com/understudy-mq/understudy/internal/task"
+	"github.com/understudy-mq/understudy/session"
+)
+
+// Start starts a node, which becomes ready later. Its errors name the cause and the remedy.
+func Start(ctx context.Context, o Options) (*Node, error) {
+	dir, err := datadir.Open(o.FS, o.Config.Data, o.program())
+	if err != nil {
+		return nil, err
+	}
+	if err := dir.PrepareToWrite(); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	if o.Opened != nil {
+		o.Opened()
+	}
+	ctx, stopReporting := rejoin.ReportProgress(ctx, o.host(), dir, o.Config, o.Logger)
+	defer stopReporting()
+	if err := rejoin.Prepare(ctx, o.host(), dir, &o.Config, o.Export, o.Logger); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	n := newNode(o, dir)
+	n.findPlace(ctx)
+	if err := n.take(ctx, n.startSteps(ctx)); err != nil {
+		return nil, err
+	}
+	return n, nil
+}
+
+func newNode(o Options, dir *datadir.Dir) *Node {
+	n := &Node{
+		o:      o,
+		cfg:    o.Config,
+		dir:    dir,
+		limits: new(limits.Tally),
+		shares: descriptors.Of(listener.FilesMax()),
+		met:    make(chan struct{}),
+		ready:  make(chan struct{}),
+	}
+	n.onClose(dir.Close)
+	n.log = panics.Recording(n.limits.Recording(n.newReports(o.Logger)))
+	n.o.Logger = n.log
+	n.metrics = telemetry.NewMetrics(n.log)
+	n.metrics.WatchReports(n.reports.Counts)
+	n.runner = task.NewRunner(n.log, o.TaskFallback)
+	n.linkHost = o.host().Until(n.runner.Context())
+	n.Control = &Control{n: n, suspending: make(chan struct{})}
+	n.loader = &loader{cfg: &n.cfg, dir: dir, log: n.log}
+	return n
+}
+
+// step is one step of the start. It uses only the results of earlier steps, and passes everything
+// that it opens to onClose.
+type step func() error
+
+// startSteps returns the whole start. The steps that check the settings come before those that
+// change the data directory.
+func (n *Node) startSteps(ctx context.Context) []step {
+	return []step{
+		n.listen,
+		n.loader.takeDefinitions,
+		n.takePassword,
+		n.checkLDAP,
+		func() error { return n.acceptInvitation(ctx) },
+		func() error { return n.fetchSeed(ctx) },
+		func() error { return n.claim(ctx) },
+		n.loader.keepDefinitions,
+		n.openAudit,
+		n.openTracing,
+		n.openGroups,
+		n.openBroker,
+		n.openSite,
+		n.openLogins,
+		n.openClients,
+		n.openBridges,
+		n.openRejoin,
+		n.openManagement,
+		n.connect,
+		func() error { return n.installSeed(ctx) },
+		func() error { return n.startRaft(n.cfg.Peer) },
+		n.startSite,
+		n.serveAdmin,
+		n.startTasks,
+	}
+}
+
+// offlineSteps returns the steps that prepare a node for startRaft, without ports or tasks.
+func (n *Node) offlineSteps(ctx context.Context) []step {
+	return []step{
+		func() error { return n.claim(ctx) },
+		n.openGroups,
+		n.openBroker,
+		n.openSite,
+		n.openLogins,
+		n.openClients,
+		n.openBridges,
+		n.openManagement,
+		n.connect,
+		func() error { return n.installSeed(ctx) },
+	}
+}
+
+// take takes steps in order. If one fails, it closes the node.
+func (n *Node) take(ctx context.Context, steps []step) error {
+	for _, next := range steps {
+		if err := next(); err != nil {
+			return errors.Join(err, n.close(ctx))
+		}
+	}
+	return nil
+}
+
+// claim gives the data directory this node's identity, after joining the cluster if configured.
+func (n *Node) claim(ctx context.Context) error {
+	seed := n.seed
+	want := datadir.Identity{NodeID: n.cfg.NodeID, Groups: n.cfg.Groups}
+	switch known := n.dir.Identity(); {
+	case n.invited != nil:
+		want.Groups = n.invited.Groups
+		want.ClusterID = n.invited.ID
+		want.Joined = true
+	case n.dir.Fresh() && n.cfg.Join != "":
+		cluster, err := n.join(ctx)
+		if err != nil {
+			return err
+		}
+		want.Groups = cluster.Groups
+		want.ClusterID = cluster.ID
+		want.Joined = true
+	case seed != nil: // a standby has its primary's number of groups
+		n.seeded = len(seed.Seed.Files)
+		want.Groups = len(seed.Seed.Files) - 1
+		want.ClusterID = seed.Standby
+		if !n.dir.Fresh() { // a rejoin claims the directory before the snapshot arrives
+			if err := n.dir.SetGroups(want.Groups); err != nil {
+				return err
+			}
+		}
+	case known.Joined: // the cluster's number of groups overrides the setting
+		want.Groups = known.Groups
+	}
+	want.Balance = balanceNewClusters && !want.Joined
+	return n.dir.Claim(want)
+}
+
+// connect registers the calls from earlier parts of the node to later ones. No entry has been
+// applied yet, and no client or node has been admitted.
+func (n *Node) connect() error {
+	n.groups.Connect(effects{n, n.reports})
+	n.reports.Connect(n.reports)
+	n.accounts.Connect(n.identities, n.accessChanged)
+	n.broker.SetHooks(session.Hooks{
+		Admit:     n.site.Admit,
+		Enter:     n.site.Enter,
+		Withheld:  n.gate.Withheld,
+		Pull:      n.pulls.Before,
+		Fragments: n.fragments,
+	})
+	n.mover.Connect(n.clients, n.management, n.streams, n.site)
+	n.site.Connect(n.clients, n.management)
+	n.bridges.Connect(n.management)
+	n.readers.gate = n.gate
+	return nil
+}
