@@ -103,7 +103,7 @@ test: ## the tests and the lint that CI runs; a skipped test fails it
 .PHONY: installs
 installs: clients
 	@$(MAKE) --no-print-directory lint-scripts
-	@nice -n 19 $(MAKE) --no-print-directory linter
+	@nice -n 3 $(MAKE) --no-print-directory linter
 
 .PHONY: unit
 unit:
@@ -126,7 +126,7 @@ blackbox: build build-powercut
 
 .PHONY: lint-background
 lint-background:
-	@nice -n 19 $(MAKE) --no-print-directory -j2 lint-go lint-modules
+	@nice -n 3 $(MAKE) --no-print-directory -j2 lint-go lint-modules
 
 # Nobody runs this binary, so it is built without optimisation, which is faster.
 .PHONY: macos
