@@ -17,6 +17,8 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -190,7 +192,7 @@ func (d *download) Read(p []byte) (int, error) {
 		return n, fmt.Errorf("%s/%s was interrupted after %d of %d bytes: %w", d.b.where, d.name, d.at, d.size, err)
 	}
 	_ = d.body.Close()
-	pause(d.ctx, time.Duration(d.tries)*100*time.Millisecond)
+	task.Sleep(d.ctx, time.Duration(d.tries)*100*time.Millisecond)
 	return n, d.open()
 }
 
