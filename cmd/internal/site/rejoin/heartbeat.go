@@ -62,7 +62,7 @@ func sendHeartbeat(ctx context.Context, o Options, r *record, step string) (err 
 	if o.Keys, err = pairing.Open(o.Dir); err != nil {
 		return err
 	}
-	s, err := New(o)
+	s, err := newCaller(o)
 	if err != nil {
 		return err
 	}

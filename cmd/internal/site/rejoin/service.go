@@ -71,6 +71,15 @@ type Service struct {
 
 // New returns a Service. Errors: the link's certificates or the node's record cannot be read.
 func New(o Options) (*Service, error) {
+	s, err := newCaller(o)
+	if err == nil {
+		linkAddressMethod.Serve(o.Groups.Peers(), func(peer.None) []byte { return []byte(s.linkAddress()) })
+	}
+	return s, err
+}
+
+// newCaller is New without the handler for other members, and works without Options.Groups.
+func newCaller(o Options) (*Service, error) {
 	o.RepickAfter = cmp.Or(o.RepickAfter, repickTimeout)
 	s := &Service{o: o, groups: o.Groups, log: o.Logger, accepted: make(chan struct{}), added: map[uint64]time.Time{}}
 	r, err := readRecord(o.Dir)
@@ -87,7 +96,6 @@ func New(o Options) (*Service, error) {
 	s.caller = link.NewCallerOn(o.Host, tokenFile(&o.Config), secure)
 	s.local = link.NewCallerOn(o.Host, o.Config.LinkFenceTokenFile, secure)
 	s.pinned = link.NewCallerOn(o.Host, "", o.Keys.ClientTLS())
-	linkAddressMethod.Serve(o.Groups.Peers(), func(peer.None) []byte { return []byte(s.linkAddress()) })
 	return s, nil
 }
 
