@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/understudy-mq/understudy/internal/panics"
@@ -25,7 +26,7 @@ const (
 type Runner struct {
 	log      *slog.Logger
 	fallback time.Duration
-	origin   time.Time
+	origin   atomic.Pointer[time.Time]
 	ctx      context.Context
 	cancel   context.CancelFunc
 	failures sync.Map // Failure by *Task
@@ -46,13 +47,17 @@ type Failure struct {
 // NewRunner returns a Runner. A task that waits for a change also takes a step after the fallback
 // time, which is 30 seconds if zero.
 func NewRunner(log *slog.Logger, fallback time.Duration) *Runner {
-	r := &Runner{log: log, fallback: cmp.Or(fallback, defaultFallback), origin: time.Now()}
-	r.ctx, r.cancel = context.WithCancel(WithOrigin(context.Background(), r.origin))
+	r := &Runner{log: log, fallback: cmp.Or(fallback, defaultFallback)}
+	r.SetOrigin(time.Now())
+	r.ctx, r.cancel = context.WithCancel(context.WithValue(context.Background(), originKey{}, r.Origin))
 	return r
 }
 
 // Origin returns the time from which the tasks' intervals are counted.
-func (r *Runner) Origin() time.Time { return r.origin }
+func (r *Runner) Origin() time.Time { return *r.origin.Load() }
+
+// SetOrigin makes the tasks' timers expire together with a ticker that was started at origin.
+func (r *Runner) SetOrigin(origin time.Time) { r.origin.Store(&origin) }
 
 // Context returns the context of the tasks, which Stop cancels.
 func (r *Runner) Context() context.Context { return r.ctx }

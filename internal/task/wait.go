@@ -63,17 +63,17 @@ type originKey struct{}
 
 // WithOrigin returns a context in which UntilTick counts intervals from origin.
 func WithOrigin(ctx context.Context, origin time.Time) context.Context {
-	return context.WithValue(ctx, originKey{}, origin)
+	return context.WithValue(ctx, originKey{}, func() time.Time { return origin })
 }
 
 // UntilTick returns the time until the next multiple of interval since the origin of ctx. The
 // context of every Task has an origin. Without an origin, the result is interval.
 func UntilTick(ctx context.Context, interval time.Duration) time.Duration {
-	origin, _ := ctx.Value(originKey{}).(time.Time)
-	if origin.IsZero() || interval <= 0 {
+	origin, known := ctx.Value(originKey{}).(func() time.Time)
+	if !known || origin().IsZero() || interval <= 0 {
 		return interval
 	}
-	return interval - time.Since(origin)%interval
+	return interval - time.Since(origin())%interval
 }
 
 // Tick is Sleep for the time that UntilTick returns.

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/pull"
 	"github.com/understudy-mq/understudy/cmd/internal/host/encryption"
@@ -56,6 +58,7 @@ func (n *Node) openStore() error {
 	if err != nil {
 		return err
 	}
+	n.runner.SetOrigin(time.Now()) // Pebble has just started a ticker of 100 ms that cannot be configured
 	n.onClose(n.store.Close)
 	return n.groups.Open(n.store)
 }
