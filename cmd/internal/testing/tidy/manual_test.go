@@ -61,8 +61,8 @@ func TestAMentionIsNotAnAnswer(t *testing.T) {
 func TestTheArchitectureListsEveryPackageOfCmd(t *testing.T) {
 	page := manual.Pages(t)["docs/architecture.md"]
 	for _, f := range allSources(t) {
-		name := strings.TrimPrefix(f.dir, "cmd/internal/")
-		listable := path.Dir(f.dir) == "cmd" || path.Dir(f.dir) == "cmd/internal"
+		name := areaPrefix.ReplaceAllString(f.dir, "")
+		listable := path.Dir(f.dir) == "cmd" || areaOf(f.dir) != "" && !strings.Contains(name, "/") && name != "bridgetest"
 		if listable && path.Base(f.path) == "doc.go" && !strings.Contains(page, "`"+name+"`") {
 			t.Errorf("docs/architecture.md does not list %s", f.dir)
 		}

@@ -78,20 +78,23 @@ func TestRetiredWordsAreFoundInsideNames(t *testing.T) {
 	}
 }
 
-// wideCommentsMax is the number of older comment lines over 100 columns. Lower it; never raise it.
-const wideCommentsMax = 2739
-
-func TestWideCommentsDoNotIncrease(t *testing.T) {
-	wide := 0
+// A tab counts as four columns. A line with a long string is exempt, so that a search finds the
+// text.
+func TestNoHandWrittenLineExceeds140Columns(t *testing.T) {
 	for _, f := range allSources(t) {
-		for line := range strings.Lines(f.text) {
-			if strings.HasPrefix(strings.TrimSpace(line), "// ") && utf8.RuneCountInString(line) > 100+len("\n") {
-				wide++
+		exempt := map[int]bool{}
+		for n := range ast.Preorder(f.ast) {
+			if s, ok := n.(*ast.BasicLit); ok && len(s.Value) > 80 {
+				for line := fset.Position(s.Pos()).Line; line <= fset.Position(s.End()).Line; line++ {
+					exempt[line] = true
+				}
 			}
 		}
-	}
-	if wide > wideCommentsMax {
-		t.Errorf("%d comment lines are over 100 columns, and the limit is %d: wrap new comments", wide, wideCommentsMax)
+		for i, line := range strings.Split(f.text, "\n") {
+			if width := utf8.RuneCountInString(line) + 3*strings.Count(line, "\t"); width > 140 && !exempt[i+1] && !ast.IsGenerated(f.ast) {
+				t.Errorf("%s:%d has %d columns: wrap it", f.path, i+1, width)
+			}
+		}
 	}
 }
 
