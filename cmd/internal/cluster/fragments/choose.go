@@ -11,8 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// loadLifetime is how long a node adds its own choices to the fragments' counts before it reads
-// them again.
+// loadLifetime is how long a node caches the fragments' session counts. Meanwhile it adds the
+// sessions that it places itself.
 const loadLifetime = 500 * time.Millisecond
 
 var useOf = groups.NewQuery("fragment-use", func(m *core.Machine, x groups.Object) core.FragmentUse {

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// One proposal ends once it has so many commands or bytes.
+// The maximum number of commands in one proposal, and the size at which a proposal is full.
 const (
 	batchCommands = 128
 	batchBytes    = 256 << 10
@@ -48,7 +48,7 @@ var (
 	errBehind   = errors.New("it has not caught up with the topology")
 )
 
-// states are those of a vhost's fragments, by group.
+// states has the state of each fragment of a vhost, by group.
 type states map[uint64]core.FragmentState
 
 // newest returns the highest version.
@@ -69,7 +69,7 @@ func (all states) source() (best uint64) {
 	return best
 }
 
-// behind returns the groups that do not have a version yet.
+// behind returns the groups whose fragments have not completely applied the given topology version.
 func (all states) behind(version uint64) (ids []uint64) {
 	for group, x := range all {
 		if x.Held && (x.Version < version || x.Step != 0 || x.Changing) {
@@ -80,8 +80,8 @@ func (all states) behind(version uint64) (ids []uint64) {
 	return ids
 }
 
-// read returns the states of the fragments that a caller must wait for: every one, or those that
-// are available. The error names one that cannot take a change now.
+// read returns the states of all fragments if every is set, and otherwise of the available ones.
+// The error names a fragment that cannot accept a change now.
 func (s *Service) read(ctx context.Context, v session.Fragmented, every bool) (states, error) {
 	ids := v.Fragments.Groups()
 	if !every {
@@ -103,8 +103,8 @@ func (s *Service) read(ctx context.Context, v session.Fragmented, every bool) (s
 	return all, nil
 }
 
-// converge copies changes until the fragments have the given version, and the newest one that any
-// had at first. It returns that version.
+// converge copies topology changes until the fragments have reached both the given version and the
+// highest version that any of them had at the start. It returns the higher of the two.
 func (s *Service) converge(ctx context.Context, v session.Fragmented, version uint64, every bool) (uint64, error) {
 	var before states
 	var reason error
@@ -136,7 +136,7 @@ func (s *Service) converge(ctx context.Context, v session.Fragmented, version ui
 	}
 }
 
-// advanceAll takes each of some fragments a step towards the newest one.
+// advanceAll moves each lagging fragment one step towards the newest topology, concurrently.
 func (s *Service) advanceAll(ctx context.Context, v session.Fragmented, all states, behind []uint64) {
 	source := all.source()
 	var running sync.WaitGroup
@@ -171,7 +171,8 @@ func (s *Service) advance(ctx context.Context, v session.Fragmented, source, gro
 	return s.repair(ctx, v, source, group, have)
 }
 
-// commit proposes copies until the fragment's state is done, and returns that state.
+// commit proposes TopologyCopy commands until done accepts the fragment's state, and returns that
+// state.
 func (s *Service) commit(
 	ctx context.Context, v session.Fragmented, group uint64, commands []byte, done func(core.FragmentState) bool,
 ) (x core.FragmentState, err error) {
@@ -257,7 +258,7 @@ func (s *Service) finishOrphan(ctx context.Context, v session.Fragmented, all st
 			s.o.Logger.Warn("no fragment has the newest topology completely: check the vhost's definitions",
 				"vhost", v.Name, "group", group)
 			cmd := &entry.TopologyCopy{VhostID: v.ID, From: have, To: entry.Topology{Version: newest + 1}}
-			// or next time
+			// After an error, the next reconciliation tries again.
 			_, _ = s.commit(ctx, v, group, entry.Append(nil, cmd), func(x core.FragmentState) bool { return x.Topology != have })
 			return
 		}

@@ -15,7 +15,7 @@ type topology struct {
 	Exchanges []core.ExchangeInfo
 	Bindings  []core.BindingInfo
 	Policies  []core.PolicyInfo
-	Limits    []entry.VhostLimit // one
+	Limits    []entry.VhostLimit // has one element
 }
 
 func (t *topology) add(x *topology) {
@@ -26,9 +26,9 @@ func (t *topology) add(x *topology) {
 	t.Limits = append(t.Limits, x.Limits...)
 }
 
-// plan returns the steps that take a fragment from the topology have, which it has at from, towards
-// want, which has the given version. If they are equal, the only step ends the repair. Otherwise
-// the caller compares them again afterwards.
+// plan returns the repair steps that turn a fragment's topology, have, into want. from is the
+// fragment's current version and step, and version is that of want. If the topologies are equal,
+// the only step ends the repair. Otherwise the caller compares them again after the steps.
 func plan(id string, have, want *topology, from entry.Topology, version uint64) []entry.TopologyCopy {
 	var d difference
 	d.compare(have, want)
@@ -62,7 +62,8 @@ func (d *difference) compare(have, want *topology) {
 	pair(have.Bindings, want.Bindings, core.BindingInfo.Compare, d.binding)
 }
 
-// pair visits each object of two lists once, in order. The side that lacks it is nil.
+// pair merges two lists, and calls visit once for each distinct object, in sorted order. An
+// argument is nil if its list does not contain the object.
 func pair[T any](have, want []T, compare func(a, b T) int, visit func(have, want *T)) {
 	sorted := func(list []T) []T {
 		return slices.CompactFunc(slices.SortedFunc(slices.Values(list), compare), func(a, b T) bool { return compare(a, b) == 0 })

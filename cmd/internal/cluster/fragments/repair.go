@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// rowsAtOnce are read while a group waits.
+// rowsAtOnce is the number of topology rows in one read, during which the group applies no entries.
 const rowsAtOnce = 256
 
 // repairRounds bounds the comparisons of one repair. A second is needed because an unbind may
@@ -114,7 +114,7 @@ func (s *Service) repair(ctx context.Context, v session.Fragmented, source, grou
 	return errBehind
 }
 
-// send has a fragment apply the steps of a repair.
+// send proposes the steps of a repair in batches, and waits until the fragment has applied them.
 func (s *Service) send(ctx context.Context, v session.Fragmented, group uint64, steps []entry.TopologyCopy) error {
 	for len(steps) > 0 {
 		var commands []byte

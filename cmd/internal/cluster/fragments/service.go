@@ -15,10 +15,9 @@ import (
 )
 
 const (
-	// electionGrace is how long a fragment without a leader is waited for by commands that change
-	// nothing.
+	// electionGrace is how long read-only commands wait for a fragment that has lost its leader.
 	electionGrace = 3 * time.Second
-	// queryTimeout bounds a read that can do without a fragment.
+	// queryTimeout limits a read of all fragments, which then omits those that have not responded.
 	queryTimeout = 5 * time.Second
 	retryPause   = 20 * time.Millisecond
 )
@@ -36,14 +35,14 @@ type Options struct {
 	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
 }
 
-// Service is one node's part in all fragmented vhosts.
+// Service does one node's work for all fragmented vhosts.
 type Service struct {
 	o         Options
 	set       *groups.Set
 	repairing chan struct{} // has an element while a repair runs
 
 	mu         sync.Mutex
-	leaderless map[uint64]time.Time // by group: since when
+	leaderless map[uint64]time.Time // when each group was first seen without a leader
 	loads      map[string]*load     // by vhost id
 }
 
@@ -129,8 +128,8 @@ func (s *Service) Change(
 	return last, err
 }
 
-// Through has change alter a policy or limit in the first fragment, and copies that to the others.
-// change returns once this node has seen the result.
+// Through calls change, which alters a policy or limit in the first fragment, and then copies the
+// result to the other fragments. change must not return before this node has seen its effect.
 func (s *Service) Through(ctx context.Context, v session.Fragmented, change func() error) error {
 	return s.through(ctx, v, func() (uint64, error) { return 0, change() })
 }

@@ -107,7 +107,7 @@ func (s *Set) Enter(ctx context.Context, id uint64) error {
 	return nil
 }
 
-// enterTimeout covers an election.
+// enterTimeout limits the wait for a registration. It is long enough for an election.
 const enterTimeout = 5 * time.Second
 
 // Leads reports whether this node is the leader of a group.
@@ -179,7 +179,7 @@ func (s *Set) insist(ctx context.Context, id uint64, send func(*replication.Grou
 	}
 }
 
-// The first and the longest interval at which Await looks at a remote group.
+// The first and the longest interval at which Await polls a group without a local replica.
 const (
 	firstPoll = 2 * time.Millisecond
 	slowPoll  = 200 * time.Millisecond

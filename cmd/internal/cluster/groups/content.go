@@ -12,13 +12,13 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// kindContents requests a list of contents. The response has the first of them, and the following
-// ones up to one that cannot be read or exceeds contentsBytes.
+// kindContents requests a list of stored messages. The response has at least the first one, and
+// ends before a message that cannot be read or would exceed contentsBytes.
 const kindContents = "contents"
 
 const (
 	contentsBytes = 4 << 20
-	partBytes     = 12 // of an encoded message.Part
+	partBytes     = 12 // the size of an encoded message.Part
 )
 
 var errRequest = errors.New("malformed request")
@@ -139,8 +139,8 @@ func parseParts(b []byte) (parts []message.Part) {
 
 var storedQuery = NewQuery("stored", func(m *core.Machine, x session.Stored) bool { return x.In(m) })
 
-// Has implements session.Finder. If no replica answers, the client gets the refusal of a new
-// object.
+// Has implements session.Finder. If no replica responds, the object counts as missing, so the
+// client is refused as if it were creating it.
 func (r *Replica) Has(x session.Stored) bool {
 	there, _ := storedQuery.Ask(context.Background(), r.set, r.ID, x)
 	return there

@@ -16,8 +16,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// A Request is for message bodies, which a Query would copy and encode, and load on the leader. It
-// names an entry, and only a replica that has applied that entry answers. No leader is needed.
+// Message bodies are read with a Request, because a Query would copy and encode them, and would put
+// the load on the leader. A Request names a log entry, and any replica that has applied that entry
+// can respond, even without a leader.
 
 // Request is a request to a replica of a group.
 type Request struct {
@@ -62,8 +63,8 @@ func (s *Set) Serve(kind string, h Handler) { s.handlers.Store(kind, h) }
 // new as everything that they have seen.
 func (r *Replica) Current() bool { return r.Local() && !r.State.Fed().Active }
 
-// Summary returns the summary from the group's feed. It is nil if the node is not fed, or has had
-// no client in the group since it registered.
+// Summary returns the summary that the leader sends to a node without a replica. It is nil if this
+// node receives no such feed, or has had no client in the group since it registered.
 func (r *Replica) Summary() *core.Summary {
 	if !r.registered.Load() {
 		return nil
@@ -130,7 +131,7 @@ func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]
 	for ended < asked {
 		select {
 		case <-time.After(silentAfter):
-			if r.set.node.Silence(voters[asked-1]) >= silentAfter/2 { // else earlier responses are arriving
+			if r.set.node.Silence(voters[asked-1]) >= silentAfter/2 { // otherwise the node is still sending earlier responses
 				askNext()
 			}
 		case x := <-results:
@@ -151,8 +152,8 @@ func (r *Replica) askInTurn(ctx context.Context, voters []uint64, q Request) ([]
 	return nil, fmt.Errorf("group %d: %w", r.ID, ErrLater)
 }
 
-// voters returns the group's voters in the order in which to ask them: the one that answered last,
-// then the followers, of which each node prefers another, then the leader.
+// voters returns the group's voters in the order in which to ask them: the one that responded last,
+// then the followers, then the leader. Nodes start with different followers, to spread the load.
 func (r *Replica) voters() []uint64 {
 	status := r.set.Status(r.ID)
 	if len(status.Voters) == 0 {

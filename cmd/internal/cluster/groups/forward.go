@@ -91,8 +91,8 @@ func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, 
 	return failed
 }
 
-// response is a node's outcomes for the first groups of asked. Without an error it has at least
-// one.
+// response has one node's results for a prefix of the groups in asked. Unless the request failed,
+// there is at least one result.
 type response[R any] struct {
 	node     uint64
 	asked    []uint64
@@ -260,7 +260,7 @@ func (r *Replica) catchUp(ctx context.Context, index uint64) error {
 	return nil
 }
 
-// seen returns the last entry whose result this node has got from another node.
+// seen returns the highest log index whose effect this node has observed through another node.
 func (r *Replica) seen() uint64 {
 	if g := r.Raft(); g != nil {
 		return max(g.Seen(), r.answered.Load())
@@ -268,7 +268,8 @@ func (r *Replica) seen() uint64 {
 	return 0
 }
 
-// see records that an answer has shown the state at an entry, so that later ones are not older.
+// see records that a query result reflected the log up to index, so that later queries never show
+// an older state.
 func (r *Replica) see(index uint64) {
 	for was := r.answered.Load(); was < index && !r.answered.CompareAndSwap(was, index); {
 		was = r.answered.Load()

@@ -11,8 +11,9 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// A fed node's held deliveries have their bodies on the replicas. The state machine usually refers
-// to those, but not to a returned message, or after a consumer's timeout. So the node pins them.
+// A node without a replica may hold back deliveries whose bodies exist only on the replicas. The
+// state machine usually keeps those bodies alive, but not for a returned message or after a
+// consumer's timeout. So the node pins them on the replicas.
 
 // kindPin requests that a list of contents stay readable for pinLease.
 const kindPin = "pin"
@@ -41,19 +42,20 @@ func (r *Replica) Pin(ctx context.Context, contents []message.Part) {
 }
 
 func servePin(r *Replica, body []byte) ([]byte, error) {
-	r.Pinned(func(message.Loc, uint32) {}) // makes room
+	r.Pinned(func(message.Loc, uint32) {}) // drops the expired pins
 	for _, c := range parseParts(body) {
 		if r.pins.renew(c, false) || c.Size > 4*contentsBytes {
 			continue
 		}
-		if _, err := r.localContent(c.Loc, c.Size); err == nil { // the store must be able to move it
+		if _, err := r.localContent(c.Loc, c.Size); err == nil { // the store must be able to read every pinned body
 			r.pins.renew(c, true)
 		}
 	}
 	return nil, nil
 }
 
-// renew extends a lease, or with add begins one. It reports whether there was one.
+// renew extends the lease of a pin, or creates the pin if add is set. It reports whether the pin
+// existed.
 func (p *pins) renew(c message.Part, add bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

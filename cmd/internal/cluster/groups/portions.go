@@ -5,8 +5,8 @@ import "github.com/understudy-mq/understudy/core"
 // Portion is the number of small items, such as sessions or bindings, that one View may visit.
 const Portion = 1024
 
-// ViewPortions calls read until the place has ended. The group applies entries between the calls.
-// Errors: ErrNoReplica.
+// ViewPortions calls read repeatedly, until read has advanced the cursor to the end. The group
+// applies entries between the calls. Errors: ErrNoReplica.
 func (r *Replica) ViewPortions(read func(m *core.Machine, at *core.Place)) error {
 	for at := (core.Place{}); !at.Ended(); {
 		if err := r.view(true, func(m *core.Machine) { read(m, &at) }); err != nil {

@@ -98,7 +98,7 @@ func (q *Query[A, R]) run(r *Replica, args A, wait bool) (result R, err error) {
 		}
 	}
 	if result, err = answer.(func(*Replica, A) (R, error))(r, args); !r.Local() {
-		err = ErrNoReplica // it was discarded meanwhile
+		err = ErrNoReplica // the replica was discarded meanwhile
 	}
 	return result, err
 }

@@ -22,10 +22,10 @@ type Replica struct {
 	opened      atomic.Bool
 	answered    atomic.Uint64 // the last entry that another node's answer to a Query reflected
 
-	sent, received atomic.Pointer[codedSummary] // the last ones
+	sent, received atomic.Pointer[codedSummary] // the last summary that was encoded, and decoded
 
 	fetchedFrom atomic.Uint64 // the node that answered the last Request
-	fetching    chan struct{} // has an element for each TryFetch
+	fetching    chan struct{} // a semaphore that limits concurrent calls of TryFetch
 	pins        pins
 }
 

@@ -36,10 +36,10 @@ type Set struct {
 	receiver struct{ Receiver } // the stores refer to this field, which Connect fills
 
 	served   sync.Map                  // the functions of Query.Serve, by name
-	joinedAt atomic.Pointer[time.Time] // of the last registration in the system group
+	joinedAt atomic.Pointer[time.Time] // when this node last registered in the system group
 
 	handlers sync.Map      // Handler by kind
-	fetching chan struct{} // has an element for each TryFetch
+	fetching chan struct{} // a semaphore that limits concurrent calls of TryFetch
 
 	adding sync.Mutex // guards the fields below
 	db     *store.DB

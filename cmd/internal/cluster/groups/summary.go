@@ -38,9 +38,9 @@ func (s *Set) Summarize(id uint64) (encoded []byte, changed bool) {
 	if last != nil && last.summary == now {
 		return last.bytes, false
 	}
-	encoded, _ = binary.Append(nil, binary.BigEndian, now.Link.Position) // it has a fixed size
+	encoded, _ = binary.Append(nil, binary.BigEndian, now.Link.Position) // cannot fail for a value of fixed size
 	if changed = last == nil || last.withoutPosition() != now.withoutPosition(); changed {
-		text, _ := json.Marshal(nonZero(reflect.ValueOf(now.withoutPosition()))) // numbers, strings and booleans
+		text, _ := json.Marshal(nonZero(reflect.ValueOf(now.withoutPosition()))) // cannot fail for numbers, strings and booleans
 		encoded = append(encoded, text...)
 	} else {
 		encoded = append(encoded, last.bytes[positionBytes:]...)

@@ -146,7 +146,8 @@ type endedMove struct {
 	at time.Time
 }
 
-// noteEnded keeps the moves that have lately left the state. The caller holds mu.
+// noteEnded remembers the moves that have recently disappeared from the replicated state. The
+// caller holds mu.
 func (s *Service) noteEnded() {
 	now := s.view.Load().Moves
 	for _, m := range s.seen {
@@ -167,16 +168,17 @@ func shows(g replication.Status, m intent) bool {
 	return left && (m.To == 0 || slices.Contains(g.Voters, m.To))
 }
 
-// sample is a group's size at the last poll, and its entries between the last two.
+// sample has a group's size and applied index at the last poll, and the number of entries that it
+// applied between the last two polls.
 type sample struct{ bytes, applied, entries uint64 }
 
-// report is what only a node itself knows.
+// report has the facts about a node that are not replicated.
 type report struct {
 	DiskUsed uint64            `json:"disk_used"`
 	DiskSize uint64            `json:"disk_size"`
 	Clients  int               `json:"clients"`
 	Waiting  map[uint64]string `json:"waiting,omitempty"`
-	Bytes    map[uint64]uint64 `json:"bytes,omitempty"` // of the messages in each group that it leads
+	Bytes    map[uint64]uint64 `json:"bytes,omitempty"` // the size of the messages in each group that the node leads
 }
 
 var reportMethod = peer.Method[peer.None, report]{Name: "placement", Timeout: time.Second}
@@ -198,7 +200,8 @@ func (s *Service) ownReport(peer.None) report {
 	return r
 }
 
-// poll asks the reachable members for their reports. One that does not answer keeps its last one.
+// poll asks the reachable members for their reports. A member that does not respond keeps its last
+// known disk usage.
 func (s *Service) poll(ctx context.Context) map[uint64]report {
 	members := s.set.Members()
 	reachable := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return s.contacts.Down(id) > 0 })

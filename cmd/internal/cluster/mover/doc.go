@@ -8,5 +8,6 @@
 //
 // Not guaranteed: that a move by hand lasts while balancing is on.
 //
-// Concurrency: all methods are safe from any goroutine except the system group's own.
+// Concurrency: Connect and Load are called before the Raft groups start. The other methods are safe
+// from any goroutine except the one that applies the system group's entries.
 package mover

@@ -30,7 +30,8 @@ func (v *view) ofRule(name string) (ids []uint64) {
 	return ids
 }
 
-// CheckRules returns an error if the parameter with the rules may not take a value. nil removes it.
+// CheckRules returns an error if the placement parameter may not be set to value. A nil value
+// stands for deleting the parameter.
 func (s *Service) CheckRules(value []byte) (err error) {
 	v := s.read()
 	var rules placement.Rules
@@ -51,8 +52,8 @@ func (s *Service) CheckRules(value []byte) (err error) {
 	return nil
 }
 
-// GroupsFor returns the groups among which a new vhost chooses, and adds them if its rule has none
-// yet. It returns nil if they are all groups.
+// GroupsFor returns the groups in which a new vhost may be placed, and first adds groups if the
+// vhost's rule has none. nil means any group.
 func (s *Service) GroupsFor(ctx context.Context, vhost string) ([]uint64, error) {
 	if s.read().level < entry.LevelGuards {
 		return nil, nil
@@ -113,7 +114,7 @@ func (s *Service) AddGroups(ctx context.Context, rule string, total int) error {
 	}
 }
 
-// reserve gives numbers and first voters to some of the groups that a rule lacks.
+// reserve assigns ids and initial voters to the next batch of groups that a rule still needs.
 func (s *Service) reserve(v *view, name string, total int) error {
 	rule := v.rules.Named(name)
 	missing := total - len(v.ofRule(name))
@@ -228,7 +229,7 @@ func (s *Service) placeRecorded(v *view) error {
 	for v.unfounded() && len(v.Founding) < foundingAtOnce {
 		id := v.Founded + 1
 		if v.added[id] == "" || len(s.set.Status(id).Voters) > 0 {
-			v.Founded = id // it began with the cluster
+			v.Founded = id // the group has existed since the cluster formed
 		} else if err := s.found(v, &c, id, v.rule(id)); err != nil {
 			return err
 		}
@@ -240,7 +241,7 @@ func (s *Service) placeRecorded(v *view) error {
 // is a first voter of.
 func (s *Service) openGroups(ctx context.Context, v *view) error {
 	if total := int(v.groups()); total > len(s.set.Data()) {
-		err := s.o.Dir.SetGroups(total) // first, so that a restart opens all that have data
+		err := s.o.Dir.SetGroups(total) // recorded first, so that a restart opens every group that has data
 		if err == nil {
 			err = s.set.Grow(total)
 		}
@@ -270,15 +271,15 @@ func (s *Service) openGroups(ctx context.Context, v *view) error {
 	})
 }
 
-// start founds a group on each of its first voters. It reports whether this node leads the group,
-// and the group can take vhosts.
+// start bootstraps a new group if this node is one of its initial voters. It reports whether this
+// node leads the group and the group can take vhosts.
 func (s *Service) start(ctx context.Context, f founding, level uint64) (ready bool, err error) {
 	g, err := s.set.Raft(f.Group)
 	if err != nil {
 		return false, err
 	}
 	if g.Status().LastIndex == 0 && slices.Contains(f.Voters, s.set.Self()) {
-		// A node that restarts passes through old states, with groups that have long moved on.
+		// A restarting node replays old states, which list groups as new that were founded long ago.
 		if v, err := s.current(ctx); err != nil || !v.founds(f.Group) {
 			return false, err
 		}

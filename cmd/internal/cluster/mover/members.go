@@ -55,8 +55,9 @@ func (s *Service) AddMember(ctx context.Context, id uint64, address string, prox
 	})
 }
 
-// enoughWithout reports whether balancing is on, and the planner takes over once the other nodes
-// that have the data groups are promoted. Until then a node can still get them by PromoteMember.
+// enoughWithout reports whether a joining node needs no replicas yet: balancing is on, and enough
+// other nodes have the data groups for the planner to take over once they are promoted. Until then,
+// PromoteMember can still give the node its replicas.
 func (s *Service) enoughWithout(v *view, id uint64) bool {
 	g := s.set.Status(s.set.Data()[0])
 	balancing := v.balancing() || v.Balance == nil && s.o.Dir.Identity().Balance // see announce

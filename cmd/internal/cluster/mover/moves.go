@@ -19,8 +19,9 @@ const (
 	askedReason = "an operator asked for it"
 )
 
-// StartMove records a move by hand. Without from it adds a replica, and without to it removes one.
-// It does nothing if the move is in progress or the group already looks like its result.
+// StartMove records a replica move that an operator has requested. If from is 0 it only adds a
+// replica, and if to is 0 it only removes one. It does nothing if the move is in progress or the
+// group already has the resulting members.
 func (s *Service) StartMove(ctx context.Context, group, from, to uint64) error {
 	m := placement.Move{Group: group, Kind: placement.Swap, From: from, To: to, Reason: askedReason}
 	switch {
@@ -45,7 +46,7 @@ func (s *Service) StartMove(ctx context.Context, group, from, to uint64) error {
 			return fmt.Errorf("%d moves are in progress, which is the limit: wait until one has ended", movesMax)
 		}
 		c := s.cluster(v)
-		for i, n := range c.Nodes { // naming a learner that waits for its promotion admits it
+		for i, n := range c.Nodes { // an operator may choose a learner that has not been promoted yet
 			if n.ID == to && !v.Nodes[to].Proxy {
 				c.Nodes[i].Weight = max(n.Weight, 1)
 			}
@@ -101,7 +102,7 @@ func (s *Service) drive(ctx context.Context, m intent) {
 	defer s.setWaiting(m.Group, nil)
 	for first := true; ; first = false {
 		once, cancel := context.WithTimeout(ctx, stepTimeout)
-		// A node that restarts passes through old states, with moves that ended long ago.
+		// A restarting node replays old states, which list moves that ended long ago.
 		v, err := s.current(once)
 		if err == nil && !slices.Contains(v.Moves, m) {
 			cancel()

@@ -16,7 +16,8 @@ import (
 const (
 	// movesMax bounds the moves in progress in a cluster.
 	movesMax = 64
-	// cancelAfter is how long the target of a move may be down before it has a vote.
+	// cancelAfter is how long a move's target may be down, while it is not yet a voter, before the
+	// move is cancelled.
 	cancelAfter  = 30 * time.Second
 	pollInterval = 5 * time.Second
 )
@@ -124,7 +125,7 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 	timeout := min(cancelAfter, c.ReplaceAfter)
 	votes := slices.Contains(g.Voters, m.To)
 	switch {
-	case m.Cancelled: // the system group's leader ends it
+	case m.Cancelled: // the system group's leader completes the cancellation
 	case m.Kind == placement.Leader:
 		return m, to.Down == 0 && age < cancelAfter
 	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):

@@ -19,11 +19,11 @@ import (
 )
 
 const (
-	stepInterval = 200 * time.Millisecond // between steps while the groups keep changing
-	planInterval = time.Second            // between plans while nothing changes
-	stepTimeout  = 10 * time.Second       // of one attempt at a step
+	stepInterval = 200 * time.Millisecond // the shortest time between two steps of a task
+	planInterval = time.Second            // the time between plans while the placement state is unchanged
+	stepTimeout  = 10 * time.Second       // limits one attempt at a step
 
-	// A drained node closes this share of its clients at each look, and at least one.
+	// In each step, a drained node closes 1/clientPortions of its clients, and at least one.
 	clientPortions = 50
 )
 
@@ -55,7 +55,7 @@ type Retainer interface {
 	MayRetire(ctx context.Context, group, node uint64) error
 }
 
-// Service is one node's part in placement.
+// Service does one node's share of placing replicas and leaders.
 type Service struct {
 	o   Options
 	set *groups.Set
@@ -70,14 +70,14 @@ type Service struct {
 	drained atomic.Bool
 	woken   task.Signal
 
-	// Each of these belongs to one task.
+	// Each of these fields is used by only one task, and needs no lock.
 	drivers task.Workers[intent]
 	planner planner
 	portion int // the number of clients that a drained node closes in each step
 
 	mu      sync.Mutex
 	waiting map[uint64]string // by group: why the move that this node drives has not finished
-	seen    []intent          // the moves at the last look
+	seen    []intent          // the moves in progress at the last call of noteEnded
 	ended   []endedMove
 	reports map[uint64]report
 	samples map[uint64]sample
@@ -170,8 +170,8 @@ func (s *Service) record(v *view) member {
 	return m
 }
 
-// Class returns the durability class of a data group, as of the last look at the system group. It
-// does not wait for any group.
+// Class returns the durability class of a data group, from the cached state of the system group. It
+// never blocks.
 func (s *Service) Class(group uint64) placement.Class {
 	if group == groups.System {
 		return placement.Durable
@@ -179,7 +179,7 @@ func (s *Service) Class(group uint64) placement.Class {
 	return s.view.Load().rule(group).Class()
 }
 
-// Level returns the system group's feature level, as of the last look. It does not wait.
+// Level returns the system group's cached feature level. It never blocks.
 func (s *Service) Level() uint64 { return s.view.Load().level }
 
 // Placed reports whether the planner decides where the leaders are.

@@ -16,7 +16,7 @@ import (
 
 const (
 	register = "placement"
-	// stateBytes bounds the state, which every move writes whole.
+	// stateBytes limits the size of the encoded state, all of which is rewritten for every move.
 	stateBytes = 63 << 10
 )
 
@@ -51,7 +51,7 @@ type intent struct {
 	From      uint64         `json:"from,omitempty"`
 	To        uint64         `json:"to,omitempty"`
 	Reason    string         `json:"reason"`
-	Since     int64          `json:"since"` // Unix ms; tells the move from an earlier, equal one
+	Since     int64          `json:"since"` // Unix ms; distinguishes the move from an earlier, equal one
 	Cancelled bool           `json:"cancelled,omitempty"`
 }
 
@@ -80,7 +80,8 @@ func (st *state) founds(group uint64) bool {
 	return slices.ContainsFunc(st.Founding, func(f founding) bool { return f.Group == group })
 }
 
-// view is the system group's state as this node has applied it. Only change modifies one: a copy.
+// view is the system group's state as this node has applied it. A shared view is immutable; the
+// method change edits a copy.
 type view struct {
 	state
 	stored                string // state, encoded
@@ -89,8 +90,8 @@ type view struct {
 	level                 uint64
 	rules                 placement.Rules
 	rulesText             string
-	rulesErr              error    // of a parameter that was set before it had a meaning
-	added                 []string // by group: the rule of one that was added, otherwise ""
+	rulesErr              error    // why the parameter is invalid; an older release accepted any value
+	added                 []string // the rule name of each group that was added later, otherwise ""
 }
 
 // groups returns the number of data groups.
@@ -134,7 +135,7 @@ func (s *Service) read() *view {
 }
 
 func decode(stored string) (st state) {
-	_ = json.Unmarshal([]byte(stored), &st) // it is empty, or written by change
+	_ = json.Unmarshal([]byte(stored), &st) // the text is empty, or valid JSON from the method change
 	if st.Nodes == nil {
 		st.Nodes = map[uint64]member{}
 	}

@@ -63,7 +63,8 @@ func (s *Service) rows(v *view, reports map[uint64]report) []api.ReplicaMove {
 // Balancing reports whether balancing is on.
 func (s *Service) Balancing() bool { return s.read().balancing() }
 
-// RulesError returns the fault of a parameter that was set before it held the rules, or nil.
+// RulesError returns why the placement parameter is invalid, or nil. An older release accepted any
+// value for that parameter.
 func (s *Service) RulesError() error { return s.read().rulesErr }
 
 // Placement returns the moves in progress and the plan. It asks the other nodes.
@@ -110,7 +111,8 @@ func limitOf(c placement.Cluster, planned placement.Move) string {
 	return ""
 }
 
-// Drain returns everything that a node still has. It asks the other nodes.
+// Drain returns the progress of a node's drain: its remaining leaderships, replicas, moves and
+// clients. It queries the other nodes.
 func (s *Service) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	if !slices.Contains(s.set.Members(), id) {
 		return api.Drain{}, notMember(id)
@@ -124,7 +126,7 @@ func (s *Service) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 		}
 		if g.Group == groups.System {
 			d.Voter = slices.Contains(g.Voters, id)
-		} else if isMember(g, id) || len(g.Voters) == 0 { // nothing is known of such a group yet
+		} else if isMember(g, id) || len(g.Voters) == 0 { // a group with unknown members may have a replica there
 			d.Replicas = append(d.Replicas, g.Group)
 		}
 	}
@@ -132,13 +134,13 @@ func (s *Service) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	return d, nil
 }
 
-// Member returns a node's record. It never waits.
+// Member returns a node's zone, role and drain state. It does not wait for a stalled system group.
 func (s *Service) Member(id uint64) (zone string, proxy, draining bool) {
 	m := s.read().Nodes[id]
 	return m.Zone, m.Proxy, m.Draining
 }
 
-// DescribeMembers fills in the fields of placement.
+// DescribeMembers adds the placement fields, such as the zone, to a listing of members.
 func (s *Service) DescribeMembers(rows []api.Member) {
 	v, all := s.read(), s.set.Statuses()
 	for i := range rows {
@@ -160,7 +162,7 @@ func (s *Service) DescribeMembers(rows []api.Member) {
 	}
 }
 
-// DescribeGroups fills in the fields of placement.
+// DescribeGroups adds the placement fields, such as the move in progress, to a listing of groups.
 func (s *Service) DescribeGroups(rows []api.Group) {
 	v := s.read()
 	moves := s.rows(v, nil)

@@ -126,8 +126,8 @@ func (s *state) classOf(n *node) *node {
 	return n
 }
 
-// movableTo returns n's groups that cost no more with a node like other in n's place. Those with a
-// move in progress are worth waiting for.
+// movableTo returns the groups whose placement cost would not rise if a node like other replaced n.
+// It includes groups with a move in progress, because the balancer should wait for them.
 func (n *node) movableTo(other *node) (groups []*group) {
 	var voters []*node
 	for _, g := range n.groups {

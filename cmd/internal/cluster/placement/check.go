@@ -38,7 +38,7 @@ func (s *state) checkGroups(id uint64, check func(*group, *node) error) error {
 	return nil
 }
 
-// startFirst names the unreachable ones among nodes, as a remedy.
+// startFirst returns advice for an error message, which names the unreachable nodes to start.
 func startFirst(nodes []*node) string {
 	var down []string
 	for _, n := range nodes {

@@ -9,7 +9,7 @@ import (
 const (
 	NodesMax        = 256
 	GroupsMax       = 4096
-	NodeReplicasMax = 256 // of data groups, on one node
+	NodeReplicasMax = 256 // the most replicas of data groups on one node
 )
 
 const (
@@ -30,7 +30,7 @@ const SystemGroup = 0
 type Cluster struct {
 	Rules  Rules
 	Nodes  []Node
-	Groups []Group // with the system group
+	Groups []Group // including the system group
 	Moves  []Move  // in progress
 	Recent []Move  // ended or dropped within the last Pause
 

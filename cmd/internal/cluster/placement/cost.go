@@ -80,8 +80,9 @@ func (n *node) accepts(g *group) bool {
 
 func (n *node) hasRoom(g *group) bool { return g.system() || n.percentWith(g.Bytes) < roomPercent }
 
-// fits reports whether n's disk can take a replica that need not leave from. A disk that is no
-// fuller than from's counts too: nodes that are all equally full must still be balanced.
+// fits reports whether n has enough disk space for an optional move of a replica from the node
+// from. A disk that would be no fuller than the origin's also fits, because nodes that are all
+// equally full must still be balanced.
 func (n *node) fits(g *group, from *node) bool {
 	return n.hasRoom(g) || n.percentWith(g.Bytes) <= from.percentWith(0) && n.full() == from.full()
 }

@@ -54,7 +54,7 @@ func (g *group) mayLead(n *node) bool {
 // moving, because their shares of the leaders are about to change.
 func (s *state) balanceLeaders() {
 	var origins []*node
-	// loadMin begins greater than any load
+	// loadMin starts at infinity.
 	loadMin := load{1, 0}
 	leaders := 0
 	weight := 0
@@ -69,8 +69,9 @@ func (s *state) balanceLeaders() {
 		}
 	}
 	slices.SortStableFunc(origins, func(a, b *node) int { return giving(b.leaders, b).compare(giving(a.leaders, a)) })
-	// waiting has the nodes that a more loaded origin will hand a leadership to after its pause.
-	// Nodes within their shares go last, when rules have kept the others from evening the load.
+	// waiting reserves the nodes to which a more loaded node will transfer a leadership after its
+	// pause. A node that is within its share gives up a leadership only if the rules keep the more
+	// loaded nodes from doing so.
 	waiting, first := map[*node]load{}, true
 	for _, from := range origins {
 		gives := giving(from.leaders, from)

@@ -37,12 +37,12 @@ type Rule struct {
 	Vhosts   string   // a pattern; empty in the default rule
 	Groups   int      // 0 in a default rule that states no number
 	Replicas int      // 1, 3 or 5
-	Zones    []string // for the replicas; empty means all
+	Zones    []string // the zones for replicas; empty means all
 	Leaders  []string // zones for the leaders; empty means all
 	Sync     string
 
 	vhosts         *pattern.Pattern
-	replicasStated bool // otherwise a cluster of one or two nodes meets the rule too
+	replicasStated bool // if false, a cluster of one or two nodes also meets the rule
 }
 
 // Class returns the durability class of the rule's groups.

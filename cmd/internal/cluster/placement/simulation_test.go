@@ -129,7 +129,7 @@ func (w *world) checkRules() {
 
 // Nodes come, go and fail, and groups are added, while moves are in progress. The world checks
 // every move. Once the events stop, the moves must end with all rules met and the load even.
-func TestGrowthCase11NoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
+func TestNoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
 	nodes := 30
 	groups := 150
 	ticks := 300

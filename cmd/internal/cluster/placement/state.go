@@ -12,8 +12,8 @@ const roomPercent = 70
 // state is a Cluster prepared for planning. Its counts include the moves in progress, as if those
 // had ended.
 type state struct {
-	nodes   []*node  // by id
-	groups  []*group // by id
+	nodes   []*node  // sorted by id
+	groups  []*group // sorted by id
 	byID    map[uint64]*node
 	classes [][]*node // the nodes that can take replicas; those of a class have the same cost
 	manual  bool
@@ -25,11 +25,11 @@ type node struct {
 	zone int  // the zone's number, or 0 without a zone
 	lost bool // down for too long, or no longer a member
 
-	replicas, leaders int      // of data groups
-	groups            []*group // the data groups that it is a voter of
+	replicas, leaders int      // these count only data groups
+	groups            []*group // the data groups in which the node votes
 	moves             int
-	copying           bool // it takes part in a move of a replica
-	paused            bool // it has lately handed over a leadership
+	copying           bool // the node is the origin or target of a replica move
+	paused            bool // the node has recently transferred a leadership
 }
 
 func (n *node) up() bool      { return n.Down == 0 }
@@ -51,11 +51,11 @@ func (n *node) percentWith(bytes uint64) int {
 type group struct {
 	Group
 	rule                *rule
-	voters, learners    []*node // by id
+	voters, learners    []*node // sorted by id
 	leader              *node
 	moving              bool
-	departing, arriving *node // in its move of a replica
-	paused              bool  // its leadership has lately been handed over
+	departing, arriving *node // the origin and target of the group's replica move
+	paused              bool  // the group's leadership was recently transferred
 }
 
 func (g *group) system() bool { return g.ID == SystemGroup }
@@ -224,7 +224,7 @@ func (s *state) group(id uint64) *group {
 	return s.groups[i]
 }
 
-// project counts the steps of a move that the group's membership does not show yet.
+// project adds a move in progress to the nodes' counts, as if its remaining steps were done.
 func (s *state) project(m Move) {
 	g := s.group(m.Group)
 	if g == nil {

@@ -15,7 +15,7 @@ type world struct {
 	t      *testing.T
 	random *rand.Rand
 	now    time.Duration
-	index  map[uint64]int         // of the nodes
+	index  map[uint64]int         // each node's position in Nodes, by id
 	ended  map[Move]time.Duration // the moves in Recent
 	left   map[[2]uint64]bool     // group and node of the replicas that have left since the last event
 
@@ -120,8 +120,8 @@ func after(g *Group, m Move) []uint64 {
 	return voters
 }
 
-// advance makes a move's next step, sooner or later, and reports whether the move has ended. A
-// move that a failure has overtaken is dropped, and leaves its learner behind.
+// advance takes a move's next step after a random delay, and reports whether the move has ended. A
+// move that a failure has made impossible is dropped, and leaves its learner behind.
 func (w *world) advance(m Move) bool {
 	g := w.group(m.Group)
 	learns := g.ID != SystemGroup

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	// planInterval is the longest time between two plans. An entry of the destination's group causes
-	// one after consumedPause if it may have freed credit for a stocked queue, and otherwise after
-	// unconsumedPause, since it may have added a consumer.
+	// planInterval is the longest time between two plans. A new entry in the destination's group
+	// triggers a plan sooner: after consumedPause if it may have freed credit for a queue with
+	// messages in another fragment, and otherwise after unconsumedPause, since it may have added a
+	// consumer.
 	planInterval    = 200 * time.Millisecond
 	consumedPause   = time.Millisecond
 	unconsumedPause = 20 * time.Millisecond
-	// pausePerQueue is the least time between two plans for each queue that they consider.
+	// pausePerQueue, times the number of queues in a plan, is the minimum pause before the next plan.
 	pausePerQueue = 10 * time.Microsecond
 
-	// snapshotLife is the age at which a supply counts as unknown.
+	// snapshotLife is the age after which a snapshot of an origin's available messages is ignored.
 	snapshotLife = 3 * time.Second
 	// creditLease is how long a transfer keeps its credit while its origin does not answer.
 	creditLease = time.Second
@@ -46,11 +47,12 @@ type destination struct {
 type route struct {
 	*origin
 	running   *transfer
-	result    chan error // of running; its capacity is 1
+	result    chan error // receives the running transfer's result; its capacity is 1
 	notBefore time.Time  // snapshots from before this time are out of date
 	failingAt time.Time  // the first of the consecutive failures since the last warning
 
-	// The number of offers when messages were last seen in transit, and since when it is that.
+	// offers is the origin's count of offers when messages were last seen in transit, and offersAt is
+	// when that count was first seen.
 	offers   uint64
 	offersAt time.Time
 }
@@ -92,7 +94,7 @@ func (d *destination) pull(ctx context.Context, routes []*route) (stocked, wante
 	idle := map[uint64]*route{}
 	coming := map[uint32]int{}
 	for _, r := range routes {
-		d.collect(ctx, r) // before the demand is read, which must include its messages
+		d.collect(ctx, r) // must come first, so that the demand reflects the transferred messages
 		if r.running != nil {
 			r.running.reserve(coming)
 		} else if x := r.latest.Load(); x != nil && x.askedAt.After(r.notBefore) && time.Since(x.askedAt) < snapshotLife {
@@ -127,7 +129,8 @@ func (d *destination) demands(queues []string) (list []core.Demand) {
 	return list
 }
 
-// reserve adds the credit that a transfer will use. One whose origin is silent gives way to others.
+// reserve adds the consumer credit that a transfer will use to coming. A transfer whose origin is
+// unresponsive reserves nothing, so that other origins can use the credit.
 func (t *transfer) reserve(coming map[uint32]int) {
 	if at := t.askedAt.Load(); at != nil && time.Since(*at) > creditLease {
 		return
@@ -171,7 +174,7 @@ func (d *destination) collect(ctx context.Context, r *route) {
 	r.running = nil
 	r.notBefore = now
 	if err == nil || ctx.Err() != nil {
-		if r.failingAt = (time.Time{}); moved == 0 { // the supply may be as it was
+		if r.failingAt = (time.Time{}); moved == 0 { // pause, because an immediate retry would probably move nothing again
 			r.notBefore = now.Add(firstPoll)
 		}
 		r.woken.Wake()

@@ -9,14 +9,16 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// The interval at which an origin is asked doubles from the first to one of the others.
+// The interval for polling an origin doubles from firstPoll up to consumedPoll while a destination
+// has consumers, and otherwise up to unconsumedPoll.
 const (
 	firstPoll      = 2 * time.Millisecond
 	consumedPoll   = 100 * time.Millisecond // for each fragmentsPerPoll fragments of the vhost
 	unconsumedPoll = time.Second
 
 	fragmentsPerPoll = 16
-	// pollPerStock is the least time between two polls for each queue that they list.
+	// pollPerStock, times the number of queues that a poll returns, is the minimum pause before the
+	// next poll.
 	pollPerStock = 20 * time.Microsecond
 )
 
@@ -51,7 +53,7 @@ func (o *origin) watch(ctx context.Context) {
 		if !o.woken.Sleep(ctx, pause) {
 			return
 		}
-		if time.Since(began) < pause { // woken: more is likely to follow
+		if time.Since(began) < pause { // an early wake-up suggests that more pulls will follow
 			pause = firstPoll
 		} else {
 			pause = min(2*pause, o.longestPause())

@@ -18,10 +18,10 @@ const (
 	olderMillis = 1000
 )
 
-// source is the supply of a fragment that can be pulled from.
+// source lists the messages that can be pulled from one fragment.
 type source struct {
 	group uint64
-	now   int64 // its time, Unix ms
+	now   int64 // the cluster time of the fragment's group, in Unix ms
 	core.Supply
 }
 
@@ -31,7 +31,7 @@ type candidate struct {
 	*core.Stock
 }
 
-// byQueue indexes the stocks of several sources by name.
+// byQueue groups the queues of several source fragments by queue name.
 func byQueue(sources []*source) map[string][]candidate {
 	index := map[string][]candidate{}
 	for _, s := range sources {
@@ -75,7 +75,8 @@ func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint3
 // overdue reports whether the source's consumers have left a pulled message waiting for too long.
 func (c candidate) overdue() bool { return c.Reserved > 0 && c.now-c.ReservedSince >= reservedMillis }
 
-// neglected reports whether the source's own consumers, if it has any, have had their chance.
+// neglected reports whether the source queue has ready messages, and either has no consumers or has
+// kept the messages for graceMillis.
 func (c candidate) neglected() bool {
 	return c.Ready > 0 && (!c.Served || c.now-c.Since >= graceMillis)
 }
@@ -101,7 +102,8 @@ func (c candidate) spare() int {
 	return 0
 }
 
-// overtaking returns how many messages may go ahead of a backlog that begins with ours.
+// overtaking returns how many messages may be pulled ahead of the destination's backlog, whose
+// first message is ours.
 func (c candidate) overtaking(ours core.Head) int {
 	if c.neglected() && (c.Rank > ours.Rank || c.Rank == ours.Rank && c.Since <= ours.Since-olderMillis) {
 		return c.Top

@@ -23,7 +23,7 @@ func TestPlan(t *testing.T) {
 		name   string
 		demand core.Demand
 		coming int
-		stocks []core.Stock // of groups 1 and up
+		stocks []core.Stock // the queue's messages in groups 1, 2 and so on
 		want   string       // the count for each group; + includes reserved messages
 	}{
 		{"no credit", core.Demand{}, 0, []core.Stock{alone(5, 9000)}, ""},

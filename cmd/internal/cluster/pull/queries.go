@@ -22,7 +22,7 @@ type supplyRequest struct {
 	From  int
 }
 
-// peerRequest asks a fragment about another one.
+// peerRequest asks a fragment for the state of its pulls with the fragment in the group Peer.
 type peerRequest struct {
 	Vhost core.VhostKey
 	Peer  uint64
@@ -31,7 +31,7 @@ type peerRequest struct {
 type batchRequest struct {
 	Vhost  core.VhostKey
 	To     uint64
-	Offers uint64 // of the offer that the batch results from
+	Offers uint64 // identifies the offer that has set the batch aside
 }
 
 // batch is the messages in transit to one fragment.
@@ -63,7 +63,8 @@ var (
 		return m.GetDemand(x.Vhost, x.Queue)
 	})
 
-	// These two answer only once a synchronous standby has the state that they show.
+	// These two queries return only once a synchronous standby has replicated the state in their
+	// results.
 	safeReceiptQuery = groups.NewServedQuery[peerRequest, core.Receipt]("pull-safe-receipt")
 	batchQuery       = groups.NewServedQuery[batchRequest, batch]("pull-batch")
 )
@@ -88,7 +89,7 @@ var (
 
 // awaitStandby waits until a synchronous standby has everything that a replica has applied.
 func (s *Service) awaitStandby(r *groups.Replica, vhost string) error {
-	if !r.Current() { // the gate follows another replica
+	if !r.Current() { // this node's gate tracks the leader's feed, not the local replica
 		return errFed
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), standbyWait)

@@ -13,7 +13,8 @@ import (
 const (
 	// requestTimeout is how long a basic.get or a drain waits for messages of other fragments.
 	requestTimeout = stepTimeout
-	// supplyTimeout is how long it waits to learn whether they have any.
+	// supplyTimeout is how long a basic.get or a drain waits to learn whether other fragments have
+	// messages.
 	supplyTimeout = time.Second
 )
 

@@ -38,8 +38,8 @@ func New(o Options) *Service {
 	return s
 }
 
-// The intervals at which a node looks for fragments to lead: while it has a replica of one, and
-// otherwise.
+// A node with a replica of a fragment checks every leadInterval which fragments it leads. Any other
+// node checks only after a change, at most once in each scanInterval.
 const (
 	leadInterval = 200 * time.Millisecond
 	scanInterval = time.Second
@@ -97,7 +97,7 @@ func (s *Service) available(group uint64) bool {
 	return link.Role != core.RoleStandby && !link.Fence.Holds()
 }
 
-// vhost is the pulls of one vhost on this node.
+// vhost has the state of this node's pulls for one vhost.
 type vhost struct {
 	*Service
 	core.Fragment

@@ -21,7 +21,8 @@ const (
 
 var errNoFragment = errors.New("the group does not have the vhost")
 
-// transfer is one pull. It has no state that matters: the two groups record its progress.
+// transfer is one pull. It can be abandoned at any time, because the two groups record its
+// progress.
 type transfer struct {
 	*Service
 	vhost    core.VhostKey
@@ -34,9 +35,10 @@ type transfer struct {
 	askedAt atomic.Pointer[time.Time]
 }
 
-// newTransfer prepares a pull. Without wants it only completes an earlier one.
+// newTransfer prepares a pull. If wants is empty, the transfer only completes an interrupted pull.
 func (s *Service) newTransfer(v core.Fragment, from *source, to uint64, wants []entry.Want) *transfer {
-	rand.Shuffle(len(wants), func(i, j int) { wants[i], wants[j] = wants[j], wants[i] }) // the last ones may not fit
+	// for fairness: the last queues may not fit into the batch
+	rand.Shuffle(len(wants), func(i, j int) { wants[i], wants[j] = wants[j], wants[i] })
 	t := &transfer{Service: s, vhost: v.VhostKey, from: from.group, to: to, wants: wants[:min(len(wants), core.PullMessagesMax)]}
 	t.offer = entry.PullOffer{Vhost: from.Vhost, To: to, Offers: from.Offers[v.Fragments.Index(to)]}
 	for _, w := range t.wants {
@@ -97,7 +99,8 @@ func (t *transfer) atOrigin(ctx context.Context, step func(context.Context) erro
 	return step(ctx)
 }
 
-// submitSome has the destination apply the next commands after receipt, and advances that.
+// submitSome sends the next messages after receipt to the destination, waits until they are
+// applied, and advances receipt.
 func (t *transfer) submitSome(ctx context.Context, messages []core.InTransit, receipt *core.Receipt) (more bool, err error) {
 	commands, contents := core.Carry(messages, t.from, receipt, submitBytes)
 	if len(commands) == 0 {

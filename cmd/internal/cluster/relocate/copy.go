@@ -16,9 +16,10 @@ import (
 // This file carries contents and state from the origin to the new copies.
 
 const (
-	// batchBytes is the size at which a proposal of contents ends.
+	// batchBytes is the size at which a proposal with message contents is full.
 	batchBytes = 512 << 10
-	// remainderBytes is the size of a pass after which the rest is copied during the pause.
+	// Once a pass copies no more than about remainderBytes, the rest is copied while the vhost is
+	// paused.
 	remainderBytes = 4 << 20
 )
 
@@ -41,7 +42,8 @@ func (s *Service) excerpt(ctx context.Context, v *vhost, r core.ExcerptRequest) 
 	return x, nil
 }
 
-// findObstacle reads the topology of a vhost that serves.
+// findObstacle reads the topology of a running vhost, and returns an error if the vhost cannot be
+// moved.
 func (s *Service) findObstacle(ctx context.Context, v *vhost) (err error) {
 	for x := (core.Excerpt{}); !x.Last() && err == nil; {
 		x, err = s.excerpt(ctx, v, core.ExcerptRequest{From: x.Next, Scope: core.ExcerptTopology})
@@ -74,8 +76,8 @@ func (m *move) stageBacklog(ctx context.Context) error {
 	}
 }
 
-// stage gives the first new copy those of some contents that it has not got, and returns their
-// size.
+// stage sends the first new copy those message contents that it does not have yet, and returns
+// their size in bytes.
 func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, err error) {
 	if len(contents) == 0 {
 		return 0, nil

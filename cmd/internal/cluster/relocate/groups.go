@@ -95,7 +95,7 @@ func (s *Service) change(ctx context.Context, group uint64, k entry.CopyKey, cmd
 
 // inEach runs f for several groups at once, and returns the first error.
 func (s *Service) inEach(ids []uint64, f func(group uint64) error) error {
-	errs := slices.Repeat([]error{errors.New("internal error")}, len(ids)) // stays after a panic
+	errs := slices.Repeat([]error{errors.New("internal error")}, len(ids)) // a call that panics leaves this error
 	task.Each(s.log, panics.Task, ids, func(i int, id uint64) { errs[i] = f(id) })
 	return cmp.Or(errs...)
 }

@@ -24,8 +24,8 @@ const (
 	// in its old group again, and after stallsMax such pauses the move fails.
 	stallTime = 10 * time.Second
 	stallsMax = 3
-	// keepTime is how long the origin stays at least, which covers the memory class's unsynced
-	// time.
+	// keepTime is the minimum time for which the old copy is kept. It exceeds the time for which a
+	// group of the memory class may leave the new copy unsynced.
 	keepTime   = 2 * time.Second
 	retryPause = 250 * time.Millisecond
 	pollPause  = 5 * time.Millisecond
@@ -97,7 +97,7 @@ func (m *move) handle(ctx context.Context, err error) {
 	if err.Error() != m.Waiting || stalled {
 		m.log.Warn("the move of a vhost is interrupted", "vhost", m.Name, "step", m.Step, "reason", err)
 	}
-	_ = m.save(ctx, &m.vhost, func(r *record) { // otherwise the step fails again
+	_ = m.save(ctx, &m.vhost, func(r *record) { // if this fails, the repeated step reports its error again
 		if stalled {
 			r.Stalls++
 		}
@@ -163,7 +163,7 @@ func (m *move) prepare(ctx context.Context) error {
 	if err := m.findObstacle(ctx, &m.vhost); err != nil {
 		return err
 	}
-	return m.awaitStandby(ctx, m.From, m.origin(), m.To) // or it would catch up during the pause
+	return m.awaitStandby(ctx, m.From, m.origin(), m.To) // otherwise the standby's catching up would prolong the pause
 }
 
 // transfer pauses the origin, and completes the new copies.
@@ -229,7 +229,8 @@ func (m *move) switchCopies(ctx context.Context) error {
 	if err := m.awaitStandby(ctx, m.To[0], m.target(), m.To); err != nil {
 		return err
 	}
-	// Clients need not wait for the origin's group, unless it has a fragment.
+	// Clients need not wait until the old copy is retired, unless its group also gets one of the new
+	// fragments.
 	retire := &entry.CopyStep{CopyKey: m.origin(), Move: m.Number, Phase: entry.CopyRetired}
 	if !slices.Contains(m.To, m.From) {
 		_ = m.set.Propose(m.From, entry.Append(nil, retire)) // releaseOrigin repeats it
@@ -264,7 +265,7 @@ func complete(x core.CopyInfo) bool {
 
 // releaseOrigin waits until no standby or backup needs the origin.
 func (m *move) releaseOrigin(ctx context.Context) error {
-	if err := m.switchCopies(ctx); err != nil { // after a promotion, the groups may lack that step
+	if err := m.switchCopies(ctx); err != nil { // repeated, because a promoted standby may have missed the switch
 		return err
 	}
 	if err := m.stepOrigin(ctx, entry.CopyRetired); err != nil {

@@ -18,9 +18,10 @@ type record struct {
 	Step   string   `json:"step"` // an api.VhostMove step; "" if the vhost was never asked to move
 	From   uint64   `json:"from"`
 	To     []uint64 `json:"to"`
-	Origin uint64   `json:"origin"` // the copy in From
-	Number uint64   `json:"number"` // of the attempt, and of its copy in To
-	// Lineage identifies the origin's log, by whose locations the attempt stages contents.
+	Origin uint64   `json:"origin"` // the number of the vhost's copy in From
+	Number uint64   `json:"number"` // the number of the attempt, and of the new copy in To
+	// Lineage identifies the origin's log. Staged message contents are keyed by their locations in
+	// that log.
 	Lineage string `json:"lineage,omitempty"`
 	Stalls  int    `json:"stalls,omitempty"` // attempts that were given up during their pause
 	Failure string `json:"failure,omitempty"`
@@ -35,7 +36,8 @@ func (r *record) committed() bool {
 	return r.in(api.VhostMoveSwitching, api.VhostMoveCleaning, api.VhostMoveDone)
 }
 
-// advancing reports whether the attempt owns both copies.
+// advancing reports whether the move is in progress and not being cancelled, so that it controls
+// both copies.
 func (r *record) advancing() bool {
 	return r.in(api.VhostMoveCopying, api.VhostMovePausing, api.VhostMoveSwitching, api.VhostMoveCleaning)
 }
@@ -69,7 +71,7 @@ type vhost struct {
 
 func decode(registered core.RegisteredVhost) vhost {
 	v := vhost{RegisteredVhost: registered}
-	_ = json.Unmarshal([]byte(registered.Relocation.Record), &v.record) // it is empty, or written by save
+	_ = json.Unmarshal([]byte(registered.Relocation.Record), &v.record) // the record is empty, or valid JSON from save
 	return v
 }
 

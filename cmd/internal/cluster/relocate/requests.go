@@ -20,7 +20,8 @@ type obstacle string
 
 func (o obstacle) Error() string { return string(o) }
 
-// sameGoal reports whether two lists are the same group, or as many fragments.
+// sameGoal reports whether two moves have the same goal: the same single group, or the same number
+// of fragments.
 func sameGoal(a, b []uint64) bool { return len(a) == len(b) && (len(a) > 1 || slices.Equal(a, b)) }
 
 // Begin records the move of a vhost to one group, or into a fragment in each of several. It does
@@ -111,7 +112,7 @@ func (s *Service) Status(ctx context.Context, id string) *api.VhostMove {
 	v := decode(s.read(id))
 	status := Describe(v.RegisteredVhost)
 	if v.advancing() && !v.committed() {
-		ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+		ctx, cancel := context.WithTimeout(ctx, listTimeout)
 		defer cancel()
 		origin, _ := s.find(ctx, v.From, v.origin())
 		target, _ := s.find(ctx, v.To[0], v.target())

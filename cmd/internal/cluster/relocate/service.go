@@ -30,7 +30,7 @@ type Options struct {
 	Readers func(ctx context.Context, group uint64) (map[string]uint64, error)
 }
 
-// Service is a node's part in the moves of vhosts.
+// Service does one node's share of moving vhosts between groups.
 type Service struct {
 	o   Options
 	set *groups.Set
@@ -40,8 +40,8 @@ type Service struct {
 // New returns a Service.
 func New(o Options) *Service { return &Service{o: o, set: o.Groups, log: o.Logger} }
 
-// Tasks returns the tasks that drive the moves and remove their remains, while this node leads the
-// system group.
+// Tasks returns the tasks that drive the moves and remove leftover copies. They act only while this
+// node leads the system group.
 func (s *Service) Tasks() []task.Task {
 	var drivers task.Workers[string]
 	var moving movingVhosts

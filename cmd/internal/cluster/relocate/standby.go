@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// A standby or a backup cuts each group at its own point. This file has the waits that leave a
-// usable copy of the vhost in every such cut.
+// A promoted standby or a restored backup may end at a different moment in each group. The waits in
+// this file ensure that it always has a usable copy of the vhost.
 
 var errStandby = errors.New("waiting for the synchronous standby")
 
@@ -27,8 +27,9 @@ func await(ctx context.Context, holds func() bool) error {
 	return nil
 }
 
-// awaitStandby waits until the standby has the system group and some others as they are now, if
-// the confirms of the copy k in the group gated wait for a standby. It fails without their quorums.
+// awaitStandby waits until the standby has replicated the current state of the system group and the
+// groups in ids. It waits only if the copy k, in the group gated, uses synchronous replication. It
+// fails if one of the groups has no quorum.
 func (m *move) awaitStandby(ctx context.Context, gated uint64, k entry.CopyKey, ids []uint64) error {
 	x, err := m.find(ctx, gated, k)
 	if err != nil {

@@ -16,8 +16,8 @@ import (
 
 const (
 	sweepInterval = 2 * time.Second
-	// lookTimeout is how long a group without a quorum delays the work on the others.
-	lookTimeout = time.Second
+	// listTimeout is how long a group without a quorum can delay the listing of a vhost's copies.
+	listTimeout = time.Second
 )
 
 // placedCopy is a copy with its group.
@@ -26,10 +26,10 @@ type placedCopy struct {
 	group uint64
 }
 
-// look returns the copies of a vhost in some groups, or without an id those of all moved vhosts.
-// The error names a group that is left out.
-func (s *Service) look(ctx context.Context, id string, ids []uint64) (copies []placedCopy, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+// listCopies returns the copies of a vhost in some groups. If id is empty, it returns the copies of
+// all moved vhosts. The error names a group that has not responded.
+func (s *Service) listCopies(ctx context.Context, id string, ids []uint64) (copies []placedCopy, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	answers, failed := copiesQuery.AskEach(ctx, s.set, slices.Compact(slices.Sorted(slices.Values(ids))), id)
 	for group, list := range answers {
@@ -43,12 +43,13 @@ func (s *Service) look(ctx context.Context, id string, ids []uint64) (copies []p
 	return copies, err
 }
 
-// sweep tidies every vhost that has a copy which does not serve in the vhost's groups.
+// sweep calls tidy for every vhost that has a copy which is not serving, or is not one that the
+// registry assigns to the vhost.
 func (s *Service) sweep(ctx context.Context) error {
 	if !s.drives() {
 		return nil
 	}
-	copies, err := s.look(ctx, "", s.set.Data())
+	copies, err := s.listCopies(ctx, "", s.set.Data())
 	suspects := map[string][]uint64{}
 	for _, x := range copies {
 		if v := decode(s.read(x.ID)); x.Phase != entry.CopyServing || !v.isHome(x) {
@@ -64,7 +65,7 @@ func (s *Service) sweep(ctx context.Context) error {
 // tidy proposes the corrections of a vhost's copies in some groups, and returns nil if there are
 // none. It reads the record last, so that the record knows every attempt that has left a trace.
 func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
-	copies, result := s.look(ctx, id, ids)
+	copies, result := s.listCopies(ctx, id, ids)
 	v, err := s.load(ctx, id)
 	if err != nil {
 		return err
@@ -79,13 +80,13 @@ func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 	return result
 }
 
-// isHome reports whether clients belong to a copy.
+// isHome reports whether the registry directs the vhost's clients to a copy.
 func (v *vhost) isHome(x placedCopy) bool {
 	return x.Copy == v.serving() && slices.Contains(v.Groups(), x.group)
 }
 
-// correction returns the phase that a copy should be given. No copy is discarded unless the vhost
-// is deleted, or all of its groups are seen to have their own.
+// correction returns the phase that a copy should be given. A copy is discarded only if the vhost
+// is deleted, or each of the vhost's current groups is seen to have its proper copy.
 func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhase, needed bool) {
 	switch {
 	case v.ID == "":
@@ -105,7 +106,7 @@ func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhas
 	}
 	phase = entry.CopyDiscarded
 	if x.Copy > v.Number && x.Phase <= entry.CopyRetired {
-		phase = entry.CopyRetired // it has served after a move that the system group has lost: keep its data
+		phase = entry.CopyRetired // keep the data: the copy served after a move whose record is lost
 	}
 	return phase, homes == len(v.Groups()) && x.Phase != phase
 }

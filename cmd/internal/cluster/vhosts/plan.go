@@ -8,14 +8,15 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Step is a command that a group lacks.
+// Step is a command that must be proposed in a group.
 type Step struct {
 	Group   uint64
 	Command entry.Command
 }
 
-// Plan lists what is to be done. known is what the system group has registered and buried; held is
-// what data groups hold, of those whose state is known: no step is about another one.
+// Plan returns the commands that make the groups agree on the vhosts. known lists the system
+// group's vhosts and tombstones. held lists the vhosts of each data group whose state is known; the
+// plan leaves out all other data groups.
 func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.HeldVhost) []Step {
 	var steps []Step
 	byID := make(map[string]core.RegisteredVhost, len(known))
@@ -50,7 +51,8 @@ func Plan(system uint64, known []core.RegisteredVhost, held map[uint64][]core.He
 	return steps
 }
 
-// found returns the command that registers a vhost, or all its fragments, of which a group has one.
+// found returns the command that registers a vhost which exists in a data group, but is unknown to
+// the system group. It includes all fragments of a fragmented vhost.
 func found(h core.HeldVhost, group uint64) entry.Command {
 	cmd := entry.VhostFound{ID: h.ID, Name: h.Name, QueueType: h.QueueType, Group: group}
 	if h.Fragments == "" {
@@ -60,12 +62,12 @@ func found(h core.HeldVhost, group uint64) entry.Command {
 	return &entry.FragmentedFound{VhostFound: cmd, Fragments: h.Fragments}
 }
 
-// Held is how a registered vhost's group is to hold it.
+// Held returns the record that a data group should have for a registered vhost.
 func Held(v core.RegisteredVhost) core.HeldVhost {
 	return core.HeldVhost{ID: v.ID, Name: v.Name, QueueType: v.QueueType, Fragments: v.Fragments}
 }
 
-// Create has a registered vhost's group hold it.
+// Create returns the command that creates a registered vhost in its data group.
 func Create(v core.RegisteredVhost) entry.Command {
 	cmd := entry.VhostCreate{ID: v.ID, Name: v.Name, QueueType: v.QueueType}
 	if v.Fragments != "" {

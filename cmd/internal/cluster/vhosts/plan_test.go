@@ -13,13 +13,13 @@ import (
 
 const dataGroups = 2
 
-// world is the machines of a system group and its data groups. What one of them has applied is on
-// disk; a crash is that nothing more of a sequence of steps is carried out.
+// world has the state machines of a system group and its data groups. Applied commands are durable,
+// so a crash is modelled by skipping the rest of a sequence of steps.
 type world struct {
 	t        testing.TB
 	machines [1 + dataGroups]*core.Machine
 	index    uint64
-	done     []Step // all that was ever carried out
+	done     []Step // every step that was applied
 }
 
 func newWorld(t testing.TB) *world {
@@ -48,7 +48,7 @@ func (w *world) plan() []Step {
 	return Plan(0, w.machines[0].RegisteredVhosts(), held)
 }
 
-// settle plans and carries out until nothing is left.
+// settle applies plans until the plan is empty.
 func (w *world) settle() {
 	w.t.Helper()
 	for range 10 {
@@ -114,7 +114,8 @@ func TestAllFragmentsAreCreatedFoundAndDeleted(t *testing.T) {
 	}
 }
 
-// life is the steps of a node that makes and deletes vhosts; a is made anew under its name.
+// life lists the steps of a node that creates and deletes vhosts. The vhost "a" is deleted and
+// created again.
 var life = []Step{
 	{0, &entry.VhostPut{ID: "a1", Name: "a", Groups: dataGroups}},
 	{1, &entry.VhostCreate{ID: "a1", Name: "a"}},
@@ -130,7 +131,7 @@ var life = []Step{
 	{2, &entry.VhostDelete{ID: "b1"}},
 }
 
-// after says which vhosts there are once the first n steps of life were begun.
+// after returns the vhosts that must exist once the first n steps of life have begun.
 func after(n int) string {
 	switch {
 	case n == 0:
@@ -149,7 +150,7 @@ func after(n int) string {
 	return "1 {a2 a }"
 }
 
-func TestACrashAtEveryPointIsMadeGood(t *testing.T) {
+func TestPlansRepairACrashAtEveryPoint(t *testing.T) {
 	for n := range len(life) + 1 {
 		w := newWorld(t)
 		for _, s := range life[:n] {
@@ -162,7 +163,7 @@ func TestACrashAtEveryPointIsMadeGood(t *testing.T) {
 	}
 }
 
-func TestACrashInTheMiddleOfMakingGoodIsMadeGood(t *testing.T) {
+func TestPlansRepairACrashDuringARepair(t *testing.T) {
 	for n := range len(life) + 1 {
 		for done := 0; ; done++ {
 			w := newWorld(t)
@@ -191,7 +192,7 @@ func TestCommandsThatComeLateAndTwiceChangeNothing(t *testing.T) {
 			w.apply(s)
 		}
 		for _, s := range slices.Clone(w.done) {
-			if s.Group != 0 { // those of the system group come once, in their batches
+			if s.Group != 0 { // the system group's commands are applied exactly once
 				w.apply(s)
 				w.settle()
 			}
@@ -207,7 +208,7 @@ func TestAVhostThatTheSystemGroupLostIsRegisteredAgain(t *testing.T) {
 	w := newWorld(t)
 	for _, s := range []Step{
 		{1, &entry.VhostCreate{ID: "lost", Name: "a"}},
-		{2, &entry.VhostCreate{ID: "other", Name: "a"}}, // made where nobody knew of the first
+		{2, &entry.VhostCreate{ID: "other", Name: "a"}}, // created by a node that did not know the first vhost "a"
 		{0, &entry.VhostPut{ID: "b", Name: "b", Group: 2}},
 		{0, &entry.VhostBury{ID: "b"}},
 		{2, &entry.VhostCreate{ID: "b", Name: "b"}},
@@ -232,9 +233,8 @@ func TestNoStepIsAboutAGroupWhoseStateIsNotKnown(t *testing.T) {
 	}
 }
 
-// Two nodes that plan from what they saw some time ago, and carry out some of it, come to the same
-// end.
-func TestOutdatedPlansComeToTheSameEnd(t *testing.T) {
+// Two nodes that plan from outdated states, and apply only parts of their plans, still converge.
+func TestOutdatedPlansConverge(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
 		w := newWorld(t)

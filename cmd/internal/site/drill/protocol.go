@@ -11,10 +11,11 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// Plan is what the child reads from its standard input. When that input ends, it exits.
+// Plan is the child process's input, which it reads from standard input. The child exits when
+// standard input is closed.
 type Plan struct {
 	Dir  string    `json:"dir"`  // has the snapshots, named by link.SeedPath
-	Seed wire.Seed `json:"seed"` // describes them
+	Seed wire.Seed `json:"seed"` // describes the snapshots
 	// Key encrypts the copy if the node encrypts its files. It is never stored.
 	Key *[atrest.KeyBytes]byte `json:"key,omitempty"`
 }

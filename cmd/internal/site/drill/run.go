@@ -27,8 +27,8 @@ import (
 const (
 	drillTimeout   = 6 * time.Hour
 	witnessTimeout = 30 * time.Second
-	followTimeout  = 5 * time.Second // for a group that is between two nodes of the primary
-	roomInterval   = 16 << 20        // bytes between two looks at the free space
+	followTimeout  = 5 * time.Second // the time for a group to reconnect to another node of the primary
+	roomInterval   = 16 << 20        // bytes copied between two checks of the free disk space
 	stderrKept     = 1024            // bytes of the child's log that a report quotes
 )
 
@@ -73,7 +73,8 @@ func (d *run) run(ctx context.Context) {
 	check := func(name string, run func(context.Context) (string, error)) bool {
 		return Check(d.note, name, func() (string, error) { return run(ctx) })
 	}
-	// The first two failures do not prevent the test of the copy, which matters most during an outage.
+	// The copy is tested even if these two checks fail, because that test matters most during an
+	// outage.
 	following := check("replication", d.replication)
 	witnessed := check("witness", d.witness)
 	if !check("snapshot", d.snapshot) || !d.rehearse(ctx) {
@@ -174,7 +175,7 @@ func (d *run) export(ctx context.Context, r *groups.Replica) (err error) {
 type meter struct {
 	ctx  context.Context
 	s    *Service
-	next int64 // the count at which to look again
+	next int64 // the number of copied bytes at which to check the free space again
 }
 
 func (m *meter) Write(b []byte) (int, error) {
@@ -223,7 +224,7 @@ func (d *run) spawn(log io.Writer) (events io.Reader, err error) {
 		return nil, err
 	}
 	cmd := exec.Command(program, d.s.o.Child...)
-	// the other processors stay with the standby
+	// Leave the other processors to the standby.
 	cmd.Env = []string{"GOMAXPROCS=1"}
 	cmd.Stderr = log
 	in, inErr := cmd.StdinPipe()
@@ -232,7 +233,7 @@ func (d *run) spawn(log io.Writer) (events io.Reader, err error) {
 		return nil, err
 	}
 	d.child = cmd
-	_ = json.NewEncoder(in).Encode(d.plan) // without it the child ends
+	_ = json.NewEncoder(in).Encode(d.plan) // a child that receives no plan exits
 	return events, nil
 }
 

@@ -48,8 +48,8 @@ type Options struct {
 // Service runs a node's drills.
 type Service struct {
 	o        Options
-	requests chan request // holds one
-	passed   atomic.Int64 // as in successFile
+	requests chan request // has capacity 1
+	passed   atomic.Int64 // when the last successful drill ended, in Unix seconds
 	copied   atomic.Int64
 
 	mu     sync.Mutex
@@ -66,7 +66,7 @@ type request struct {
 // New returns a Service with the results of earlier drills.
 func New(o Options) *Service {
 	s := &Service{o: o, requests: make(chan request, 1)}
-	s.report, _ = o.Dir.ReadFile(reportFile) // there may be none
+	s.report, _ = o.Dir.ReadFile(reportFile) // the file may not exist
 	text, _ := o.Dir.ReadFile(successFile)
 	at, _ := strconv.ParseInt(string(text), 10, 64)
 	s.passed.Store(at)
@@ -114,7 +114,7 @@ func (s *Service) BeginDrill(ctx context.Context, by string, n api.NewDrill) (ap
 
 // Run carries out drills until ctx ends.
 func (s *Service) Run(ctx context.Context) {
-	s.removeCopy() // of a process that was killed
+	s.removeCopy() // a killed process may have left its copy behind
 	for {
 		select {
 		case r := <-s.requests:
@@ -127,7 +127,8 @@ func (s *Service) Run(ctx context.Context) {
 	}
 }
 
-// serve runs a drill and keeps its copy as requested. A further request ends that, and is returned.
+// serve runs a drill, and keeps its copy running for the requested time. If another request arrives
+// meanwhile, serve removes the copy and returns that request.
 func (s *Service) serve(ctx context.Context, r request) *request {
 	d := newRun(s, r)
 	defer d.release()

@@ -13,15 +13,15 @@ import (
 type leaseWorld struct {
 	now              Time
 	primary, standby Node
-	state            State // the standby's
+	state            State // the standby's replicated state
 	term             uint64
 	record           Record
 	promoted         bool
 
 	answer, ack Time   // stamps under way; 0 for none
 	renewal     Record // the primary's write under way
-	renewed     Time   // when it began
-	landed      bool   // the witness has stored it, and its acknowledgement is under way
+	renewed     Time   // when the primary's write began
+	landed      bool   // the witness has stored the write, and its acknowledgement is in flight
 	late        Action // the standby's action under way
 }
 

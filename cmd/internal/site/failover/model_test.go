@@ -65,7 +65,7 @@ type modelCluster struct {
 	exists, standby bool
 	stopped, fenced bool
 	handedOver      bool                 // its standby was promoted by a switchover
-	guards          [modelGroups]history // its own, beginning with the zero Guard
+	guards          [modelGroups]history // the cluster's own guards, beginning with the zero Guard
 	replayed        [modelGroups]uint8   // the last guard of its primary that it has, by index
 	states          history
 }
@@ -90,7 +90,7 @@ var realRules = rules{decide: Decide, over: entry.Guard.Over}
 // scope bounds a search.
 type scope struct {
 	name               string
-	guard, seq         uint64 // the highest that occur
+	guard, seq         uint64 // the highest guard and sequence number in the search
 	settings           uint64 // the highest revision: operators pause, resume, disable and enable
 	switchover, rejoin bool
 	again              bool // the search begins after a first protection and exposure
@@ -198,8 +198,8 @@ func (m *model) notes(w *world, i int) (notes []Note) {
 	return notes
 }
 
-// timers are a leader's possible timers: all is well, the lease is old, the other site is silent,
-// and the witness is too.
+// timers lists the states of a leader's timers: none has expired, the lease is old, the other site
+// is unreachable, and the witness is unreachable too.
 var timers = []Node{
 	{Leads: 1, Changed: 1, Contact: modelNow, Heard: modelNow, Granted: modelNow, Lease: modelNow},
 	{Leads: 1, Changed: 1, Contact: modelNow, Heard: modelNow, Granted: modelNow},

@@ -16,7 +16,7 @@ const (
 	Foreign           // the record belongs to another pair
 )
 
-// Note is what a node tells the other site in each beat.
+// Note is the failover state that a node sends to the other site with each heartbeat.
 type Note struct {
 	Cluster  string   `json:"cluster"`
 	Leads    bool     `json:"leads,omitempty"`
@@ -43,7 +43,7 @@ type Node struct {
 	Known   Record // the newest record, from any source
 	Changed Time   // when Known was learned
 	Contact Time   // when the newest usable answer of the witness was requested
-	Fault   Fault  // of the newest answer
+	Fault   Fault  // the result of the newest request to the witness
 
 	Term  uint64
 	Leads Time // since when this node leads the system group
@@ -54,9 +54,9 @@ type Node struct {
 	Offered  Settings // the newest settings that the primary has sent
 	Lease    Time     // when the primary's lease began
 	Granted  Time     // when this standby node last extended the primary's lease
-	Steady   Time     // since when the standby has been fit to be protected
+	Steady   Time     // since when the standby has met the conditions for enabling failover
 	Held     bool     // the system group's guard was odd at the last observation
-	Exposed  Time     // when the last exposure began
+	Exposed  Time     // when confirms last stopped waiting for the standby (an exposure)
 	Exposure int      // the number of recent exposures
 }
 
@@ -93,7 +93,7 @@ func (n *Node) Observe(s *Site, now Time) {
 	}
 }
 
-// unfit returns why the primary does not begin to protect its standby, or "".
+// unfit returns why the primary cannot yet allow its standby to take over, or "".
 func (n *Node) unfit(s *Site, now Time) string {
 	set := s.State.Settings
 	switch {
@@ -109,7 +109,7 @@ func (n *Node) unfit(s *Site, now Time) string {
 	return ""
 }
 
-// settle returns how long the standby must be fit before it is protected.
+// settle returns how long the standby must stay healthy before the primary allows it to take over.
 func (n *Node) settle() time.Duration {
 	if n.Exposure == 0 {
 		return settleFirst
@@ -128,8 +128,8 @@ func (n *Node) Learn(s *Site, r Record, now Time) {
 	}
 }
 
-// Read takes the witness's answer to a read that began at asked, when floor was the known record.
-// A missing record is the zero Record.
+// Read records the result r of a read from the witness. The read began at the time asked, when
+// floor was the newest known record. A missing record is the zero Record.
 func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
 	switch {
 	case r.Seq > 0 && r.Pair != s.State.Settings.Pair:
@@ -143,14 +143,14 @@ func (n *Node) Read(s *Site, r, floor Record, asked, now Time) {
 	}
 }
 
-// ReadOnly is Read for a witness that does not accept this site's writes, and so counts as silent.
+// ReadOnly is Read for a witness that refuses this site's writes, and so counts as unreachable.
 func (n *Node) ReadOnly(s *Site, r, floor Record, now Time) {
 	n.Read(s, r, floor, 0, now)
 	n.Fault = cmp.Or(n.Fault, Unreachable)
 }
 
-// Wrote takes the witness's acknowledgement of a write that began at asked. The write extends the
-// primary's lease, because the standby waits for After from the time at which it sees a change.
+// Wrote records that the witness has acknowledged a write that began at the time asked. The write
+// extends the primary's lease, because the standby waits for After once it sees a change.
 func (n *Node) Wrote(s *Site, r Record, asked, now Time) {
 	n.Read(s, r, Record{}, asked, now)
 	if !s.Standby {

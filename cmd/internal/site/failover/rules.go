@@ -61,7 +61,7 @@ func write(s *Site, n *Node, generation uint64, guard entry.Guard) Action {
 func decidePrimary(s *Site, n *Node, now Time) Action {
 	r, set, top := n.Known, s.State.Settings, s.top()
 	switch {
-	case r.Generation > s.Generation && !s.Fenced: // Finish
+	case r.Generation > s.Generation && !s.Fenced: // rule Finish: the standby has won, so this primary fences itself
 		return Action{Kind: FenceSelf, Record: r}
 	case s.Retracts(r) && n.reaches(s, now):
 		return write(s, n, s.Generation, entry.Guard{Number: top.Number})
@@ -70,7 +70,7 @@ func decidePrimary(s *Site, n *Node, now Time) Action {
 	case set.Paused && set.PausedUntil != 0 && s.Wall >= set.PausedUntil:
 		return save(s, func(st *State) { st.Settings.Resume() })
 	case r.Seq > 0 && r.Generation < s.Generation && n.reaches(s, now):
-		return write(s, n, s.Generation, entry.Guard{}) // the record follows a manual promotion
+		return write(s, n, s.Generation, entry.Guard{}) // update the record after a manual promotion
 	}
 	if even, ok := release(s, r); ok {
 		return Action{Kind: GuardAll, Guard: even}
@@ -83,7 +83,8 @@ func decidePrimary(s *Site, n *Node, now Time) Action {
 	current := !r.Protected() || r.Guard <= top.Number // else this node has yet to apply that guard
 	if set.Enabled && current && s.owns(r) && n.reaches(s, now) && n.Steady != 0 && now-n.Steady >= n.settle() {
 		odd := (max(top.Number, r.Guard) + 1) | 1
-		return Action{Kind: GuardData, Guard: entry.Guard{Number: odd, Standby: n.Peer.Cluster}} // Protect
+		// rule Protect: confirms begin to wait for the standby
+		return Action{Kind: GuardData, Guard: entry.Guard{Number: odd, Standby: n.Peer.Cluster}}
 	}
 	return Action{}
 }
@@ -106,7 +107,8 @@ func release(s *Site, r Record) (even entry.Guard, ok bool) {
 	})
 }
 
-// decideHeld decides for a primary whose highest guard is odd.
+// decideHeld returns the next action of a primary whose confirms wait for the standby: its highest
+// guard is odd.
 func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	r := n.Known
 	set := s.State.Settings
@@ -115,13 +117,13 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 	lost := !set.Enabled || now-max(n.Heard, n.Leads) >= s.OnLoss || s.Lag >= s.OnLoss || torn(s, top)
 	even := entry.Guard{Number: top.Number + 1, Off: !set.Enabled}
 	switch {
-	case !waived && paired && n.Peer.Waiver >= top.Number: // Waive
+	case !waived && paired && n.Peer.Waiver >= top.Number: // rule Waive: record the standby's promise not to take over
 		return save(s, func(st *State) { st.Waived = top.Number })
 	case lost && waived:
 		return Action{Kind: GuardAll, Guard: even}
-	case lost && s.owns(r) && r.Guard <= top.Number && within(s.Proven, set.lease(), now): // Expose
+	case lost && s.owns(r) && r.Guard <= top.Number && within(s.Proven, set.lease(), now): // rule Expose: forbid a failover
 		return write(s, n, s.Generation, even)
-	case slices.ContainsFunc(s.Guards[1:], top.Over): // Protect
+	case slices.ContainsFunc(s.Guards[1:], top.Over): // rule Protect: give the remaining data groups the guard
 		return Action{Kind: GuardData, Guard: top}
 	case top.Over(s.Guards[0]):
 		// The system group comes last, so that its guard follows every vhost and user that a data
@@ -131,7 +133,7 @@ func decideHeld(s *Site, n *Node, top entry.Guard, now Time) Action {
 		return Action{}
 	case r.Guard < top.Number && !set.Paused && s.common() == top && paired && n.Peer.Replayed == top.Number:
 		return write(s, n, s.Generation, top)
-	case s.sound(now) && (!within(n.Lease, set.fresh(), now) || paired && n.Peer.Bid == r.Seq): // Renew
+	case s.sound(now) && (!within(n.Lease, set.fresh(), now) || paired && n.Peer.Bid == r.Seq): // rule Renew: extend the lease
 		return write(s, n, s.Generation, entry.Guard{Number: r.Guard, Standby: r.Standby})
 	}
 	return Action{}
@@ -145,10 +147,10 @@ func torn(s *Site, top entry.Guard) bool {
 func decideStandby(s *Site, n *Node, now Time) Action {
 	r, st, top := n.Known, s.State, s.top()
 	set := st.Settings
-	expired := now-max(n.Granted, n.Leads) >= set.Timeout() // every lease that this site granted
+	expired := now-max(n.Granted, n.Leads) >= set.Timeout() // every lease that this site granted has ended
 	silent := expired && now-n.Changed >= set.Timeout()
 	switch {
-	case s.owns(st.Seen) && expired: // Finish
+	case s.owns(st.Seen) && expired: // rule Finish: the witness names this standby as active
 		return Action{Kind: PromoteSelf, Record: st.Seen}
 	case s.owns(st.Seen):
 		return Action{}
@@ -159,7 +161,7 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 			st.Bid = 0
 			st.Seen = r
 		})
-	case st.Bid != 0 && r.Seq == st.Bid && silent: // Fail over
+	case st.Bid != 0 && r.Seq == st.Bid && silent: // rule Fail over: claim the witness's record
 		return write(s, n, r.Generation+1, entry.Guard{})
 	case st.Bid != 0:
 		return Action{}
@@ -170,12 +172,12 @@ func decideStandby(s *Site, n *Node, now Time) Action {
 		})
 	case top.Holds() && top.Standby == s.Cluster && st.Waiver < top.Number &&
 		(set.Paused || !set.Enabled || n.Peer.Stranded && within(n.PeerAt, set.lease(), now)):
-		return save(s, func(st *State) { st.Waiver = top.Number }) // Waive
+		return save(s, func(st *State) { st.Waiver = top.Number }) // rule Waive: promise not to take over
 	}
 	return Action{}
 }
 
-// obstacle returns why a standby may not bid for a record, or "".
+// obstacle returns why a standby may not try to take over from a record, or "".
 func obstacle(s *Site, r Record) string {
 	switch set := s.State.Settings; {
 	case !set.Enabled:

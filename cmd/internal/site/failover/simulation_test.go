@@ -35,13 +35,13 @@ type simCluster struct {
 type simNode struct {
 	Node
 	site  Site
-	epoch Time // of its clock
-	stale Time // until when it is cut off from its cluster, without knowing it
-	busy  Time // until when it waits for its last action
+	epoch Time // the offset of the node's clock
+	stale Time // until when the node is cut off from its cluster, without knowing it
+	busy  Time // until when the node waits for its last action
 	echo  [2]Time
 }
 
-// A fault lasts until a time. Each exists once for each of the two locations.
+// The kinds of fault. Each has a separate end time at each of the two sites.
 const (
 	siteDown = iota
 	linkFrom
@@ -73,7 +73,7 @@ func (x *simulation) fault(kind, place int) bool { return x.now < x.until[kind][
 func (x *simulation) chance(n int) bool          { return !x.calm && x.random.IntN(n) == 0 }
 func (x *simulation) upTo(d Time) Time           { return Time(x.random.Int64N(int64(d))) }
 
-// later has something happen at once, or now and then much later.
+// later schedules do, usually at once and occasionally after a long delay.
 func (x *simulation) later(do func()) {
 	if x.chance(12) {
 		x.events = append(x.events, simEvent{x.now + x.upTo(12*time.Second), do})
@@ -144,7 +144,7 @@ func (x *simulation) linked() bool {
 }
 
 func (c *simCluster) setGuard(g int, guard entry.Guard) {
-	c.site.Guards = slices.Clone(c.site.Guards) // nodes keep older ones
+	c.site.Guards = slices.Clone(c.site.Guards) // nodes still refer to the old slice
 	c.site.Guards[g] = guard
 }
 
@@ -323,7 +323,8 @@ func (x *simulation) act(place int, n *simNode, a Action) {
 	}
 }
 
-// audit returns what a client was told that a promoted cluster lacks, or "".
+// audit describes a confirm or delivery that a client has received and a promoted cluster has lost,
+// or returns "".
 func (x *simulation) audit() string {
 	for _, c := range x.clusters[1:] {
 		for g := 0; g < modelGroups && !c.site.Standby; g++ {
@@ -390,7 +391,7 @@ func simulate(r rules, seed uint64) (x *simulation, violation string) {
 	return x, violation
 }
 
-func TestCase16SimulatedRunsKeepThePromiseAndEndProtected(t *testing.T) {
+func TestSimulatedFailoversLoseNoConfirmAndEndProtected(t *testing.T) {
 	from, runs := 0, 200
 	if *long {
 		runs = 10_000

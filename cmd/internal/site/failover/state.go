@@ -33,7 +33,7 @@ func (r Record) Valid() bool {
 	return r.Pair != "" && r.Active != "" && r.Seq > 0 && max(r.Seq, r.Guard, r.Generation) < huge && r.Protected() == (r.Standby != "")
 }
 
-// renews reports whether r is o, written again.
+// renews reports whether r differs from o only in its sequence number.
 func (r Record) renews(o Record) bool {
 	o.Seq = r.Seq
 	return r == o
@@ -55,7 +55,8 @@ const (
 	DefaultAfter = 3 * time.Second
 	// quorumGrace, plus After, is how long a group may lack a quorum before its site counts as lost.
 	quorumGrace = 4 * time.Second
-	// waiveAfter is how long the primary must be without the witness before the standby waives.
+	// waiveAfter is how long the primary must be without the witness before the standby promises not
+	// to take over.
 	waiveAfter = 30 * time.Second
 
 	// The standby must keep up for settleFirst before it is protected. After an exposure it must do
@@ -90,9 +91,9 @@ type State struct {
 	Seen Record `json:"seen"`
 	// Bid is the Seq of the record that this standby may be replacing, or 0.
 	Bid uint64 `json:"bid,omitempty"`
-	// Won records that the bid has succeeded.
+	// Won records that this cluster has replaced the witness's record to take over.
 	Won bool `json:"won,omitempty"`
-	// Waiver is the guard up to which this standby has promised never to bid.
+	// Waiver is the guard up to which this standby has promised never to take over.
 	Waiver uint64 `json:"waiver,omitempty"`
 	// Waived is the guard up to which this primary has its standby's promise.
 	Waived uint64 `json:"waived,omitempty"`
@@ -103,7 +104,7 @@ type Site struct {
 	Cluster    string
 	Standby    bool   // the system group replays Source
 	Source     string // UUID of the present or former primary
-	Generation uint64 // of a standby, its primary's
+	Generation uint64 // a standby has its primary's generation
 	// Guards has one guard for each group, the system group's first. A standby has those that it
 	// has replayed.
 	Guards []entry.Guard
@@ -115,13 +116,13 @@ type Site struct {
 	Diverged bool // the state of a standby's group differs from its primary's
 	Complete bool // every group has a reachable quorum, even if the joining nodes had votes
 
-	Term   uint64 // of the system group while this node leads it, else 0
+	Term   uint64 // the system group's term while this node leads it, else 0
 	Led    Time   // when a quorum last confirmed that this node leads in Term
 	Proven Time   // when every group last had a quorum
 
 	Lag    time.Duration // how far the standby of Node.Peer is behind this primary
 	OnLoss time.Duration // the shortest link-on-loss time
-	Wall   int64         // Unix ms; it only ends a pause
+	Wall   int64         // the wall clock in Unix ms; used only to end a pause
 }
 
 // top returns the highest guard of any group.

@@ -71,8 +71,9 @@ func (s *Site) Disarmed() bool {
 	return !top.Holds() || s.State.Waived >= top.Number
 }
 
-// Restart returns the record that enables failover in place of found, which is the zero Record if
-// the witness has none. Like any exposure, the write is safe whatever the groups' guards are.
+// Restart returns the record with which enabling failover replaces found, which is the zero Record
+// if the witness has none. The new record allows no failover yet, so writing it is safe whatever
+// the groups' guards are.
 func Restart(s *Site, n *Node, found Record, pair string) Record {
 	guard := s.top().Number
 	if s.owns(found) {

@@ -19,7 +19,7 @@ import (
 
 const (
 	redeemPause = 500 * time.Millisecond
-	waitLogged  = 15 * time.Second // between log lines with the same reason
+	waitLogged  = 15 * time.Second // the time between log lines with the same reason
 )
 
 // Accept prepares the start of a node. With --pair-file and an empty data directory it redeems the
@@ -28,7 +28,8 @@ const (
 // snapshot, and the others wait to be added, for which Accept returns their cluster.
 func Accept(ctx context.Context, port *Port, log *slog.Logger, waiting func(reason string)) (join *api.Cluster, err error) {
 	k, cfg := port.keys, port.cfg
-	// The cluster vouches for a node that joins, and --link-source is set by a rejoin.
+	// No invitation is needed after a rejoin, which sets --link-source, or by a joining node, whose
+	// cluster reports its key to the other site.
 	if cfg.PairFile == "" || cfg.LinkSource != "" || cfg.Join != "" && k.dir.Fresh() {
 		return nil, nil
 	}

@@ -69,7 +69,7 @@ func call(ctx context.Context, c *http.Client, address, path string, request, an
 	}
 	response, err := c.Do(r)
 	if failed := (*url.Error)(nil); errors.As(err, &failed) {
-		return failed.Err // the rest repeats the URL
+		return failed.Err // the wrapping error only adds the URL
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusOK {

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	invitationsMax = 8               // that are remembered; see register.issue
-	keysTimeout    = 5 * time.Second // for the members to publish their keys
-	nameBytesMax   = 300             // of an address or an id from the other site
+	invitationsMax = 8               // the number of invitations that a cluster remembers
+	keysTimeout    = 5 * time.Second // the time for the members to publish their keys
+	nameBytesMax   = 300             // the longest address or id that the other site may send
 )
 
 // issued is the primary's record of an invitation.
@@ -57,14 +57,14 @@ func (s *Service) Invite(ctx context.Context, n api.NewInvitation) (api.Invitati
 	}
 	wait, cancel := context.WithTimeout(ctx, keysTimeout)
 	defer cancel()
-	_ = s.set.Await(wait, groups.System, func() bool { return len(s.unlisted()) == 0 }) // see warnings
+	_ = s.set.Await(wait, groups.System, func() bool { return len(s.unlisted()) == 0 }) // a timeout becomes a warning
 	v.Nodes = slices.DeleteFunc(s.read().Pair.Nodes, func(n api.PairNode) bool { return n.Key == "" })
 	return api.Invitation{Invitation: v.text(), Expires: v.Expires, Addresses: addresses(v.Nodes), Warnings: s.warnings(v)}, nil
 }
 
-// issue records an invitation, and is idempotent. To make room it forgets an invitation that admits
-// no further node, and voids the oldest only if there is none. Of the former, the paired site's
-// goes last, because a node whose answer was lost may repeat its redemption.
+// issue records an invitation, and is idempotent. If the list is full, it drops a used or expired
+// invitation, or else the oldest valid one. Among the used ones, the paired site's is dropped last,
+// because a node may repeat its redemption after a lost response.
 func (r *register) issue(n issued, now time.Time) {
 	if slices.ContainsFunc(r.Invitations, func(i issued) bool { return i.ID == n.ID }) {
 		return
@@ -167,7 +167,7 @@ func (r *register) redeem(q redemption, key string, now time.Time) (welcome, err
 	used := i.Cluster != ""
 	was := find(other.Nodes, q.Node)
 	switch {
-	case used && other.Invitation == id && was.Key == key: // the answer was lost
+	case used && other.Invitation == id && was.Key == key: // a retry after a lost response
 	case used && (other.Invitation != id || !slices.Equal(i.Members, q.Members)):
 		return welcome{}, refuse("the invitation has already been used by another cluster, with the nodes %v: "+
 			"give all nodes of a standby the same --cluster, or %s", i.Members, inviteAgain)

@@ -35,7 +35,7 @@ const serverName = "pair.understudy.invalid"
 
 // stored is the content of file.
 type stored struct {
-	Seed []byte   `json:"private_key"` // of an Ed25519 key
+	Seed []byte   `json:"private_key"` // the seed of an Ed25519 key
 	Pair api.Pair `json:"pair"`
 	// Cluster and Groups describe a standby that is forming, and Pending lists the peer addresses of
 	// the members that its first node has yet to add.
@@ -189,7 +189,7 @@ func (k *Keyring) clientTLS(trusts func(key string) bool) *tls.Config {
 }
 
 // serverTLS accepts any client key, because a new standby has to present its invitation first. The
-// handler checks the pin on every request, so an open connection ends with the pin.
+// handler checks the key on every request, so unpinning a key also affects open connections.
 func (k *Keyring) serverTLS() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,

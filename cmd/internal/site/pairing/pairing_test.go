@@ -99,7 +99,7 @@ func TestAnInvitationAdmitsEachNodeOfOneClusterOnce(t *testing.T) {
 		{"s", "a", 1, 101, "expired at", true},
 		{"s", "b", 2, 0, "node 1 of this site", false},
 		{"s", "a", 1, 0, "", false},
-		{"s", "a", 1, 200, "", false}, // a repeat, even late
+		{"s", "a", 1, 200, "", false}, // a repeated redemption succeeds even after the expiry
 		{"s", "x", 1, 0, "used by a node 1", true},
 		{"s", "b", 2, 100, "", false},
 		{"s", "c", 3, 101, "--join", true},
@@ -156,7 +156,8 @@ func TestTheKeyIsKeptInADirectoryOfItsOwner(t *testing.T) {
 	}
 }
 
-// The link's handler lets everybody in here, as it does behind a CA.
+// In this test the link's handler admits every caller, as it does when a CA verifies the
+// certificates.
 func TestOnlyPinnedKeysPassOnASharedPortAndItsOtherCallersAreServedAsBefore(t *testing.T) {
 	for _, scheme := range []string{"http", "https"} {
 		server := keyring(t)

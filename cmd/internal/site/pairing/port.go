@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	portOffset       = 100 // of the default link port from the peer port: 7400 gives 7500
+	portOffset       = 100 // the default link port is the peer port plus this: 7400 gives 7500
 	tlsHandshakeByte = 0x16
 	handshakeTimeout = 10 * time.Second
 )
@@ -26,11 +26,11 @@ type Port struct {
 	host   platform.Host
 	keys   *Keyring
 	cfg    *config.Config
-	shared *net.TCPAddr // of the configured listener; nil if there is none
+	shared *net.TCPAddr // the address of the configured listener; nil if there is none
 
 	mu      sync.Mutex
 	own     net.Listener // nil if closed or shared
-	address string       // at which the other site finds this node; "" while the port is closed
+	address string       // where the other site reaches this node; "" while the port is closed
 }
 
 // NewPort returns a closed port.

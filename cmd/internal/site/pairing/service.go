@@ -29,10 +29,10 @@ import (
 
 const (
 	registerName     = "pairing"
-	syncInterval     = 500 * time.Millisecond // between comparisons of the keyring and the register
-	exchangeInterval = 2 * time.Second        // between exchanges with the other site
+	syncInterval     = 500 * time.Millisecond // the time between comparisons of the keyring and the register
+	exchangeInterval = 2 * time.Second        // the time between key exchanges with the other site
 	commitTimeout    = 4 * time.Second
-	// registerBytes is what a register of the system group holds, less its name.
+	// registerBytes is the largest value that fits into a register of the system group.
 	registerBytes = 255 << 10
 )
 
@@ -67,7 +67,7 @@ type Service struct {
 	adopted atomic.Uint64 // the revision of the register that the keyring contains
 
 	mu     sync.Mutex
-	server *http.Server // of the port's own listener
+	server *http.Server // serves the listener that pairing has opened
 	closed bool
 }
 
@@ -81,7 +81,7 @@ func (s *Service) Keyring() *Keyring { return s.keys }
 func (s *Service) Pair() (api.Pair, bool) { return s.keys.Pair(), s.keys.hasKey() }
 
 // Guard returns the link port's handler. Of the callers that use pairing's TLS, only those with a
-// pinned key reach link. It is called once, before Run.
+// pinned key reach link. It is called once, before the Tasks start.
 func (s *Service) Guard(link http.Handler) http.Handler {
 	routes := func(w http.ResponseWriter, r *http.Request) {
 		switch {
@@ -120,7 +120,7 @@ func (s *Service) read() (r register) {
 	var value string
 	s.set.View(groups.System, func(m *core.Machine) { value, r.revision = m.Register(registerName) })
 	if r.revision > 0 {
-		_ = json.Unmarshal([]byte(value), &r) // written by change
+		_ = json.Unmarshal([]byte(value), &r) // the method change writes only valid JSON
 	}
 	return r
 }
@@ -268,7 +268,7 @@ func (s *Service) exchangeKeys(ctx context.Context) {
 	}
 }
 
-// exchanged is the other end of Exchange.
+// exchanged handles the request that exchangeKeys sends from the other site.
 func (s *Service) exchanged(w http.ResponseWriter, r *http.Request) {
 	var list nodeList
 	other := s.keys.Pair().Other

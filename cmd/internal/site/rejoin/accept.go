@@ -110,7 +110,7 @@ func (s *Service) mayLeave(o *offer) bool {
 // consider checks that this node can replicate from the promoted cluster, and then accepts the
 // offer's plan if it has one.
 func (s *Service) consider(ctx context.Context, o offer) (err error) {
-	if o.LateGroups == 0 { // otherwise the other site may have changed its cluster since
+	if o.LateGroups == 0 { // a late node skips this check: the other site may be a new cluster by now
 		o.Sources, err = s.reach(ctx, &o)
 		o.Earlier = s.joined.predecessors()
 	}
@@ -135,7 +135,7 @@ func (s *Service) consider(ctx context.Context, o offer) (err error) {
 			r.Quorums[g.Group] = len(g.Voters)/2 + 1
 		}
 	}
-	if id.ClusterID != o.Former { // it leaves the standby of a replaced plan
+	if id.ClusterID != o.Former { // the node leaves a standby whose plan was replaced
 		r.FormerGroups = s.joined.FormerGroups
 		r.Quorums = s.joined.Quorums
 	}

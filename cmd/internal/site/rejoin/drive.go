@@ -30,10 +30,10 @@ const register = "rejoin"
 type progress struct {
 	Former  string   `json:"former"`
 	Plan    *plan    `json:"plan,omitempty"`
-	Links   []string `json:"links,omitempty"`   // of the former primary, as its nodes report them
-	Sources []string `json:"sources,omitempty"` // of this cluster
+	Links   []string `json:"links,omitempty"`   // the former primary's link addresses, as its nodes report them
+	Sources []string `json:"sources,omitempty"` // this cluster's link addresses
 	Final   bool     `json:"final,omitempty"`   // the plan is not replaced any more
-	Started bool     `json:"started,omitempty"` // its first node has run as a standby
+	Started bool     `json:"started,omitempty"` // the plan's first node has run as a standby
 	State   string   `json:"state"`
 	Reason  string   `json:"reason,omitempty"`
 }
@@ -107,10 +107,10 @@ func (s *Service) Request(ctx context.Context, by string) error {
 
 // driver is the leader's memory between rounds.
 type driver struct {
-	standby string    // of the plan that alive is about
+	standby string    // the standby cluster id of the plan that is being watched
 	alive   time.Time // when that plan was made, or its cluster last answered or advanced
-	step    string    // of its first node
-	surveys int       // since the plan was carried out
+	step    string    // the step that the plan's first node last reported
+	surveys int       // the rounds of offers since the plan was carried out
 }
 
 // lastSurveys is how often the nodes are asked for a missing export before it is reported.

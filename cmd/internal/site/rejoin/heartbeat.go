@@ -18,7 +18,7 @@ import (
 
 const heartbeatInterval = 2 * time.Second
 
-// heartbeat tells the primary that the first node of a plan has advanced.
+// heartbeat tells the primary that the first node of a rejoin is making progress.
 type heartbeat struct {
 	Standby string `json:"standby"`
 	Step    string `json:"step"`

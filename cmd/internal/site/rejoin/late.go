@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// This file lets a rejoined cluster fetch its own late nodes. The other site offers a plan only
-// while it is the primary, and only to the cluster that it has replaced.
+// This file lets a rejoined cluster bring in its own nodes that have missed the rejoin. The other
+// site offers a plan only while it is the primary, and only to the cluster that it has replaced.
 
 const (
 	lateInterval = 2 * time.Second
@@ -25,7 +25,7 @@ const (
 type predecessor struct {
 	Cluster  string            `json:"cluster"`
 	Cuts     map[uint64]uint64 `json:"cuts,omitempty"`     // the last replicated entry, by group
-	Lossless bool              `json:"lossless,omitempty"` // as in offer
+	Lossless bool              `json:"lossless,omitempty"` // no confirmed message follows the cuts
 }
 
 // predecessors returns the former clusters of the record's site, oldest first. r may be nil.

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Members adds nodes in the cluster's way; *mover.Service implements it.
+// Members adds nodes to the cluster and promotes them. *mover.Service implements it.
 type Members interface {
 	AddMember(ctx context.Context, id uint64, address string, proxy bool) error
 	PromoteMember(ctx context.Context, id uint64) error
@@ -25,7 +25,8 @@ type Members interface {
 const (
 	// firstVoters is the number of nodes that get every group before the planner takes over.
 	firstVoters = 3
-	// arrivalTimeout is how long an added node counts as one of them without being reachable.
+	// arrivalTimeout is how long a newly added node counts towards firstVoters while it is
+	// unreachable.
 	arrivalTimeout = 10 * time.Second
 )
 

@@ -24,7 +24,7 @@ type plan struct {
 	Standby string            `json:"standby"`           // its new cluster id
 	First   uint64            `json:"first"`             // the node that rewinds; the others join it
 	Members map[uint64]string `json:"members"`           // peer addresses by node id
-	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Proxies []uint64          `json:"proxies,omitempty"` // the members that are proxies
 	Balance bool              `json:"balance,omitempty"` // replicas are placed automatically
 	Attempt int               `json:"attempt"`           // counts replaced plans
 }
@@ -46,7 +46,8 @@ type offer struct {
 	Heartbeat *heartbeat `json:"heartbeat,omitempty"`
 	// LateGroups is set if the plan's own cluster sends the offer. It is its number of data groups.
 	LateGroups int `json:"late_groups,omitempty"`
-	// Earlier has the site's former clusters, in such an offer and in a record.
+	// Earlier lists the site's former clusters. It is set in an offer to a late node, and in a saved
+	// record.
 	Earlier []predecessor `json:"earlier,omitempty"`
 }
 
@@ -60,11 +61,11 @@ type reply struct {
 	Willing bool   `json:"willing,omitempty"`
 	Blocked string `json:"blocked,omitempty"`
 	Fenced  bool   `json:"fenced,omitempty"`
-	Applied uint64 `json:"applied,omitempty"` // the sum over the node's replicas
+	Applied uint64 `json:"applied,omitempty"` // the sum of the applied indexes of the node's replicas
 	// Members and Links are the peer and link addresses of the node's cluster.
 	Members map[uint64]string `json:"members,omitempty"`
 	Links   []string          `json:"links,omitempty"`
-	Proxies []uint64          `json:"proxies,omitempty"` // among the members
+	Proxies []uint64          `json:"proxies,omitempty"` // the members that are proxies
 	Balance bool              `json:"balance,omitempty"`
 	// Voters are the voters of every group, if the node is ready. Complete means that no member of
 	// the plan remains to be added.

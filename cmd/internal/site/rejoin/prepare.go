@@ -28,7 +28,8 @@ import (
 const (
 	// formerDir has one directory for each cluster that the node has left.
 	formerDir = datadir.FormerDir
-	// formerKept is how long such a directory stays after its export.
+	// formerKept is how long a former cluster's data is kept after its unreplicated messages were
+	// exported.
 	formerKept = 7 * 24 * time.Hour
 	// exportedFile marks a directory in formerDir whose unreplicated messages are exported. It
 	// lists the groups that were examined.
@@ -51,7 +52,8 @@ var clusterFiles = []string{
 // whose log the node has from the cut on. It calls advanced for each record that it reads.
 type Export func(former *datadir.Dir, cuts map[uint64]uint64, to io.Writer, advanced func()) (examined []uint64, err error)
 
-// preparation is the work between a node's two lives.
+// preparation converts a node's data directory after it has stopped as a former primary, and before
+// it starts as a standby.
 type preparation struct {
 	*record
 	host   platform.Host
@@ -121,7 +123,7 @@ func (p *preparation) run(ctx context.Context) error {
 // useFormer exports from the former primary's data, and rewinds from there on the first node.
 func (p *preparation) useFormer(ctx context.Context, first bool) error {
 	former, err := p.dir.OpenAside(filepath.Join(formerDir, p.Former))
-	removed := errors.Is(err, datadir.ErrNoData) && p.Left != p.Former // since the replaced plan
+	removed := errors.Is(err, datadir.ErrNoData) && p.Left != p.Former // deleted after an earlier plan had exported it
 	switch {
 	case removed && first:
 		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
@@ -207,7 +209,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 		return standby.ExpectSeed(p.dir, p.Primary, p.Plan.Standby)
 	}
 	p.log.Info("rewound to the promotion")
-	if err := p.dir.FS().RemoveAll(p.dir.Path(standby.SeedDir)); err != nil { // of an interrupted try
+	if err := p.dir.FS().RemoveAll(p.dir.Path(standby.SeedDir)); err != nil { // an interrupted attempt may have left files
 		return err
 	}
 	next := p.dir.At(o.To)
@@ -220,7 +222,7 @@ func (p *preparation) seed(ctx context.Context, former *datadir.Dir) error {
 
 // removeFormer removes the old data for which expired returns true, if its export has succeeded.
 func removeFormer(dir *datadir.Dir, log *slog.Logger, expired func(cluster string, exported time.Time) bool) {
-	names, _ := dir.FS().List(dir.Path(formerDir)) // there may be none
+	names, _ := dir.FS().List(dir.Path(formerDir)) // the directory may not exist
 	for _, name := range names {
 		if info, err := dir.FS().Stat(dir.Path(formerDir, name, exportedFile)); err != nil || !expired(name, info.ModTime()) {
 			continue

@@ -52,7 +52,7 @@ type Options struct {
 	RepickAfter time.Duration
 }
 
-// Service is one node's part in rejoins, on either side.
+// Service does one node's share of a rejoin, on the promoted cluster or on the former primary.
 type Service struct {
 	o        Options
 	groups   *groups.Set
@@ -65,7 +65,7 @@ type Service struct {
 	accepted chan struct{}
 	leaving  longlock.Mutex // held while a plan is accepted
 
-	// heartbeat is the newest one about the present plan that drive has not seen.
+	// heartbeat is the newest progress report for the current plan, until drive consumes it.
 	heartbeat atomic.Pointer[heartbeat]
 }
 
@@ -109,8 +109,8 @@ func tlsFiles(c *config.Config) certs.Files {
 	return certs.Files{Cert: c.LinkTLSCert, Key: c.LinkTLSKey, CA: c.LinkTLSCA}
 }
 
-// tokenFile returns the file with the token for the other site. A cluster that has only been a
-// primary has none of its own, and presents the one that it demands.
+// tokenFile returns the file with the token to present to the other site. A cluster that has only
+// been a primary has no such setting, and presents its own fence token.
 func tokenFile(c *config.Config) string { return cmp.Or(c.LinkTokenFile, c.LinkFenceTokenFile) }
 
 // Accepted is closed once this node has accepted a plan. The caller then stops the node and starts
@@ -168,7 +168,7 @@ func (s *Service) linkAddress() string {
 		return ""
 	}
 	if name, _, _ := net.SplitHostPort(s.o.Config.Link); name != "" {
-		host = name // it may resolve to another address after a restart
+		host = name // prefer the host name, whose address may change after a restart
 	}
 	if host == "" || net.ParseIP(host).IsUnspecified() {
 		host, _, _ = net.SplitHostPort(s.groups.Status(groups.System).Addresses[s.groups.Self()])

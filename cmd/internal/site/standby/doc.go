@@ -10,6 +10,6 @@
 // Not guaranteed: that a primary is fenced before a forced promotion serves clients. See
 // link/DESIGN.md.
 //
-// Concurrency: New, Start and Close are called once each, in that order. Everything else may be
-// called from any goroutine.
+// Concurrency: New, Connect, Start and Close are called once each, in that order. Everything else
+// may be called from any goroutine.
 package standby

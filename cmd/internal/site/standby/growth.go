@@ -14,13 +14,13 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// This file has the site's part when replicas move and groups are added.
+// This file keeps replication between clusters correct while replicas move and groups are added.
 
 // guardTimeout is how long a client waits for a new group's guard.
 const guardTimeout = 5 * time.Second
 
-// Enter is groups.Set.Enter, and also waits until the group has the system group's odd guard. A
-// group that is added to a protected cluster would otherwise confirm without the standby.
+// Enter is groups.Set.Enter. While automatic failover is possible, it also waits until the group
+// has the system group's guard, because a new group would otherwise confirm without the standby.
 func (s *Site) Enter(ctx context.Context, group uint64) error {
 	if err := s.groups.Enter(ctx, group); err != nil {
 		return err

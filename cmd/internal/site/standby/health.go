@@ -50,7 +50,7 @@ func (s *Site) addPrimary(l *health.Link) {
 	}
 	for _, n := range s.follow.Sources() {
 		source := health.Source{Address: n.Address, Error: n.Error, Refused: n.Refused}
-		if strings.Contains(n.Error, "still forming") { // every release refuses so, and no setting is at fault
+		if strings.Contains(n.Error, "still forming") { // every release uses this text; it is no configuration error
 			source.Refused = false
 		}
 		if !n.Answered.IsZero() {
@@ -149,7 +149,8 @@ func (s *Site) ConfirmedFences() []string {
 	return slices.Sorted(maps.Keys(s.reports.get().FencesDelivered))
 }
 
-// AdoptFences saves the confirmations that another member has received, unless this node has one.
+// AdoptFences records that the former primary has confirmed its fence to another member, unless
+// this node has a confirmation already.
 func (s *Site) AdoptFences(addresses []string) {
 	if p := s.reports.get(); len(addresses) > 0 && len(p.FencesDelivered) == 0 && p.At != 0 {
 		standbyCluster{s}.FenceTaken(addresses[0])

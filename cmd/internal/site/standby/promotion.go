@@ -101,7 +101,8 @@ func (s *Site) promotedWhole(ctx context.Context, timeout time.Duration) bool {
 		defer cancel()
 	}
 	for _, g := range s.groups.AwaitListed() {
-		for s.groups.Await(ctx, g, func() bool { return Serving(s.groups, g) }) != nil { // or it is not open yet
+		// Await also fails for a group that is not open yet
+		for s.groups.Await(ctx, g, func() bool { return Serving(s.groups, g) }) != nil {
 			if !task.Sleep(ctx, parkInterval) {
 				return false
 			}

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAReportsBoundIsNoLaterThanItWasByEitherClock(t *testing.T) {
+func TestAReportedTimeIsTheEarlierOfWallAndMonotonicClock(t *testing.T) {
 	read := time.Unix(1_000_000, 0)
 	for what, c := range map[string]struct {
 		passed, wall time.Duration // by the monotonic clock, by the wall clock

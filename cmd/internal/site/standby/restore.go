@@ -22,8 +22,8 @@ import (
 const (
 	restoreBytes   = 4 << 20          // bytes of entries in one proposal
 	restoreItems   = 512              // entries in one proposal
-	restorePause   = 2 * time.Second  // before entries that were not applied are proposed again
-	restoreTimeout = 10 * time.Minute // for any step without progress
+	restorePause   = 2 * time.Second  // the time after which entries that were not applied are proposed again
+	restoreTimeout = 10 * time.Minute // how long any step may make no progress
 )
 
 // Past is the content of a backup: snapshots, and the entries after them.
@@ -121,8 +121,8 @@ type replaying struct {
 	undated   map[uint64][]wire.Item
 }
 
-// take proposes an entry. Raft's own entries have no time, so they do not show that a new group
-// existed at the moment of the restore, and wait for an entry that does.
+// take proposes an entry of the backup. Raft's empty entries have no timestamp, and so do not prove
+// that a new group existed at the restore point. They are held back until a dated entry follows.
 func (x *replaying) take(ctx context.Context, group uint64, item wire.Item) error {
 	items := append(x.undated[group], item)
 	if group >= uint64(len(x.set.All())) && len(item.Data) == 0 {

@@ -39,11 +39,11 @@ const RewindDir = "rewind"
 // RewindOptions name the node of a former primary to rewind, and the promoted cluster.
 type RewindOptions struct {
 	Host    platform.Host
-	Dir     *datadir.Dir // of the stopped node
+	Dir     *datadir.Dir // the stopped node's data directory
 	Sources []string     // HOST:LINKPORT of the promoted cluster
-	Token   string       // file
+	Token   string       // the path of the token file
 	TLS     certs.Files
-	Keys    *pairing.Keyring // of a paired node; may be nil
+	Keys    *pairing.Keyring // a paired node's keys; may be nil
 	To      string           // the new data directory; an existing one is removed
 	Logger  *slog.Logger
 }
@@ -51,7 +51,7 @@ type RewindOptions struct {
 // Rewound describes a finished rewind.
 type Rewound struct {
 	LinkBytes int64          `json:"link_bytes"` // received from the promoted cluster
-	Bytes     int64          `json:"bytes"`      // of the state
+	Bytes     int64          `json:"bytes"`      // the size of the rewound state
 	Groups    []RewoundGroup `json:"groups"`
 }
 
@@ -66,8 +66,8 @@ type RewoundGroup struct {
 // ErrNoRewind is wrapped by errors that a retry cannot fix: the node needs an initial snapshot.
 var ErrNoRewind = errors.New("the node cannot be rewound")
 
-// ErrLagged means that the node had not reached the cut when its cluster was lost. Another node
-// had.
+// ErrLagged means that this node's log ends before the last entry that the promoted cluster
+// replicated. Another node of the former primary has that entry.
 var ErrLagged = errors.New("this node was lagging when its cluster was lost")
 
 // Rewind creates in o.To the data directory of a standby's first node, at the position where the
@@ -175,7 +175,7 @@ func (r *rewind) files(ctx context.Context) (files []wire.SeedFile, err error) {
 	}
 }
 
-// attempt is one try of files, without the stores known to be damaged.
+// attempt tries once to write all snapshots, without using the stores that are known to be damaged.
 func (r *rewind) attempt(ctx context.Context) (files []wire.SeedFile, err error) {
 	r.out = Rewound{LinkBytes: r.out.LinkBytes}
 	from, err := r.choose()

@@ -70,7 +70,8 @@ func writeSeed(dir *datadir.Dir, r *Seed) error {
 	return nil
 }
 
-// ExpectSeed makes FetchSeed download the snapshot of one cluster for the standby with an id.
+// ExpectSeed makes the next FetchSeed download an initial snapshot. source is the primary's cluster
+// id, and standby the id of the new cluster.
 func ExpectSeed(dir *datadir.Dir, source, standby string) error {
 	return writeSeed(dir, &Seed{Standby: standby, Source: source})
 }

@@ -93,14 +93,14 @@ type Site struct {
 	health   Health
 
 	source     *source.Server
-	served     atomic.Pointer[map[uint64]source.Log] // see logs
+	served     atomic.Pointer[map[uint64]source.Log] // caches the result of logs
 	switchover *switchover
 	degraded   degradation
 	progress   progress
 	tail       tail
 
 	follow    *link.Link      // nil if no primary is configured
-	conductor *link.Conductor // likewise
+	conductor *link.Conductor // nil if no primary is configured
 	reports   reports
 	parked    atomic.Int64 // clients that wait for a promotion
 	takeover  takeover
@@ -158,7 +158,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 		return err
 	}
 	tasks.Start(append(s.failover.Tasks(), s.gateTask())...)
-	defer s.startPairing(tasks) // once s.follow is set
+	defer s.startPairing(tasks) // deferred, because it needs s.follow
 	if len(s.cfg.LinkSources()) == 0 {
 		return nil
 	}
@@ -191,7 +191,7 @@ func (s *Site) Start(tasks *task.Runner, routes map[string]http.HandlerFunc) err
 		Encrypts:  s.o.Encrypts,
 	})
 	s.groups.OnAdded(func(r *groups.Replica) { s.follow.Add(r.ID, &replica{s.groups, r.ID}) })
-	for _, id := range s.groups.Data() { // any that came in between
+	for _, id := range s.groups.Data() { // includes the groups that were added before the callback was registered
 		s.follow.Add(id, &replica{s.groups, id})
 	}
 	s.conductor = link.NewConductor(standbyCluster{s}, s.follow, s.log)

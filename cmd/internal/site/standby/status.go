@@ -35,7 +35,8 @@ func (s *Site) Link() api.Link {
 	return l
 }
 
-// role returns primary, standby or promoted. A standby is one before it has reached its primary.
+// role returns primary, standby or promoted. A cluster counts as a standby even before it has
+// reached its primary.
 func (s *Site) role() string {
 	if s.groups.IsStandby() {
 		return core.RoleStandby.String()
@@ -108,7 +109,7 @@ func (s *Site) splitBrain() (bool, string) {
 		}
 	}
 	if s.conductor != nil && first.Role == core.RolePromoted && s.groups.Leads(groups.System) && !s.sourceIsFenced() &&
-		!s.failover.Automatic() { // then the former primary cannot confirm
+		!s.failover.Automatic() { // after an automatic failover, the former primary cannot confirm publishes
 		return true, "the former primary has not confirmed that it is fenced"
 	}
 	return false, ""
@@ -183,7 +184,7 @@ func (s *Site) linkSources() []api.LinkSource {
 	}
 	fences := s.conductor.Fences()
 	for _, node := range s.follow.Sources() {
-		if d, told := fences[node.Address]; told { // since the promotion it only receives fences
+		if d, told := fences[node.Address]; told { // since the promotion, only fence requests are sent to this node
 			node.Fenced = d.Fenced
 			node.Error = d.Error
 		}

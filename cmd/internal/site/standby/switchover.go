@@ -126,8 +126,9 @@ func (h *switchover) fencedFor(id string, ids []uint64) error {
 	return nil
 }
 
-// stages returns the groups in the order of a request: the system group, and then the others. They
-// are listed only then, because no group is added once the system group is fenced.
+// stages returns the groups in the order in which a request handles them: the system group, and
+// then the others. Those are listed lazily, because the list is final only once the system group is
+// fenced.
 func (h *switchover) stages() []func() []uint64 {
 	return []func() []uint64{func() []uint64 { return []uint64{groups.System} }, h.s.groups.AwaitListed}
 }
@@ -177,7 +178,7 @@ func (h *switchover) Fence(ctx context.Context, f wire.Fence) (wire.FenceAnswer,
 		cuts[c.Group] = c.Position
 	}
 	for _, g := range h.s.groups.AwaitListed() {
-		if _, known := cuts[g]; !known && h.s.groups.WasAdded(g) { // after the standby's last entry
+		if _, known := cuts[g]; !known && h.s.groups.WasAdded(g) { // the group was added after the standby's last entry
 			cuts[g] = entry.Origin()
 		}
 	}

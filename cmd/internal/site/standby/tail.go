@@ -17,7 +17,7 @@ const tailBytesMax = 4 << 20
 type tail struct {
 	counted   atomic.Bool
 	publishes atomic.Uint64 // a lower bound
-	lossless  atomic.Bool   // none of them was confirmed
+	lossless  atomic.Bool   // no unreplicated message was confirmed
 }
 
 // Lossless reports whether this cluster was promoted with every confirmed message.

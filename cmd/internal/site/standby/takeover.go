@@ -18,11 +18,11 @@ const promotionTimeout = 2 * time.Minute
 
 // takeover is a promotion or switchover that runs in the background. The zero value is idle.
 type takeover struct {
-	work context.Context // of the node
+	work context.Context // ends when the node stops
 
 	mu   sync.Mutex
 	stop context.CancelFunc // nil if none is running
-	err  error              // why the last one failed
+	err  error              // why the last promotion or switchover failed
 }
 
 // begin starts run in the background, unless one is running.
@@ -46,7 +46,7 @@ func (t *takeover) begin(log *slog.Logger, run func(context.Context) error) erro
 	return nil
 }
 
-// end cancels the running one, if any.
+// end cancels the running promotion or switchover, if there is one.
 func (t *takeover) end() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -43,7 +43,7 @@ func (e *etcd) post(ctx context.Context, path, session string, request object) (
 	case err != nil:
 		return result, err
 	case a.status != http.StatusOK:
-		e.session.Store(nil) // it may have expired
+		e.session.Store(nil) // the session token may have expired
 		return result, etcdRefusal(a)
 	case json.Unmarshal(a.body, &result) != nil || result.Header == nil:
 		return result, errMalformed

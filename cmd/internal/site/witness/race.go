@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// A site's part of a race is raceRounds rounds, in each of which racers writers replace one
-// version.
+// To test the store, each site runs raceRounds rounds. In each round, racers concurrent writers try
+// to replace the same version.
 const (
 	racers     = 4
 	raceRounds = 12

@@ -60,7 +60,7 @@ func (s *s3) Get(ctx context.Context) ([]byte, Version, error) {
 }
 
 func (s *s3) Swap(ctx context.Context, version Version, value []byte) error {
-	sum := md5.Sum(value) // a bucket with Object Lock requires it
+	sum := md5.Sum(value) // a bucket with Object Lock requires this checksum
 	header := http.Header{"Content-Md5": {base64.StdEncoding.EncodeToString(sum[:])}, "Content-Type": {"application/json"}}
 	if version == "" {
 		header.Set("If-None-Match", "*")

@@ -35,7 +35,7 @@ func (p Part[T]) String() string {
 	return name
 }
 
-// sites returns the sites that the part fits as the world's target.
+// sites returns the sites to which the part can be applied.
 func (p Part[T]) sites(w *World) (sites []*Site) {
 	defer func() { w.target = nil }()
 	for _, w.target = range w.Sites {
@@ -77,7 +77,7 @@ func (c Catalog) Run(w *World) {
 	c.Faults = append(c.Faults, someOf(w, "faults of a pair", fitting(w, c.PairFaults), 4)...)
 	c.Operations = append(c.Operations, someOf(w, "operations of a pair", fitting(w, c.PairOperations), 2)...)
 	c.Predictions = fitting(w, c.Predictions)
-	for round := range rounds + 1 - len(w.Sites) { // a pair takes longer to recover from each
+	for round := range rounds + 1 - len(w.Sites) { // a pair has one round fewer, because it recovers more slowly
 		c.runRound(w, round*stepsPerRound+1)
 	}
 
@@ -94,7 +94,8 @@ func (c Catalog) Run(w *World) {
 	w.Check(checks...)
 }
 
-// runRound runs the steps from a number on, and waits until the world has recovered by itself.
+// runRound runs one round of faults, whose steps are numbered from first, and waits until the world
+// has recovered by itself.
 func (c Catalog) runRound(w *World, first int) {
 	var faults, operations []func()
 	gap := stepGap
@@ -157,7 +158,7 @@ func beginStep(w *World, number int, random *rand.Rand, parts []Part[Fault]) (en
 	return p.Run(w, random)
 }
 
-// nothing ends a fault that has found nothing to harm, or that leaves no harm behind.
+// nothing is the end function of a fault that needs no repair.
 func nothing() {}
 
 func fitting[T Workload | Fault | Check](w *World, parts []Part[T]) []Part[T] {

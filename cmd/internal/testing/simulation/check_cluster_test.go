@@ -68,7 +68,7 @@ func Settled(w *World) error {
 			return err
 		}
 		for _, p := range status.Problems {
-			relays := func(id string) bool { return strings.Contains(p.Why, "has the problem "+id+".") } // of the other site
+			relays := func(id string) bool { return strings.Contains(p.Why, "has the problem "+id+".") } // the other site's problem
 			if !slices.Contains(explained, p.ID) && !slices.ContainsFunc(explained, relays) {
 				return fmt.Errorf("%s reports the problem %s: %s. %s", n.Name, p.ID, p.What, p.Why)
 			}

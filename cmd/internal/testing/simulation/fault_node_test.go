@@ -17,7 +17,8 @@ func soundNodes(w *World) []*Node {
 	return slices.DeleteFunc(slices.Clone(w.Target().Nodes), func(n *Node) bool { return !n.sound() })
 }
 
-// harmNode harms a sound node, if there is one. Half of the time that is the leader of some group.
+// harmNode applies a fault to a running node with a working disk, if there is one. Half of the time
+// it chooses the leader of some group.
 func harmNode(w *World, random *rand.Rand, harm func(*Node) (end func())) (end func()) {
 	nodes := soundNodes(w)
 	if len(nodes) == 0 {
@@ -42,7 +43,7 @@ func endProcess(w *World, random *rand.Rand, how func(*Node)) (end func()) {
 	})
 }
 
-// StopNode is the fault in which a node is stopped in good order, whether or not it may stop.
+// StopNode is the fault in which a node is shut down gracefully, even if that costs a quorum.
 func StopNode(w *World, random *rand.Rand) (end func()) { return endProcess(w, random, (*Node).Stop) }
 
 // KillNode is the fault in which a node's process is killed.
@@ -88,7 +89,7 @@ func (n *Node) fillDisk() (end func()) {
 		w.Eventf("the disk of %s has room again", n.Name)
 		n.disk.FailWith(nil)
 		n.diskFull.Store(false)
-		if n.Running() && n.process.abandoned.Load() && !n.leaving.Load() { // as its supervisor would
+		if n.Running() && n.process.abandoned.Load() && !n.leaving.Load() { // restart a process that has exited, as a supervisor would
 			n.Kill()
 			n.Start()
 		}

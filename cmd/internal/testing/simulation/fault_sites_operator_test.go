@@ -22,7 +22,7 @@ func changeRoles(w *World, begin func(primary *Site) (end func())) (end func()) 
 	if err != nil {
 		return nothing
 	}
-	w.target = w.Sites[0] // which keeps the mark for both
+	w.target = w.Sites[0] // the first site records the operations on the whole pair
 	return alone(w, "roles", func(*Site) func() { return begin(primary.Site) })
 }
 
@@ -79,7 +79,7 @@ func MissSwitchover(w *World, random *rand.Rand) (end func()) {
 	return inTurn(start, SwitchOver(w, random))
 }
 
-// InterruptRejoin is SwitchOver, and the end of a node that has just begun its rejoin.
+// InterruptRejoin is SwitchOver, followed by the failure of a node that has just begun its rejoin.
 func InterruptRejoin(w *World, random *rand.Rand) (end func()) {
 	return changeRoles(w, func(former *Site) func() {
 		switchover := operate(w, random, "switch over and rejoin", slices.Clone(former.Other().Nodes),

@@ -19,7 +19,7 @@ const (
 	statusDelay = 10 * time.Second
 	// takeoverTime is the time within which a protected pair's standby serves, with a fast witness.
 	takeoverTime = 6 * time.Second
-	// quorumTakeoverTime is that time if the primary has lost only a quorum.
+	// quorumTakeoverTime replaces takeoverTime if the primary has lost only a quorum.
 	quorumTakeoverTime = takeoverTime + 7*time.Second
 )
 
@@ -29,7 +29,8 @@ func LosePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, func(primary *Site) func() { return primary.lose(random) })
 }
 
-// FadePrimaryThatIsProtected is the same after the standby's nodes have lost the primary in turn.
+// FadePrimaryThatIsProtected is LosePrimaryThatIsProtected, but the standby's nodes first lose
+// contact with the primary one by one.
 func FadePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, func(primary *Site) func() {
 		if w.sitesConnected() && w.hasQuorum(nil, primary.Other().views()) {
@@ -39,12 +40,14 @@ func FadePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// IsolatePrimaryThatIsProtected is the same with a primary that keeps its clients.
+// IsolatePrimaryThatIsProtected is LosePrimaryThatIsProtected with a primary that is cut off, but
+// keeps its clients.
 func IsolatePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, (*Site).isolate)
 }
 
-// LoseQuorumThatIsProtected is the same with a primary that loses only the quorum of one group.
+// LoseQuorumThatIsProtected is LosePrimaryThatIsProtected with a primary that loses only the quorum
+// of one group.
 func LoseQuorumThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, quorumTakeoverTime, func(primary *Site) func() {
 		voters := Pick(random, Pick(random, primary.views()).groups).Voters
@@ -157,8 +160,8 @@ func (n *Node) saysProtected() bool {
 	return true
 }
 
-// AwaitTakeover fails the run unless a node of a standby accepts clients within takeoverTime, and
-// the time of the four requests that a failover may have to wait for.
+// AwaitTakeover fails the run unless a node of a standby accepts clients within takeoverTime, plus
+// the time for four requests to the witness.
 func (w *World) AwaitTakeover(standby *Site) { w.awaitTakeoverWithin(standby, takeoverTime) }
 
 func (w *World) awaitTakeoverWithin(standby *Site, limit time.Duration) {
@@ -200,7 +203,7 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// loss is a time whose confirms a promotion has declared as possibly missing.
+// loss is a period whose confirmed messages a promotion has reported as possibly lost.
 type loss struct{ from, until time.Time }
 
 // lossCanBeChecked reports whether the pair replicates asynchronously, and each workload has plain

@@ -18,7 +18,7 @@ func (s *Site) lose(random *rand.Rand) (end func()) {
 	for _, n := range nodes {
 		how(n)
 	}
-	// A node with a bad disk belongs to that fault, so it only loses its network.
+	// A node with a bad disk is restarted by the disk fault, so here it only loses its network.
 	heal := s.world.Network.Partition(Names(s.Running()), append(Names(s.world.Nodes()), WitnessName, "clients"))
 	return func() {
 		heal()
@@ -28,8 +28,8 @@ func (s *Site) lose(random *rand.Rand) (end func()) {
 	}
 }
 
-// fade cuts the site off from one node of the other after another, so that the groups there are
-// left at different points of its history. It returns the function that heals the cuts.
+// fade disconnects the other site's nodes from this site one by one, so that their groups stop
+// replicating at different moments. It returns the function that reconnects them.
 func (s *Site) fade(random *rand.Rand) (heal func()) {
 	var heals []func()
 	others := Names(s.Other().Nodes)

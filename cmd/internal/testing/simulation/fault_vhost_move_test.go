@@ -49,8 +49,8 @@ func SlowlyMoveVhost(w *World, random *rand.Rand) (end func()) {
 	return inTurn(Pick(random, []Fault{KillNode, PowerOffNode, IsolateNode, LoseSite}[:2+len(w.Sites)])(w, random), end)
 }
 
-// vhostMovesEnded is the check that requires no vhost to be moving, and no move to have failed but
-// for a group's quorum or the standby.
+// vhostMovesEnded is the check that no vhost is still moving, and that a move has failed only if a
+// group had no quorum or the standby was unavailable.
 func vhostMovesEnded(w *World) error {
 	var vhosts []api.Vhost
 	err := w.Operator.Get(primaryNodes(w)[0], "/api/vhosts", &vhosts)

@@ -18,7 +18,7 @@ const witnessPath = "/simulation"
 // Witness is a Consul store that can fail. Each field counts the faults that are under way.
 type Witness struct {
 	down, readOnly, mute atomic.Int64
-	delay                atomic.Int64 // of each request and of each answer, as a time.Duration
+	delay                atomic.Int64 // the time.Duration by which each request and each response is delayed
 
 	world *World
 	store *witness.Memory

@@ -13,21 +13,21 @@ import (
 
 // Node is a machine with a disk, on which one Understudy process runs at a time.
 type Node struct {
-	Name   string // also on the network
+	Name   string // also the host name on the simulated network
 	Site   *Site
-	Config config.Config // of the next start
-	Export rejoin.Export // likewise; may be nil
+	Config config.Config // the settings for the next start
+	Export rejoin.Export // used from the next start on; may be nil
 
 	world   *World
 	disk    *pagecache.Disk
 	boots   int
 	process *process // nil while the node is down
 
-	clockOffset atomic.Int64 // of the wall clock, as a time.Duration
+	clockOffset atomic.Int64 // the time.Duration by which the wall clock is wrong
 	diskFull    atomic.Bool
-	diskFails   atomic.Bool // so the process may exit
+	diskFails   atomic.Bool // syncs fail, so the process may exit
 	leaving     atomic.Bool // an operator is removing the node, so the process may exit
-	rebooted    bool        // since every node was last ready
+	rebooted    bool        // the node has rebooted since all nodes were last ready
 }
 
 func newNode(s *Site, name string) *Node {
@@ -91,8 +91,8 @@ func (n *Node) PowerOff() {
 	n.reboot(50)
 }
 
-// reboot takes the disk from the abandoned process. That process has lost its network already, so
-// every promise that left it was made before the copy.
+// reboot replaces the disk by a copy that the abandoned process cannot change. That process is
+// already disconnected, so it sent all its acknowledgements before the copy was made.
 func (n *Node) reboot(unsyncedPercent int) {
 	n.boots++
 	n.rebooted = true

@@ -28,8 +28,8 @@ type process struct {
 	host      *simnet.Host
 	terminate context.CancelFunc
 	ended     chan struct{}
-	abandoned atomic.Bool                    // it has crashed, and its goroutines are only being ended
-	lastDisk  atomic.Pointer[pagecache.Disk] // a copy from the moment at which it exited by itself
+	abandoned atomic.Bool                    // the process has crashed, and its goroutines are being shut down
+	lastDisk  atomic.Pointer[pagecache.Disk] // a copy of the disk from the moment of a fatal error
 }
 
 func startProcess(n *Node) *process {
@@ -143,7 +143,7 @@ func (p *process) Write(line []byte) (int, error) {
 	}
 	text := strings.TrimSpace(string(line))
 	p.world.journal.log(time.Since(p.world.began), p.node.Name, text)
-	if strings.Contains(text, `error="panic: `) { // the node contains panics, and continues
+	if strings.Contains(text, `error="panic: `) { // the node recovers from panics, so only its log shows them
 		p.failf("has panicked: %s", text)
 	}
 	return len(line), nil

@@ -78,7 +78,8 @@ func (w *World) hasQuorum(clients Clients, views []view) bool {
 	return len(w.quorums(clients, views)) > 0
 }
 
-// quorums returns every such set of nodes. Nil clients need all groups.
+// quorums returns every set of nodes that all reach each other, and are a majority in each group
+// that the clients need. Nil clients need all groups.
 func (w *World) quorums(clients Clients, views []view) (all [][]view) {
 	for subset := 1; subset < 1<<len(views); subset++ {
 		var members []view

@@ -75,7 +75,7 @@ func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (s
 	defer watchClock(j, &seconds)()
 	defer emptyPools()
 	defer func() {
-		if deadlock := recover(); deadlock != nil && !onlyFailedFilesAreLeft(j) { // of synctest.Test
+		if deadlock := recover(); deadlock != nil && !onlyFailedFilesAreLeft(j) { // synctest.Test panics if goroutines are left
 			t.Errorf("%v:\n\n%s", deadlock, bubbleStacks())
 		}
 		if t.Failed() || *logsFlag {

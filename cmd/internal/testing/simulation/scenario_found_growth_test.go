@@ -71,7 +71,7 @@ func TestAFragmentIsRepairedAfterTheOthersHaveForgottenAChange(t *testing.T) {
 	type fields = map[string]any
 	changes := []struct {
 		command
-		routes bool // afterwards, from amq.direct to the queue
+		routes bool // whether amq.direct routes to the queue after the change
 	}{
 		{request(http.MethodPut, "/api/exchanges/wide/x", fields{"type": "fanout"}), false},
 		{request(http.MethodPut, "/api/queues/wide/q", fields{"durable": true}), false},

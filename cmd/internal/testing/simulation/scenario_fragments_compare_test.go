@@ -130,7 +130,7 @@ func (p *queueProgram) read(c scriptedClient, queue string) string {
 		texts = append(texts, describeDelivery(d))
 	}
 	p.Must("close the channel", ch.Close())
-	time.Sleep(200 * time.Millisecond) // for the dead letters
+	time.Sleep(200 * time.Millisecond) // lets the dead letters arrive
 	slices.Sort(texts)
 	return fmt.Sprintln(outcome, "of", queue, texts)
 }

@@ -16,7 +16,7 @@ import (
 
 const (
 	jobFragments = 4
-	jobsName     = "jobs" // of the vhost and its queue
+	jobsName     = "jobs" // the name of the vhost and of its queue
 	pulledMetric = "understudy_pulled_messages_total"
 )
 
@@ -49,7 +49,8 @@ func (q *jobQueue) addClient() scriptedClient {
 	return c
 }
 
-// publish has each publisher send messages, one after the other. The result waits for the confirms.
+// publish makes each publisher send messages sequentially. The returned function waits for the
+// confirms.
 func (q *jobQueue) publish(each int) (await func()) {
 	var publishing sync.WaitGroup
 	for i, record := range q.history.Producers {
@@ -94,7 +95,7 @@ func (q *jobQueue) consume(prefetch int) {
 				ID: id, Malformed: !ok, Queue: jobsName, Sum: checker.Sum(d.Body), Redelivered: d.Redelivered, At: q.history.Now(),
 			})
 			record.Ack()
-			_ = d.Ack(false) // after a failure the queue does not become empty
+			_ = d.Ack(false) // a failed ack shows later, as a queue that is not empty
 		}
 	})
 }

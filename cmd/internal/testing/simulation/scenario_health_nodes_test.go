@@ -20,7 +20,8 @@ func (p linkedSites) withoutNode(lost *Node) shownBy {
 	return p.relayed(lost.Site, peers, says).except(lost, itself)
 }
 
-// showsDeadAndSilent loses a node twice: with resets, and without a response.
+// showsDeadAndSilent checks the reported status after two failures of a node: one that resets its
+// connections, and one that leaves them unanswered.
 func (p linkedSites) showsDeadAndSilent(choose func() *Node) {
 	for _, lose := range []func(*Node){(*Node).Kill, (*Node).PowerOff} {
 		n := choose()
@@ -52,7 +53,7 @@ func TestBothSitesShowALostNodeAndALostQuorum(t *testing.T) {
 func TestBothSitesShowALostLearner(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p := addLinkedSites(w, oneOrThree(w), 1, 1).startHealthy()
-		p.primary.contact().mustSubmit(http.MethodPut, "/api/cluster/balance", `{"on":false}`) // so that it gets no vote
+		p.primary.contact().mustSubmit(http.MethodPut, "/api/cluster/balance", `{"on":false}`) // keeps the new node a learner
 		p.primary.contact().mustSubmit(http.MethodPut, "/api/global-parameters/accepted-warnings",
 			`{"value":["port-without-tls","node-not-promoted"]}`)
 		learner := p.primary.AddJoiner()

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/checker"
 )
 
-// defaultMovePath is that of the default vhost, which begins in group 1.
+// defaultMovePath is the API path for moving the default vhost, which begins in group 1.
 var defaultMovePath = vhostMovePath("%2F")
 
 const (

@@ -27,13 +27,13 @@ type Site struct {
 
 	world         *World
 	lastID        int
-	reboots       []time.Time  // of any node
-	keyFile       string       // of all nodes; empty without encryption
-	keys          []atrest.Key // in keyFile
+	reboots       []time.Time  // the times at which any node rebooted
+	keyFile       string       // the key file that all nodes share; empty without encryption
+	keys          []atrest.Key // the keys in keyFile
 	founders      int          // the number of nodes that formed the cluster
 	hadWrongClock bool
 	rejoins       chan *Node // a waiting receiver gets the next node that restarts for a rejoin
-	vhosts        []string   // of workloads
+	vhosts        []string   // the vhosts that workloads have created
 	rules         map[string]placementRule
 	busy          map[string]bool // the kinds of operation that are under way
 }

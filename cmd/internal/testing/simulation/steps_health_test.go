@@ -15,13 +15,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// statusBound is the time within which every surface of every node must show a change.
+// statusBound is the time within which the status, health routes and metrics of every node must
+// show a change.
 const statusBound = 15 * time.Second
 
 // shown is the state that a node must report. The zero value is a healthy node.
 type shown struct {
-	problem string  // the only one
-	says    string  // in its text or its remedy
+	problem string  // the id of the only problem that the node may report
+	says    string  // a text that the problem's description or remedy must contain
 	alert   string  // the rule that selects the problem, without the prefix Understudy
 	down    []*Node // the members that are not running, and serve no clients
 	anyDown bool    // down cannot be predicted
@@ -43,7 +44,8 @@ func (p linkedSites) bySite(primary, standby shown) shownBy {
 	}
 }
 
-// relayed expects a state of one site, and of the other site that it reports a text about it.
+// relayed expects the state own at the site s, and expects the other site to report that problem
+// with the text says.
 func (p linkedSites) relayed(s *Site, own shown, says string) shownBy {
 	if s == p.standby {
 		return p.bySite(shown{problem: api.ProblemStandbyUnhealthy, says: says, alert: "OtherSiteUnhealthy"}, own)
@@ -63,7 +65,7 @@ func (expect shownBy) except(odd *Node, state shown) shownBy {
 
 func memberName(n *Node) string { return fmt.Sprint("understudy@", n.Config.NodeID) }
 
-// acceptPlainPorts ends the warning that every simulated site has.
+// acceptPlainPorts suppresses the warning about ports without TLS, which every simulated site has.
 func (s *Site) acceptPlainPorts() {
 	s.contact().awaitSubmit(http.MethodPut, "/api/global-parameters/accepted-warnings", `{"value":["port-without-tls"]}`)
 }
@@ -86,12 +88,13 @@ func (w *World) showsUntil(expect shownBy, repair func()) {
 	w.awaitShown(allWell)
 }
 
-// awaitShown requires all surfaces of all running nodes to show a state within statusBound.
+// awaitShown requires the status, health routes and metrics of all running nodes to show a state
+// within statusBound.
 func (w *World) awaitShown(expect shownBy) {
 	w.t.Helper()
 	began := time.Now()
 	nodes := slices.DeleteFunc(w.Nodes(), func(n *Node) bool { return !n.Running() })
-	onEach := func(check func(i int, n *Node) error) error { // at once, because each may wait for a silent peer
+	onEach := func(check func(i int, n *Node) error) error { // concurrently, because each node may wait for an unresponsive peer
 		failures := make([]error, len(nodes))
 		var checking sync.WaitGroup
 		for i, n := range nodes {
@@ -185,7 +188,8 @@ func (want shown) inAlertRule() error {
 	return nil
 }
 
-// withoutSwitchover returns a repair before which the standby must promise no switchover.
+// withoutSwitchover returns a function that checks that the standby does not offer a switchover,
+// and then calls repair.
 func (p linkedSites) withoutSwitchover(repair func()) func() {
 	return func() {
 		for _, n := range p.standby.Running() {

@@ -135,7 +135,7 @@ func (r *resumed) dial(ctx context.Context, random *rand.Rand, nodes []*Node) *r
 	w.Must("open a session", err)
 	w.Cleanup(func() {
 		disconnect()
-		_ = s.Close(life) // it reports that it was not in good order
+		_ = s.Close(life) // the error only reports that the close was not graceful
 	})
 	return s
 }

@@ -93,8 +93,8 @@ func (s *streamed) Finish() {
 // streamReader reads a stream from its start, over any number of connections.
 type streamReader struct {
 	seen  []checker.Delivery // by offset
-	count atomic.Int64       // of seen
-	next  int64              // offset
+	count atomic.Int64       // the length of seen
+	next  int64              // the next offset to read
 }
 
 // read continues at a node until the reader has total messages. Otherwise it returns the reason.

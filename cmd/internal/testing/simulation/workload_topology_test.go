@@ -19,7 +19,7 @@ const turnTimeout = 10 * time.Second
 type redeclared struct {
 	world   *World
 	vhost   api.Vhost
-	turns   atomic.Int64 // that were completed
+	turns   atomic.Int64 // the number of completed turns
 	failure atomic.Pointer[error]
 	stop    func()
 }
@@ -34,7 +34,7 @@ func ChangingTopology(w *World) Clients {
 	r.stop = runUntilStopped(w, func(ctx context.Context) {
 		for turn := 0; ctx.Err() == nil; turn++ {
 			first, second := urls[turn%len(urls)], Pick(random, urls)
-			if random.IntN(2) == 0 { // few nodes may be left that serve
+			if random.IntN(2) == 0 { // during faults, a second serving node may be hard to find
 				second = first
 			}
 			if err := r.takeTurn(ctx, fmt.Sprint("turn-", turn), first, second); err != nil {

@@ -89,8 +89,8 @@ func DeadLettersAndTransactions(w *World) Clients {
 	return startTrafficIn(w, addVhost(w, "atomic", placementRule{}, api.NewVhost{}), o)
 }
 
-// applyLimitsOfVhost takes out of the history the promises that docs/guarantees.md does not make
-// for the vhost's class or for fragments, and the losses that a promotion has declared.
+// applyLimitsOfVhost exempts the history from the guarantees that docs/guarantees.md does not give
+// for the vhost's class or for fragments, and excuses the losses that a promotion has reported.
 func (t *Traffic) applyLimitsOfVhost() {
 	if t.vhost.Fragments > 0 && len(t.History.Consumers) > 1 { // a consumer may have changed its fragment
 		t.History.WaiveOrder("consumed")

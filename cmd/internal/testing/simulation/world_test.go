@@ -46,12 +46,12 @@ type World struct {
 	began      time.Time
 	journal    *journal
 	authority  *certstest.Authority // nil until a certificate is needed
-	workloads  []Clients            // of Everything
+	workloads  []Clients            // the running workloads of a Catalog
 	successors sync.Map             // from the AMQP address of a replaced node to that of the new one
 	target     *Site                // see Target
 	switching  atomic.Bool          // a switchover has begun, and is not known to have ended
 	losses     []loss
-	vhostsMove bool // so clients may need any group
+	vhostsMove bool // vhosts may move, so clients may need any group
 	cleanups   []func()
 	running    sync.WaitGroup // servers and processes, including those that have crashed
 }
@@ -150,7 +150,7 @@ func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
 func (w *World) close() {
 	w.Eventf("the run ends")
 	if w.t.Failed() {
-		w.Clients.Crash() // they may wait for ever for a reply
+		w.Clients.Crash() // clients might otherwise wait forever for a reply
 	}
 	for _, f := range slices.Backward(w.cleanups) {
 		f()

@@ -122,7 +122,8 @@ func (a *api) addType(o *types.TypeName) {
 	a.addMethods(name, t)
 }
 
-// methodNames closes an interface that other packages can implement: a new method changes its line.
+// methodNames lists the methods of an interface that other packages can implement, so that adding a
+// method counts as an incompatible change.
 func methodNames(i *types.Interface) string {
 	var names []string
 	for m := range i.Methods() {

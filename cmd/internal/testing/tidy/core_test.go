@@ -45,8 +45,8 @@ var viewedKinds = []string{"EffectAttached", "EffectNode", "EffectReading"}
 // reusedFields are the fields of core.Effect that mean something else in those kinds.
 var reusedFields = []string{"Request", "Incarnation", "Tag", "Number", "Record", "Count", "Messages", "Name"}
 
-// A handler of such an effect is a case or an if that names the kind, or a function that calls a
-// view.
+// The test finds the code that handles an effect of viewedKinds: a case or an if that names the
+// kind, or a function that calls the effect's view.
 func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 	var dirs []string
 	for _, f := range allSources(t) {
@@ -63,7 +63,7 @@ func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 			}
 		}
 		for _, file := range p.Syntax {
-			forbid(file, "Incarnation") // only those kinds have it
+			forbid(file, "Incarnation") // only effects of viewedKinds use this field
 			ast.Inspect(file, func(n ast.Node) bool {
 				switch n := n.(type) {
 				case *ast.CaseClause:

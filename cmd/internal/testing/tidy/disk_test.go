@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// pastVFS are the folders whose code, tests apart, changes files by package os, where no test can
-// take the power away, and why that is well.
+// pastVFS lists the directories whose non-test code may change files through package os, where no
+// test can simulate a power failure. Each has its reason.
 var pastVFS = map[string]string{
 	"amqp/v091/wire/internal/gen":  "a generator: what it writes is committed",
 	"cmd/golden":                   "tests",
@@ -29,8 +29,8 @@ var pastVFS = map[string]string{
 	"link/simtest":                 "tests",
 }
 
-// plain are the folders whose code renames, or syncs a folder, without replication/durable, and
-// why.
+// plain lists the directories whose code may rename a file or sync a directory without
+// replication/durable. Each has its reason.
 var plain = map[string]string{
 	"replication/durable":         "it is the place for it",
 	"core/store":                  "it only syncs the folder that Pebble writes in",
@@ -42,13 +42,13 @@ var plain = map[string]string{
 	"interop/internal/encrypted":  "tests replace a key file",
 }
 
-// writes are package os's functions that change files or their names, but for Rename.
+// writes lists the functions of package os that change files or their names, except Rename.
 var writes = map[string]bool{
 	"WriteFile": true, "Create": true, "CreateTemp": true, "OpenFile": true, "Mkdir": true, "MkdirAll": true, "MkdirTemp": true,
 	"Remove": true, "RemoveAll": true, "Link": true, "Symlink": true, "Truncate": true, "Chmod": true,
 }
 
-func TestFilesAreChangedWhereAPowerCutCanBeTried(t *testing.T) {
+func TestFilesAreChangedOnlyThroughTheVirtualFileSystem(t *testing.T) {
 	for _, f := range allSources(t) {
 		if f.test {
 			continue
@@ -68,7 +68,7 @@ func TestFilesAreChangedWhereAPowerCutCanBeTried(t *testing.T) {
 	}
 }
 
-// selected is what a selector names: of a package or a variable pkg, of anything else "".
+// selected splits a selector expression pkg.name. pkg is "" unless the left side is an identifier.
 func selected(n ast.Node) (pkg, name string) {
 	s, ok := n.(*ast.SelectorExpr)
 	if !ok {

@@ -1,6 +1,5 @@
 // Package tidy contains the tests of the repository's own rules: allowed imports, the purity of
-// core, package contracts, names and wording, and references in documents. Its only other code is
-// the test runner in runtests.
+// core, package contracts, names and wording, and references in documents.
 //
 // Guarantees: a broken rule fails a test that names the file, the line and the rule.
 //

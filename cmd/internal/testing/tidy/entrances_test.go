@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
-// notEntrances are marks that need no row in the permission table, each with the reason.
+// notEntrances lists code that looks like a way into the broker, but needs no row in the permission
+// table. Each entry has its reason.
 var notEntrances = map[string]string{
 	"attach in cmd/internal/node/rehearsal": "a drill resumes stored sessions in a copy that no client reaches",
 	"login.Service.Authenticate":            "the other methods call it",
@@ -49,8 +50,8 @@ func TestEveryEntranceAndLoginMethodIsListed(t *testing.T) {
 	}
 }
 
-// entranceMarks returns the marks of entrances and login methods that a node of the syntax tree
-// has.
+// entranceMarks returns a label for each way into the broker, and each login method, that a syntax
+// node indicates.
 func entranceMarks(dir string, n ast.Node) (marks []string) {
 	switch n := n.(type) {
 	case *ast.CompositeLit:
@@ -104,8 +105,8 @@ func isOwn(literal *ast.CompositeLit) bool {
 	})
 }
 
-// A function that gets the state machine runs while the group waits. A loop over all portions of a
-// listing would defeat the portions.
+// A group applies no entries while a callback reads its state machine. So a callback must read one
+// portion of a listing, and not loop over all of them.
 func TestNoViewReadsAllPortionsOfAListing(t *testing.T) {
 	for _, f := range allSources(t) {
 		// A rehearsal reads a copy that no client waits for.

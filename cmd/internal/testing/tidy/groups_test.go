@@ -43,7 +43,8 @@ func TestOnlyPackageGroupsLooksUpAGroup(t *testing.T) {
 	}
 }
 
-// readsTheState matches reads of a replica's machine that do not check that it is still there.
+// readsTheState matches reads of a state machine that do not check that this node still has the
+// replica.
 var readsTheState = regexp.MustCompile(`\.State\.(View|TryView)$`)
 
 // mayReadTheState lists the exceptions, each with its reason.
@@ -51,7 +52,8 @@ var mayReadTheState = map[string]string{
 	"n.groups.System().State.View": "every node has a replica of the system group",
 }
 
-// The machine of a remote group is empty, and a replica may leave at any time.
+// The state machine of a group without a local replica is empty, and a replica may be moved away at
+// any time.
 func TestOnlyPackageGroupsReadsTheMachineOfAReplica(t *testing.T) {
 	find := func(f *ast.File) (found []*ast.SelectorExpr) {
 		for n := range ast.Preorder(f) {

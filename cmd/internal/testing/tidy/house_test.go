@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// topFolders and topFiles are all that the root holds, beside dot-folders and what git ignores.
+// topFolders and topFiles list everything that the repository's root may contain, apart from hidden
+// directories and ignored files.
 var (
 	topFolders = []string{"amqp", "cmd", "core", "deploy", "docs", "internal", "interop", "link", "replication", "session"}
 	topFiles   = []string{"go.mod", "go.sum", "Makefile", "README.md", "LICENSE", ".gitignore"}
@@ -44,7 +45,7 @@ func TestTheRootHoldsItsFoldersAndNoOthers(t *testing.T) {
 	}
 }
 
-// sections are what a package's doc.go says, in this order.
+// sections are the headings that every doc.go must have, in this order.
 var sections = []string{"Guarantees:", "Not guaranteed:", "Concurrency:"}
 
 func TestEveryPackageSaysItsContract(t *testing.T) {
@@ -165,8 +166,8 @@ func TestNothingIsLeftForLaterOrSkipped(t *testing.T) {
 	})
 }
 
-// eachText visits the Go and Markdown files of the tree but for this package's own, which name what
-// they look for.
+// eachText visits the repository's Go and Markdown files. It skips this package, whose files
+// contain the texts that the tests search for.
 func eachText(t *testing.T, visit func(path, text string)) {
 	t.Helper()
 	root := os.DirFS(rootDir)

@@ -7,11 +7,12 @@ import (
 	"testing"
 )
 
-// layer says which packages of ours a folder's packages may import, and why. The first row that
-// fits a package counts; a package may always import what lies below its own row's folder.
+// layer lists which of this module's packages a directory may import, with the reason. The first
+// row that matches a package applies. Imports from within the row's own directory are always
+// allowed.
 type layer struct {
 	folder string
-	may    []string // folders, each with all below it
+	may    []string // directories, including their subdirectories
 	reason string
 }
 
@@ -32,10 +33,11 @@ var layers = []layer{
 // useInternal are the layers that run goroutines, and may import the root's internal packages.
 var useInternal = []string{"replication", "session", "amqp", "link", "cmd"}
 
-// forTests are what tests of any layer may import, and all of interop is tests.
+// forTests lists the helpers that the tests of any layer may import. All of interop counts as
+// tests.
 var forTests = []string{"cmd/golden", "cmd/loopback", "cmd/pagecache", "cmd/powercut", "cmd/spans"}
 
-// exceptions are imports beyond a row, each with its reason.
+// exceptions are the allowed imports that the table of layers would forbid, each with its reason.
 var exceptions = map[[2]string]string{
 	{"interop/faults/sessions", "session/resume"}: "it is a client library, made for applications",
 	{"interop/faults/sessions",
@@ -73,7 +75,8 @@ func TestImportsPointDownwards(t *testing.T) {
 	}
 }
 
-// behind says which libraries one package alone may import, so that nobody else has to know them.
+// behind maps a library to the only packages that may import it, so that no other code depends on
+// it.
 var behind = map[string][]string{
 	"go.opentelemetry.io/otel":  {"cmd/internal/monitor/tracing"},
 	"go.opentelemetry.io/proto": {"cmd/spans", "cmd/internal/monitor/tracing"},
@@ -92,7 +95,7 @@ func TestSomeLibrariesAreBehindOnePackage(t *testing.T) {
 	}
 }
 
-func TestTheShippedBinaryCannotLoseItsPower(t *testing.T) {
+func TestTheShippedBinaryImportsNoPowerCutSimulation(t *testing.T) {
 	for _, f := range allSources(t) {
 		if f.test || within(f.dir, "interop") || strings.HasPrefix(f.text, "//go:build powercut\n") {
 			continue
@@ -118,8 +121,8 @@ func TestEveryLayerHasAReason(t *testing.T) {
 	}
 }
 
-// The table is not toothless: imports that point upwards are found.
-func TestLayersRefuseWhatPointsUpwards(t *testing.T) {
+// This tests the layer check itself: it must detect imports from a lower layer to a higher one.
+func TestTheLayerCheckDetectsUpwardImports(t *testing.T) {
 	for _, c := range []struct {
 		dir, imported string
 		want          bool

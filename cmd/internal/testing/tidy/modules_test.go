@@ -56,7 +56,7 @@ func usedModules(t *testing.T) map[string]bool {
 		}
 		tools = append(tools, mod.Tool...)
 	}
-	slices.SortFunc(modules, func(a, b string) int { return len(b) - len(a) }) // the longest that fits is the one
+	slices.SortFunc(modules, func(a, b string) int { return len(b) - len(a) }) // an import belongs to the longest matching module path
 	used := map[string]bool{}
 	note := func(path string) {
 		if i := slices.IndexFunc(modules, func(m string) bool { return within(path, m) }); i >= 0 {

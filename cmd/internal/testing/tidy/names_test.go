@@ -55,7 +55,7 @@ func TestNamesUseTheFieldsWords(t *testing.T) {
 			case *ast.SelectorExpr: // the selected name is checked at its declaration
 				ast.Inspect(n.X, visit)
 				return false
-			case *ast.KeyValueExpr: // and so is a field's
+			case *ast.KeyValueExpr: // a field's name is checked at its declaration
 				ast.Inspect(n.Value, visit)
 				return false
 			case *ast.Ident:

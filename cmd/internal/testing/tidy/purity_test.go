@@ -12,12 +12,13 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-// impure are imports that would let the machine depend on anything but its entries.
+// impure lists the imports that would let the state machine depend on anything but its log entries.
 var impure = []string{
 	"context", "crypto/rand", "io/fs", "log", "maps", "math/rand", "net", "os", "runtime", "sync", "syscall", "time", "unsafe",
 }
 
-// pure says whether a folder's code must be pure: all of core but the part with a disk.
+// pure reports whether a directory's code must be pure, which applies to core except for its disk
+// storage.
 func pure(dir string) bool {
 	return within(dir, "core") && !within(dir, "core/store") && !within(dir, "core/coretest")
 }
@@ -79,7 +80,7 @@ func TestCoreNeverIteratesAMap(t *testing.T) {
 	}
 }
 
-// The rule is not toothless: with one more file in core it finds what is in it.
+// This tests the check itself: it must detect a map iteration in a file that is added to core.
 func TestAnIterationOfAMapIsFound(t *testing.T) {
 	path, err := filepath.Abs(filepath.Join(rootDir, "core/message/bad.go"))
 	if err != nil {
@@ -132,7 +133,7 @@ func typed(t *testing.T, overlay map[string][]byte, patterns ...string) []*packa
 	loaded, err := packages.Load(&packages.Config{
 		Dir:     rootDir,
 		Overlay: overlay,
-		Mode:    packages.LoadSyntax, // what they import comes as the compiler's export data
+		Mode:    packages.LoadSyntax, // dependencies are loaded from the compiler's export data
 	}, patterns...)
 	if err != nil {
 		t.Fatal(err)

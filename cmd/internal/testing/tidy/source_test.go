@@ -17,7 +17,7 @@ const modulePath = "github.com/understudy-mq/understudy"
 // file is one Go file of the tree.
 type file struct {
 	path string // from the root, with slashes
-	dir  string // likewise
+	dir  string // the directory of path
 	test bool
 	ast  *ast.File
 	text string
@@ -59,10 +59,10 @@ var sources = sync.OnceValues(func() ([]file, error) {
 
 var fset = token.NewFileSet()
 
-// rootDir is the root of the tree, from this package's folder.
+// rootDir is the repository's root, relative to this package.
 const rootDir = "../../../.."
 
-// generated are folders that the targets and a node make; git ignores them.
+// generated lists the directories that make targets and running nodes create. Git ignores them.
 var generated = map[string]bool{"bin": true, "dist": true, "understudy-data": true}
 
 func allSources(t *testing.T) []file {

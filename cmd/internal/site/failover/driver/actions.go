@@ -138,7 +138,7 @@ func (d *Driver) read(ctx context.Context, record witness.Store) (r failover.Rec
 	return r, version, d.node.Fault != failover.Rewound && d.node.Fault != failover.Foreign
 }
 
-// poll reads the record on the leader.
+// poll reads the witness's record if this node leads the system group.
 func (d *Driver) poll(ctx context.Context, s *failover.Site) {
 	if _, n := d.snapshot(); s.Term != 0 && (s.On() || s.Retracts(n.Known)) {
 		ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout())
@@ -148,7 +148,7 @@ func (d *Driver) poll(ctx context.Context, s *failover.Site) {
 	}
 }
 
-// write replaces the record that precedes r.
+// write stores r in the witness, if the stored record is its direct predecessor.
 func (d *Driver) write(ctx context.Context, s *failover.Site, r failover.Record) error {
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout())
 	defer cancel()

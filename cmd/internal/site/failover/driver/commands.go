@@ -88,7 +88,7 @@ func (d *Driver) Enable(ctx context.Context, after time.Duration) error {
 			return conflict("the witness %s cannot be used: %w", d.o.Witness.URL, err)
 		}
 		r, err := d.restart(ctx)
-		for errors.Is(err, witness.ErrConflict) { // with a renewal
+		for errors.Is(err, witness.ErrConflict) { // a renewal of the lease has changed the record
 			r, err = d.restart(ctx)
 		}
 		if err != nil {
@@ -178,7 +178,8 @@ func (d *Driver) joinRace(ctx context.Context, s *failover.Site) {
 	d.setRace(r)
 }
 
-// restart writes an exposed record that names this cluster, unless the key is another cluster's.
+// restart writes a witness record that names this cluster as active and allows no failover yet. It
+// fails if the key belongs to another cluster.
 func (d *Driver) restart(ctx context.Context) (failover.Record, error) {
 	found, version, err := get(ctx, direct{d})
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/failover"
 )
 
-// detourAfter is how long a standby's leader must be without an answer of the primary before its
-// followers carry its notes.
+// detourAfter is how long a standby's leader must get no response from the primary before its
+// followers relay its heartbeat notes.
 const detourAfter = 600 * time.Millisecond
 
 // notes has one encoded envelope for each address of the primary.
@@ -18,9 +18,9 @@ type notes = map[string]json.RawMessage
 // is passed on once, so to both ends a detour is only a slow heartbeat.
 type detour struct {
 	answered failover.Time // when the primary last answered this node itself
-	wanted   bool          // by the leader
-	answers  notes         // of the primary, for the leader
-	beats    notes         // of the leader, which replace this node's next notes
+	wanted   bool          // the leader has asked this node to relay notes
+	answers  notes         // the primary's responses, to be passed to the leader
+	beats    notes         // the leader's notes, which this node sends instead of its own
 }
 
 // keep stores an answer of the primary for the leader, if the leader wants it.
@@ -43,8 +43,8 @@ func (d *Driver) takeAnswers() notes {
 	return answers
 }
 
-// hearCarried takes the answers that a follower has carried, and returns the notes for the next
-// heartbeats. d.mu is held.
+// hearCarried processes the primary's responses that a follower has relayed, and returns the notes
+// for that follower's next heartbeats. d.mu is held.
 func (d *Driver) hearCarried(answers notes) notes {
 	beats := notes{}
 	for address, note := range answers {

@@ -10,5 +10,6 @@
 // Not guaranteed: that the lease ends on time on a host that was suspended, whose monotonic clock
 // stands still. Vhosts in mode sync do not depend on the lease.
 //
-// Concurrency: a Driver is safe from any goroutine. Call Run once.
+// Concurrency: Connect and Open are called once, before the Tasks start, and Close after they have
+// stopped. Everything else is safe from any goroutine.
 package driver

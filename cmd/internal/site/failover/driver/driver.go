@@ -23,7 +23,7 @@ const (
 	stepInterval  = 50 * time.Millisecond
 	shareInterval = 250 * time.Millisecond
 	readInterval  = 500 * time.Millisecond
-	idleInterval  = 250 * time.Millisecond // while failover is off
+	idleInterval  = 250 * time.Millisecond // the time between steps while failover is off
 	// clockStart keeps the zero Time, which means never, far in the past.
 	clockStart = 24 * time.Hour
 	// stateRegister is the system group's register that holds failover.State.
@@ -47,13 +47,13 @@ type Options struct {
 	Logger    *slog.Logger
 }
 
-// Driver is a node's part in automatic failover.
+// Driver runs automatic failover on one node.
 type Driver struct {
 	o       Options
-	witness *witness.Witness // nil without the setting
+	witness *witness.Witness // nil if no witness is configured
 	clients Clients
 	began   time.Time
-	process uint64 // tells this process's stamps from those of an earlier one
+	process uint64 // distinguishes this process's timestamps from those of an earlier process
 
 	lifetime context.Context // ends with Close
 	stop     context.CancelFunc
@@ -65,7 +65,7 @@ type Driver struct {
 	site       failover.Site
 	node       failover.Node
 	proof      proof
-	witnessErr string // of the leader's last read
+	witnessErr string // the error of the leader's last read from the witness
 	path       path
 	offered    map[uint64]failover.Time // when each follower last reported a working path to the witness
 	detour     detour
@@ -80,7 +80,7 @@ type Driver struct {
 	groupPolicies map[uint64]groupPolicies // only readPolicies uses it
 }
 
-// proof is the newest evidence of quorums.
+// proof records when quorums last confirmed this node's leadership and the site's groups.
 type proof struct {
 	term        uint64
 	led, proven failover.Time
@@ -209,9 +209,9 @@ func (d *Driver) refresh() failover.Site {
 	s.Guards = nil
 	s.Fenced = true
 	s.Diverged = false
-	ids, current := set.Listed() // after the system group's guard, so that no earlier group is missing
+	ids, current := set.Listed() // read after the system group's guard, to include every group that is older
 	if s.Standby && !current {
-		ids = append(slices.Clip(ids), uint64(len(ids))) // there may be another, which has no guard
+		ids = append(slices.Clip(ids), uint64(len(ids))) // the list may be outdated, so assume one more group without a guard
 	}
 	for _, id := range ids {
 		l := system

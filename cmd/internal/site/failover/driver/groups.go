@@ -23,7 +23,7 @@ const queryTimeout = 2 * time.Second
 // groupPolicies summarises the policies of one group's vhosts.
 type groupPolicies struct {
 	OnLoss  time.Duration // the shortest link-on-loss time that a policy gives, or 0
-	Default bool          // a vhost has failover's default time
+	Default bool          // some vhost uses the default link-on-loss time
 	Lossy   []string      // the vhosts that may lose confirms
 }
 
@@ -94,7 +94,7 @@ func (d *Driver) Lossless() bool {
 	})
 }
 
-// groupProgress is how far a replica has applied, and its guard by then.
+// groupProgress has a replica's applied index, and the group's guard at that index.
 type groupProgress struct {
 	Applied uint64
 	Guard   entry.Guard
@@ -128,7 +128,7 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 				return err
 			}
 		}
-		// An exposed primary waits for nobody, so it need not hear from every group.
+		// A primary whose confirms do not wait for the standby can ignore groups that have not responded.
 		if ids = slices.Collect(maps.Keys(failed)); len(ids) == 0 || !set.Link(groups.System).Guard.Holds() {
 			break
 		}
@@ -136,8 +136,8 @@ func (d *Driver) AwaitStandby(ctx context.Context) error {
 	return nil
 }
 
-// awaitGroup waits until the standby has reached p, or until the group's guard is even. A group
-// that was just added has none, and waits as the system group does.
+// awaitGroup waits until the standby has replicated a group up to p, or the group's confirms no
+// longer wait for it (an even guard). A new group has no guard yet, and uses the system group's.
 func (d *Driver) awaitGroup(ctx context.Context, id uint64, p groupProgress) error {
 	set := d.o.Groups
 	for ; ctx.Err() == nil; task.Sleep(ctx, 2*time.Millisecond) {

@@ -16,10 +16,11 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// envelope is what a beat or its answer carries.
+// envelope is the failover data in a standby's heartbeat, or in the primary's response.
 type envelope struct {
 	failover.Note
-	// Stamp dates an answer. A beat returns it as the acknowledgement that extends the lease.
+	// Stamp is the time of the primary's response. The standby echoes it in its next heartbeat, which
+	// extends the primary's lease.
 	Stamp stamp `json:"stamp"`
 	Race  race  `json:"race"`
 }
@@ -46,7 +47,7 @@ func (d *Driver) decode(note []byte) (e envelope, ok bool) {
 	return e, d.takesPart() && json.Unmarshal(note, &e) == nil && (e.Record == failover.Record{} || e.Record.Valid())
 }
 
-// Note returns this standby node's note for a beat to an address, or nil.
+// Note returns the note that this standby node attaches to its heartbeat to an address, or nil.
 func (d *Driver) Note(address string) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -60,7 +61,7 @@ func (d *Driver) Note(address string) []byte {
 	return d.encode(d.echoes[address])
 }
 
-// Heard takes the note in the answer of the primary's node at an address.
+// Heard processes the note in a heartbeat response from the primary's node at an address.
 func (d *Driver) Heard(address string, note []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -117,8 +118,8 @@ var (
 
 var errNotOpen = errors.New("the node has not read the state of automatic failover yet")
 
-// digest is what two nodes of a site tell each other, usually a follower and the leader.
-// Times are ages.
+// digest is the failover state that two nodes of a site exchange, usually a follower and the
+// leader. Times are sent as ages, because the nodes' clocks are not comparable.
 type digest struct {
 	HasWitness bool            `json:"has_witness"`
 	Known      failover.Record `json:"known"`
@@ -127,16 +128,16 @@ type digest struct {
 	HeardAge   time.Duration   `json:"heard_age"`
 
 	PathWorks bool  `json:"path_works,omitempty"` // the node can write to the witness, and relays requests
-	Carried   notes `json:"carried,omitempty"`    // see detour
+	Carried   notes `json:"carried,omitempty"`    // notes that a follower relays between its leader and the primary
 
-	LeaseAge time.Duration `json:"lease_age"` // counts only in an answer
+	LeaseAge time.Duration `json:"lease_age"` // used only in a response
 
 	// The remaining fields count only in the leader's answer.
 
 	ContactAge time.Duration  `json:"contact_age"`
 	Fault      failover.Fault `json:"fault"`
 	Error      string         `json:"error,omitempty"`
-	Detour     bool           `json:"detour,omitempty"` // the leader wants one
+	Detour     bool           `json:"detour,omitempty"` // the leader asks its followers to relay its notes
 }
 
 // digest returns this node's digest. d.mu is held.
@@ -155,7 +156,7 @@ func (d *Driver) digest(carried notes) digest {
 	}
 }
 
-// before returns the time at an age of a digest, which is never for a negative one.
+// before converts an age in a digest to a time. A negative age means never, and returns 0.
 func before(at failover.Time, age time.Duration) failover.Time {
 	if age < 0 {
 		return 0
@@ -163,7 +164,8 @@ func before(at failover.Time, age time.Duration) failover.Time {
 	return max(at-age, 0)
 }
 
-// merge takes what another node of this cluster knew at a time. d.mu is held.
+// merge updates this node's knowledge from another node's digest, whose ages count back from at.
+// d.mu is held.
 func (d *Driver) merge(g *digest, at failover.Time) {
 	s, n := &d.site, &d.node
 	n.Learn(s, g.Known, d.now())

@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/site/witness"
 )
 
-// This file tests the node's own path to the witness, and lends that path to a leader without one.
+// This file tests whether this node can reach the witness, and relays the requests of a leader that
+// cannot.
 
 const (
 	// probeInterval is the time between two tests of a path that the site may need now, and
@@ -28,7 +29,7 @@ const (
 // path is the state of this node's own path to the witness.
 type path struct {
 	probed, stored failover.Time
-	fault          string // of the last failed request, until a value has been stored again
+	fault          string // the error of the last failed request; cleared by a successful write
 	needed         bool   // the leader has no working path of its own
 }
 
@@ -50,7 +51,7 @@ func (d *Driver) probe(ctx context.Context, s *failover.Site) {
 	if !wanted || p.works() && now-p.probed < interval {
 		return
 	}
-	// A write of the record has the timeout for its two requests.
+	// Writing the record takes two requests within the failover timeout, so one request gets half.
 	test := witness.ProbeAdmission
 	timeout := s.State.Settings.Timeout() / 2
 	if !p.works() || inUse && now-p.stored >= storeInterval {
@@ -81,8 +82,8 @@ func (d *Driver) noteFault(err error) error {
 	return err
 }
 
-// route returns the record's key on a path that can write: this node's, or else a follower's.
-// Without one it returns this node's path, which may still serve reads.
+// route returns a way to write the witness's record: directly, or else through a follower. If
+// neither works it returns the direct way, which may still serve reads.
 func (d *Driver) route() (record witness.Store, writable bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -96,7 +97,7 @@ func (d *Driver) route() (record witness.Store, writable bool) {
 	return direct{d}, d.path.works()
 }
 
-// direct is the record's key on this node's own path.
+// direct accesses the witness's record from this node.
 type direct struct{ d *Driver }
 
 func (x direct) Get(ctx context.Context) ([]byte, witness.Version, error) {
@@ -114,7 +115,7 @@ func (x direct) Swap(ctx context.Context, version witness.Version, value []byte)
 	return x.d.noteFault(x.d.witness.Record.Swap(ctx, version, value))
 }
 
-// relayed is the record's key on another node's path.
+// relayed accesses the witness's record through another node.
 type relayed struct {
 	d    *Driver
 	node uint64

@@ -32,8 +32,9 @@ func (d *Driver) prove(ctx context.Context, s *failover.Site) {
 	}
 }
 
-// proveStandby asks every group of a standby. The lag does not show that a group could be promoted:
-// it may be idle, or replicate in another part of a partitioned site.
+// proveStandby checks that every group of a standby has a quorum. A small lag does not show that a
+// group could be promoted: the group may be idle, or replicate in another part of a partitioned
+// site.
 func (d *Driver) proveStandby(ctx context.Context, s *failover.Site) {
 	if asked := d.now(); s.Standby && d.haveQuorums(ctx, s, d.o.Groups.All()) {
 		d.mu.Lock()
@@ -47,7 +48,7 @@ func (d *Driver) proveStandby(ctx context.Context, s *failover.Site) {
 func (d *Driver) haveQuorums(ctx context.Context, s *failover.Site, ids []uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.State.Settings.Timeout()/3)
 	defer cancel()
-	var asking sync.WaitGroup // in turn, many groups would not fit into the time
+	var asking sync.WaitGroup // asking many groups one after another would exceed the timeout
 	var proven atomic.Int64
 	for _, id := range ids {
 		asking.Go(func() {

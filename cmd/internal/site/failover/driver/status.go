@@ -19,14 +19,14 @@ const closeInterval = time.Second
 
 var errLease = errors.New("this site reaches neither its standby nor the witness, so the standby may take over: connect to the other site")
 
-// history is what report has seen so far.
+// history is the failover status at the last call of report, which logs only changes.
 type history struct {
 	at                 failover.Time
 	standby, protected bool
 	since              time.Time // when protected last changed
 	closed             failover.Time
 	leased             bool   // this process has had a lease
-	witness            string // its state
+	witness            string // the state of the witness
 	counts             Counts
 }
 
@@ -43,7 +43,8 @@ func (d *Driver) Counts() Counts {
 	return d.history.counts
 }
 
-// Enabled reports whether failover is enabled for this pair. A fenced former primary still knows.
+// Enabled reports whether failover is enabled for this pair. It also works on a fenced former
+// primary.
 func (d *Driver) Enabled() bool {
 	s, _ := d.snapshot()
 	return s.State.Settings.Enabled
@@ -80,7 +81,7 @@ func (d *Driver) StandbyHosts() []string {
 	return strings.Split(n.Peer.Hosts, ",")
 }
 
-// Refusal returns why this node must serve no client although it is a primary's, or nil.
+// Refusal returns why automatic failover forbids this node of a primary to serve clients, or nil.
 func (d *Driver) Refusal() error {
 	// After a restart, the node may have replayed its promotion or a guard since the last observation.
 	if s, _ := d.snapshot(); s.Standby || s.Stopped || s.Guards == nil || s.Guards[0] != d.o.Groups.Link(groups.System).Guard {
