@@ -231,16 +231,17 @@ func (a *attachment) open(r role, how EventKind) error {
 }
 
 // do calls f with the general channel, which it reopens first if an error has closed it.
-func (a *attachment) do(s *Session, f func(*amqp.Channel) error) (err error) {
+func (a *attachment) do(s *Session, f func(*amqp.Channel) error) error {
 	a.busy.Lock()
 	defer a.busy.Unlock()
 	if a.general.IsClosed() {
 		s.mu.Lock()
-		a.general, err = a.conn.Channel()
+		ch, err := a.conn.Channel()
 		s.mu.Unlock()
 		if err != nil {
 			return err
 		}
+		a.general = ch
 	}
 	return f(a.general)
 }

@@ -1,6 +1,11 @@
 package resume
 
-import "testing"
+import (
+	"errors"
+	"testing"
+
+	amqp "github.com/rabbitmq/amqp091-go"
+)
 
 // A new connection is classified by the cluster's generation, and an older generation is refused.
 func TestASessionGoesWhereItsGenerationIsAndNeverBack(t *testing.T) {
@@ -28,5 +33,28 @@ func TestASessionGoesWhereItsGenerationIsAndNeverBack(t *testing.T) {
 		if how != c.want || err != nil != c.no || err != nil && fatal(err) != nil {
 			t.Errorf("%s: %s, %v", name, how, err)
 		}
+	}
+}
+
+func TestDoWorksAgainAfterItsChannelCouldNotBeReopened(t *testing.T) {
+	b := startBroker(t, nil)
+	s, err := Dial(t.Context(), Options{URLs: []string{"amqp://" + b.l.Addr().String()}, Config: amqp.Config{ChannelMax: 1}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Close(t.Context()) }()
+	if err := s.Do(t.Context(), (*amqp.Channel).Close); err != nil {
+		t.Fatal(err)
+	}
+	other, err := s.link.conn.Channel() // takes the only channel number
+	if err != nil {
+		t.Fatal(err)
+	}
+	use := func(ch *amqp.Channel) error { return ch.Qos(1, 0, false) }
+	if err := s.Do(t.Context(), use); !errors.Is(err, amqp.ErrChannelMax) {
+		t.Fatalf("without a free channel number: %v", err)
+	}
+	if err := errors.Join(other.Close(), s.Do(t.Context(), use)); err != nil {
+		t.Errorf("with a free channel number: %v", err)
 	}
 }
