@@ -234,15 +234,41 @@ func (p *Publisher) resolve(err error) {
 	<-p.slots
 }
 
-// remember keeps a confirmed message for replay after a promotion.
+// remember keeps a confirmed message for replay after a promotion. It copies the body and the
+// headers, because the caller may change them once the receipt is done.
 func (p *Publisher) remember(r *Receipt) {
 	r.at = time.Now()
 	if p.s.o.Replay < 0 {
 		return
 	}
+	r.msg.Body = bytes.Clone(r.msg.Body)
+	for name, value := range r.msg.Headers { // Publish has copied only the table itself
+		r.msg.Headers[name] = cloneField(value)
+	}
 	p.recent = append(p.recent, r)
 	p.bytes += len(r.msg.Body)
 	p.prune(r.at)
+}
+
+// cloneField returns a deep copy of a header's value.
+func cloneField(value any) any {
+	switch v := value.(type) {
+	case []byte:
+		return bytes.Clone(v)
+	case []any:
+		list := make([]any, len(v))
+		for i, item := range v {
+			list[i] = cloneField(item)
+		}
+		return list
+	case amqp.Table:
+		table := make(amqp.Table, len(v))
+		for name, item := range v {
+			table[name] = cloneField(item)
+		}
+		return table
+	}
+	return value
 }
 
 // replayMax limits the confirmed messages that are kept for replay. It matches the number that the

@@ -15,6 +15,7 @@ import (
 // line is a fake channel that records publishes, and can fail after a number of them.
 type line struct {
 	sent  []string
+	last  amqp.Publishing
 	after int // publishes before the channel fails; 0 means never
 }
 
@@ -22,6 +23,7 @@ func (l *line) PublishWithContext(_ context.Context, _, key string, _, _ bool, m
 	if l.after > 0 && len(l.sent) >= l.after {
 		return amqp.ErrClosed
 	}
+	l.last = msg
 	l.sent = append(l.sent, fmt.Sprintf("%s %v", key, msg.Headers[headerSeq]))
 	return nil
 }
@@ -108,6 +110,25 @@ func TestPublisherRepeatsWhatWasConfirmedAfterAPromotion(t *testing.T) {
 	p.answered(second, true)
 	if len(p.outbox) != 0 || len(p.slots) != 0 {
 		t.Errorf("%d are unconfirmed, %d slots taken", len(p.outbox), len(p.slots))
+	}
+}
+
+func TestAReplayIgnoresChangesThatTheCallerMakesAfterTheConfirm(t *testing.T) {
+	p := newPublisher(Options{})
+	first := &line{}
+	p.on(first, Attached)
+	buffer := []byte("old")
+	nested := amqp.Table{"list": []any{buffer}}
+	if _, err := p.Publish(t.Context(), "", "k", false, amqp.Publishing{Body: buffer, Headers: amqp.Table{"nested": nested}}); err != nil {
+		t.Fatal(err)
+	}
+	p.answered(first, true)
+	copy(buffer, "new")
+	nested["added"] = "later"
+	second := &line{}
+	p.on(second, Promoted)
+	if got := fmt.Sprintf("%s %s", second.last.Body, second.last.Headers["nested"]); got != "old map[list:[old]]" {
+		t.Errorf("replayed %s", got)
 	}
 }
 
