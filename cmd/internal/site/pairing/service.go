@@ -207,13 +207,20 @@ func (s *Service) publish(ctx context.Context) error {
 // Tasks returns the tasks that keep the keyring and the register up to date. They pass the other
 // site's link addresses to sources.
 func (s *Service) Tasks(sources func([]string)) []task.Task {
+	logged := ""
 	update := func(ctx context.Context) error {
-		if err := s.adopt(); err != nil || !s.keys.hasKey() {
-			return err
+		err := s.adopt()
+		if err == nil && s.keys.hasKey() {
+			err = errors.Join(s.publish(ctx), s.addMembers(ctx))
+			sources(s.keys.Sources())
 		}
-		err := errors.Join(s.publish(ctx), s.addMembers(ctx))
-		sources(s.keys.Sources())
-		return cmp.Or[error](err, task.Again) // the other site changes the keyring too
+		if err == nil {
+			logged = ""
+		} else if ctx.Err() == nil && err.Error() != logged { // the runner warns only after a minute
+			logged = err.Error()
+			s.o.Logger.Warn("the pair's keys and members cannot be updated; retrying", "error", err)
+		}
+		return cmp.Or(err, task.AgainIf(s.keys.hasKey())) // the other site changes the keyring too
 	}
 	return []task.Task{
 		{Name: "keys and members of the pair", Scope: panics.Link, Interval: syncInterval, On: s.set.Changes(), Step: update},
