@@ -41,6 +41,6 @@ var ExchangeTypes = []Named{
 	{Name: "x-consistent-hash", Description: "by a hash of the routing key, weighted", Enabled: true},
 	{Name: "x-modulus-hash", Description: "by a hash of the routing key", Enabled: true},
 	{Name: "x-random", Description: "to one random binding", Enabled: true},
-	{Name: "x-local-random", Description: "to one random binding; every node has all queues", Enabled: true},
+	{Name: "x-local-random", Description: "to one random binding; all queues of a vhost are on the same nodes", Enabled: true},
 	{Name: "x-delayed-message", Description: "as another type, after a delay", Enabled: true},
 }

@@ -32,11 +32,11 @@ var differences = []difference{
 		})},
 	{"delayed-message exchange", "a dead-lettered message that returns to it is delayed again",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-delayed-message" })},
-	{"exchange of the type x-local-random", "it chooses among all bound queues, because every node has every queue",
+	{"exchange of the type x-local-random", "it chooses among all bound queues, because all queues of a vhost are on the same nodes",
 		exchanges(func(x *api.DefinedExchange) bool { return x.Type == "x-local-random" })},
 	{"policy whose pattern uses lookaround", "it applies, except to names on which the pattern reaches the limit of backtracking",
 		policies(func(p *api.DefinedPolicy) bool { return p.Pattern != nil && around.MatchString(*p.Pattern) })},
-	{"mirroring policy", "it has no effect: every queue is replicated to all nodes",
+	{"mirroring policy", "it has no effect: placement rules decide how a vhost's queues are replicated",
 		policies(func(p *api.DefinedPolicy) bool { return p.Definition["ha-mode"] != nil })},
 }
 
