@@ -15,17 +15,17 @@ func alarmRows() []row {
 	}
 	memory := func(a *Alarms) float64 { return truth(a.Memory) }
 	disk := func(a *Alarms) float64 { return truth(a.Disk) }
-	const help = "1 if the node is short of what the label names."
+	const help = "1 while this node has an alarm for the labelled resource."
 	return []row{
 		gauge("rabbitmq_alarms_memory_used_watermark", "1 if the node uses more memory than --memory-high allows.", nil, memory),
 		gauge("rabbitmq_alarms_free_disk_space_watermark", "1 if the node's disk has less free than --disk-free-min.", nil, disk),
 		gauge("rabbitmq_resident_memory_limit_bytes", "Memory that --memory-high allows.", nil,
 			func(a *Alarms) float64 { return float64(a.MemoryLimitBytes) }),
-		gauge("rabbitmq_disk_space_available_limit_bytes", "Free space that --disk-free-min wants.", nil,
+		gauge("rabbitmq_disk_space_available_limit_bytes", "Free disk space below which the disk alarm is raised (--disk-free-min).", nil,
 			func(a *Alarms) float64 { return float64(a.DiskLimitBytes) }),
 		gauge("understudy_alarm", help, prometheus.Labels{"alarm": "memory"}, memory),
 		gauge("understudy_alarm", help, prometheus.Labels{"alarm": "disk"}, disk),
-		gauge("understudy_publishers_wait", "1 while this node's publishers have to wait for an alarm.", nil,
+		gauge("understudy_publishers_wait", "1 while an alarm blocks this node's publishers.", nil,
 			func(a *Alarms) float64 { return truth(a.PublishersWait) }),
 	}
 }

@@ -56,7 +56,7 @@ var protocol = prometheus.Labels{"protocol": "amqp091"}
 
 func newCollector(id Identity, s Sources) *collector {
 	c := &collector{id: id, sources: s, started: time.Now()}
-	c.identity = prometheus.NewDesc("rabbitmq_identity_info", "Node and cluster.",
+	c.identity = prometheus.NewDesc("rabbitmq_identity_info", "Always 1; the labels identify the node and its cluster.",
 		[]string{"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_endpoint"}, nil)
 	c.build = prometheus.NewDesc("rabbitmq_build_info", "Versions.",
 		[]string{"rabbitmq_version", "product_name", "product_version"}, nil)
@@ -145,7 +145,7 @@ func totalRows() []row {
 		global("consumers", "Consumers of this node's clients.", func(t *Totals) uint64 { return t.OwnConsumers }),
 		gauge("understudy_sessions_attached", "Named sessions with a connection, in the groups that this node leads.",
 			func(t *Totals) uint64 { return t.SessionsAttached }),
-		gauge("understudy_sessions_detached", "Named sessions without one, in those groups.",
+		gauge("understudy_sessions_detached", "Named sessions without a connection, in the groups that this node leads.",
 			func(t *Totals) uint64 { return t.SessionsDetached }),
 	}
 }
@@ -154,16 +154,17 @@ func totalRows() []row {
 // be summed over nodes.
 func sessionRows() []row {
 	counter := func(name, help string, value func(*Sessions) uint64) row {
-		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total", help+" Every node counts all.", nil, nil),
+		return row{prometheus.NewDesc("understudy_sessions_"+name+"_total",
+			help+" Each replica counts its whole Raft group, so do not sum over nodes.", nil, nil),
 			prometheus.CounterValue,
 			func(r *reading) float64 { return float64(value(&r.sessions)) }}
 	}
 	return []row{
 		counter("resumed", "Sessions that were resumed on another connection.", func(s *Sessions) uint64 { return s.Resumed }),
 		counter("taken_over", "Sessions that another connection took over.", func(s *Sessions) uint64 { return s.TakenOver }),
-		counter("expired", "Sessions that nobody resumed in time.", func(s *Sessions) uint64 { return s.Expired }),
+		counter("expired", "Sessions that expired before a client resumed them.", func(s *Sessions) uint64 { return s.Expired }),
 		counter("redelivered", "Deliveries sent again after a resume.", func(s *Sessions) uint64 { return s.Redelivered }),
-		counter("duplicates_dropped", "Publishes that had been enqueued before.", func(s *Sessions) uint64 { return s.Duplicates }),
+		counter("duplicates_dropped", "Publishes dropped as duplicates.", func(s *Sessions) uint64 { return s.Duplicates }),
 	}
 }
 
@@ -197,23 +198,29 @@ func groupRows() []groupRow {
 		labelled("understudy_group_leader", "Node id of the leader, 0 for none.", gauge, func(g Group) float64 {
 			return float64(g.Leader)
 		}),
-		labelled("understudy_group_leads", "1 if this node leads.", gauge, func(g Group) float64 { return truth(g.Leads) }),
-		labelled("understudy_group_applied", "Last entry applied.", gauge, func(g Group) float64 { return float64(g.Applied) }),
-		labelled("understudy_group_first_index", "First entry that the log still has.", gauge, func(g Group) float64 {
+		labelled("understudy_group_leads", "1 if this node leads the Raft group.", gauge, func(g Group) float64 { return truth(g.Leads) }),
+		labelled("understudy_group_applied", "Index of the last applied Raft entry.", gauge, func(g Group) float64 {
+			return float64(g.Applied)
+		}),
+		labelled("understudy_group_first_index", "Index of the oldest entry in the Raft log.", gauge, func(g Group) float64 {
 			return float64(g.First)
 		}),
-		labelled("understudy_group_stopped", "1 if the group has stopped for an error.", gauge, func(g Group) float64 {
+		labelled("understudy_group_stopped", "1 if an error has stopped the Raft group on this node.", gauge, func(g Group) float64 {
 			return truth(g.Stopped)
 		}),
 		labelled("rabbitmq_raft_term", "Raft term.", gauge, func(g Group) float64 { return float64(g.Term) }),
 		labelled("rabbitmq_raft_term_total", "Raft term.", gauge, func(g Group) float64 { return float64(g.Term) }),
-		raft("commit_index", "Last entry committed.", func(g Group) float64 { return float64(g.Commit) }),
-		raft("log_commit_index", "Last entry committed.", func(g Group) float64 { return float64(g.Commit) }),
-		raft("log_last_applied_index", "Last entry applied.", func(g Group) float64 { return float64(g.Applied) }),
-		raft("last_written_index", "Last entry of the log.", func(g Group) float64 { return float64(g.Last) }),
-		raft("log_last_written_index", "Last entry of the log.", func(g Group) float64 { return float64(g.Last) }),
-		raft("snapshot_index", "Last entry that the log no longer has.", func(g Group) float64 { return float64(max(g.First, 1) - 1) }),
-		raft("log_snapshot_index", "Last entry that the log no longer has.", func(g Group) float64 { return float64(max(g.First, 1) - 1) }),
+		raft("commit_index", "Index of the last committed Raft entry.", func(g Group) float64 { return float64(g.Commit) }),
+		raft("log_commit_index", "Index of the last committed Raft entry.", func(g Group) float64 { return float64(g.Commit) }),
+		raft("log_last_applied_index", "Index of the last applied Raft entry.", func(g Group) float64 { return float64(g.Applied) }),
+		raft("last_written_index", "Index of the last entry in the Raft log.", func(g Group) float64 { return float64(g.Last) }),
+		raft("log_last_written_index", "Index of the last entry in the Raft log.", func(g Group) float64 { return float64(g.Last) }),
+		raft("snapshot_index", "Index of the last entry that was compacted from the Raft log.", func(g Group) float64 {
+			return float64(max(g.First, 1) - 1)
+		}),
+		raft("log_snapshot_index", "Index of the last entry that was compacted from the Raft log.", func(g Group) float64 {
+			return float64(max(g.First, 1) - 1)
+		}),
 		raft("commit_latency_seconds", "Time until the node's newest batch was applied.", latency),
 		raft("entry_commit_latency_seconds", "Time until the node's newest batch was applied.", latency),
 	}

@@ -42,15 +42,17 @@ var globalRows = []counterRow{
 	{"delivered", "Deliveries to consumers and gets.", func(m *Messages) uint64 {
 		return m.Delivered + m.DeliveredNoAck + m.Got + m.GotNoAck
 	}},
-	{"delivered_consume_manual_ack", "Deliveries to consumers that acknowledge.", func(m *Messages) uint64 { return m.Delivered }},
-	{"delivered_consume_auto_ack", "Deliveries to consumers that acknowledge nothing.", func(m *Messages) uint64 {
+	{"delivered_consume_manual_ack", "Deliveries to consumers with manual acknowledgement.",
+		func(m *Messages) uint64 { return m.Delivered }},
+	{"delivered_consume_auto_ack", "Deliveries to consumers with automatic acknowledgement.", func(m *Messages) uint64 {
 		return m.DeliveredNoAck
 	}},
-	{"delivered_get_manual_ack", "Gets to be acknowledged.", func(m *Messages) uint64 { return m.Got }},
-	{"delivered_get_auto_ack", "Gets not to be acknowledged.", func(m *Messages) uint64 { return m.GotNoAck }},
-	{"redelivered", "Deliveries that were not the first.", func(m *Messages) uint64 { return m.Redelivered }},
+	{"delivered_get_manual_ack", "Messages fetched by basic.get with manual acknowledgement.", func(m *Messages) uint64 { return m.Got }},
+	{"delivered_get_auto_ack", "Messages fetched by basic.get with automatic acknowledgement.",
+		func(m *Messages) uint64 { return m.GotNoAck }},
+	{"redelivered", "Messages redelivered.", func(m *Messages) uint64 { return m.Redelivered }},
 	{"acknowledged", "Deliveries acknowledged.", func(m *Messages) uint64 { return m.Acknowledged }},
-	{"get_empty", "Gets that found nothing.", func(m *Messages) uint64 { return m.GotEmpty }},
+	{"get_empty", "Calls of basic.get on an empty queue.", func(m *Messages) uint64 { return m.GotEmpty }},
 }
 
 // letterRows count the dead letters of the groups that this node leads. A message leaves its queue
@@ -59,7 +61,7 @@ var globalRows = []counterRow{
 var letterRows = []counterRow{
 	{"rejected", "Dead letters that a client rejected.", func(m *Messages) uint64 { return m.Rejected }},
 	{"expired", "Dead letters that expired.", func(m *Messages) uint64 { return m.Expired }},
-	{"maxlen", "Dead letters that there was no room for.", func(m *Messages) uint64 { return m.MaxLength }},
+	{"maxlen", "Messages dead-lettered by a queue's length limit.", func(m *Messages) uint64 { return m.MaxLength }},
 	{"delivery_limit", "Dead letters that were delivered too often.", func(m *Messages) uint64 { return m.DeliveryLimit }},
 	{"confirmed", "Dead letters that reached a queue.", func(m *Messages) uint64 { return m.Arrived }},
 }

@@ -111,7 +111,7 @@ func NewMetrics(logger *slog.Logger) *Metrics {
 		}),
 		evacuated: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "understudy_log_evacuated_bytes_total",
-			Help: "Message contents moved out of the log, so that its segments could go.",
+			Help: "Message contents copied out of old log segments, so that those can be deleted.",
 		}),
 		steps:  newSteps(),
 		logger: logger, scraped: make(chan struct{}, 1),

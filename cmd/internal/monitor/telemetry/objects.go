@@ -159,10 +159,12 @@ var objectFamilies = []family{
 	familyOf("queue_coarse_metrics", (*selection).allQueues, ofQueue,
 		metric[queue]{"queue_messages_ready", "Messages that are ready.", func(q *queue) uint64 { return uint64(q.Ready) }},
 		metric[queue]{"queue_messages_unacked", "Messages in flight.", func(q *queue) uint64 { return uint64(q.Unacknowledged) }},
-		metric[queue]{"queue_messages", "All messages.", func(q *queue) uint64 { return uint64(q.Ready + q.Unacknowledged + q.Waiting) }}),
+		metric[queue]{"queue_messages", "Messages in a queue, including unacknowledged ones.", func(q *queue) uint64 {
+			return uint64(q.Ready + q.Unacknowledged + q.Waiting)
+		}}),
 	familyOf("queue_metrics", (*selection).allQueues, ofQueue, consumers,
-		metric[queue]{"queue_process_memory_bytes", "Memory that a queue takes, about.", func(q *queue) uint64 { return q.MemoryBytes }},
-		metric[queue]{"queue_messages_persistent", "Messages on disk: all.", func(q *queue) uint64 {
+		metric[queue]{"queue_process_memory_bytes", "Estimated memory use of a queue.", func(q *queue) uint64 { return q.MemoryBytes }},
+		metric[queue]{"queue_messages_persistent", "Messages of a queue on disk. Every message is stored on disk.", func(q *queue) uint64 {
 			return uint64(q.Ready + q.Unacknowledged + q.Waiting)
 		}},
 		metric[queue]{"queue_messages_bytes", "Size of all messages.", func(q *queue) uint64 {
@@ -176,19 +178,25 @@ var objectFamilies = []family{
 			return q.UnacknowledgedBytes
 		}}),
 	familyOf("queue_delivery_metrics", (*selection).allQueues, ofQueue,
-		metric[queue]{"queue_get_ack_total", "Gets to be acknowledged.", func(q *queue) uint64 { return q.Counters.Got }},
-		metric[queue]{"queue_get_total", "Gets not to be acknowledged.", func(q *queue) uint64 { return q.Counters.GotNoAck }},
-		metric[queue]{"queue_messages_delivered_ack_total", "Deliveries to consumers that acknowledge.", func(q *queue) uint64 {
+		metric[queue]{"queue_get_ack_total", "Messages fetched by basic.get with manual acknowledgement.", func(q *queue) uint64 {
+			return q.Counters.Got
+		}},
+		metric[queue]{"queue_get_total", "Messages fetched by basic.get with automatic acknowledgement.", func(q *queue) uint64 {
+			return q.Counters.GotNoAck
+		}},
+		metric[queue]{"queue_messages_delivered_ack_total", "Deliveries to consumers with manual acknowledgement.", func(q *queue) uint64 {
 			return q.Counters.Delivered
 		}},
-		metric[queue]{"queue_messages_delivered_total", "Deliveries to consumers that acknowledge nothing.", func(q *queue) uint64 {
+		metric[queue]{"queue_messages_delivered_total", "Deliveries to consumers with automatic acknowledgement.", func(q *queue) uint64 {
 			return q.Counters.DeliveredNoAck
 		}},
-		metric[queue]{"queue_messages_redelivered_total", "Deliveries that were not the first.", func(q *queue) uint64 {
+		metric[queue]{"queue_messages_redelivered_total", "Messages redelivered.", func(q *queue) uint64 {
 			return q.Counters.Redelivered
 		}},
 		metric[queue]{"queue_messages_acked_total", "Deliveries acknowledged.", func(q *queue) uint64 { return q.Counters.Acknowledged }},
-		metric[queue]{"queue_get_empty_total", "Gets that found nothing.", func(q *queue) uint64 { return q.Counters.GotEmpty }}),
+		metric[queue]{"queue_get_empty_total", "Calls of basic.get on an empty queue.", func(q *queue) uint64 {
+			return q.Counters.GotEmpty
+		}}),
 	familyOf("channel_queue_exchange_metrics", (*selection).allQueues, func(q *queue) []string {
 		return []string{"queue_vhost", q.Vhost, "queue", q.Name}
 	},
@@ -207,16 +215,18 @@ var objectFamilies = []family{
 		metric[core.ChannelInfo]{"channel_messages_unacked", "Deliveries in flight.", func(h *core.ChannelInfo) uint64 {
 			return uint64(h.Unacknowledged)
 		}},
-		metric[core.ChannelInfo]{"channel_messages_uncommitted", "Publishes of a transaction.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.PendingPublishes)
-		}},
-		metric[core.ChannelInfo]{"channel_acks_uncommitted", "Acknowledgements of a transaction.", func(h *core.ChannelInfo) uint64 {
-			return uint64(h.PendingSettles)
-		}},
-		metric[core.ChannelInfo]{"consumer_prefetch", "Limit of each consumer.", func(h *core.ChannelInfo) uint64 {
+		metric[core.ChannelInfo]{"channel_messages_uncommitted",
+			"Publishes in a channel's uncommitted transaction.", func(h *core.ChannelInfo) uint64 {
+				return uint64(h.PendingPublishes)
+			}},
+		metric[core.ChannelInfo]{"channel_acks_uncommitted", "Acknowledgements in a channel's uncommitted transaction.",
+			func(h *core.ChannelInfo) uint64 {
+				return uint64(h.PendingSettles)
+			}},
+		metric[core.ChannelInfo]{"consumer_prefetch", "Prefetch limit of each consumer on a channel.", func(h *core.ChannelInfo) uint64 {
 			return uint64(h.Prefetch)
 		}},
-		metric[core.ChannelInfo]{"channel_prefetch", "Limit of the whole channel.", func(h *core.ChannelInfo) uint64 {
+		metric[core.ChannelInfo]{"channel_prefetch", "Prefetch limit that a channel's consumers share.", func(h *core.ChannelInfo) uint64 {
 			return uint64(h.GlobalPrefetch)
 		}}),
 	familyOf("connection_coarse_metrics", connections, ofConnection,
@@ -239,11 +249,11 @@ var clusterFamilies = []family{
 	familyOf("vhost_status", func(s *selection) []*string {
 		return appendPointers(nil, s.vhosts)
 	}, func(v *string) []string { return []string{"vhost", *v} },
-		metric[string]{"vhost_status", "1 for a vhost that is there.", one[string]}),
+		metric[string]{"vhost_status", "1 for each existing vhost.", one[string]}),
 	familyOf("exchange_names", each(Objects.Exchanges), func(x *core.ExchangeInfo) []string {
 		return append(ofExchange(x), "type", x.Type)
 	},
-		metric[core.ExchangeInfo]{"exchange_name", "1 for an exchange that is there.", one[core.ExchangeInfo]}),
+		metric[core.ExchangeInfo]{"exchange_name", "1 for each existing exchange.", one[core.ExchangeInfo]}),
 	familyOf("exchange_bindings", boundExchanges, func(x *bound) []string { return append(ofExchange(&x.ExchangeInfo), "type", x.Type) },
 		metric[bound]{"exchange_bindings", "Bindings from an exchange.", func(x *bound) uint64 { return x.bindings }}),
 }

@@ -21,12 +21,12 @@ func (m *Metrics) WatchSpans(spans func() Spans) {
 	} {
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name:        "understudy_trace_spans_total",
-			Help:        "Spans of traced messages, by what became of them.",
+			Help:        "Spans of traced messages, by export result.",
 			ConstLabels: prometheus.Labels{"result": result},
 		}, func() float64 { return float64(value(spans())) }))
 	}
 	m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
-		Name: "understudy_trace_malformed_total", Help: "Messages whose traceparent header is none.",
+		Name: "understudy_trace_malformed_total", Help: "Messages with a malformed traceparent header.",
 	}, func() float64 { return float64(spans().Malformed) }))
 }
 
@@ -35,7 +35,7 @@ func (m *Metrics) WatchSpans(spans func() Spans) {
 func newSteps() *prometheus.HistogramVec {
 	return prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "understudy_trace_step_seconds",
-		Help:    "Time from the publish of a traced message to a step of its way, by step. In OpenMetrics, exemplars name traces.",
+		Help:    "Time from a traced message's publish to each later step. OpenMetrics exemplars carry trace ids.",
 		Buckets: prometheus.ExponentialBuckets(0.001, 4, 12), // 1 ms to 70 minutes
 	}, []string{"step"})
 }
