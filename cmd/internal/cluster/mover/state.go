@@ -116,7 +116,10 @@ func (s *Service) read() *view {
 			return
 		}
 		v := *old
-		v.revision, v.fingerprint, v.cluster, v.level = revision, m.Fingerprint(), m.ClusterID(), m.Level()
+		v.revision = revision
+		v.fingerprint = m.Fingerprint()
+		v.cluster = m.ClusterID()
+		v.level = m.Level()
 		if stored != v.stored {
 			v.stored, v.state = stored, decode(stored)
 		}

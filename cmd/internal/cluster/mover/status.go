@@ -173,7 +173,9 @@ func (s *Service) DescribeGroups(rows []api.Group) {
 		}
 		if r.Replicas = len(r.Voters); r.Group != groups.System {
 			rule := v.rule(r.Group)
-			r.Rule, r.Class, r.Replicas = v.ruleName(r.Group), string(rule.Class()), rule.Replicas
+			r.Rule = v.ruleName(r.Group)
+			r.Class = string(rule.Class())
+			r.Replicas = rule.Replicas
 		}
 	}
 }

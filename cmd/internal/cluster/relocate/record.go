@@ -60,7 +60,9 @@ func (r *record) fragments() entry.Fragments {
 // renew begins another attempt. Numbers follow the clock, so that a promoted standby does not reuse
 // one that it has lost.
 func (r *record) renew(now time.Time) {
-	r.Step, r.Lineage, r.Number = api.VhostMoveCopying, "", max(r.Number+1, uint64(now.UnixMicro()))
+	r.Step = api.VhostMoveCopying
+	r.Lineage = ""
+	r.Number = max(r.Number+1, uint64(now.UnixMicro()))
 }
 
 // vhost is a registered vhost with its record.

@@ -176,7 +176,9 @@ func (n *Node) stranded(now Time) bool {
 func (n *Node) Note(s *Site, now Time) Note {
 	note := Note{Cluster: s.Cluster, Record: n.Known, Settings: s.State.Settings, Sound: s.sound(now)}
 	if n.Leads != 0 {
-		note.Leads, note.Witness, note.Stranded = true, n.reaches(s, now), n.stranded(now)
+		note.Leads = true
+		note.Witness = n.reaches(s, now)
+		note.Stranded = n.stranded(now)
 		note.Complete = s.Complete && !s.Diverged
 		note.Hosts = s.Hosts
 		note.Replayed = s.common().Number

@@ -75,7 +75,10 @@ func Prepare(ctx context.Context, host platform.Host, dir *datadir.Dir, cfg *con
 	if !dir.Fresh() && id != r.Left && id != r.Plan.Standby {
 		return nil
 	}
-	cfg.NodeID, cfg.Groups, cfg.Cluster, cfg.Join = r.Node, r.Groups, fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node]), ""
+	cfg.NodeID = r.Node
+	cfg.Groups = r.Groups
+	cfg.Cluster = fmt.Sprintf("%d=%s", r.Node, r.Plan.Members[r.Node])
+	cfg.Join = ""
 	cfg.LinkTokenFile = tokenFile(cfg)
 	cfg.LinkSeed = r.Plan.First
 	cfg.Standby = false

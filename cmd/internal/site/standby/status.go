@@ -28,7 +28,9 @@ func (s *Site) Link() api.Link {
 		l.FencedReason = first.Fence.Reason()
 	}
 	l.SplitBrain, l.SplitBrainReason = s.splitBrain()
-	l.Level, l.Switch, l.Failover = s.o.Levels.Status(), s.planned(), s.failover.Status()
+	l.Level = s.o.Levels.Status()
+	l.Switch = s.planned()
+	l.Failover = s.failover.Status()
 	for _, h := range s.groups.Node().Holds() {
 		l.Holds = append(l.Holds, linkHold(h))
 	}
