@@ -4,6 +4,7 @@ import (
 	"net"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/login"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -40,7 +41,7 @@ func (c inside) RemoteAddr() net.Addr { return c.from }
 // enter opens a connection within the process.
 func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
 	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
-	if _, err := n.logins.Owner(from); err != nil && !management.IsExternalOwner(user) { // whose URIs name a user
+	if _, err := n.logins.Owner(from); err != nil && !identity.IsExternalOwner(user) { // whose URIs name a user
 		return nil, err
 	}
 	client, server := net.Pipe()

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/definitions"
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
@@ -33,7 +34,7 @@ const (
 	pendingFile    = "definitions.pending"
 	loadedFile     = "definitions.loaded" // a hash of what was loaded last
 	pendingBytes   = datadir.FileBytesMax // of the files together
-	loadedBy       = management.LoadedBy
+	loadedBy       = identity.NodeOwner
 	loadAgainAfter = time.Second
 )
 

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -22,16 +22,16 @@ func (b Bridge) String() string { return b.Title }
 // that a node was started with run as an administrator.
 func (s *Service) Owner(b Bridge) (*auth.Identity, error) {
 	accounts := s.o.Accounts
-	if b.Owner == management.LoadedBy {
+	if b.Owner == identity.NodeOwner {
 		for _, u := range accounts.Users() {
-			if slices.Contains(u.Tags, api.TagAdministrator) && accounts.MayEnter(u.Name, b.Vhost) {
+			if slices.Contains(u.Tags, api.TagAdministrator) && accounts.Registry().MayEnter(u.Name, b.Vhost) {
 				return &auth.Identity{User: u.Name, Tags: u.Tags}, nil
 			}
 		}
 		return nil, fmt.Errorf("the bridge runs as an administrator, but none has permissions in vhost '%s': grant them", b.Vhost)
 	}
-	if management.IsExternalOwner(b.Owner) {
-		return nil, management.ErrExternalOwner
+	if identity.IsExternalOwner(b.Owner) {
+		return nil, identity.ErrExternalOwner
 	}
 	u, known := accounts.LocalOwner(b.Owner)
 	if !known {

@@ -12,15 +12,25 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
+// Accounts is this node's copy of the local users and their permissions.
+type Accounts interface {
+	// Refresh updates the Registry from the system group.
+	Refresh()
+	Registry() *auth.Registry
+	Users() []api.User
+	Permissions() []api.Permission
+	// LocalOwner returns the local user that the stored owner of a bridge stands for.
+	LocalOwner(owner string) (auth.User, bool)
+}
+
 // Options configure a Service.
 type Options struct {
-	Accounts *management.Accounts
+	Accounts Accounts
 	// Users checks local users. Identities uses the same Authenticator.
 	Users      *auth.Authenticator
 	Identities *identity.Service

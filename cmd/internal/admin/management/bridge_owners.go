@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -45,7 +46,7 @@ func (c *Cluster) storedParameter(cmd *entry.VhostParameter, value string) (stor
 
 func (c *Cluster) ownerExists(owner string) bool {
 	_, known := c.accounts.LocalOwner(owner)
-	return known || owner == LoadedBy
+	return known || owner == identity.NodeOwner
 }
 
 // FederationKeys returns the keys by which a policy federates, with their values.

@@ -92,9 +92,6 @@ func (c *Cluster) definedParameters(vhost string) []api.Parameter {
 	return rows
 }
 
-// LoadedBy is the importer of the definitions that a node is started with.
-const LoadedBy = "--load-definitions"
-
 func bridgeParameter(p core.VhostParameterInfo) api.Parameter {
 	return api.Parameter{Component: p.Component, Vhost: p.Vhost, Name: p.Name, Value: validJSON(json.RawMessage(p.Value))}
 }

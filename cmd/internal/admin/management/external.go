@@ -3,7 +3,6 @@ package management
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -85,14 +84,10 @@ func (a *Accounts) tagged(ctx context.Context, user, tag string) bool {
 	return slices.Contains(u.Tags, tag)
 }
 
-// ErrExternalOwner refuses a bridge that would need the rights of an external user.
-var ErrExternalOwner = errors.New("a bridge outlives a login, so it cannot use the rights of an OAuth 2 or LDAP user: " +
-	"give each URI of a shovel a user and password, or define the bridge as a local user")
-
 // checkBridgeOwner refuses a parameter that would need the rights of an external owner.
 func checkBridgeOwner(owner, component, name string, value []byte) error {
-	if IsExternalOwner(owner) && bridge.NeedsOwner(component, name, value) {
-		return api.Forbidden{Err: ErrExternalOwner}
+	if identity.IsExternalOwner(owner) && bridge.NeedsOwner(component, name, value) {
+		return api.Forbidden{Err: identity.ErrExternalOwner}
 	}
 	return nil
 }
@@ -100,8 +95,8 @@ func checkBridgeOwner(owner, component, name string, value []byte) error {
 // checkPolicyAuthor refuses the commands of policyAuthor if they make an external user the author.
 func checkPolicyAuthor(commands []entry.Command) error {
 	for _, cmd := range commands {
-		if record := cmd.(*entry.VhostParameter); record.Value != "" && IsExternalOwner(record.User) {
-			return api.Forbidden{Err: ErrExternalOwner}
+		if record := cmd.(*entry.VhostParameter); record.Value != "" && identity.IsExternalOwner(record.User) {
+			return api.Forbidden{Err: identity.ErrExternalOwner}
 		}
 	}
 	return nil
@@ -116,9 +111,9 @@ func checkBridgeOwners(ctx context.Context, by string, plan *definitions.Plan) e
 			}
 		}
 		for _, p := range w.Policies {
-			if IsExternalOwner(actingUser(ctx, by)) &&
+			if identity.IsExternalOwner(actingUser(ctx, by)) &&
 				len(FederationKeys(core.PolicyInfo{Definition: p.Definition, Operator: p.Operator})) > 0 {
-				return fmt.Errorf("policy '%s': %w", p.Name, api.Forbidden{Err: ErrExternalOwner})
+				return fmt.Errorf("policy '%s': %w", p.Name, api.Forbidden{Err: identity.ErrExternalOwner})
 			}
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
-	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
@@ -310,7 +310,7 @@ func TestNoNameLendsABridgeAnothersRights(t *testing.T) {
 			return strings.Contains(text, want)
 		})
 	}
-	names := []string{management.LoadedBy, api.LocalCaller, "--external guest", "(unknown)"}
+	names := []string{identity.NodeOwner, api.LocalCaller, "--external guest", "(unknown)"}
 	for i, name := range names {
 		allowed, forbidden := fmt.Sprint("allowed", i), fmt.Sprint("forbidden", i)
 		users := namesakesOf(t, n, name, "policymaker")

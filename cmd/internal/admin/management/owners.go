@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/session/auth"
 )
@@ -14,12 +15,9 @@ import (
 // form, so it is not a principal. It is one of:
 //
 //   - a local user's name, after escapePrefix if the name looks like one of the other forms;
-//   - externalPrefix and an external user's principal (e1e4aebd stored the name);
-//   - LoadedBy, for the node and its socket.
+//   - identity.ExternalOwnerPrefix and an external user's principal (e1e4aebd stored the name);
+//   - identity.NodeOwner, for the node and its socket.
 const (
-	// externalPrefix marks an owner without rights: the bridge would outlive the token or the
-	// directory entry that granted them.
-	externalPrefix = "--external "
 	// escapePrefix has a control character, which no user name has. Earlier releases find no such
 	// user, and so do not run the bridge.
 	escapePrefix = "--local\t"
@@ -27,10 +25,9 @@ const (
 	unknownAuthor = "(unknown\tauthor)"
 )
 
-// IsExternalOwner reports whether an external user owns a bridge.
-func IsExternalOwner(owner string) bool { return strings.HasPrefix(owner, externalPrefix) }
-
-func isReservedOwner(owner string) bool { return owner == LoadedBy || IsExternalOwner(owner) }
+func isReservedOwner(owner string) bool {
+	return owner == identity.NodeOwner || identity.IsExternalOwner(owner)
+}
 
 // actingUser returns the owner that a change is stored under, for the name of the request's caller.
 // The owner of the data directory is not a user: like the definitions of a start, its bridges run
@@ -38,9 +35,9 @@ func isReservedOwner(owner string) bool { return owner == LoadedBy || IsExternal
 func actingUser(ctx context.Context, by string) string {
 	switch who := auth.FromContext(ctx); {
 	case who != nil && who.User == by:
-		return externalPrefix + who.Principal()
+		return identity.ExternalOwnerPrefix + who.Principal()
 	case api.IsLocal(ctx) && by == api.LocalCaller:
-		return LoadedBy
+		return identity.NodeOwner
 	case audit.PrincipalOf(ctx) == auth.Principal(by, "") && isReservedOwner(by):
 		return escapePrefix + by
 	}
@@ -49,7 +46,7 @@ func actingUser(ctx context.Context, by string) string {
 
 // localCaller returns by if the request's caller is the local user of that name, and otherwise "".
 func localCaller(ctx context.Context, by string) string {
-	loads := by == LoadedBy && audit.PrincipalOf(ctx) == audit.Node
+	loads := by == identity.NodeOwner && audit.PrincipalOf(ctx) == audit.Node
 	if loads || api.IsLocal(ctx) || auth.FromContext(ctx) != nil {
 		return ""
 	}
@@ -67,5 +64,5 @@ func (a *Accounts) LocalOwner(owner string) (auth.User, bool) {
 // OwnerAdministers reports whether a stored owner has the rights of an administrator.
 func (a *Accounts) OwnerAdministers(owner string) bool {
 	u, _ := a.LocalOwner(owner)
-	return owner == LoadedBy || slices.Contains(u.Tags, api.TagAdministrator)
+	return owner == identity.NodeOwner || slices.Contains(u.Tags, api.TagAdministrator)
 }
