@@ -37,7 +37,7 @@ type State interface {
 	Totals(vhosts []string, spans api.Ranges) map[string]any
 }
 
-// Cluster is the node's view of its cluster, and the operations that change the cluster.
+// Cluster is the node's view of its cluster.
 type Cluster interface {
 	Name() string // this node's name in listings
 	Cluster() api.Cluster
@@ -55,6 +55,10 @@ type Cluster interface {
 	Record(ctx context.Context, by, event string)
 	// LoginAttempts returns the login counters of the named node. Errors: NotFound, Unavailable.
 	LoginAttempts(ctx context.Context, node string) ([]api.LoginAttempts, error)
+}
+
+// Members changes the members of the cluster and the leaders of its groups.
+type Members interface {
 	AddMember(ctx context.Context, by string, m api.NewMember) error
 	PromoteMember(ctx context.Context, by string, id uint64) error
 	RemoveMember(ctx context.Context, by string, id uint64, force bool) error
@@ -70,6 +74,7 @@ type Options struct {
 	Failover    Failover
 	State       State
 	Cluster     Cluster
+	Members     Members
 	Placement   Placement
 	Health      Health
 	Connections Connections

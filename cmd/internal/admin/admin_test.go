@@ -236,6 +236,7 @@ func (f *fake) handler() *Handler {
 	return New(Options{
 		State:       f,
 		Cluster:     f,
+		Members:     f,
 		Connections: f,
 		Accounts:    f,
 		Policies:    f,

@@ -154,7 +154,7 @@ func (h *Handler) audit(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) addMember(w http.ResponseWriter, r *http.Request) {
 	var m api.NewMember
 	if decodeStrictly(w, r, &m) {
-		done(w, h.o.Cluster.AddMember(r.Context(), caller(r).Name, m))
+		done(w, h.o.Members.AddMember(r.Context(), caller(r).Name, m))
 	}
 }
 
@@ -170,19 +170,19 @@ func memberID(w http.ResponseWriter, r *http.Request) (uint64, bool) {
 
 func (h *Handler) promoteMember(w http.ResponseWriter, r *http.Request) {
 	if id, ok := memberID(w, r); ok {
-		done(w, h.o.Cluster.PromoteMember(r.Context(), caller(r).Name, id))
+		done(w, h.o.Members.PromoteMember(r.Context(), caller(r).Name, id))
 	}
 }
 
 func (h *Handler) removeMember(w http.ResponseWriter, r *http.Request) {
 	if id, ok := memberID(w, r); ok {
-		done(w, h.o.Cluster.RemoveMember(r.Context(), caller(r).Name, id, r.URL.Query().Get("force") == "true"))
+		done(w, h.o.Members.RemoveMember(r.Context(), caller(r).Name, id, r.URL.Query().Get("force") == "true"))
 	}
 }
 
 func (h *Handler) transferLeader(w http.ResponseWriter, r *http.Request) {
 	var t api.Transfer
 	if decodeStrictly(w, r, &t) {
-		done(w, h.o.Cluster.TransferLeader(r.Context(), caller(r).Name, t.Group, t.ID))
+		done(w, h.o.Members.TransferLeader(r.Context(), caller(r).Name, t.Group, t.ID))
 	}
 }

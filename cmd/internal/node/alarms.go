@@ -54,7 +54,8 @@ func (a *alarms) change(edit func(*alarm.Limits)) alarm.Limits {
 	return limits
 }
 
-func (a *alarms) own() alarm.Alarms { return alarm.Alarms(a.now.Load()) }
+// Own returns the alarms that this node has raised.
+func (a *alarms) Own() alarm.Alarms { return alarm.Alarms(a.now.Load()) }
 
 // evaluate reads the gauges, replicates the alarms, and blocks or unblocks publishers.
 func (a *alarms) evaluate() {
@@ -62,7 +63,7 @@ func (a *alarms) evaluate() {
 	defer a.mu.Unlock()
 	r := a.gauges()
 	r.DiskFull, _ = a.groups.Node().ReadOnly()
-	before := a.own()
+	before := a.Own()
 	own := a.limits().Evaluate(before, r)
 	if own != before {
 		a.now.Store(uint32(own))
@@ -155,9 +156,9 @@ func blockReason(self uint64, own alarm.Alarms, voters []uint64, nodes []core.No
 	return others.Reason()
 }
 
-// metrics returns this node's alarms and their thresholds.
-func (a *alarms) metrics() telemetry.Alarms {
-	r, own := a.gauges(), a.own()
+// Metrics returns this node's alarms and their thresholds.
+func (a *alarms) Metrics() telemetry.Alarms {
+	r, own := a.gauges(), a.Own()
 	return telemetry.Alarms{
 		Memory: own&alarm.Memory != 0, Disk: own&alarm.Disk != 0, PublishersWait: a.flow.All() != "",
 		MemoryLimitBytes: a.limits().MemoryBytes(r), DiskLimitBytes: a.limits().DiskBytes(r),

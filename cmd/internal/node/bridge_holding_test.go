@@ -109,7 +109,7 @@ func (b shovelBench) restart(name string) {
 func (b shovelBench) problem(id, name string) {
 	b.Helper()
 	eventually(b.T, "the problem "+id, func() bool {
-		for _, p := range b.n.management.Problems(b.Context()) {
+		for _, p := range b.n.management.Health.Status(b.Context()).Problems {
 			if p.ID == id && strings.HasSuffix(p.About, "/"+name) {
 				return true
 			}

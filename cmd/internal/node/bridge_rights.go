@@ -12,12 +12,7 @@ import (
 )
 
 func (n *Node) bridgeRights() bridge.Rights {
-	return bridge.Rights{IsAdministrator: n.isAdministrator, LoopbackUsers: n.cfg.LoopbackUsers(), IsOwnPort: n.isOwnPort}
-}
-
-// isAdministrator reports whether a bridge's owner is an administrator.
-func (n *Node) isAdministrator(owner string) bool {
-	return n.accounts.OwnerAdministers(owner)
+	return bridge.Rights{IsAdministrator: n.accounts.OwnerAdministers, LoopbackUsers: n.cfg.LoopbackUsers(), IsOwnPort: n.isOwnPort}
 }
 
 // isOwnPort reports whether this node listens on a port, or another member advertises it to

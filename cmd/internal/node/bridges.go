@@ -49,7 +49,7 @@ type bridgeFinder struct {
 
 func (n *Node) newBridgeFinder() *bridgeFinder {
 	return &bridgeFinder{
-		groups: n.groups, ready: n.Ready, vhostHome: n.VhostHome, isAdministrator: n.isAdministrator, federates: map[string]federated{},
+		groups: n.groups, ready: n.Ready, vhostHome: n.VhostHome, isAdministrator: n.accounts.OwnerAdministers, federates: map[string]federated{},
 	}
 }
 

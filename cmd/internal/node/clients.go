@@ -61,7 +61,7 @@ func (n *Node) openClients() error {
 			Context:         injected,
 			TraceID:         tracing.ID,
 		},
-		ConnectionsMax: n.clientsMax,
+		ConnectionsMax: n.ClientsMax,
 		Logger:         n.log,
 	})
 	return nil

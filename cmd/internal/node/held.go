@@ -22,9 +22,9 @@ const kindAwait = "await standby"
 // awaitTurn is how long a replica waits for the standby within one request.
 const awaitTurn = 1500 * time.Millisecond
 
-// awaitStandby is gate.Await for any group: it covers every entry that was committed before the
+// AwaitStandby is gate.Await for any group: it covers every entry that was committed before the
 // call.
-func (h *holding) awaitStandby(ctx context.Context, group uint64, vhost string) error {
+func (h *holding) AwaitStandby(ctx context.Context, group uint64, vhost string) error {
 	r := h.groups.Replica(group)
 	if r == nil || r.Current() {
 		return h.gate.Await(ctx, group, vhost)

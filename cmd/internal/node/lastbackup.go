@@ -57,8 +57,8 @@ func (l *lastBackup) note(until int64) {
 	}
 }
 
-// age returns the age of the last good backup in seconds, or nil if none is known.
-func (l *lastBackup) age() *float64 {
+// Age returns the age of the last good backup in seconds, or nil if none is known.
+func (l *lastBackup) Age() *float64 {
 	until := l.until.Load()
 	if until == 0 {
 		return nil

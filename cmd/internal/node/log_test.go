@@ -66,7 +66,7 @@ func TestALogSaysAPlannedChangeOfLeadersOnceAndTheEndOfAnOutage(t *testing.T) {
 		ready(t, nodes...)
 		raised(t, entry.Level, nodes...)
 		leader := nodes[0].groups.Status(1).Leader
-		if err := nodes[0].management.TransferLeader(t.Context(), "", 1, 3-leader); err != nil {
+		if err := nodes[0].management.Placement.TransferLeader(t.Context(), "", 1, 3-leader); err != nil {
 			t.Fatal(err)
 		}
 		eventually(t, "the other one leads", func() bool {

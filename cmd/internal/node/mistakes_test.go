@@ -86,7 +86,7 @@ func TestAReplacedDataDirectoryIsNamedWithItsRemedy(t *testing.T) {
 				return err != nil && strings.Contains(err.Error(), x.cause)
 			})
 			eventually(t, "the others say: "+x.cause, func() bool {
-				return slices.ContainsFunc(nodes[0].management.Problems(t.Context()), func(p api.Problem) bool {
+				return slices.ContainsFunc(nodes[0].management.Health.Status(t.Context()).Problems, func(p api.Problem) bool {
 					return p.ID == "node-excluded" && p.Node == n.Name() && strings.Contains(p.Why, x.cause) &&
 						strings.Contains(p.Remedy, "members remove 3")
 				})

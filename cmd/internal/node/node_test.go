@@ -181,7 +181,7 @@ func TestANodeJoinsARunningClusterAndIsPromoted(t *testing.T) {
 			t.Errorf("it is in cluster %s with %d groups, want %s with %d",
 				second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
 		}
-		eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(context.Background(), "", 2) == nil })
+		eventually(t, "node 2 is promoted", func() bool { return first.management.Placement.PromoteMember(context.Background(), "", 2) == nil })
 		eventually(t, "node 2 knows that it is a voter", func() bool {
 			members := second.management.Cluster().Members
 			return len(members) == 2 && members[1].Role == "voter" && members[1].Address == c.Peer

@@ -158,7 +158,7 @@ func (n *Node) openSite() error {
 	n.fragments = fragments.New(fragments.Options{
 		Groups:       n.groups,
 		Logger:       n.log,
-		AwaitStandby: n.holding.awaitStandby,
+		AwaitStandby: n.holding.AwaitStandby,
 		Vhosts:       n.accounts.FragmentedVhosts,
 		Request:      n.broker.RequestTopology,
 	})

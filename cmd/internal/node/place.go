@@ -78,7 +78,7 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 // planner decides.
 func (n *Node) becomeVoter(ctx context.Context) {
 	for n.unattended && !n.cfg.Proxy() {
-		if n.Ready() == nil && (n.mover.Planned() || n.management.PromoteMember(ctx, n.Name(), n.cfg.NodeID) == nil) {
+		if n.Ready() == nil && (n.mover.Planned() || n.management.Placement.PromoteMember(ctx, n.Name(), n.cfg.NodeID) == nil) {
 			return
 		}
 		if !task.Sleep(ctx, joinPause) {

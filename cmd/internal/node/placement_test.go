@@ -60,7 +60,7 @@ func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
 		isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
 		isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
 		isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
-		succeeds(t, proxy.management.AddGroups(ctx, "", api.NewGroups{Total: 3}))
+		succeeds(t, proxy.management.Placement.AddGroups(ctx, "", api.NewGroups{Total: 3}))
 		if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 ||
 			len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
 			t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
@@ -84,12 +84,12 @@ func TestRulesPlaceNewVhostsAndAddedGroupsSurviveARestart(t *testing.T) {
 	for _, name := range []string{"eu-a", "eu-b", "other", "eu-c"} {
 		_, err := n.management.PutVhost(ctx, "", name, api.NewVhost{})
 		succeeds(t, err)
-		succeeds(t, n.management.AddGroups(ctx, "", api.NewGroups{Rule: "eu", Total: 2}))
+		succeeds(t, n.management.Placement.AddGroups(ctx, "", api.NewGroups{Rule: "eu", Total: 2}))
 	}
 	isRefused(t, set(`{}`), "placement.eu: the rule cannot be removed")
-	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Rule: "us", Total: 1}), "no rule")
-	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Total: 300}), "at most 256 replicas")
-	isRefused(t, n.management.AddGroups(ctx, "", api.NewGroups{Total: 5000}), "limit of 4096")
+	isRefused(t, n.management.Placement.AddGroups(ctx, "", api.NewGroups{Rule: "us", Total: 1}), "no rule")
+	isRefused(t, n.management.Placement.AddGroups(ctx, "", api.NewGroups{Total: 300}), "at most 256 replicas")
+	isRefused(t, n.management.Placement.AddGroups(ctx, "", api.NewGroups{Total: 5000}), "limit of 4096")
 	if list := n.management.GlobalParameters(); len(list) != 1 {
 		t.Errorf("the parameters are %s", list)
 	}
@@ -154,13 +154,13 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 		kept := nodetest.VhostOf(t, first, "/").Group
 		send(t, dial(t, first), "q", "kept")
 		moves := func(m api.NewMove) {
-			eventually(t, "the move begins", func() bool { return first.management.StartMove(ctx, "", m) == nil })
+			eventually(t, "the move begins", func() bool { return first.management.Placement.StartMove(ctx, "", m) == nil })
 			eventually(t, "the move ends", func() bool { return len(first.mover.Moves()) == 0 })
 		}
 		moves(api.NewMove{Group: kept, To: 2})
 		stop(t, second)
-		eventually(t, "node 2 is down", func() bool { return first.management.Down(2) > 0 })
-		isRefused(t, first.management.RemoveMember(ctx, "", 2, false), "no quorum")
+		eventually(t, "node 2 is down", func() bool { return first.management.Contacts.Down(2) > 0 })
+		isRefused(t, first.management.Placement.RemoveMember(ctx, "", 2, false), "no quorum")
 		stop(t, first)
 
 		_, err := RecoverGroup(ctx, options(t, second.cfg), 3-kept)
@@ -172,7 +172,7 @@ func TestRecoverTakesOneGroupOrDiscardsThoseWithoutAReplica(t *testing.T) {
 		again := start(t, first.cfg)
 		ready(t, again)
 		send(t, dial(t, again), "q", "later")
-		succeeds(t, again.management.RemoveMember(ctx, "", 2, false))
+		succeeds(t, again.management.Placement.RemoveMember(ctx, "", 2, false))
 		if again.ClusterID() != first.ClusterID() {
 			t.Error("the cluster has another id")
 		}
@@ -200,7 +200,7 @@ func TestChangesOfMembersAreAudited(t *testing.T) {
 		first := start(t, settings(t, 1))
 		ready(t, first)
 		joined(t, first, 2, config.RoleReplica)
-		eventually(t, "node 2 is promoted", func() bool { return first.management.PromoteMember(t.Context(), "guest", 2) == nil })
+		eventually(t, "node 2 is promoted", func() bool { return first.management.Placement.PromoteMember(t.Context(), "guest", 2) == nil })
 		nodetest.Call(t, first, "POST", "/api/cluster/transfer-leader", `{"group":1,"id":1}`, 204)
 		nodetest.Call(t, first, "DELETE", "/api/cluster/members/2", "", 204)
 		lines := first.management.Audit(t.Context(), api.AuditAsk{Count: 100, Changes: true})
@@ -217,7 +217,7 @@ func TestThePlannerKnowsTheSizeOfARemoteGroup(t *testing.T) {
 		replica, other := withProxy(t, settings(t, 1))
 		send(t, dial(t, replica), "work", strings.Repeat("x", 100_000))
 		eventually(t, "the size is known", func() bool {
-			other.management.Placement(t.Context())
+			other.management.Placement.Placement(t.Context())
 			return other.mover.Cluster().Groups[home(other)].Bytes >= 100_000
 		})
 	})

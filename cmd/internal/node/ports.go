@@ -92,9 +92,9 @@ func occupied(flag string, err error) error {
 	return fmt.Errorf("--%s: %w (choose another address, or stop the process that uses it)", flag, err)
 }
 
-// clientsMax is how many clients may be connected: what the limit of open files leaves beside the
+// ClientsMax is how many clients may be connected: what the limit of open files leaves beside the
 // log, the store and other ports.
-func (n *Node) clientsMax() int { return n.shares.Clients(n.groups.Node().Stats().Segments) }
+func (n *Node) ClientsMax() int { return n.shares.Clients(n.groups.Node().Stats().Segments) }
 
 // These bound what a slow or silent caller can hold.
 const (

@@ -90,7 +90,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
-		if proxy.holding.awaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
+		if proxy.holding.AwaitStandby(ctx, home(proxy), firstVhost) == nil || confirms[0].Acked() || confirms[1].Acked() {
 			t.Fatal("a message that the standby lacks is visible")
 		}
 		select {
@@ -113,7 +113,7 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 			mustConfirm(t, c)
 			nextDelivery(t, reader)
 		}
-		succeeds(t, proxy.holding.awaitStandby(t.Context(), home(proxy), firstVhost))
+		succeeds(t, proxy.holding.AwaitStandby(t.Context(), home(proxy), firstVhost))
 	})
 }
 

@@ -27,7 +27,7 @@ func newRelocator(n *Node) *relocate.Service {
 		Blocked: func(group uint64) string {
 			var nodes []core.NodeInfo
 			n.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
-			return blockReason(n.groups.Self(), n.alarms.own(), n.groups.Status(group).Voters, nodes)
+			return blockReason(n.groups.Self(), n.alarms.Own(), n.groups.Status(group).Voters, nodes)
 		},
 	})
 }

@@ -18,7 +18,7 @@ import (
 func moveByRequest(t *testing.T, group uint64, from, to *Node) {
 	t.Helper()
 	move := api.NewMove{Group: group, From: from.cfg.NodeID, To: to.cfg.NodeID}
-	eventually(t, "the move begins", func() bool { return from.management.StartMove(t.Context(), "", move) == nil })
+	eventually(t, "the move begins", func() bool { return from.management.Placement.StartMove(t.Context(), "", move) == nil })
 	eventually(t, "the move ends", func() bool { return from.groups.Status(group).Remote })
 }
 

@@ -169,8 +169,8 @@ func (n *Node) connect() error {
 		Pull:      n.pulls.Before,
 		Fragments: n.fragments,
 	})
-	n.mover.Connect(n.clients, n.management, n.streams, n.site)
-	n.site.Connect(n.clients, n.management)
+	n.mover.Connect(n.clients, n.management.Contacts, n.streams, n.site)
+	n.site.Connect(n.clients, n.management.Health)
 	n.bridges.Connect(n.management)
 	n.readers.gate = n.gate
 	return nil

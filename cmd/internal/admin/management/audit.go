@@ -44,7 +44,7 @@ var onlookers = []string{"login", "login_refused", "login_explained", "denied"}
 // out.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
-	for id, lines := range askAll(ctx, c, auditMethod, auditRequest{Audit: &ask}) {
+	for id, lines := range askAll(ctx, c.Contacts, auditMethod, auditRequest{Audit: &ask}) {
 		for i := range lines {
 			lines[i].Node = api.NodeName(id)
 		}

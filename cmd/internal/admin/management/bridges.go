@@ -38,7 +38,7 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 
 // setOwnedParameter is SetParameter with the owner to store, which an import takes from its file.
 func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, vhost, name string, value json.RawMessage) error {
-	if _, ok := c.o.VhostHome(vhost); !ok {
+	if _, ok := c.o.Node.VhostHome(vhost); !ok {
 		return noVhost(vhost)
 	}
 	what := audit.Event{Event: "parameter_cleared", By: by, Vhost: vhost, Text: component + " " + name}
@@ -112,7 +112,7 @@ func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 // Two nodes report a shovel while it moves.
 func (c *Cluster) reportedShovels(ctx context.Context) map[[2]string]api.Shovel {
 	newest := map[[2]string]api.Shovel{}
-	for _, list := range askAll(ctx, c, shovelsMethod, peer.None{}) {
+	for _, list := range askAll(ctx, c.Contacts, shovelsMethod, peer.None{}) {
 		for _, x := range list {
 			if key := [2]string{x.Vhost, x.Name}; x.Timestamp > newest[key].Timestamp {
 				newest[key] = x
@@ -170,7 +170,7 @@ func (c *Cluster) FederationLinks(ctx context.Context, vhost string) []api.Feder
 	}) {
 		return rows
 	}
-	for _, list := range askAll(ctx, c, linksMethod, peer.None{}) {
+	for _, list := range askAll(ctx, c.Contacts, linksMethod, peer.None{}) {
 		for _, x := range list {
 			if vhost == "" || x.Vhost == vhost {
 				rows = append(rows, x)
@@ -218,7 +218,7 @@ func (c *Cluster) ownFederationLinks() []api.FederationLink {
 
 // RestartBridge implements admin.Bridges.
 func (c *Cluster) RestartBridge(ctx context.Context, component, vhost, name string) error {
-	for _, here := range askAll(ctx, c, restartMethod, restartRequest{Vhost: vhost, Component: component, Name: name}) {
+	for _, here := range askAll(ctx, c.Contacts, restartMethod, restartRequest{Vhost: vhost, Component: component, Name: name}) {
 		if here {
 			return nil
 		}

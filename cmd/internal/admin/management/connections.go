@@ -56,7 +56,7 @@ func (c *Cluster) ownConnections() []api.Connection {
 // Connections lists the clients of all nodes that answer, by name.
 func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 	rows := []api.Connection{}
-	for _, own := range askAll(ctx, c, connectionsMethod, peer.None{}) {
+	for _, own := range askAll(ctx, c.Contacts, connectionsMethod, peer.None{}) {
 		rows = append(rows, own...)
 	}
 	slices.SortFunc(rows, func(a, b api.Connection) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Node, b.Node)) })
@@ -65,18 +65,13 @@ func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 
 // secured says whether the port is the one for TLS.
 func (c *Cluster) secured(port int) bool {
-	for _, l := range c.Listeners() {
-		if l.Protocol == ProtocolAMQPS && l.Port == port {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Listeners(), func(l api.Listener) bool { return l.Protocol == ProtocolAMQPS && l.Port == port })
 }
 
 // CloseConnection closes a client's connection with 320, at whatever node it is; false if there is
 // none of that name.
 func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
-	answers := askAll(ctx, c, closeMethod, closeRequest{Name: name, Reason: reason})
+	answers := askAll(ctx, c.Contacts, closeMethod, closeRequest{Name: name, Reason: reason})
 	for _, closed := range answers {
 		if closed {
 			return true, nil
@@ -95,7 +90,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reaso
 			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
 		}
 	}
-	return c.heardAll(len(askAll(ctx, c, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
+	return c.heardAll(len(askAll(ctx, c.Contacts, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
 }
 
 func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
@@ -119,7 +114,7 @@ func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 
 // heardAll is an error if fewer answered than run.
 func (c *Cluster) heardAll(answers int) error {
-	if all := len(c.running()); answers < all {
+	if all := len(c.Contacts.running()); answers < all {
 		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
 	}
 	return nil
@@ -128,7 +123,7 @@ func (c *Cluster) heardAll(answers int) error {
 // ConnectionsByUser counts the clients of all nodes that answer.
 func (c *Cluster) ConnectionsByUser(ctx context.Context) map[string]int {
 	users := map[string]int{}
-	for _, own := range askAll(ctx, c, usersMethod, peer.None{}) {
+	for _, own := range askAll(ctx, c.Contacts, usersMethod, peer.None{}) {
 		for user, connections := range own {
 			users[user] += connections
 		}

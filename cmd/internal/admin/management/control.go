@@ -22,7 +22,7 @@ const controlTimeout = 10 * time.Second
 // again, because its effect did not show, may be that later one. The commands in with are applied
 // in the same step.
 func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
-	home, ok := c.o.VhostHome(vhost)
+	home, ok := c.o.Node.VhostHome(vhost)
 	if !ok {
 		return noVhost(vhost)
 	}

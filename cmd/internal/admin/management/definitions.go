@@ -64,10 +64,7 @@ func (c *Cluster) Definitions(vhost string) api.Definitions {
 // defineCluster fills in what is no vhost's.
 func (c *Cluster) defineCluster(d *api.Definitions) {
 	for _, u := range c.accounts.Users() {
-		tags := u.Tags
-		if tags == nil {
-			tags = api.Tags{}
-		}
+		tags := api.Tags(orEmpty(u.Tags))
 		d.Users = append(d.Users, api.DefinedUser{
 			NewUser: api.NewUser{Name: u.Name, PasswordHash: &u.PasswordHash, HashingAlgorithm: u.HashingAlgorithm, Tags: &tags},
 			Limits:  u.Limits,

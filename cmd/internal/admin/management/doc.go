@@ -2,6 +2,14 @@
 // and publishing messages, users, vhosts, policies and members. Package admin adds HTTP; package
 // node owns the components that this package reads.
 //
+// Accounts has the users and permissions, Logins the browser logins, Contacts the reachability of
+// the members, Health the verdict, and Placement the changes of members and replicas. None of them
+// calls Cluster, which has the rest. Listings, objects, policies, messages, bridges and definitions
+// stay in that one type, because one request may use all of them, as an import does, and they share
+// its deadline, its failed reads and its audit principal (see For). Metrics and history use the
+// same reads and counters. Encryption, connections and the audit log need no state here: they
+// only merge the responses of the nodes.
+//
 // Guarantees: a successful change has been applied, shows in this node's listings, and is in the
 // audit log. Changes follow the same rules as those of an AMQP client, on every node. Data that
 // only another node has is requested from that node, with a timeout of two seconds. A group without
@@ -11,5 +19,5 @@
 // snapshot: an object that exists throughout appears once, but one that is created or deleted
 // meanwhile may be missing.
 //
-// Concurrency: safe for concurrent use after Begin; Answer waits for Begin.
+// Concurrency: everything may be called from any goroutine.
 package management

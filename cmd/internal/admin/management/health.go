@@ -2,6 +2,9 @@ package management
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +22,16 @@ const (
 	reportWait = 300 * time.Millisecond
 )
 
+// Health collects facts from all parts of the node and from the other members' reports, and keeps
+// the verdict that package health derives from them. It implements admin.Health.
+type Health struct {
+	o          Options
+	contacts   *Contacts
+	started    time.Time
+	assessment assessment
+	guest      guestCheck
+}
+
 // assessment is the latest verdict.
 type assessment struct {
 	mu      sync.Mutex
@@ -33,17 +46,14 @@ func (a *assessment) get() (health.Verdict, time.Time) {
 }
 
 // Status asks the members for their reports, and returns the verdict.
-func (c *Cluster) Status(ctx context.Context) api.Status {
-	c.askMembers(ctx)
-	return c.Assess()
+func (h *Health) Status(ctx context.Context) api.Status {
+	h.contacts.askMembers(ctx)
+	return h.Assess()
 }
 
-// Problems returns the problems of Status.
-func (c *Cluster) Problems(ctx context.Context) []api.Problem { return c.Status(ctx).Problems }
-
 // Assess returns the verdict on this node's current facts and the members' last reports.
-func (c *Cluster) Assess() api.Status {
-	f, a := c.facts(), &c.assessment
+func (h *Health) Assess() api.Status {
+	f, a := h.facts(), &h.assessment
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.at = time.Now()
@@ -54,41 +64,62 @@ func (c *Cluster) Assess() api.Status {
 }
 
 // Service returns the role, the readiness and the members' states, without touching the disk.
-func (c *Cluster) Service() api.Status {
-	facts := c.clusterFacts()
+func (h *Health) Service() api.Status {
+	facts := h.clusterFacts()
 	return facts.Service()
 }
 
 // Alert returns the problem that the other cluster of a pair is told, or nil.
-func (c *Cluster) Alert() *wire.Alert {
-	v, _ := c.assessment.get()
+func (h *Health) Alert() *wire.Alert {
+	v, _ := h.assessment.get()
 	return v.Alert()
 }
 
 // Plan returns what this standby can do now. It tries the credentials of a switchover.
-func (c *Cluster) Plan(ctx context.Context) api.LinkPlan {
-	f := c.facts()
+func (h *Health) Plan(ctx context.Context) api.LinkPlan {
+	f := h.facts()
 	p := health.Plan(f, nil)
 	if p.Planned { // otherwise the probe adds nothing, and may have to wait for its timeout
-		p = health.Plan(f, c.o.Link.ProbeFence(ctx))
+		p = health.Plan(f, h.o.Link.ProbeFence(ctx))
 	}
-	return c.o.Link.WithProgress(p)
+	return h.o.Link.WithProgress(p)
 }
 
 // ownReport answers another member.
-func (c *Cluster) ownReport() *health.Report {
-	v, at := c.assessment.get()
+func (h *Health) ownReport() *health.Report {
+	v, at := h.assessment.get()
 	if at.IsZero() {
-		at = c.started
+		at = h.started
 	}
-	facts := c.memberFacts()
+	facts := h.memberFacts()
 	r := facts.Report(time.Now(), v.Findings, time.Since(at))
-	r.Fenced = c.o.Link.ConfirmedFences()
+	r.Fenced = h.o.Link.ConfirmedFences()
 	return r
 }
 
 // lastProblems answers a member of a release without reports.
-func (c *Cluster) lastProblems() []api.Problem {
-	v, _ := c.assessment.get()
+func (h *Health) lastProblems() []api.Problem {
+	v, _ := h.assessment.get()
 	return orEmpty(v.Problems)
+}
+
+// Forget makes all nodes stop retaining the log for a reader that is not connected. Errors:
+// api.Conflict, api.NotFound, and api.Unavailable if a node could not be told.
+func (h *Health) Forget(ctx context.Context, name string) error {
+	for _, r := range h.o.Link.Facts().Readers {
+		if r.Name == name && r.Connected() {
+			return api.Conflict{Err: fmt.Errorf("%s is connected: stop it first", name)}
+		}
+	}
+	answers := askAll(ctx, h.contacts, forgetMethod, forgetRequest{Name: name})
+	for _, id := range h.o.Groups.Members() {
+		if _, answered := answers[id]; !answered {
+			return api.Unavailable{Err: fmt.Errorf("%s is unreachable or runs an older release, and may still retain the log for %s: "+
+				"repeat this once it is back or upgraded", api.NodeName(id), name)}
+		}
+	}
+	if !slices.Contains(slices.Collect(maps.Values(answers)), true) {
+		return api.NotFound{Err: fmt.Errorf("no log is retained for %q: understudy link status lists the names", name)}
+	}
+	return nil
 }

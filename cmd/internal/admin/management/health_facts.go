@@ -39,45 +39,40 @@ type Link interface {
 }
 
 // facts collects what this node knows. It never waits for a stalled group.
-func (c *Cluster) facts() *health.Facts {
-	alarms := c.o.Gauges()
-	process := telemetry.ReadProcess(c.cfg.Data)
+func (h *Health) facts() *health.Facts {
+	alarms := h.o.Alarms.Metrics()
+	process := telemetry.ReadProcess(h.o.Config.Data)
 	f := &health.Facts{
-		Cluster: c.clusterFacts(), Placement: c.placementFacts(), Link: c.o.Link.Facts(), Clocks: c.clocks(), Port: c.peerPort(),
+		Cluster: h.clusterFacts(), Placement: h.placementFacts(), Link: h.o.Link.Facts(), Clocks: h.clocks(), Port: h.peerPort(),
 		Memory:       health.Resource{Alarm: alarms.Memory, Bytes: process.ResidentBytes, Limit: int64(alarms.MemoryLimitBytes)},
 		Disk:         health.Resource{Alarm: alarms.Disk, Bytes: process.DiskFreeBytes, Limit: int64(alarms.DiskLimitBytes)},
-		Certificates: c.Certificates(), Guest: c.hasGuest(), Accepted: c.acceptedWarnings(),
-		Bridges: c.o.Bridges.Status(), LostMessages: c.lost(), BackupAgeMax: c.cfg.BackupAgeLimit(),
-		Work: map[uint64]core.Work{}, Limits: c.o.Limits.Reached(), Panics: panics.Recorded(c.log),
-		FailingTasks: c.o.Tasks.Failing(),
+		Certificates: certificates(&h.o.Config), Guest: h.hasGuest(), Accepted: h.acceptedWarnings(),
+		Bridges: h.o.Bridges.Status(), LostMessages: h.lost(), BackupAgeMax: h.o.Config.BackupAgeLimit(),
+		Work: map[uint64]core.Work{}, Limits: h.o.Limits.Reached(), Panics: panics.Recorded(h.o.Logger),
+		FailingTasks: h.o.Tasks.Failing(),
 	}
-	if full, why := c.groups.Node().ReadOnly(); full {
+	if full, why := h.o.Groups.Node().ReadOnly(); full {
 		f.ReadOnly = why
 	}
-	encryption := c.o.Encryption.Last()
+	encryption := h.o.Encryption.Last()
 	f.PlainBytes = encryption.PlainBytes
 	f.KeyError = encryption.KeyError
-	if c.o.LoginProbes != nil {
-		f.LoginProbes = c.o.LoginProbes()
-	}
-	if c.o.Rejoin != nil {
-		f.Rejoin, f.LostTails = c.o.Rejoin()
-	}
-	if c.o.BackupAge != nil {
-		f.BackupAge = c.o.BackupAge()
-	}
-	for _, g := range c.groups.All() {
-		c.groups.TryView(g, func(m *core.Machine) { f.Work[g] = m.Work() })
+	f.LoginProbes = h.o.Identities.Status().Probes
+	f.Rejoin = h.o.Rejoin.Status()
+	f.LostTails = h.o.Rejoin.LostTails()
+	f.BackupAge = h.o.Backup.Age()
+	for _, g := range h.o.Groups.All() {
+		h.o.Groups.TryView(g, func(m *core.Machine) { f.Work[g] = m.Work() })
 	}
 	return f
 }
 
-func (c *Cluster) clusterFacts() health.Cluster {
-	f := c.memberFacts()
-	for _, s := range c.groups.Statuses() {
+func (h *Health) clusterFacts() health.Cluster {
+	f := h.memberFacts()
+	for _, s := range h.o.Groups.Statuses() {
 		g := health.Group{ID: s.Group, Leader: s.Leader, Error: s.Error, Voters: s.Voters, Remote: s.Remote, Durability: s.Durability}
-		g.Single = s.Group != groups.System && c.o.Mover.Class(s.Group) == placement.Single
-		if r, local := c.groups.Local(s.Group); local {
+		g.Single = s.Group != groups.System && h.o.Mover.Class(s.Group) == placement.Single
+		if r, local := h.o.Groups.Local(s.Group); local {
 			g.StalledAt, _ = r.Raft().Stalled()
 		}
 		f.Groups = append(f.Groups, g)
@@ -86,45 +81,45 @@ func (c *Cluster) clusterFacts() health.Cluster {
 }
 
 // memberFacts is clusterFacts without the groups. Every other member asks for it each second.
-func (c *Cluster) memberFacts() health.Cluster {
-	system := c.groups.Status(groups.System)
-	f := health.Cluster{Self: c.cfg.NodeID, Version: c.o.Version, Standby: system.Standby, Encrypted: c.o.Encryption.Encrypts()}
-	if err := c.o.Ready(); err != nil {
+func (h *Health) memberFacts() health.Cluster {
+	system := h.o.Groups.Status(groups.System)
+	f := health.Cluster{Self: h.o.Config.NodeID, Version: h.o.Version, Standby: system.Standby, Encrypted: h.o.Encryption.Encrypts()}
+	if err := h.o.Node.Ready(); err != nil {
 		f.NotReady = err.Error()
 	}
-	f.Fence = c.groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
-	f.Standby = f.Standby || c.groups.IsStandby() // a starting node may have been ready as a standby
+	f.Fence = h.o.Groups.Link(groups.System).Fence  // after Ready: a node without a lease becomes ready when it is fenced
+	f.Standby = f.Standby || h.o.Groups.IsStandby() // a starting node may have been ready as a standby
 	faults := map[uint64]*health.Exclusion{}
-	for _, x := range c.groups.Node().Faults() {
+	for _, x := range h.o.Groups.Node().Faults() {
 		faults[x.Node] = &health.Exclusion{Cause: x.Cause(), Remedy: x.Remedy()}
 	}
 	for i, id := range slices.Concat(system.Voters, system.Learners) {
 		m := health.Member{ID: id, Address: system.Addresses[id], Voter: i < len(system.Voters), Fault: faults[id]}
-		m.Zone, m.Proxy, m.Draining = c.o.Mover.Member(id)
-		m.Detour = c.groups.Node().Detour(id) != 0
-		c.reports.fill(&m)
+		m.Zone, m.Proxy, m.Draining = h.o.Mover.Member(id)
+		m.Detour = h.o.Groups.Node().Detour(id) != 0
+		h.contacts.fill(&m)
 		f.Members = append(f.Members, m)
 	}
 	return f
 }
 
-func (c *Cluster) clocks() health.Clocks {
+func (h *Health) clocks() health.Clocks {
 	clocks := health.Clocks{Nodes: map[uint64]time.Duration{}}
-	for id, clock := range c.groups.Node().Clocks() {
+	for id, clock := range h.o.Groups.Node().Clocks() {
 		clocks.Nodes[id] = clock.Ahead
 	}
-	for _, g := range c.groups.All() {
-		if ahead := time.Until(c.groups.Now(g)); ahead.Abs() > clocks.Cluster.Abs() {
+	for _, g := range h.o.Groups.All() {
+		if ahead := time.Until(h.o.Groups.Now(g)); ahead.Abs() > clocks.Cluster.Abs() {
 			clocks.Cluster = ahead
 		}
 	}
 	return clocks
 }
 
-func (c *Cluster) peerPort() health.PeerPort {
-	members, _ := c.cfg.Members() // the settings were validated
-	port := health.PeerPort{Listen: c.cfg.Peer, Advertised: members[c.cfg.NodeID], TLS: c.cfg.PeerTLSCert != ""}
-	for _, l := range c.Listeners() {
+func (h *Health) peerPort() health.PeerPort {
+	members, _ := h.o.Config.Members() // the settings were validated
+	port := health.PeerPort{Listen: h.o.Config.Peer, Advertised: members[h.o.Config.NodeID], TLS: h.o.Config.PeerTLSCert != ""}
+	for _, l := range h.o.Node.Listeners() {
 		if l.Protocol == ProtocolClustering {
 			port.IP = l.IPAddress
 		}
@@ -132,8 +127,8 @@ func (c *Cluster) peerPort() health.PeerPort {
 	return port
 }
 
-func (c *Cluster) acceptedWarnings() (ids []string) {
-	c.groups.TryView(groups.System, func(m *core.Machine) {
+func (h *Health) acceptedWarnings() (ids []string) {
+	h.o.Groups.TryView(groups.System, func(m *core.Machine) {
 		for _, p := range m.Parameters() {
 			if p.Name == acceptedParameter {
 				_ = json.Unmarshal([]byte(p.Value), &ids) // anything but a list accepts nothing
@@ -152,16 +147,39 @@ type guestCheck struct {
 
 // hasGuest reports whether the user guest has its default password, unless it is the only user and
 // restricted to the node's host: that is a trial.
-func (c *Cluster) hasGuest() bool {
-	u, there := c.accounts.Registry().User(wellKnownUser)
-	if !there || u.LoopbackOnly && c.accounts.Registry().Count() < 2 {
+func (h *Health) hasGuest() bool {
+	u, there := h.o.Accounts.Registry().User(wellKnownUser)
+	if !there || u.LoopbackOnly && h.o.Accounts.Registry().Count() < 2 {
 		return false
 	}
-	g := &c.guest
+	g := &h.guest
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.hash != u.PasswordHash {
 		g.hash, g.isDefault = u.PasswordHash, auth.Verify(u.PasswordHash, u.Algorithm, wellKnownUser)
 	}
 	return g.isDefault
+}
+
+func (h *Health) placementFacts() health.Placement {
+	p := health.Placement{Cluster: h.o.Mover.Cluster(), Running: h.o.Mover.Moves()}
+	if err := h.o.Mover.RulesError(); err != nil {
+		p.RulesError = err.Error()
+	}
+	return p
+}
+
+// lost counts the messages that no node had when this one asked for them, by stream.
+func (h *Health) lost() map[string]uint64 {
+	counts := map[string]uint64{}
+	for _, g := range h.o.Groups.Locals() {
+		for _, l := range g.State.Files().Nowhere() {
+			h.o.Groups.TryView(g.ID, func(m *core.Machine) {
+				if name := m.StreamName(l.Stream); name != "" {
+					counts[name] += l.To - l.From
+				}
+			})
+		}
+	}
+	return counts
 }

@@ -144,7 +144,7 @@ func (c *Cluster) History(ctx context.Context, from int64) api.History {
 	}
 	h := api.History{StepSeconds: int(step.Seconds()), Fields: api.HistoryFields, Nodes: map[string][][]float64{}}
 	h.TotalFields, h.Totals = api.HistoryTotalFields, c.clusterHistory.since(from, step)
-	for id, samples := range askAll(ctx, c, historyMethod, historyRequest{From: from, Step: step}) {
+	for id, samples := range askAll(ctx, c.Contacts, historyMethod, historyRequest{From: from, Step: step}) {
 		h.Nodes[api.NodeName(id)] = samples
 	}
 	return h

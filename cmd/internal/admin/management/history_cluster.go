@@ -32,7 +32,7 @@ type clusterCounters [4]float64
 // sampleCluster takes a sample, unless the node's replicas may be behind.
 func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 	h := &c.clusterHistory
-	if c.o.Ready() != nil {
+	if c.o.Node.Ready() != nil {
 		return
 	}
 	gauges, ok := c.readCluster(ctx)
@@ -50,7 +50,7 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 	}
 	if h.gap || hadGap {
 		for _, step := range []time.Duration{historyStep, time.Minute} {
-			for _, rows := range askAll(ctx, c, historyMethod, historyRequest{Name: wholeCluster, Step: step}) {
+			for _, rows := range askAll(ctx, c.Contacts, historyMethod, historyRequest{Name: wholeCluster, Step: step}) {
 				h.merge(rows, step)
 			}
 		}

@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"slices"
@@ -97,16 +98,13 @@ func streamOf(s *core.StreamInfo) *api.Stream {
 func (c *Cluster) queueRow(now time.Time, spans api.Ranges, group uint64, q *detailedQueue) api.Queue {
 	arguments := jsontable.Listed(q.Arguments)
 	kind, _ := arguments["x-queue-type"].(string)
-	if kind == "" {
-		kind = "classic"
-	}
 	depths := statsOf(now, spans.Lengths, totalCounts(0, 0), q.Depths)
 	passed := queueCounts(&q.Counters)
 	row := api.Queue{
 		QueueBasics: api.QueueBasics{
 			Name:           q.Name,
 			Vhost:          q.Vhost,
-			Type:           kind,
+			Type:           cmp.Or(kind, "classic"),
 			Durable:        q.Durable,
 			AutoDelete:     q.AutoDelete,
 			Exclusive:      q.Exclusive,
@@ -252,7 +250,6 @@ func bindingRow(b core.BindingInfo) api.Binding {
 func (c *Cluster) Consumers(vhost string) []api.Consumer {
 	return gather(c, vhost, c.consumers, func(x core.ConsumerInfo) api.Consumer {
 		status := "up"
-		peer := connectionRef(x.Connection)
 		switch {
 		case !x.Active:
 			status = "waiting"
@@ -270,15 +267,7 @@ func (c *Cluster) Consumers(vhost string) []api.Consumer {
 			ActivityStatus: status,
 			Arguments:      jsontable.Listed(x.Arguments),
 			TimeoutMillis:  x.TimeoutMillis,
-			ChannelDetails: api.ChannelRef{
-				Name:           channelName(x.Connection, x.Channel),
-				ConnectionName: x.Connection,
-				Node:           api.NodeName(x.Node),
-				Number:         x.Channel,
-				User:           x.User,
-				PeerHost:       peer.PeerHost,
-				PeerPort:       peer.PeerPort,
-			},
+			ChannelDetails: channelRef(x.Connection, x.Channel, x.Node, x.User),
 		}
 	})
 }
@@ -322,4 +311,17 @@ func connectionRef(connection string) api.ConnectionRef {
 	peer, _, _ := strings.Cut(connection, " -> ")
 	host, port := HostPort(peer)
 	return api.ConnectionRef{Name: connection, PeerHost: host, PeerPort: port}
+}
+
+func channelRef(connection string, number uint16, node uint64, user string) api.ChannelRef {
+	peer := connectionRef(connection)
+	return api.ChannelRef{
+		Name:           channelName(connection, number),
+		ConnectionName: connection,
+		Node:           api.NodeName(node),
+		Number:         number,
+		User:           user,
+		PeerHost:       peer.PeerHost,
+		PeerPort:       peer.PeerPort,
+	}
 }

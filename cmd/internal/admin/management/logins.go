@@ -15,6 +15,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity/ldap"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/internal/limits"
@@ -27,6 +28,17 @@ const (
 	loginsMax       = 1000        // that have not ended, and as many that have; see surplus
 	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
 )
+
+// Logins keeps the browser logins of the web UI. They are held in memory, and shared between the
+// nodes so that any node accepts a login's cookie. It implements admin.Logins.
+type Logins struct {
+	table      logins
+	contacts   *Contacts
+	accounts   *Accounts
+	identities *identity.Service
+	renewer    Renewer
+	log        *slog.Logger
+}
 
 // login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks
 // may differ.
@@ -208,16 +220,16 @@ func (l *logins) all(now time.Time) (list []login) {
 }
 
 // tellLogins has all nodes know what each knows of some logins.
-func (c *Cluster) tellLogins(ctx context.Context, of []login) {
-	for _, known := range askAll(ctx, c, loginsMethod, loginsRequest{Logins: of}) {
-		c.logins.exchange(time.Now(), known)
+func (s *Logins) tellLogins(ctx context.Context, of []login) {
+	for _, known := range askAll(ctx, s.contacts, loginsMethod, loginsRequest{Logins: of}) {
+		s.table.exchange(time.Now(), known)
 	}
 }
 
 // shareLogins tells the other nodes which logins are in use and which have ended.
-func (c *Cluster) shareLogins(ctx context.Context) {
-	if all := c.logins.all(time.Now()); all != nil {
-		c.tellLogins(ctx, all)
+func (s *Logins) shareLogins(ctx context.Context) {
+	if all := s.table.all(time.Now()); all != nil {
+		s.tellLogins(ctx, all)
 	}
 }
 
@@ -233,24 +245,24 @@ func proofOf(u auth.User) string {
 
 // BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
 // no user of the cluster. grant is that of a sign-in at a provider, or nil.
-func (c *Cluster) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
-	return c.beginLogin(ctx, caller, grant, "")
+func (s *Logins) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
+	return s.beginLogin(ctx, caller, grant, "")
 }
 
 // BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has
 // checked the password, the login lasts only while the directory accepts it.
-func (c *Cluster) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
-	return c.beginLogin(ctx, caller, nil, password)
+func (s *Logins) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
+	return s.beginLogin(ctx, caller, nil, password)
 }
 
-func (c *Cluster) beginLogin(ctx context.Context, caller api.Whoami, grant []byte, password string) string {
+func (s *Logins) beginLogin(ctx context.Context, caller api.Whoami, grant []byte, password string) string {
 	secret := rand.Text()
 	x := login{Hash: hashOf(secret), User: caller.Name}
 	var byDirectory bool
 	if caller.External != nil {
-		x.Proof, x.External = externalProof, c.externalOf(caller.External, secret, grant, 0)
+		x.Proof, x.External = externalProof, s.externalOf(caller.External, secret, grant, 0)
 		byDirectory = x.External.Backend == ldap.Parameter
-	} else if u, there := c.accounts.Registry().User(caller.Name); there {
+	} else if u, there := s.accounts.Registry().User(caller.Name); there {
 		x.Proof = proofOf(u)
 		byDirectory = u.PasswordHash == ""
 	} else {
@@ -259,38 +271,38 @@ func (c *Cluster) beginLogin(ctx context.Context, caller api.Whoami, grant []byt
 	if byDirectory && password != "" {
 		x.Password = loginCipher(secret, forPassword).Seal(nil, nil, []byte(password), nil)
 	}
-	c.tellLogins(ctx, []login{x})
+	s.tellLogins(ctx, []login{x})
 	return secret
 }
 
 // LoggedIn answers whose login a secret is; false where it is over, or there is none.
-func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool) {
-	x := c.findLogin(ctx, hashOf(secret))
+func (s *Logins) LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool) {
+	x := s.findLogin(ctx, hashOf(secret))
 	if x.over(time.Now()) {
 		return api.Whoami{}, false
 	}
 	if x.external != nil {
-		who, err := c.externalUser(ctx, secret, x)
+		who, err := s.externalUser(ctx, secret, x)
 		if err == nil && x.password != nil {
-			err = c.recheckPassword(ctx, secret, x)
+			err = s.recheckPassword(ctx, secret, x)
 		}
 		if err != nil {
-			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+			s.log.Debug("a browser login is not valid", "user", x.user, "error", err)
 			return api.Whoami{}, false
 		}
 		return api.Whoami{Name: who.User, Tags: who.Tags, External: who}, true
 	}
-	u, same := c.sameUser(x)
+	u, same := s.sameUser(x)
 	if !same {
-		c.accounts.Refresh() // what is known of users is a moment old
-		u, same = c.sameUser(x)
+		s.accounts.Refresh() // what is known of users is a moment old
+		u, same = s.sameUser(x)
 	}
 	if !same || !u.MayComeFrom(peer) {
 		return api.Whoami{}, false
 	}
 	if u.PasswordHash == "" { // a directory has checked the password
-		if err := c.recheckPassword(ctx, secret, x); err != nil {
-			c.log.Debug("a browser login is not valid", "user", x.user, "error", err)
+		if err := s.recheckPassword(ctx, secret, x); err != nil {
+			s.log.Debug("a browser login is not valid", "user", x.user, "error", err)
 			return api.Whoami{}, false
 		}
 	}
@@ -298,40 +310,40 @@ func (c *Cluster) LoggedIn(ctx context.Context, secret string, peer net.Addr) (a
 }
 
 // sameUser says whether a user has the password and tags that a login was begun with.
-func (c *Cluster) sameUser(x knownLogin) (auth.User, bool) {
-	u, there := c.accounts.Registry().User(x.user)
+func (s *Logins) sameUser(x knownLogin) (auth.User, bool) {
+	u, there := s.accounts.Registry().User(x.user)
 	return u, there && proofOf(u) == x.proof
 }
 
 // findLogin answers a login, and takes note that it is used. The other nodes are asked about one
 // that began before this one's start, by one call after the other: whoever makes secrets up keeps
 // the nodes busy with one question at most.
-func (c *Cluster) findLogin(ctx context.Context, hash string) knownLogin {
-	if x, known := c.logins.use(time.Now(), hash); known {
+func (s *Logins) findLogin(ctx context.Context, hash string) knownLogin {
+	if x, known := s.table.use(time.Now(), hash); known {
 		return x
 	}
 	select {
-	case c.logins.asking <- struct{}{}:
-		defer func() { <-c.logins.asking }()
+	case s.table.asking <- struct{}{}:
+		defer func() { <-s.table.asking }()
 	case <-ctx.Done(): // nobody waits for the answer any more
 		return knownLogin{}
 	}
-	x, known := c.logins.use(time.Now(), hash)
+	x, known := s.table.use(time.Now(), hash)
 	if !known {
-		c.tellLogins(ctx, []login{{Hash: hash}})
-		x, _ = c.logins.use(time.Now(), hash)
+		s.tellLogins(ctx, []login{{Hash: hash}})
+		x, _ = s.table.use(time.Now(), hash)
 	}
 	return x
 }
 
 // EndLogin ends a login on all nodes, and returns the grant that it began with or was last renewed
 // to.
-func (c *Cluster) EndLogin(ctx context.Context, secret string) (grant []byte) {
+func (s *Logins) EndLogin(ctx context.Context, secret string) (grant []byte) {
 	hash := hashOf(secret)
-	x := c.findLogin(ctx, hash)
+	x := s.findLogin(ctx, hash)
 	if x.user != "" {
 		x.ended = true
-		c.tellLogins(ctx, []login{x.told(time.Now(), hash)})
+		s.tellLogins(ctx, []login{x.told(time.Now(), hash)})
 	}
 	return x.external.grant(secret)
 }

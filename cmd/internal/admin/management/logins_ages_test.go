@@ -64,8 +64,8 @@ func TestLoginsAreBounded(t *testing.T) {
 }
 
 func TestWhoHasGoneWaitsForNoAnswerAboutALogin(t *testing.T) {
-	c := New(Options{})
-	c.logins.asking <- struct{}{} // somebody else asks, and a node is silent
+	c := &Logins{table: logins{asking: make(chan struct{}, 1)}}
+	c.table.asking <- struct{}{} // somebody else asks, and a node is silent
 	ctx, gone := context.WithCancel(t.Context())
 	gone()
 	if _, in := c.LoggedIn(ctx, "made up", nil); in {

@@ -16,7 +16,7 @@ const recheckPause = 15 * time.Second
 // recheckPassword returns an error unless the directory still accepts the password of a login. The
 // directory's cache answers most calls. A refusal ends the login on all nodes, so that the old
 // password does not lock the account out. During an outage the login goes on, as a connection does.
-func (c *Cluster) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
+func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
 	password, err := loginCipher(secret, forPassword).Open(nil, nil, x.password, nil)
 	if err != nil {
 		return errors.New("the login began on an older version, and its password cannot be checked again")
@@ -24,17 +24,17 @@ func (c *Cluster) recheckPassword(ctx context.Context, secret string, x knownLog
 	if time.Now().Before(x.recheckAt) {
 		return nil
 	}
-	who, err := c.o.Restore(ldap.Parameter, ldap.PasswordRecord(x.user, string(password)))
+	who, err := s.identities.Restore(ldap.Parameter, ldap.PasswordRecord(x.user, string(password)))
 	var refusal *auth.Refusal
 	switch {
 	case errors.As(err, new(identity.Unavailable)):
-		c.logins.pauseRechecks(time.Now(), hashOf(secret))
+		s.table.pauseRechecks(time.Now(), hashOf(secret))
 		return nil
 	case errors.As(err, &refusal):
-		c.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
+		s.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
 		x.ended = true
 		x.password = nil
-		c.tellLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
+		s.tellLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
 	case err == nil && who.Principal() != x.principal():
 		return errOtherUser
 	}

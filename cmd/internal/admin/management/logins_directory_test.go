@@ -112,8 +112,8 @@ func TestLoginsOfUsersWithOneNameAreIndependent(t *testing.T) {
 		t.Error("a change of the local user must end that user's login, and no other")
 	}
 	// A member at feature level 3 keeps no password with a login.
-	secret := n.Management().BeginLogin(t.Context(), api.Whoami{Name: "ursula"}, nil)
-	if _, in := n.Management().LoggedIn(t.Context(), secret, nil); in {
+	secret := n.Management().Logins.BeginLogin(t.Context(), api.Whoami{Name: "ursula"}, nil)
+	if _, in := n.Management().Logins.LoggedIn(t.Context(), secret, nil); in {
 		t.Error("a login goes on whose password no directory can check")
 	}
 }

@@ -75,13 +75,13 @@ func (e *external) grant(secret string) []byte {
 	return grant
 }
 
-func (c *Cluster) externalOf(who *auth.Identity, secret string, grant []byte, version int) *external {
+func (s *Logins) externalOf(who *auth.Identity, secret string, grant []byte, version int) *external {
 	e := &external{Version: version, Backend: who.Origin.Backend(), Owner: who.Owner, Record: who.Origin.Record()}
 	if grant == nil {
 		return e
 	}
 	e.Grant = loginCipher(secret, forGrant).Seal(nil, nil, grant, nil)
-	if !who.Expires.IsZero() && c.o.Renewer.Renewable(grant) {
+	if !who.Expires.IsZero() && s.renewer.Renewable(grant) {
 		e.RenewAt = who.Expires.Add(-time.Until(who.Expires) / 4).UnixMilli()
 	}
 	return e
@@ -89,8 +89,8 @@ func (c *Cluster) externalOf(who *auth.Identity, secret string, grant []byte, ve
 
 var errOtherUser = errors.New("the login rules now identify another user")
 
-func (c *Cluster) restore(e *external) (*auth.Identity, error) {
-	who, err := c.o.Restore(e.Backend, e.Record)
+func (s *Logins) restore(e *external) (*auth.Identity, error) {
+	who, err := s.identities.Restore(e.Backend, e.Record)
 	if err != nil {
 		return nil, err
 	}
@@ -101,32 +101,32 @@ func (c *Cluster) restore(e *external) (*auth.Identity, error) {
 }
 
 // externalUser returns the present identity of a login, and renews its token if that is due.
-func (c *Cluster) externalUser(ctx context.Context, secret string, x knownLogin) (*auth.Identity, error) {
-	who, err := c.restore(x.external)
+func (s *Logins) externalUser(ctx context.Context, secret string, x knownLogin) (*auth.Identity, error) {
+	who, err := s.restore(x.external)
 	if at := x.external.RenewAt; at == 0 || err == nil && (time.Now().UnixMilli() < at || time.Now().Before(x.leaseEnd)) {
 		return who, err
 	}
 	// A provider may issue a new refresh token each time, which must be stored even if the browser
 	// leaves.
-	if c.leaseRenewal(context.WithoutCancel(ctx), hashOf(secret), x) {
-		c.renew(context.WithoutCancel(ctx), secret, x, err == nil)
+	if s.leaseRenewal(context.WithoutCancel(ctx), hashOf(secret), x) {
+		s.renew(context.WithoutCancel(ctx), secret, x, err == nil)
 	} else if err == nil {
 		return who, nil
 	}
-	if x = c.awaitRenewal(ctx, hashOf(secret), x.external.Version, err != nil); x.over(time.Now()) {
+	if x = s.awaitRenewal(ctx, hashOf(secret), x.external.Version, err != nil); x.over(time.Now()) {
 		return nil, errors.New("the login has ended")
 	}
-	return c.restore(x.external)
+	return s.restore(x.external)
 }
 
 // leaseRenewal reports whether this request may renew a login. Behind a load balancer several nodes
 // try at once, and providers revoke a refresh token that is used twice. The running node with the
 // lowest ID decides. A node that has a later version sends it instead.
-func (c *Cluster) leaseRenewal(ctx context.Context, hash string, x knownLogin) bool {
-	answers := askAll(ctx, c, renewMethod, loginsRequest{Logins: []login{x.told(time.Now(), hash).with(x.external)}})
+func (s *Logins) leaseRenewal(ctx context.Context, hash string, x knownLogin) bool {
+	answers := askAll(ctx, s.contacts, renewMethod, loginsRequest{Logins: []login{x.told(time.Now(), hash).with(x.external)}})
 	current := len(answers) > 0
 	for _, a := range answers {
-		c.logins.exchange(time.Now(), []login{a.Login})
+		s.table.exchange(time.Now(), []login{a.Login})
 		current = current && !a.Login.Ended && a.Login.External == nil
 	}
 	return current && answers[slices.Min(slices.Collect(maps.Keys(answers)))].Granted
@@ -162,27 +162,27 @@ func (l *logins) lease(now time.Time, told []login) lease {
 
 // renew gets a new token and passes the outcome to all nodes. valid says whether the old token
 // still is.
-func (c *Cluster) renew(ctx context.Context, secret string, x knownLogin, valid bool) {
-	who, grant, err := c.o.Renewer.Renew(ctx, x.external.grant(secret))
+func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid bool) {
+	who, grant, err := s.renewer.Renew(ctx, x.external.grant(secret))
 	if err == nil && who.Owner != x.external.Owner {
 		err = errors.New("the new token is of another user")
 	}
 	told := x.told(time.Now(), hashOf(secret))
 	if err == nil {
-		told.External = c.externalOf(who, secret, grant, x.external.Version+1)
+		told.External = s.externalOf(who, secret, grant, x.external.Version+1)
 	} else {
 		told.Ended = !valid || !errors.As(err, new(api.Unavailable))
-		c.log.Warn("the token of a browser login was not refreshed", "user", x.user, "ended", told.Ended, "error", err)
+		s.log.Warn("the token of a browser login was not refreshed", "user", x.user, "ended", told.Ended, "error", err)
 	}
-	c.tellLogins(ctx, []login{told})
+	s.tellLogins(ctx, []login{told})
 }
 
 // awaitRenewal returns a login. With wait, it first waits for its end or for a later version.
-func (c *Cluster) awaitRenewal(ctx context.Context, hash string, version int, wait bool) knownLogin {
+func (s *Logins) awaitRenewal(ctx context.Context, hash string, version int, wait bool) knownLogin {
 	ctx, cancel := context.WithTimeout(ctx, renewalWait)
 	defer cancel()
 	for {
-		x, known := c.logins.use(time.Now(), hash)
+		x, known := s.table.use(time.Now(), hash)
 		if !known {
 			return knownLogin{}
 		}

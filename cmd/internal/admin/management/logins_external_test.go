@@ -63,7 +63,7 @@ func (renewable) Renew(context.Context, []byte) (*auth.Identity, []byte, error) 
 }
 
 func TestOnlyTheCookieOpensARefreshToken(t *testing.T) {
-	c := &Cluster{o: Options{Renewer: renewable{}}, shared: &shared{}}
+	c := &Logins{renewer: renewable{}}
 	grant := []byte("a refresh token")
 	e := c.externalOf(&auth.Identity{Origin: renewable{}, Expires: time.Now().Add(time.Hour)}, "cookie", grant, 0)
 	var sent external

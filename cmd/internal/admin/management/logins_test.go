@@ -111,8 +111,8 @@ func TestALoginEndsWithThePasswordAndTheTagsThatItBeganWith(t *testing.T) {
 			adminCall(t, n, "DELETE", "/api/users/u", "", 204)
 		}
 	}
-	if _, in := n.Management().LoggedIn(context.Background(),
-		n.Management().BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
+	if _, in := n.Management().Logins.LoggedIn(context.Background(),
+		n.Management().Logins.BeginLogin(t.Context(), api.Whoami{Name: "guest"}, nil), nil); in {
 		t.Error("the login of a user of this machine is taken from elsewhere")
 	}
 }
@@ -123,7 +123,7 @@ func TestAGuestWhomEverybodyMayBeIsAProblemAlsoWhenAlone(t *testing.T) {
 		c.Loopback = loopback
 		n := start(t, c)
 		ready(t, n)
-		told := slices.ContainsFunc(n.Management().Problems(t.Context()), func(p api.Problem) bool { return p.ID == api.ProblemGuest })
+		told := slices.ContainsFunc(n.Management().Health.Status(t.Context()).Problems, func(p api.Problem) bool { return p.ID == api.ProblemGuest })
 		if told != want {
 			t.Errorf("--loopback-users %s: told is %v", loopback, told)
 		}

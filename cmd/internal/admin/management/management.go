@@ -7,6 +7,7 @@ import (
 
 	"github.com/understudy-mq/understudy/amqp"
 	"github.com/understudy-mq/understudy/cmd/internal/access/audit"
+	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/bridge"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/fragments"
@@ -21,51 +22,66 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 	"github.com/understudy-mq/understudy/internal/task"
 	"github.com/understudy-mq/understudy/session"
-	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Options are what a Cluster is made of, and what only its node knows.
-type Options struct {
-	Config    config.Config
-	Version   string
-	Logger    *slog.Logger
-	Limits    *limits.Tally // of Logger; may be nil
-	Audit     *audit.Log
-	Tasks     *task.Runner
-	Accounts  *Accounts
-	Groups    *groups.Set
-	Mover     *mover.Service
-	Relocator *relocate.Service
-	Broker    *session.Broker
-	Reports   session.ReportsGuard
-	Clients   *amqp.Server
+// Node is the state of the node as a whole.
+type Node interface {
+	ClusterID() string
+	// VhostHome returns the groups of a vhost, and false if the vhost is not served.
+	VhostHome(vhost string) (session.Home, bool)
+	// Ready returns nil if the node serves clients, and otherwise the reason.
+	Ready() error
+	Stopping() bool
+	Listeners() []api.Listener
+	ClientsMax() int
+}
 
-	Fragments *fragments.Service
+// Alarms reports this node's memory and disk alarms.
+type Alarms interface {
+	Own() alarm.Alarms
+	Metrics() telemetry.Alarms
+}
 
-	Bridges *bridge.Supervisor // this node's
-
-	ClusterID func() string
-	VhostHome func(vhost string) (session.Home, bool) // where a vhost is that is served
-	Ready     func() error                            // nil: clients are served
-	Listeners func() []api.Listener
+// Standby lets a read wait for synchronous replication.
+type Standby interface {
 	// AwaitStandby returns once the standby has the group's present state, if the vhost's policy
-	// asks for that. May be nil.
-	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
-	// Rejoin returns the state of a rejoin, and this node's exported lost tails. May be nil.
-	Rejoin func() (api.Rejoin, []string)
-	// BackupAge returns the age of the last good backup in seconds, nil for none. May be nil.
-	BackupAge func() *float64
-	// LoginProbes returns identity.Status.Probes. May be nil.
-	LoginProbes func() map[string]string
-	// Restore rebuilds a token or LDAP user of a browser login: identity.Service.Restore.
-	Restore func(backend string, record []byte) (*auth.Identity, error)
-	Renewer Renewer
-	// Of this node:
-	Attempts   func() []api.LoginAttempts
-	Alarms     func() alarm.Alarms
-	Gauges     func() telemetry.Alarms
-	ClientsMax func() int // that may be connected
-	Draining   func() bool
+	// requires that.
+	AwaitStandby(ctx context.Context, group uint64, vhost string) error
+}
+
+// Rejoin reports on the conversion of a former primary into a standby.
+type Rejoin interface {
+	Status() api.Rejoin
+	// LostTails returns the files to which this node has exported unreplicated messages.
+	LostTails() []string
+}
+
+// Options are the parts of the node that the admin API reads and changes.
+type Options struct {
+	Config     config.Config
+	Version    string
+	Logger     *slog.Logger
+	Limits     *limits.Tally // of Logger; may be nil
+	Audit      *audit.Log
+	Tasks      *task.Runner
+	Accounts   *Accounts
+	Groups     *groups.Set
+	Mover      *mover.Service
+	Relocator  *relocate.Service
+	Broker     *session.Broker
+	Reports    session.ReportsGuard
+	Clients    *amqp.Server
+	Fragments  *fragments.Service
+	Bridges    *bridge.Supervisor
+	Identities *identity.Service
+
+	Node       Node
+	Alarms     Alarms
+	Standby    Standby
+	Rejoin     Rejoin
+	Backup     interface{ Age() *float64 } // seconds since the last good backup; nil if there is none
+	Logins     interface{ Attempts() []api.LoginAttempts }
+	Renewer    Renewer
 	Link       Link
 	Encryption Encryption
 }
@@ -76,8 +92,14 @@ const (
 	ProtocolClustering = "clustering"
 )
 
-// Cluster is the cluster as one of its nodes shows and changes it.
+// Cluster lists and changes the vhosts of a cluster and their contents, from one node. The other
+// parts of the admin API are its exported fields.
 type Cluster struct {
+	Contacts  *Contacts
+	Health    *Health
+	Logins    *Logins
+	Placement *Placement
+
 	o        Options
 	cfg      config.Config
 	log      *slog.Logger
@@ -96,14 +118,10 @@ type Cluster struct {
 
 // shared is the state that a Cluster and its copies have in common.
 type shared struct {
-	rates      meter
-	tally      tally
-	logins     logins
-	history    history
-	assessment assessment
-	reports    reports
-	guest      guestCheck
-	importing  longlock.Mutex // held while definitions are imported
+	rates     meter
+	tally     tally
+	history   history
+	importing longlock.Mutex // held while definitions are imported
 
 	clusterHistory clusterHistory
 }
@@ -113,10 +131,18 @@ func New(o Options) *Cluster {
 	c := &Cluster{
 		o: o, cfg: o.Config, log: o.Logger, audit: auditor{log: o.Audit}, accounts: o.Accounts, broker: o.Broker, clients: o.Clients,
 		groups: o.Groups, started: time.Now(),
-		shared: &shared{
-			rates:  meter{series: map[subject]*series{}},
-			logins: logins{log: o.Logger, asking: make(chan struct{}, 1)}, reports: reports{of: map[uint64]*contact{}},
-		},
+		shared: &shared{rates: meter{series: map[subject]*series{}}},
+	}
+	c.Contacts = &Contacts{groups: o.Groups, link: o.Link, log: o.Logger, of: map[uint64]*contact{}}
+	c.Health = &Health{o: o, contacts: c.Contacts, started: c.started}
+	c.Placement = &Placement{groups: o.Groups, mover: o.Mover, contacts: c.Contacts, audit: o.Audit}
+	c.Logins = &Logins{
+		table:      logins{log: o.Logger, asking: make(chan struct{}, 1)},
+		contacts:   c.Contacts,
+		accounts:   o.Accounts,
+		identities: o.Identities,
+		renewer:    o.Renewer,
+		log:        o.Logger,
 	}
 	c.serveQueries()
 	c.servePeers(o.Groups.Peers())
@@ -129,8 +155,8 @@ func (c *Cluster) Tasks() []task.Task {
 		task.Once("samples of queues", panics.Task, c.sampleQueues),
 		task.Once("history", panics.Task, c.keepHistory),
 		task.Once("clocks of older nodes", panics.Task, c.estimateClocks),
-		task.Every("browser logins", loginsToldEvery, c.shareLogins),
-		task.Every("health", assessEvery, func(ctx context.Context) { c.Status(ctx) }),
+		task.Every("browser logins", loginsToldEvery, c.Logins.shareLogins),
+		task.Every("health", assessEvery, func(ctx context.Context) { c.Health.Status(ctx) }),
 	}
 }
 
@@ -138,4 +164,4 @@ func (c *Cluster) Tasks() []task.Task {
 func (c *Cluster) Name() string { return api.NodeName(c.cfg.NodeID) }
 
 // Listeners are the node's open ports.
-func (c *Cluster) Listeners() []api.Listener { return c.o.Listeners() }
+func (c *Cluster) Listeners() []api.Listener { return c.o.Node.Listeners() }

@@ -3,7 +3,9 @@ package management
 import (
 	"context"
 	"slices"
+	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/replication"
@@ -17,9 +19,9 @@ func (c *Cluster) Sources() telemetry.Sources {
 		Sessions:  c.sessionCounts,
 		Groups:    c.groupMetrics,
 		Log:       c.logStats,
-		ClusterID: c.o.ClusterID,
-		Alarms:    c.o.Gauges,
-		Ready:     func() bool { return c.o.Ready() == nil },
+		ClusterID: c.o.Node.ClusterID,
+		Alarms:    c.o.Alarms.Metrics,
+		Ready:     func() bool { return c.o.Node.Ready() == nil },
 	}
 }
 
@@ -96,7 +98,7 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 			}
 		})
 	}
-	t.Sockets, t.SocketsMax = uint64(c.clients.Sockets()), uint64(c.o.ClientsMax())
+	t.Sockets, t.SocketsMax = uint64(c.clients.Sockets()), uint64(c.o.Node.ClientsMax())
 	t.Connections, t.Channels = uint64(c.clients.Open()), uint64(c.clients.Channels())
 	return t
 }
@@ -186,7 +188,7 @@ func (o objects) Connections() []telemetry.Connection {
 // does not answer, because a sum without it would pass for a fall.
 func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T) []T {
 	stuck := func(f *Cluster) bool { return f.stuck(vhost) }
-	if home, ok := c.o.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || slices.ContainsFunc(c.fragments(vhost), stuck) {
+	if home, ok := c.o.Node.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || slices.ContainsFunc(c.fragments(vhost), stuck) {
 		return nil
 	}
 	c = c.For(context.Background())
@@ -201,4 +203,30 @@ func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
 	_, local := c.groups.Local(c.groupOf(home.Group))
 	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.Machine) {})
+}
+
+// PlacementMetrics returns this node's part in the data groups.
+func (c *Cluster) PlacementMetrics() telemetry.Placement {
+	self := c.cfg.NodeID
+	p := telemetry.Placement{Zone: c.cfg.Zone, Role: c.cfg.Role, ApplyTime: map[uint64]time.Duration{}}
+	_, _, p.Draining = c.o.Mover.Member(self)
+	for _, r := range c.groups.Locals() {
+		p.ApplyTime[r.ID] = r.Raft().ApplyTime()
+		if r.ID == groups.System {
+			continue
+		}
+		s := c.groups.Status(r.ID)
+		if slices.Contains(s.Voters, self) || slices.Contains(s.Learners, self) {
+			p.Replicas++
+		}
+		if s.Leader == self {
+			p.Leaders++
+		}
+	}
+	for _, m := range c.o.Mover.Moves() {
+		if m.From == self || m.To == self {
+			p.Moves++
+		}
+	}
+	return p
 }

@@ -85,7 +85,7 @@ func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x
 
 // inGroup moves the messages of one fragment, or of an ordinary vhost.
 func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool) (err error) {
-	home, _ := v.o.VhostHome(v.vhost)
+	home, _ := v.o.Node.VhostHome(v.vhost)
 	v.group = v.groupOf(home.Group)
 	if err := v.begin(); err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/telemetry"
 	"github.com/understudy-mq/understudy/core"
@@ -21,7 +22,7 @@ import (
 
 // Nodes lists the members of the cluster, each with what it says of itself.
 func (c *Cluster) Nodes(ctx context.Context) []api.Node {
-	answers := askAll(ctx, c, nodeMethod, peer.None{})
+	answers := askAll(ctx, c.Contacts, nodeMethod, peer.None{})
 	rows := []api.Node{}
 	members := c.Cluster().Members
 	reads := c.reads(members)
@@ -32,9 +33,7 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 			row.MemAlarm = slices.Contains(m.Alarms, "memory")
 			row.DiskFreeAlarm = slices.Contains(m.Alarms, "disk")
 		}
-		if row.EnabledPlugins == nil { // a node of an older version does not say
-			row.EnabledPlugins = []string{}
-		}
+		row.EnabledPlugins = orEmpty(row.EnabledPlugins) // nodes of older releases omit the list
 		row.Outdated = reads[m.ID] < slices.Max(slices.Collect(maps.Values(reads)))
 		rows = append(rows, row)
 	}
@@ -69,26 +68,26 @@ var plugins = []string{
 // ownRow is what this node says of itself.
 func (c *Cluster) ownRow() api.Node {
 	p := telemetry.ReadProcess(c.cfg.Data)
-	alarms := c.o.Gauges()
+	alarms := c.o.Alarms.Metrics()
 	mechanisms := []api.Named{
 		{Name: "PLAIN", Description: "SASL PLAIN", Enabled: true}, {Name: "AMQPLAIN", Description: "PLAIN in an AMQP table", Enabled: true},
 		{Name: "EXTERNAL", Description: "the user of a client's certificate", Enabled: c.cfg.AMQPS != "" && c.cfg.TLSCA != ""},
 	}
 	listening, notReady := len(c.Listeners()), ""
-	if err := c.o.Ready(); err != nil {
+	if err := c.o.Node.Ready(); err != nil {
 		notReady = err.Error()
 	}
 	return api.Node{
 		Name:           c.Name(),
 		Type:           "disc",
 		Running:        true,
-		BeingDrained:   c.o.Draining(),
+		BeingDrained:   c.o.Node.Stopping(),
 		OSPid:          strconv.Itoa(os.Getpid()),
 		Uptime:         time.Since(c.started).Milliseconds(),
 		FDUsed:         p.OpenFiles,
 		FDTotal:        p.MaxFiles,
 		SocketsUsed:    c.clients.Sockets() + listening,
-		SocketsTotal:   c.o.ClientsMax() + listening,
+		SocketsTotal:   c.o.Node.ClientsMax() + listening,
 		MemUsed:        p.ResidentBytes,
 		MemLimit:       int64(alarms.MemoryLimitBytes),
 		MemAlarm:       alarms.Memory,
@@ -114,29 +113,6 @@ func (c *Cluster) ownRow() api.Node {
 	}
 }
 
-// Certificates returns the certificates that the node presents to clients, other nodes, the other
-// site, the witness and LDAP servers. One that cannot be read counts as expired.
-func (c *Cluster) Certificates() []api.Expiring {
-	rows := []api.Expiring{}
-	for _, x := range []struct{ listener, file string }{
-		{ProtocolAMQPS, c.cfg.TLSCert}, {"https", c.cfg.AdminTLSCert}, {ProtocolClustering, c.cfg.PeerTLSCert}, {"link", c.cfg.LinkTLSCert},
-		{"witness", c.cfg.WitnessTLSCert}, {"ldap", c.cfg.LDAPTLSCert},
-	} {
-		if x.file == "" {
-			continue
-		}
-		row := api.Expiring{Node: c.Name(), Listener: x.listener, File: x.file}
-		if leaf, err := certs.Leaf(x.file); err != nil {
-			row.Error = err.Error()
-		} else {
-			row.Subject = leaf.Subject.String()
-			row.NotAfter = leaf.NotAfter
-		}
-		rows = append(rows, row)
-	}
-	return rows
-}
-
 // LoginAttempts are those at a node, by its name. Errors: api.NotFound, api.Unavailable.
 func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAttempts, error) {
 	for _, m := range c.Cluster().Members {
@@ -150,4 +126,29 @@ func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAt
 		return rows, nil
 	}
 	return nil, api.NotFound{Err: errors.New("no such node")}
+}
+
+// Certificates returns the certificates that the node presents to clients, other nodes, the other
+// site, the witness and LDAP servers. One that cannot be read counts as expired.
+func (c *Cluster) Certificates() []api.Expiring { return certificates(&c.cfg) }
+
+func certificates(cfg *config.Config) []api.Expiring {
+	rows := []api.Expiring{}
+	for _, x := range []struct{ listener, file string }{
+		{ProtocolAMQPS, cfg.TLSCert}, {"https", cfg.AdminTLSCert}, {ProtocolClustering, cfg.PeerTLSCert}, {"link", cfg.LinkTLSCert},
+		{"witness", cfg.WitnessTLSCert}, {"ldap", cfg.LDAPTLSCert},
+	} {
+		if x.file == "" {
+			continue
+		}
+		row := api.Expiring{Node: api.NodeName(cfg.NodeID), Listener: x.listener, File: x.file}
+		if leaf, err := certs.Leaf(x.file); err != nil {
+			row.Error = err.Error()
+		} else {
+			row.Subject = leaf.Subject.String()
+			row.NotAfter = leaf.NotAfter
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }

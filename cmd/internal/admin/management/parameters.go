@@ -13,6 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/core/entry"
@@ -109,4 +110,35 @@ func (a *Accounts) setParameter(ctx context.Context, what audit.Event, cmd entry
 		a.o.Events.Changed(what.By, &shown)
 	}
 	return err
+}
+
+// checkGlobal validates a global parameter that the cluster interprets. A nil value removes it.
+func (c *Cluster) checkGlobal(name string, value json.RawMessage) error {
+	if name == placement.Parameter {
+		return c.o.Mover.CheckRules(value)
+	}
+	return c.accounts.checkRules(name, value)
+}
+
+// checkTracing refuses to turn a firehose on while a group's feature level is too low for it.
+func (c *Cluster) checkTracing(on bool) error {
+	if !on {
+		return nil
+	}
+	if err := levelAllows(entry.LevelGuards, c.lowestLevel()); err != nil {
+		return fmt.Errorf("tracing: %w", err)
+	}
+	return nil
+}
+
+// setTracing turns a vhost's firehose on or off, if the request asks for that.
+func (c *Cluster) setTracing(ctx context.Context, by string, v core.RegisteredVhost, request api.NewVhost) error {
+	if !request.ChangesTracing(v.Tracing) {
+		return nil
+	}
+	cmd := entry.Parameter{Vhost: v.ID, Name: core.ParameterTracing}
+	if request.Tracing {
+		cmd.Value = "true"
+	}
+	return c.accounts.setParameter(ctx, audit.Event{Event: "vhost_tracing", By: by, Vhost: v.Name, Text: fmt.Sprint(request.Tracing)}, cmd)
 }

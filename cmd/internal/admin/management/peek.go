@@ -92,7 +92,7 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 
 // peekMessages is PeekMessages in one group.
 func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.ReportSet) (api.Peeked, error) {
-	home, _ := c.o.VhostHome(vhost)
+	home, _ := c.o.Node.VhostHome(vhost)
 	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p, barred})
 	out := found.Messages.value
 	switch {
@@ -102,12 +102,12 @@ func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.Repo
 		return out, api.NotFound{Err: fmt.Errorf("no queue '%s' in vhost '%s'", queue, vhost)}
 	case found.Error != "":
 		return out, errors.New(found.Error)
-	case len(out.Messages) == 0 || c.o.AwaitStandby == nil:
+	case len(out.Messages) == 0:
 		return out, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), controlTimeout)
 	defer cancel()
-	if c.o.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
+	if c.o.Standby.AwaitStandby(ctx, c.groupOf(home.Group), vhost) != nil {
 		return api.Peeked{}, api.Unavailable{Err: fmt.Errorf(
 			"vhost '%s' has link-confirm: sync, and the standby did not catch up within %v: see understudy link status", vhost, controlTimeout)}
 	}
@@ -230,19 +230,10 @@ func (c *Cluster) held(vhost string, of core.Held, limit int) []api.Delivery {
 	c.deliveries(newPace(), vhost, of, oldest.add)
 	rows := []api.Delivery{}
 	for _, x := range oldest.sorted() {
-		peer := connectionRef(x.Connection)
 		rows = append(rows, api.Delivery{
 			Number: x.Number, Queue: api.QueueRef{Name: x.Queue, Vhost: vhost}, Since: x.Since, Size: x.Size, Redelivered: x.Redelivered,
 			DeliveryTag: x.Tag, ConsumerTag: x.Consumer, User: x.User, Owner: x.Owner, Session: orNull(x.Session),
-			ChannelDetails: api.ChannelRef{
-				Name:           channelName(x.Connection, x.Channel),
-				ConnectionName: x.Connection,
-				Node:           api.NodeName(x.Node),
-				Number:         x.Channel,
-				User:           x.User,
-				PeerHost:       peer.PeerHost,
-				PeerPort:       peer.PeerPort,
-			},
+			ChannelDetails: channelRef(x.Connection, x.Channel, x.Node, x.User),
 		})
 	}
 	return rows

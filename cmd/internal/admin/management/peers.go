@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"time"
 
 	"github.com/understudy-mq/understudy/cmd/internal/api"
-	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
-	"github.com/understudy-mq/understudy/core"
 )
 
 // These methods ask a node for facts that only that node has, or act on its own clients.
@@ -42,10 +39,10 @@ var (
 func (c *Cluster) servePeers(r *peer.Router) {
 	nodeMethod.Serve(r, withoutRequest(c.ownRow))
 	connectionsMethod.Serve(r, withoutRequest(c.ownConnections))
-	attemptsMethod.Serve(r, withoutRequest(c.o.Attempts))
+	attemptsMethod.Serve(r, withoutRequest(c.o.Logins.Attempts))
 	usersMethod.Serve(r, withoutRequest(c.clients.Users))
-	problemsMethod.Serve(r, withoutRequest(c.lastProblems))
-	healthMethod.Serve(r, withoutRequest(c.ownReport))
+	problemsMethod.Serve(r, withoutRequest(c.Health.lastProblems))
+	healthMethod.Serve(r, withoutRequest(c.Health.ownReport))
 	shovelsMethod.Serve(r, withoutRequest(c.ownShovels))
 	linksMethod.Serve(r, withoutRequest(c.ownFederationLinks))
 	unsupportedMethod.Serve(r, withoutRequest(c.ownUnsupported))
@@ -55,8 +52,8 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	historyMethod.Serve(r, c.ownHistory)
 	auditMethod.Serve(r, func(q auditRequest) []api.AuditLine { return c.ownAudit(q.Audit) })
 	forgetMethod.Serve(r, func(q forgetRequest) bool { return c.o.Link.Forget(q.Name) })
-	loginsMethod.Serve(r, func(q loginsRequest) []login { return c.logins.exchange(time.Now(), q.Logins) })
-	renewMethod.Serve(r, func(q loginsRequest) lease { return c.logins.lease(time.Now(), q.Logins) })
+	loginsMethod.Serve(r, func(q loginsRequest) []login { return c.Logins.table.exchange(time.Now(), q.Logins) })
+	renewMethod.Serve(r, func(q loginsRequest) lease { return c.Logins.table.lease(time.Now(), q.Logins) })
 	restartMethod.Serve(r, func(q restartRequest) bool { return c.o.Bridges.Restart(q.Vhost, q.Component, q.Name) })
 	closeMethod.Serve(r, func(q closeRequest) bool { return c.clients.CloseConnection(q.Name, q.Reason) })
 	closeUserMethod.Serve(r, c.closeOwnConnectionsOf)
@@ -102,7 +99,7 @@ type closeRequest struct {
 
 // askAll calls every running node, including this one, and returns the responses by node. It logs
 // the nodes that do not respond.
-func askAll[Q, R any](ctx context.Context, c *Cluster, m peer.Method[Q, R], q Q) map[uint64]R {
+func askAll[Q, R any](ctx context.Context, c *Contacts, m peer.Method[Q, R], q Q) map[uint64]R {
 	responses, failed := m.CallAll(ctx, c.groups.Peers(), c.running(), q)
 	for id, err := range failed {
 		level := slog.LevelWarn
@@ -112,21 +109,4 @@ func askAll[Q, R any](ctx context.Context, c *Cluster, m peer.Method[Q, R], q Q)
 		c.log.Log(ctx, level, "a node is missing from a listing", "node", id, "want", m.Name, "error", err)
 	}
 	return responses
-}
-
-// running are the nodes that the system group takes for up, and this one. On a standby that group
-// tells of the source's nodes: all members are asked there.
-func (c *Cluster) running() []uint64 {
-	if s := c.groups.Status(groups.System); s.Standby {
-		return slices.Concat(s.Voters, s.Learners)
-	}
-	ids := []uint64{c.cfg.NodeID}
-	c.groups.View(groups.System, func(m *core.Machine) {
-		for _, x := range m.Nodes() {
-			if x.Up && x.Node != c.cfg.NodeID {
-				ids = append(ids, x.Node)
-			}
-		}
-	})
-	return ids
 }

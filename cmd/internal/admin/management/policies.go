@@ -70,7 +70,7 @@ func (c *Cluster) SetPolicy(ctx context.Context, by string, operator bool, vhost
 }
 
 func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet) error {
-	if _, ok := c.o.VhostHome(cmd.Vhost); !ok {
+	if _, ok := c.o.Node.VhostHome(cmd.Vhost); !ok {
 		return noVhost(cmd.Vhost)
 	}
 	author := c.policyAuthor(actingUser(ctx, by), cmd)
@@ -182,7 +182,7 @@ func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, va
 
 // limitsOf are a vhost's limits as the command that would set them.
 func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
-	if _, ok := c.o.VhostHome(vhost); !ok {
+	if _, ok := c.o.Node.VhostHome(vhost); !ok {
 		return nil, false
 	}
 	v := ask(c, vhost, vhostByName, vhost)

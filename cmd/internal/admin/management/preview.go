@@ -52,18 +52,12 @@ func (p *preview) note(kind, vhost, name string, there, same bool) {
 }
 
 func (p *preview) ofCluster(plan *definitions.Plan) {
-	users := map[string]api.User{}
-	for _, u := range p.accounts.Users() {
-		users[u.Name] = u
-	}
+	users := byKey(p.accounts.Users(), func(u api.User) string { return u.Name })
 	for _, u := range plan.Users {
 		old, there := users[u.Name]
 		p.note("user", "", u.Name, there, sameUser(&old, &u))
 	}
-	vhosts := map[string]api.Vhost{}
-	for _, v := range p.Vhosts() {
-		vhosts[v.Name] = v
-	}
+	vhosts := byKey(p.Vhosts(), func(v api.Vhost) string { return v.Name })
 	for _, v := range plan.Vhosts {
 		old, there := vhosts[v.Name]
 		p.note("vhost", "", v.Name, there, sameVhost(&old, v.New()))
@@ -78,13 +72,10 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 		old, there := topics[[3]string{x.User, x.Vhost, x.Exchange}]
 		p.note("topic permission", x.Vhost, x.User+" at "+x.Exchange, there, old == x)
 	}
-	globals := map[string]json.RawMessage{}
-	for _, x := range p.GlobalParameters() {
-		globals[x.Name] = x.Value
-	}
+	globals := byKey(p.GlobalParameters(), func(x api.GlobalParameter) string { return x.Name })
 	for _, x := range plan.Globals {
 		old, there := globals[x.Name]
-		p.note("global parameter", "", x.Name, there, definitions.SameJSON(old, x.Value))
+		p.note("global parameter", "", x.Name, there, definitions.SameJSON(old.Value, x.Value))
 	}
 }
 

@@ -218,7 +218,7 @@ func (m *meter) samples(now int64, span api.Range, whose []subject, value int) (
 func (c *Cluster) sampleQueues(ctx context.Context) {
 	for started := false; ; {
 		began, wait := time.Now(), readyPoll
-		if started = started || c.o.Ready() == nil; started {
+		if started = started || c.o.Node.Ready() == nil; started {
 			c.sample(began)
 			wait = max(time.Until(began.Truncate(sampleEvery).Add(sampleEvery)), sampleShare*time.Since(began))
 		}
@@ -243,7 +243,7 @@ func (c *Cluster) sample(now time.Time) {
 func (c *Cluster) sampleVhost(stamp int64, p *pace, vhost string) {
 	var v core.VhostInfo
 	var all core.Counters
-	home, ok := c.o.VhostHome(vhost)
+	home, ok := c.o.Node.VhostHome(vhost)
 	group := c.groupOf(home.Group)
 	if p.breathe(); !ok || !c.groups.View(group, func(m *core.Machine) {
 		v, _ = m.Vhost(vhost)

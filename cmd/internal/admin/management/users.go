@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -145,10 +146,7 @@ func setPassword(cmd *entry.UserPut, u api.NewUser) error {
 		cmd.Algorithm = auth.AlgorithmSlow
 	case u.PasswordHash != nil:
 		cmd.Hash = *u.PasswordHash
-		cmd.Algorithm = u.HashingAlgorithm
-		if cmd.Algorithm == "" {
-			cmd.Algorithm = auth.AlgorithmSHA256
-		}
+		cmd.Algorithm = cmp.Or(u.HashingAlgorithm, auth.AlgorithmSHA256)
 		return auth.CheckHash(cmd.Hash, cmd.Algorithm)
 	default:
 		cmd.KeepHash = true

@@ -285,3 +285,33 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	c.accounts.o.Events.VhostDeleted(by, name)
 	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }
+
+// groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil
+// if the system group can choose among all.
+func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error) {
+	if err := c.groups.ReadOnly(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, accessTimeout)
+	defer cancel()
+	ids, err := c.o.Mover.GroupsFor(ctx, vhost)
+	if err != nil {
+		return nil, api.Unavailable{Err: err}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	return c.byVhosts(ids), nil
+}
+
+// byVhosts returns groups in the order of their numbers of vhosts.
+func (c *Cluster) byVhosts(ids []uint64) []uint64 {
+	c.accounts.Refresh()
+	held := map[uint64]int{}
+	for _, v := range c.accounts.homes.current.Load().byName {
+		for _, group := range v.Groups() {
+			held[group]++
+		}
+	}
+	return slices.SortedStableFunc(slices.Values(ids), func(a, b uint64) int { return held[a] - held[b] })
+}

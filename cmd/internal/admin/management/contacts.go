@@ -3,18 +3,25 @@ package management
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/groups"
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
+	"github.com/understudy-mq/understudy/core"
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// reports holds the last answer of each other member.
-type reports struct {
+// Contacts tracks which members are reachable, and keeps the last health report of each.
+type Contacts struct {
+	groups *groups.Set
+	link   Link
+	log    *slog.Logger
+
 	mu sync.Mutex
 	of map[uint64]*contact
 }
@@ -27,10 +34,10 @@ type contact struct {
 }
 
 // fill adds the contact with a member to its facts.
-func (r *reports) fill(m *health.Member) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if x := r.of[m.ID]; x != nil {
+func (c *Contacts) fill(m *health.Member) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x := c.of[m.ID]; x != nil {
 		m.Report = x.report
 		m.Failed = x.failed
 		m.Silence = time.Since(x.at)
@@ -38,7 +45,7 @@ func (r *reports) fill(m *health.Member) {
 }
 
 // askMembers asks each member that has no open question, and waits briefly for the answers.
-func (c *Cluster) askMembers(ctx context.Context) {
+func (c *Contacts) askMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
 	for _, answered := range c.openQuestions() {
@@ -49,19 +56,19 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	}
 }
 
-func (c *Cluster) openQuestions() (open []chan struct{}) {
-	members, r := c.groups.Members(), &c.reports
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	maps.DeleteFunc(r.of, func(id uint64, _ *contact) bool { return !slices.Contains(members, id) })
+func (c *Contacts) openQuestions() (open []chan struct{}) {
+	members := c.groups.Members()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.of, func(id uint64, _ *contact) bool { return !slices.Contains(members, id) })
 	for _, id := range members {
-		if id == c.cfg.NodeID {
+		if id == c.groups.Self() {
 			continue
 		}
-		if r.of[id] == nil {
-			r.of[id] = &contact{at: time.Now()}
+		if c.of[id] == nil {
+			c.of[id] = &contact{at: time.Now()}
 		}
-		x := r.of[id]
+		x := c.of[id]
 		if x.asking == nil {
 			x.asking = make(chan struct{})
 			go c.updateContact(id, x)
@@ -71,16 +78,16 @@ func (c *Cluster) openQuestions() (open []chan struct{}) {
 	return open
 }
 
-func (c *Cluster) updateContact(id uint64, x *contact) {
+func (c *Contacts) updateContact(id uint64, x *contact) {
 	var report *health.Report
 	err := panics.Try(c.log, panics.Task, func() (err error) {
 		if report, err = c.askReport(id); err == nil {
-			c.o.Link.AdoptFences(report.Fenced)
+			c.link.AdoptFences(report.Fenced)
 		}
 		return err
 	})
-	c.reports.mu.Lock()
-	defer c.reports.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if x.failed = err != nil; err == nil {
 		x.at = time.Now()
 		x.report = report.OnClock(x.at)
@@ -90,7 +97,7 @@ func (c *Cluster) updateContact(id uint64, x *contact) {
 }
 
 // askReport returns a member's report. For an older release it makes one from two other answers.
-func (c *Cluster) askReport(id uint64) (*health.Report, error) {
+func (c *Contacts) askReport(id uint64) (*health.Report, error) {
 	ctx := context.Background() // a call also ends when the node stops
 	report, err := healthMethod.Call(ctx, c.groups.Peers(), id, peer.None{})
 	if !errors.Is(err, peer.ErrUnknownMethod) {
@@ -110,4 +117,38 @@ func (c *Cluster) askReport(id uint64) (*health.Report, error) {
 		NotReady: row.NotReady,
 		Findings: findings,
 	}, nil
+}
+
+// Down returns how long a member has not answered this node, or 0. A member that was excluded for a
+// fault of its data answers, but never counts as reachable.
+func (c *Contacts) Down(id uint64) time.Duration {
+	c.mu.Lock()
+	x, down := c.of[id], time.Duration(0)
+	if x != nil && x.failed {
+		down = max(time.Since(x.at), 1)
+	}
+	c.mu.Unlock()
+	for _, f := range c.groups.Node().Faults() {
+		if f.Node == id {
+			down = max(down, 1)
+		}
+	}
+	return down
+}
+
+// running are the nodes that the system group takes for up, and this one. On a standby that group
+// tells of the source's nodes: all members are asked there.
+func (c *Contacts) running() []uint64 {
+	if s := c.groups.Status(groups.System); s.Standby {
+		return slices.Concat(s.Voters, s.Learners)
+	}
+	ids := []uint64{c.groups.Self()}
+	c.groups.View(groups.System, func(m *core.Machine) {
+		for _, x := range m.Nodes() {
+			if x.Up && x.Node != c.groups.Self() {
+				ids = append(ids, x.Node)
+			}
+		}
+	})
+	return ids
 }

@@ -1,0 +1,73 @@
+package management
+
+import (
+	"context"
+	"slices"
+
+	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
+)
+
+// unsupportedUse is a run of a stream's messages that a node has not.
+type unsupportedUse struct {
+	Group  uint64 `json:"group"`
+	Stream uint64 `json:"stream"`
+	From   uint64 `json:"from"`
+	To     uint64 `json:"to"`
+}
+
+func (c *Cluster) ownUnsupported() []unsupportedUse {
+	list := []unsupportedUse{}
+	for _, g := range c.groups.Locals() {
+		for _, l := range g.State.Files().Missing() {
+			list = append(list, unsupportedUse{g.ID, l.Stream, l.From, l.To})
+		}
+	}
+	return list
+}
+
+// common is what all of the lists have.
+func common(all [][]unsupportedUse) (left []unsupportedUse) {
+	for i, list := range all {
+		if i == 0 {
+			left = list
+			continue
+		}
+		var both []unsupportedUse
+		for _, a := range left {
+			for _, b := range list {
+				x := unsupportedUse{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
+				if a.Group == b.Group && a.Stream == b.Stream && x.From < x.To {
+					both = append(both, x)
+				}
+			}
+		}
+		left = both
+	}
+	return left
+}
+
+// alone reports whether a node may be the only one with some messages of a stream: all other
+// replicas that answer lack them, or none answers.
+func (p *Placement) alone(ctx context.Context, id uint64) bool {
+	var ids []uint64
+	for _, s := range p.groups.Statuses()[1:] {
+		if hasReplica(&s, id) {
+			ids = append(ids, s.Group)
+		}
+	}
+	with, failed := hasStreams.AskEach(ctx, p.groups, ids, struct{}{})
+	if ids = slices.DeleteFunc(ids, func(g uint64) bool { return !with[g] && failed[g] == nil }); len(ids) == 0 {
+		return false
+	}
+	answers := askAll(ctx, p.contacts, unsupportedMethod, peer.None{})
+	return slices.ContainsFunc(ids, func(group uint64) bool {
+		var all [][]unsupportedUse
+		status := p.groups.Status(group)
+		for node, list := range answers {
+			if node != id && hasReplica(&status, node) {
+				all = append(all, list)
+			}
+		}
+		return len(all) == 0 || slices.ContainsFunc(common(all), func(x unsupportedUse) bool { return x.Group == group })
+	})
+}
