@@ -14,7 +14,7 @@ import (
 
 // tellAddress records this node's client address and feature level in the system group. A standby
 // does so too, because the primary redirects clients there after a switchover.
-func (n *Node) tellAddress(ctx context.Context) {
+func (n *Node) recordAddress(ctx context.Context) {
 	select {
 	case <-n.met:
 	case <-ctx.Done():

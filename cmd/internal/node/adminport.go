@@ -131,7 +131,7 @@ func (n *Node) openManagement() error {
 
 // showMeanwhile answers on the admin port while the node is not started yet: that it lives, that it
 // is not ready and why, and pages by path.
-func (n *Node) showMeanwhile(reason string, pages map[string]http.HandlerFunc) {
+func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", contentTypeJSON)
 		if show := pages[r.URL.Path]; show != nil {
@@ -171,7 +171,7 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	if n.adminTLS == nil {
 		n.serveOn(n.listeners, protocolHTTP, &n.adminHandler, nil, n.shares.Admin)
 	} else {
-		n.serveOn(n.listeners, protocolHTTPS, strictly(&n.adminHandler), n.adminTLS, n.shares.Admin)
+		n.serveOn(n.listeners, protocolHTTPS, withHSTS(&n.adminHandler), n.adminTLS, n.shares.Admin)
 	}
 	serveSocket(n)
 	n.serveOn(n.listeners, protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
@@ -179,7 +179,7 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 
 // strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its
 // ports, other programs' and that for metrics included: who gives up HTTPS has not long to wait.
-func strictly(next http.Handler) http.Handler {
+func withHSTS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Strict-Transport-Security", "max-age=86400")
 		next.ServeHTTP(w, r)

@@ -120,7 +120,7 @@ func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
 			t.Errorf("%s: %v, %v, want %d", path, answer, err, want)
 		}
 	}
-	n.showMeanwhile("it waits", map[string]http.HandlerFunc{"/api/link": func(http.ResponseWriter, *http.Request) {}})
+	n.serveStarting("it waits", map[string]http.HandlerFunc{"/api/link": func(http.ResponseWriter, *http.Request) {}})
 	for path, want := range map[string]int{"/health/live": 200, "/health/ready": 503, "/api/link": 404} {
 		w := httptest.NewRecorder()
 		if n.metricsHandler.ServeHTTP(w, httptest.NewRequest("GET", path, nil)); w.Code != want {

@@ -73,7 +73,7 @@ func (a *alarms) evaluate() {
 	}
 	var nodes []core.NodeInfo
 	a.groups.View(groups.System, func(m *core.Machine) { nodes = m.Nodes() })
-	a.tellAlarm(own, nodes)
+	a.proposeAlarms(own, nodes)
 	reason, byVhost := a.blocked(own, nodes)
 	if len(byVhost) != a.blockedVhosts {
 		a.blockedVhosts = len(byVhost)
@@ -120,7 +120,7 @@ func (a *alarms) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, b
 }
 
 // tellAlarm proposes this node's alarms if the system group has different ones.
-func (a *alarms) tellAlarm(own alarm.Alarms, nodes []core.NodeInfo) {
+func (a *alarms) proposeAlarms(own alarm.Alarms, nodes []core.NodeInfo) {
 	at := slices.IndexFunc(nodes, func(x core.NodeInfo) bool { return x.Node == a.groups.Self() })
 	if at < 0 || !nodes[at].Up || nodes[at].Alarms == uint8(own) || time.Since(a.told) < alarmAgain {
 		return

@@ -37,7 +37,7 @@ var hostExchanges = func() (names []string) {
 }()
 
 // toSay is one announcement.
-type toSay struct {
+type announcement struct {
 	vhost, exchange, key string
 	properties, body     []byte
 }
@@ -49,14 +49,14 @@ type announcer struct {
 	log     *slog.Logger
 	ready   func() error
 	hosts   func() []string
-	pending chan toSay
+	pending chan announcement
 	woken   task.Signal
 }
 
 // sayToQueue schedules an announcement to one queue.
-func (a *announcer) sayToQueue(vhost, queue string, properties, body []byte) {
+func (a *announcer) announceToQueue(vhost, queue string, properties, body []byte) {
 	select {
-	case a.pending <- toSay{vhost: vhost, key: queue, properties: properties, body: body}:
+	case a.pending <- announcement{vhost: vhost, key: queue, properties: properties, body: body}:
 		a.woken.Wake()
 	default:
 		a.log.Warn("dropped an announcement: too many are pending", "vhost", vhost, "queue", queue)
@@ -65,7 +65,7 @@ func (a *announcer) sayToQueue(vhost, queue string, properties, body []byte) {
 
 // Task returns the task that publishes pending announcements and changes.
 func (a *announcer) Task() task.Task {
-	told := map[uint64]standing{}
+	last := map[uint64]announced{}
 	return task.Task{
 		Name:     "announcements",
 		Interval: changesEvery,
@@ -73,29 +73,29 @@ func (a *announcer) Task() task.Task {
 		Wake:     a.woken,
 		Step: func(ctx context.Context) error {
 			for range len(a.pending) {
-				a.say(ctx, <-a.pending)
+				a.publish(ctx, <-a.pending)
 			}
 			if a.ready() != nil {
 				return task.Again
 			}
-			a.tellChanges(ctx, told)
+			a.announceChanges(ctx, last)
 			return nil
 		},
 	}
 }
 
 // standing is the last announcement to the vhosts of a group.
-type standing struct {
+type announced struct {
 	hosts      []string
 	generation uint64
 }
 
 // tellChanges announces changes in the groups that this node leads. A new leader does not know the
 // previous announcements, and repeats them.
-func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
+func (a *announcer) announceChanges(ctx context.Context, last map[uint64]announced) {
 	hosts := a.hosts()
 	for _, id := range a.groups.Data() {
-		now := standing{hosts: hosts}
+		now := announced{hosts: hosts}
 		speaks := a.groups.Leads(id)
 		a.groups.View(id, func(m *core.Machine) {
 			link := m.Link()
@@ -103,18 +103,18 @@ func (a *announcer) tellChanges(ctx context.Context, told map[uint64]standing) {
 			speaks = speaks && link.Role != core.RoleStandby // a standby's sessions belong to the primary
 		})
 		if !speaks {
-			delete(told, id)
+			delete(last, id)
 			continue
 		}
-		before, known := told[id]
-		told[id] = now
+		before, known := last[id]
+		last[id] = now
 		moved := !known || !slices.Equal(before.hosts, hosts)
 		promoted := !known || before.generation != now.generation
 		if !moved && !promoted {
 			continue
 		}
 		for _, vhost := range a.listening(id) {
-			a.tell(ctx, vhost, now, moved, promoted)
+			a.announce(ctx, vhost, now, moved, promoted)
 		}
 	}
 }
@@ -134,16 +134,16 @@ func (a *announcer) listening(group uint64) (names []string) {
 	return names
 }
 
-func (a *announcer) tell(ctx context.Context, vhost string, now standing, moved, promoted bool) {
+func (a *announcer) announce(ctx context.Context, vhost string, now announced, moved, promoted bool) {
 	if moved {
 		for _, exchange := range hostExchanges {
 			key, properties, body := v091.AnnounceHosts(exchange, now.hosts)
-			a.say(ctx, toSay{vhost, exchange, key, properties, body})
+			a.publish(ctx, announcement{vhost, exchange, key, properties, body})
 		}
 	}
 	if promoted {
 		properties, body := v091.AnnounceGeneration(now.generation)
-		a.say(ctx, toSay{vhost, "amq.session", "generation", properties, body})
+		a.publish(ctx, announcement{vhost, "amq.session", "generation", properties, body})
 	}
 }
 
@@ -155,7 +155,7 @@ func (mute) Closed(*session.Error)  {}
 func (mute) Ending() bool           { return false }
 
 // say publishes an announcement on an internal session.
-func (a *announcer) say(ctx context.Context, m toSay) {
+func (a *announcer) publish(ctx context.Context, m announcement) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	s, err := a.broker.Attach(ctx, session.Attach{Vhost: m.vhost, Connection: announceName, Own: true}, mute{})

@@ -23,7 +23,7 @@ func (n *Node) openClients() error {
 		log:     n.log,
 		ready:   n.Ready,
 		hosts:   n.Hosts,
-		pending: make(chan toSay, announcementsMax),
+		pending: make(chan announcement, announcementsMax),
 		woken:   task.NewSignal(),
 	}
 	var delivered func(endpoint.Delivery)
@@ -51,7 +51,7 @@ func (n *Node) openClients() error {
 			Version:         n.o.Version,
 			ClusterName:     n.ClusterID,
 			Hosts:           func() []string { return append(n.Hosts(), n.site.Failover().StandbyHosts()...) },
-			Announce:        n.announcer.sayToQueue,
+			Announce:        n.announcer.announceToQueue,
 			Occupied:        holders.occupied,
 			OccupiedWait:    holderWaitMax,
 			LookFor:         n.look,

@@ -22,7 +22,7 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 		n.letters.woken.Wake()
 	}
 	if len(fx.Steps) > 0 {
-		n.stepsOver(group, fx)
+		n.reportSteps(group, fx)
 	}
 	if fx.Rebound || len(fx.Events)+len(fx.Taps) > 0 {
 		n.reports.applied(group, fx)

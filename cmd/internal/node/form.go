@@ -52,7 +52,7 @@ func (n *Node) form(ctx context.Context) {
 		}
 		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) {
 			n.loader.pending.Store(nil) // a standby has what its source has
-			n.tellUnmadeUser()
+			n.logIgnoredDefaultUser()
 			n.admitClients()
 			return
 		}

@@ -25,7 +25,7 @@ import (
 const (
 	joinLimit       = 2 * time.Minute // machines and containers start in any order
 	joinPause       = time.Second
-	joinTold        = 15 * time.Second // between lines that say the same
+	joinLogInterval = 15 * time.Second // between lines that say the same
 	joinTimeout     = 15 * time.Second
 	answerBytesMax  = 1 << 20
 	clusterPath     = "/api/cluster"
@@ -46,7 +46,7 @@ type joining struct {
 // join asks the cluster behind the admin URLs to take this node as a learner, and answers what it
 // told of itself. Meanwhile the admin port says so.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
-	n.showMeanwhile("the node is waiting to join its cluster (--join)", nil)
+	n.serveStarting("the node is waiting to join its cluster (--join)", nil)
 	j, err := n.joining(n.password)
 	if err != nil {
 		return api.Cluster{}, err
@@ -87,7 +87,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 		if err == nil || !errors.As(err, new(notYet)) {
 			return cluster, err
 		}
-		if bounded.Err() == nil && (last == nil || last.Error() != err.Error() || time.Since(told) > joinTold) {
+		if bounded.Err() == nil && (last == nil || last.Error() != err.Error() || time.Since(told) > joinLogInterval) {
 			told = time.Now()
 			j.log.Info("waiting to join the cluster", "at_most", j.timeout.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}

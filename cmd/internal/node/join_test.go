@@ -53,7 +53,7 @@ func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 
 // tribunal is a cluster that answers a call of its API by what judge makes of the number of the
 // call.
-func tribunal(t *testing.T, respond func(call int64) (status int, body string)) *joining {
+func joiningFake(t *testing.T, respond func(call int64) (status int, body string)) *joining {
 	t.Helper()
 	var calls atomic.Int64
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -71,7 +71,7 @@ func tribunal(t *testing.T, respond func(call int64) (status int, body string)) 
 
 func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 	const good = `{"id":"x","groups":4}`
-	j := tribunal(t, func(call int64) (int, string) {
+	j := joiningFake(t, func(call int64) (int, string) {
 		return [...]int{503, 200, 200, 503, 200, 204}[call-1], [...]string{
 			`{"reason":"users are not known yet"}`, `{"id":"","groups":4}`, good, "", good, "",
 		}[call-1]
@@ -91,7 +91,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 			"has a node 4 already, at 10.0.0.9:7400: choose another --node-id"},
 		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
-		j := tribunal(t, func(int64) (int, string) { return c.status, c.body })
+		j := joiningFake(t, func(int64) (int, string) { return c.status, c.body })
 		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // nobody there: that alone would be waited for
 		_, err := j.run(t.Context())
 		wantError(t, err, "cannot join the cluster:", c.want, "connection refused")
@@ -100,13 +100,13 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 
 func TestAJoinEndsWithItsPatienceOrASignalAndTellsWhatItWaitedFor(t *testing.T) {
 	const why = "cannot reach the system group's leader"
-	j := tribunal(t, func(int64) (int, string) { return 503, `{"reason":"` + why + `"}` })
+	j := joiningFake(t, func(int64) (int, string) { return 503, `{"reason":"` + why + `"}` })
 	j.timeout = 50 * time.Millisecond
 	_, err := j.run(t.Context())
 	wantError(t, err, "in 50ms", why)
 
 	ctx, stop := context.WithCancel(t.Context())
-	j = tribunal(t, func(call int64) (int, string) {
+	j = joiningFake(t, func(call int64) (int, string) {
 		if call == 3 {
 			stop()
 		}

@@ -25,7 +25,7 @@ const levelInterval = time.Second
 const levelTimeout = 3 * time.Second
 
 // returnTime is how long nodes can be downgraded after the last one was upgraded.
-const returnTime = 24 * time.Hour
+const downgradeWindow = 24 * time.Hour
 
 // leveler raises the cluster's feature level once all nodes and standbys read a higher one.
 type leveler struct {
@@ -152,7 +152,7 @@ func (l *leveler) due(level uint64) bool {
 	}
 	var next core.Rise
 	if level > now {
-		next = core.Rise{Level: level, From: l.groups.Now(groups.System).Add(returnTime).UnixMilli()}
+		next = core.Rise{Level: level, From: l.groups.Now(groups.System).Add(downgradeWindow).UnixMilli()}
 	}
 	noted := l.rise()
 	if noted.Level == next.Level {
@@ -161,7 +161,7 @@ func (l *leveler) due(level uint64) bool {
 	if g := l.groups.System().Raft(); g.Status().Leader == l.groups.Self() {
 		if next.Level > 0 {
 			l.log.Info("the feature level will be raised later: until then every node can be downgraded",
-				"from", now, "to", level, "in", returnTime)
+				"from", now, "to", level, "in", downgradeWindow)
 		}
 		if err := g.Control(entry.Append(nil, next.Command(l.clusterID()))); err != nil {
 			l.log.Debug("proposal refused", "group", groups.System, "error", err)

@@ -130,7 +130,7 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 		second = startNewer(t, all[1])
 		awaits(t, first, second)
 		before := first.levels.rise()
-		if left := time.Until(time.UnixMilli(before.From)); left < returnTime-time.Minute || left > returnTime {
+		if left := time.Until(time.UnixMilli(before.From)); left < downgradeWindow-time.Minute || left > downgradeWindow {
 			t.Errorf("it is raised in %v", left)
 		}
 		stop(t, second)

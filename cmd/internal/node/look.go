@@ -13,7 +13,7 @@ import (
 )
 
 // lookTimeout bounds a lookup in a remote group. It covers one silent replica.
-const lookTimeout = 10 * time.Second
+const lookupTimeout = 10 * time.Second
 
 // vhostReader reads vhosts, wherever their groups are.
 type vhostReader struct {
@@ -28,7 +28,7 @@ func askVhost[A, R any](v vhostReader, vhost string, q *groups.Query[A, R], args
 	if !ok {
 		return result, nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
 	if result, err = q.Ask(ctx, v.groups, home.Group, args); err != nil {
 		err = fmt.Errorf("vhost '%s' is %w", vhost, err)
@@ -57,14 +57,14 @@ var (
 )
 
 // looker makes the lookups of one connection.
-type looker struct {
+type connectionLookups struct {
 	vhostReader
 	fragments    session.Fragments
 	exchangeType func(vhost, exchange string) (kind string, known bool) // it has a cache
 	failed       func(error)
 }
 
-func lookUp[A, R any](l *looker, vhost string, q *groups.Query[A, R], args A) R {
+func lookUp[A, R any](l *connectionLookups, vhost string, q *groups.Query[A, R], args A) R {
 	result, err := askVhost(l.vhostReader, vhost, q, args)
 	if err != nil {
 		l.failed(err)
@@ -74,7 +74,7 @@ func lookUp[A, R any](l *looker, vhost string, q *groups.Query[A, R], args A) R 
 
 // look implements endpoint.Options.LookFor.
 func (n *Node) look(failed func(error)) endpoint.Look {
-	l := &looker{vhostReader{n.groups, n.readableHome}, n.fragments, n.lookups.exchangeType, failed}
+	l := &connectionLookups{vhostReader{n.groups, n.readableHome}, n.fragments, n.lookups.exchangeType, failed}
 	return endpoint.Look{
 		Queue: l.queue, Exchange: l.exchange,
 		Lineage: func(vhost string, stream uint64) (core.Lineage, bool) {
@@ -95,7 +95,7 @@ func (n *Node) look(failed func(error)) endpoint.Look {
 	}
 }
 
-func (l *looker) queue(vhost, name string) (endpoint.Queue, bool) {
+func (l *connectionLookups) queue(vhost, name string) (endpoint.Queue, bool) {
 	if name == "" { // the address of an exchange
 		return endpoint.Queue{}, false
 	}
@@ -121,7 +121,7 @@ func (l *looker) queue(vhost, name string) (endpoint.Queue, bool) {
 	return q, true
 }
 
-func (l *looker) exchange(vhost, name string) bool {
+func (l *connectionLookups) exchange(vhost, name string) bool {
 	_, known := l.exchangeType(vhost, name)
 	return known || lookUp(l, vhost, groups.ExchangeType, groups.Object{Vhost: vhost, Name: name}).OK
 }

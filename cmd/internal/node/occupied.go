@@ -19,7 +19,7 @@ import (
 // is still connected.
 
 const (
-	occupantLook = 50 * time.Millisecond // between looks at whether a queue is free
+	occupantPoll = 50 * time.Millisecond // between looks at whether a queue is free
 	rollTimeout  = time.Second           // for a node's answer
 	// holderWait is the wait within one Raft term. A leader declares a dead node down well before
 	// that, but each new leader starts counting again.
@@ -159,7 +159,7 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []management.Se
 // holder, after holderWait within one term, or when ctx ends. If the holder changes, the new
 // holder's node is asked.
 func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
-	look := time.NewTicker(occupantLook)
+	look := time.NewTicker(occupantPoll)
 	timeout := time.NewTimer(holderWait)
 	defer look.Stop()
 	defer timeout.Stop()

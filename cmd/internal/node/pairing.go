@@ -23,7 +23,7 @@ type paired struct {
 
 // acceptInvitation redeems --pair-file if the node is new.
 func (n *Node) acceptInvitation(ctx context.Context) (err error) {
-	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.showMeanwhile(reason, nil) })
+	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.serveStarting(reason, nil) })
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {
 		n.unattended = true
 	}

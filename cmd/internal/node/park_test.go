@@ -31,7 +31,7 @@ type dialed struct {
 }
 
 // knock connects to a node that may take its time to answer.
-func knock(n *Node) <-chan dialed {
+func dialInBackground(n *Node) <-chan dialed {
 	answer := make(chan dialed, 1)
 	go func() {
 		c, err := dialAs(n, "guest", "guest")
@@ -41,7 +41,7 @@ func knock(n *Node) <-chan dialed {
 }
 
 // seeks has a client ask to be let in, for as long as it takes.
-func seeks(ctx context.Context, n *Node) (answer chan error) {
+func requestAdmission(ctx context.Context, n *Node) (answer chan error) {
 	answer = make(chan error, 1)
 	go func() { answer <- n.site.Admit(ctx) }()
 	return answer
@@ -60,7 +60,7 @@ func wantRefused(t *testing.T, answer chan error) {
 func TestAParkedClientIsServedOnceTheStandbyIsPromoted(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
-		answer := knock(standby)
+		answer := dialInBackground(standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
 		if _, err := standby.site.Promote(t.Context()); err != nil {
 			t.Fatal(err)
@@ -81,15 +81,15 @@ func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
 		for range parkedMax - 1 {
-			seeks(t.Context(), standby)
+			requestAdmission(t.Context(), standby)
 		}
 		ctx, leave := context.WithCancel(t.Context())
-		last := seeks(ctx, standby)
+		last := requestAdmission(ctx, standby)
 		eventually(t, "the limit is reached", func() bool { return standby.site.Parked() == parkedMax })
-		wantRefused(t, seeks(context.Background(), standby))
+		wantRefused(t, requestAdmission(context.Background(), standby))
 		leave()
 		wantRefused(t, last)
-		answer := knock(standby)
+		answer := dialInBackground(standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == parkedMax })
 		if _, err := standby.site.Promote(t.Context()); err != nil {
 			t.Fatal(err)
@@ -109,7 +109,7 @@ func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
 		standby := parking(t)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		answer := seeks(ctx, standby)
+		answer := requestAdmission(ctx, standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
 		cancel()
 		wantRefused(t, answer)
@@ -119,7 +119,7 @@ func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
 func TestAStandbyThatIsStoppedLetsItsParkedClientsGo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
-		answer := seeks(context.Background(), standby)
+		answer := requestAdmission(context.Background(), standby)
 		eventually(t, "the client waits", func() bool { return standby.site.Parked() == 1 })
 		stop(t, standby)
 		wantRefused(t, answer)
@@ -147,7 +147,7 @@ func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 		}
 		n.served.Store(false)
 		go n.ServeAsPromoted(t.Context())
-		answer := knock(n)
+		answer := dialInBackground(n)
 		eventually(t, "its login is judged", func() bool { return n.logins.Attempts()[0].Succeeded > 0 })
 		for i, g := range n.groups.All() {
 			if n.served.Load() || len(answer) > 0 {
@@ -179,7 +179,7 @@ func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 			t.Errorf("a client is not let in: %v", err)
 		}
 		observer.Unregistered(groups.System, "no leader")
-		got := <-knock(n)
+		got := <-dialInBackground(n)
 		wantReply(t, "open", got.err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 	})
 }

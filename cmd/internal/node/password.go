@@ -31,7 +31,7 @@ func (n *Node) takePassword() error {
 
 // tellUnmadeUser tells who sets --default-user for a cluster that has its users already why nobody
 // can log in by that name.
-func (n *Node) tellUnmadeUser() {
+func (n *Node) logIgnoredDefaultUser() {
 	if n.cfg.DefaultUser != config.Default().DefaultUser && n.cfg.LoadDefinitions == "" &&
 		!n.groups.IsStandby() && !hasUser(n.groups, n.cfg.DefaultUser) {
 		n.log.Info("--default-user is ignored: it is created only in a new cluster (use understudy users add)", "user", n.cfg.DefaultUser)

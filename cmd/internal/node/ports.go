@@ -114,7 +114,7 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 	s := &http.Server{
 		Handler: n.contained(scope, h), ConnState: open.Note,
 		ReadHeaderTimeout: httpHeaderTimeout, ReadTimeout: httpReadTimeout, IdleTimeout: httpIdleTimeout,
-		ErrorLog: log.New(complaints{n.log}, "", 0),
+		ErrorLog: log.New(httpErrorLog{n.log}, "", 0),
 	}
 	limit := func() int { return connectionsMax }
 	for _, p := range ports {
@@ -138,9 +138,9 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 
 // complaints take what net/http says of single connections: a handshake that fails is the caller's,
 // and one that is broken off is as a rule somebody's look whether the port is open.
-type complaints struct{ log *slog.Logger }
+type httpErrorLog struct{ log *slog.Logger }
 
-func (c complaints) Write(line []byte) (int, error) {
+func (c httpErrorLog) Write(line []byte) (int, error) {
 	text := strings.TrimSpace(string(line))
 	level := slog.LevelError
 	if strings.Contains(text, "TLS handshake error") {

@@ -53,7 +53,7 @@ func (n *Node) fetchSeed(ctx context.Context) (err error) {
 	}
 	n.seed, err = standby.FetchSeed(ctx, n.o.host(), n.dir, &n.cfg, n.keys, n.log, func(done, total int64) {
 		if ratio.Swap(new(float64(done)/float64(max(total, 1)))) == nil {
-			n.showMeanwhile("the node is downloading the initial snapshot from the primary", pages)
+			n.serveStarting("the node is downloading the initial snapshot from the primary", pages)
 		}
 	})
 	n.downloaded = ratio.Load() != nil

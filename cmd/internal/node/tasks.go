@@ -47,7 +47,7 @@ func (n *Node) startTasks() error {
 		task.Every("alarms", alarmInterval, func(context.Context) { n.alarms.evaluate() }),
 		task.Once("cluster formation", panics.Task, n.form),
 		task.Once("promotion to a voter", panics.Task, n.becomeVoter),
-		task.Once("client address", panics.Task, n.tellAddress),
+		task.Once("client address", panics.Task, n.recordAddress),
 		task.Once("peer address", panics.Task, n.correctPeerAddress),
 		task.Once("login backends", panics.Task, n.identities.Run),
 		task.Once("drills", panics.Task, n.drills.Run),

@@ -153,7 +153,7 @@ func (l *lookups) fedSampling(ours core.Sampling, vhost string, replica *groups.
 // stepsOver tells of steps of traced messages. What a node applies before it is registered it has
 // told of in an earlier life, or its clients were another process's; on a standby, which registers
 // nowhere, that is what its log had when the process began.
-func (n *Node) stepsOver(group uint64, fx *core.Effects) {
+func (n *Node) reportSteps(group uint64, fx *core.Effects) {
 	if n.tracer == nil {
 		return
 	}

@@ -27,7 +27,7 @@ type adminSession struct {
 
 	wake   task.Signal // holds one: there is something
 	mu     sync.Mutex
-	heard  []session.Event
+	events []session.Event
 	closed *session.Error
 }
 
@@ -36,7 +36,7 @@ var _ session.Endpoint = (*adminSession)(nil)
 // Events implements session.Endpoint. It keeps little: a caller asks one thing after the other.
 func (t *adminSession) Events(events []session.Event) {
 	t.mu.Lock()
-	t.heard = append(t.heard, events...)
+	t.events = append(t.events, events...)
 	t.mu.Unlock()
 	t.wake.Wake()
 }
@@ -90,7 +90,7 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 		return nil, refusal(err)
 	}
 	t.Session = s
-	if _, err := t.do(ctx, &entry.ChannelOpen{Ref: withAdminSession()}); err != nil {
+	if _, err := t.do(ctx, &entry.ChannelOpen{Ref: adminRef()}); err != nil {
 		s.End()
 		return nil, err
 	}
@@ -98,7 +98,7 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 }
 
 // withAdminSession is the address of a command of an errand, but for its session.
-func withAdminSession() entry.Ref { return entry.Ref{Channel: adminChannel} }
+func adminRef() entry.Ref { return entry.Ref{Channel: adminChannel} }
 
 // do has a command carried out that is answered with one event.
 func (t *adminSession) do(ctx context.Context, cmd entry.Addressed) (session.Event, error) {
@@ -128,9 +128,9 @@ func (t *adminSession) next() (e session.Event, err error, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	switch {
-	case len(t.heard) > 0:
-		e = t.heard[0]
-		t.heard = t.heard[1:]
+	case len(t.events) > 0:
+		e = t.events[0]
+		t.events = t.events[1:]
 		if e.Kind == core.EffectRefused {
 			err = refusal(&session.Error{Code: e.Code, Text: e.Text})
 		}

@@ -38,7 +38,7 @@ func (c *Cluster) Record(ctx context.Context, by, event string) {
 }
 
 // onlookers are the events by which nothing has changed.
-var onlookers = []string{"login", "login_refused", "login_explained", "denied"}
+var readOnlyEvents = []string{"login", "login_refused", "login_explained", "denied"}
 
 // Audit lists what the nodes have on record, the newest first. A node that does not answer is left
 // out.
@@ -60,7 +60,7 @@ func (c *Cluster) ownAudit(ask *api.AuditAsk) []api.AuditLine {
 		return rows
 	}
 	events, err := c.audit.log.Last(ask.Count, func(e *audit.Event) bool {
-		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && !(ask.Changes && slices.Contains(onlookers, e.Event))
+		return (ask.Before.IsZero() || e.Time.Before(ask.Before)) && !(ask.Changes && slices.Contains(readOnlyEvents, e.Event))
 	})
 	if err != nil {
 		c.log.Error("read the audit log", "error", err)

@@ -19,7 +19,7 @@ import (
 
 // vhostParameters lists the parameters that users have set, each with its current value.
 func (c *Cluster) vhostParameters(p *pace, vhost string) (list []core.VhostParameterInfo) {
-	for _, b := range look(c, p, vhost, parametersOf, vhost) {
+	for _, b := range askPaced(c, p, vhost, parametersOf, vhost) {
 		list = append(list, core.VhostParameterInfo{
 			Vhost:     b.Vhost,
 			Component: b.Component,

@@ -77,7 +77,7 @@ func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (boo
 			return true, nil
 		}
 	}
-	return false, c.heardAll(len(answers))
+	return false, c.checkAllAnswered(len(answers))
 }
 
 // CloseConnectionsOf closes the connections with a user name with 320, on every node. A principal
@@ -90,7 +90,7 @@ func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reaso
 			return c.closeEach(ctx, slices.DeleteFunc(named, other), reason)
 		}
 	}
-	return c.heardAll(len(askAll(ctx, c.Contacts, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
+	return c.checkAllAnswered(len(askAll(ctx, c.Contacts, closeUserMethod, closeRequest{Name: user, Principal: principal, Reason: reason})))
 }
 
 func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason string) error {
@@ -113,7 +113,7 @@ func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 }
 
 // heardAll is an error if fewer answered than run.
-func (c *Cluster) heardAll(answers int) error {
+func (c *Cluster) checkAllAnswered(answers int) error {
 	if all := len(c.Contacts.running()); answers < all {
 		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
 	}

@@ -152,7 +152,7 @@ func (c *Cluster) ImportDefinitions(
 	}
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	if err := c.carryOut(ctx, by, &plan); err != nil {
+	if err := c.applyPlan(ctx, by, &plan); err != nil {
 		return nil, fmt.Errorf("the definitions are valid, but only part of them was applied: import them again: %w", err)
 	}
 	text := fmt.Sprintf("%d users, %d vhosts, %d entries skipped", len(plan.Users), len(plan.Vhosts), len(plan.LeftOut))
@@ -207,19 +207,19 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 
 // carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is
 // defined may be more than they let clients make.
-func (c *Cluster) carryOut(ctx context.Context, by string, p *definitions.Plan) error {
-	if err := c.carryOutCluster(ctx, by, p); err != nil {
+func (c *Cluster) applyPlan(ctx context.Context, by string, p *definitions.Plan) error {
+	if err := c.applyToCluster(ctx, by, p); err != nil {
 		return err
 	}
 	for _, w := range p.Within {
-		if err := c.carryOutWithin(ctx, by, &w); err != nil {
+		if err := c.applyToVhost(ctx, by, &w); err != nil {
 			return fmt.Errorf("vhost '%s': %w", w.Vhost, err)
 		}
 	}
 	return nil
 }
 
-func (c *Cluster) carryOutCluster(ctx context.Context, by string, p *definitions.Plan) error {
+func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.Plan) error {
 	for _, u := range p.Users {
 		if u.Password == nil && u.PasswordHash == nil && !c.accounts.has(u.Name) {
 			u.PasswordHash = new(string) // who logs in with a certificate has none
@@ -271,7 +271,7 @@ func (c *Cluster) setGlobals(ctx context.Context, by string, globals []api.Globa
 	return nil
 }
 
-func (c *Cluster) carryOutWithin(ctx context.Context, by string, w *definitions.Within) error {
+func (c *Cluster) applyToVhost(ctx context.Context, by string, w *definitions.Within) error {
 	for _, cmd := range w.Policies {
 		if err := c.setPolicy(ctx, by, cmd); err != nil {
 			return err

@@ -30,7 +30,7 @@ func (c *Cluster) RunsAdminSessions(vhost string) bool {
 // Watched is the same cluster over again, which calls before each look into a group's state.
 func (c *Cluster) Watched(before func()) *Cluster {
 	w := c.For(context.Background())
-	w.beforeLook = before
+	w.portionHook = before
 	return w
 }
 

@@ -21,7 +21,7 @@ func TestQuestionsBetweenNodesLookAsTheirFormatSays(t *testing.T) {
 		"connections":        new([]api.Connection),
 		"federation-links":   new([]api.FederationLink),
 		"history":            new([][]float64),
-		"lacking":            new([]unsupportedUse),
+		"lacking":            new([]streamGap),
 		"logins":             new([]login),
 		"encryption":         new(api.NodeEncryption),
 		"encryption-rewrite": new(api.NodeEncryption),

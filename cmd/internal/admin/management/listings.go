@@ -40,7 +40,7 @@ func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int,
 				x.Names = append(x.Names, refs[to].Name)
 			}
 			home, _ := c.accounts.Vhost(x.Vhost)
-			queues := summed(c, x.Vhost, func(f *Cluster) []detailedQueue { return look(f, p, x.Vhost, queueDetails, x) },
+			queues := summed(c, x.Vhost, func(f *Cluster) []detailedQueue { return askPaced(f, p, x.Vhost, queueDetails, x) },
 				func(q *detailedQueue) string { return q.Name }, (*detailedQueue).add)
 			for i := range queues {
 				x.HeadBytes -= queues[i].HeadBytes

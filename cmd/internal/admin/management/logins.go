@@ -23,10 +23,10 @@ import (
 )
 
 const (
-	loginLasts      = api.LoginLasts
-	loginIdles      = time.Hour
-	loginsMax       = 1000        // that have not ended, and as many that have; see surplus
-	loginsToldEvery = time.Minute // to the other nodes, so that each knows what is in use
+	loginLasts        = api.LoginLasts
+	loginIdles        = time.Hour
+	loginsMax         = 1000        // that have not ended, and as many that have; see surplus
+	loginSyncInterval = time.Minute // to the other nodes, so that each knows what is in use
 )
 
 // Logins keeps the browser logins of the web UI. They are held in memory, and shared between the
@@ -220,7 +220,7 @@ func (l *logins) all(now time.Time) (list []login) {
 }
 
 // tellLogins has all nodes know what each knows of some logins.
-func (s *Logins) tellLogins(ctx context.Context, of []login) {
+func (s *Logins) syncLogins(ctx context.Context, of []login) {
 	for _, known := range askAll(ctx, s.contacts, loginsMethod, loginsRequest{Logins: of}) {
 		s.table.exchange(time.Now(), known)
 	}
@@ -229,7 +229,7 @@ func (s *Logins) tellLogins(ctx context.Context, of []login) {
 // shareLogins tells the other nodes which logins are in use and which have ended.
 func (s *Logins) shareLogins(ctx context.Context) {
 	if all := s.table.all(time.Now()); all != nil {
-		s.tellLogins(ctx, all)
+		s.syncLogins(ctx, all)
 	}
 }
 
@@ -271,7 +271,7 @@ func (s *Logins) beginLogin(ctx context.Context, caller api.Whoami, grant []byte
 	if byDirectory && password != "" {
 		x.Password = loginCipher(secret, forPassword).Seal(nil, nil, []byte(password), nil)
 	}
-	s.tellLogins(ctx, []login{x})
+	s.syncLogins(ctx, []login{x})
 	return secret
 }
 
@@ -330,7 +330,7 @@ func (s *Logins) findLogin(ctx context.Context, hash string) knownLogin {
 	}
 	x, known := s.table.use(time.Now(), hash)
 	if !known {
-		s.tellLogins(ctx, []login{{Hash: hash}})
+		s.syncLogins(ctx, []login{{Hash: hash}})
 		x, _ = s.table.use(time.Now(), hash)
 	}
 	return x
@@ -343,7 +343,7 @@ func (s *Logins) EndLogin(ctx context.Context, secret string) (grant []byte) {
 	x := s.findLogin(ctx, hash)
 	if x.user != "" {
 		x.ended = true
-		s.tellLogins(ctx, []login{x.told(time.Now(), hash)})
+		s.syncLogins(ctx, []login{x.told(time.Now(), hash)})
 	}
 	return x.external.grant(secret)
 }

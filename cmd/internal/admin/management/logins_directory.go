@@ -34,7 +34,7 @@ func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogi
 		s.log.Info("the directory has ended a browser login", "user", x.user, "reason", refusal.Reason)
 		x.ended = true
 		x.password = nil
-		s.tellLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
+		s.syncLogins(context.WithoutCancel(ctx), []login{x.told(time.Now(), hashOf(secret))})
 	case err == nil && who.Principal() != x.principal():
 		return errOtherUser
 	}

@@ -174,7 +174,7 @@ func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid b
 		told.Ended = !valid || !errors.As(err, new(api.Unavailable))
 		s.log.Warn("the token of a browser login was not refreshed", "user", x.user, "ended", told.Ended, "error", err)
 	}
-	s.tellLogins(ctx, []login{told})
+	s.syncLogins(ctx, []login{told})
 }
 
 // awaitRenewal returns a login. With wait, it first waits for its end or for a later version.

@@ -110,9 +110,9 @@ type Cluster struct {
 	clients  *amqp.Server
 	started  time.Time
 
-	reading    *reading // nil except in the copies that For makes
-	fragment   uint64   // 0 except in the copies that in makes
-	beforeLook func()   // set by tests
+	reading     *reading // nil except in the copies that For makes
+	fragment    uint64   // 0 except in the copies that in makes
+	portionHook func()   // set by tests
 	*shared
 }
 
@@ -155,7 +155,7 @@ func (c *Cluster) Tasks() []task.Task {
 		task.Once("samples of queues", panics.Task, c.sampleQueues),
 		task.Once("history", panics.Task, c.keepHistory),
 		task.Once("clocks of older nodes", panics.Task, c.estimateClocks),
-		task.Every("browser logins", loginsToldEvery, c.Logins.shareLogins),
+		task.Every("browser logins", loginSyncInterval, c.Logins.shareLogins),
 		task.Every("health", assessEvery, func(ctx context.Context) { c.Health.Status(ctx) }),
 	}
 }

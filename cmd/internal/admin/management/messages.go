@@ -88,7 +88,7 @@ func (c *Cluster) getMessages(
 	if last > 0 {
 		t.Settle(adminChannel, outcome, true, 0, last)
 	}
-	_, err = t.do(ctx, &entry.ChannelClose{Ref: withAdminSession(), Reply: true}) // once it answers, the settlement is applied
+	_, err = t.do(ctx, &entry.ChannelClose{Ref: adminRef(), Reply: true}) // once it answers, the settlement is applied
 	return rows, err
 }
 
@@ -97,7 +97,7 @@ func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessa
 	rows = []api.Message{}
 	until := time.Now().Add(getTime)
 	for bytes := uint64(0); len(rows) < int(q.Count) && bytes < getBytesMax && time.Now().Before(until); {
-		e, err := t.do(ctx, &entry.Get{Ref: withAdminSession(), Queue: queue})
+		e, err := t.do(ctx, &entry.Get{Ref: adminRef(), Queue: queue})
 		if err != nil {
 			return nil, 0, err
 		}
@@ -196,7 +196,7 @@ func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange stri
 		return false, err
 	}
 	defer t.End()
-	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: withAdminSession()}); err != nil {
+	if _, err := t.do(ctx, &entry.ConfirmSelect{Ref: adminRef()}); err != nil {
 		return false, err
 	}
 	fragmented := len(body) > fragmentBytes

@@ -113,7 +113,7 @@ func (c *Cluster) ownClients() (sum core.Clients) {
 		reports := c.reportsOn(&status)
 		for _, x := range nodes {
 			for at := (core.Place{}); reports(x.Node) && !at.Ended(); {
-				p.breathe()
+				p.pauseIfDue()
 				if !c.groups.TryView(r.ID, func(m *core.Machine) { m.CountClients(x.Node, &sum, &at, rowsAtOnce) }) {
 					break
 				}

@@ -97,7 +97,7 @@ func count(text, mark string) map[string]int {
 }
 
 // Nobody has asked for the queue before.
-func TestSamplesOfAQueueAreThereAtTheFirstLook(t *testing.T) {
+func TestTheFirstRequestForAQueueHasSamples(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)

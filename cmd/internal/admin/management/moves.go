@@ -147,7 +147,7 @@ func (v *moves) run(ctx context.Context) error {
 				v.out.More = true
 				return nil
 			}
-			list := look(v.Cluster, v.pace, v.vhost, readyMessages, messageRange{v.vhost, v.queue, place, moveAtOnce})
+			list := askPaced(v.Cluster, v.pace, v.vhost, readyMessages, messageRange{v.vhost, v.queue, place, moveAtOnce})
 			if err := v.Err(); err != nil {
 				return err
 			}
@@ -242,7 +242,7 @@ func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 	if b.n == 0 {
 		return 0, nil
 	}
-	e, err := v.adminSession.do(ctx, &entry.Move{Ref: withAdminSession(), Queue: v.queue, To: b.to, Messages: b.messages})
+	e, err := v.adminSession.do(ctx, &entry.Move{Ref: adminRef(), Queue: v.queue, To: b.to, Messages: b.messages})
 	b.messages = nil
 	b.n = 0
 	b.read = 0
@@ -307,7 +307,7 @@ func (v *moves) refusal(to string) string {
 // PauseQueue has a queue hand out nothing, or go on.
 func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error {
 	err := c.run(ctx, user, vhost, func() (entry.Addressed, error) {
-		return &entry.QueuePause{Ref: withAdminSession(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)
+		return &entry.QueuePause{Ref: adminRef(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)
 	})
 	if err == nil {
 		what := map[bool]string{true: "queue_paused", false: "queue_resumed"}[paused]

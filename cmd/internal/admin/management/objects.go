@@ -20,7 +20,7 @@ import (
 func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
 	cmd := &entry.QueueDeclare{
-		Ref:        withAdminSession(),
+		Ref:        adminRef(),
 		Name:       name,
 		Durable:    q.Durable == nil || bool(*q.Durable),
 		AutoDelete: bool(q.AutoDelete),
@@ -38,13 +38,13 @@ func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q 
 // DeleteQueue deletes a queue.
 func (c *Cluster) DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.QueueDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
+	cmd := &entry.QueueDelete{Ref: adminRef(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
 // PurgeQueue drops a queue's ready messages.
 func (c *Cluster) PurgeQueue(ctx context.Context, user, vhost, name string) error {
-	cmd := &entry.QueuePurge{Ref: withAdminSession(), Name: name}
+	cmd := &entry.QueuePurge{Ref: adminRef(), Name: name}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
@@ -81,7 +81,7 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
 	name = session.CleanName(name) // for the lookup
 	cmd := &entry.ExchangeDeclare{
-		Ref:        withAdminSession(),
+		Ref:        adminRef(),
 		Name:       name,
 		Type:       cmp.Or(x.Type, "direct"),
 		Durable:    x.Durable == nil || bool(*x.Durable),
@@ -101,7 +101,7 @@ func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string,
 // DeleteExchange deletes an exchange.
 func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error {
 	name = session.CleanName(name) // for the lookup
-	cmd := &entry.ExchangeDelete{Ref: withAdminSession(), Name: name, IfUnused: ifUnused}
+	cmd := &entry.ExchangeDelete{Ref: adminRef(), Name: name, IfUnused: ifUnused}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) {
 		if c.hasExchange(vhost, name) {
 			return cmd, nil
@@ -143,7 +143,7 @@ func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, pr
 }
 
 func bindingAt(at api.BindingRef, key string, arguments []byte) entry.Binding {
-	return entry.Binding{Ref: withAdminSession(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
+	return entry.Binding{Ref: adminRef(), Source: at.Source, Destination: at.Destination, Key: key, Arguments: arguments}
 }
 
 func (c *Cluster) binding(at api.BindingRef, propertiesKey string) (core.BindingInfo, bool) {

@@ -21,7 +21,7 @@ var (
 	healthMethod      = peer.Method[peer.None, *health.Report]{Name: "health"}
 	shovelsMethod     = peer.Method[peer.None, []api.Shovel]{Name: "shovels"}
 	linksMethod       = peer.Method[peer.None, []api.FederationLink]{Name: "federation-links"}
-	unsupportedMethod = peer.Method[peer.None, []unsupportedUse]{Name: "lacking"}
+	streamGapsMethod  = peer.Method[peer.None, []streamGap]{Name: "lacking"}
 	encryptionMethod  = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption", Timeout: countTimeout}
 	rewriteMethod     = peer.Method[peer.None, api.NodeEncryption]{Name: "encryption-rewrite", Timeout: countTimeout}
 	attachedMethod    = peer.Method[attachedRequest, []bool]{Name: "attached"}
@@ -45,7 +45,7 @@ func (c *Cluster) servePeers(r *peer.Router) {
 	healthMethod.Serve(r, withoutRequest(c.Health.ownReport))
 	shovelsMethod.Serve(r, withoutRequest(c.ownShovels))
 	linksMethod.Serve(r, withoutRequest(c.ownFederationLinks))
-	unsupportedMethod.Serve(r, withoutRequest(c.ownUnsupported))
+	streamGapsMethod.Serve(r, withoutRequest(c.ownStreamGaps))
 	encryptionMethod.Serve(r, withoutRequest(c.o.Encryption.Status))
 	rewriteMethod.Serve(r, withoutRequest(c.o.Encryption.BeginRewrite))
 	attachedMethod.Serve(r, func(q attachedRequest) []bool { return c.attachedHere(q.Sessions) })

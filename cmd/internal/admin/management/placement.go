@@ -106,7 +106,7 @@ func (p *Placement) PromoteMember(ctx context.Context, by string, id uint64) err
 // RemoveMember takes a node out of the cluster, with force also one that alone has messages of a
 // stream.
 func (p *Placement) RemoveMember(ctx context.Context, by string, id uint64, force bool) error {
-	if !force && p.alone(ctx, id) {
+	if !force && p.mayHaveOnlyCopy(ctx, id) {
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
 			" if it is permanently lost, --force (?force=true) removes it, and those messages are lost", id)}
 	}

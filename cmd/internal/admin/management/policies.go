@@ -132,7 +132,7 @@ const (
 // VhostLimits lists the limits of vhosts that have any.
 func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
 	limited := func(p *pace, vhost string) (list []core.VhostInfo) {
-		if v := look(c, p, vhost, vhostByName, vhost); v.OK && (v.Value.MaxQueues >= 0 || v.Value.MaxConnections >= 0) {
+		if v := askPaced(c, p, vhost, vhostByName, vhost); v.OK && (v.Value.MaxQueues >= 0 || v.Value.MaxConnections >= 0) {
 			list = append(list, v.Value)
 		}
 		return list

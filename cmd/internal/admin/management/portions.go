@@ -25,19 +25,19 @@ type pace struct{ since time.Time }
 func newPace() *pace { return &pace{time.Now()} }
 
 // look is ask for a part of a listing.
-func look[A, R any](c *Cluster, p *pace, vhost string, q *groups.Query[A, R], args A) R {
+func askPaced[A, R any](c *Cluster, p *pace, vhost string, q *groups.Query[A, R], args A) R {
 	c.beforePortion(p)
 	return ask(c, vhost, q, args)
 }
 
 func (c *Cluster) beforePortion(p *pace) {
-	if p.breathe(); c.beforeLook != nil {
-		c.beforeLook()
+	if p.pauseIfDue(); c.portionHook != nil {
+		c.portionHook()
 	}
 }
 
 // breathe pauses if the listing has worked for a stretch.
-func (p *pace) breathe() {
+func (p *pace) pauseIfDue() {
 	if time.Since(p.since) > stretch {
 		time.Sleep(pause)
 		p.since = time.Now()
@@ -139,7 +139,7 @@ func (c *Cluster) deliveries(p *pace, vhost string, of core.Held, visit func(cor
 
 // policies are few: they are read at once.
 func (c *Cluster) policies(p *pace, vhost string) []core.PolicyInfo {
-	return look(c, p, vhost, policiesOf, vhost)
+	return askPaced(c, p, vhost, policiesOf, vhost)
 }
 
 // gather makes rows of what one vhost has, or with "" all. The groups wait only while items reads.

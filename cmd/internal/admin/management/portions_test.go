@@ -33,7 +33,7 @@ func names[T any](rows []T, name func(T) string) (list []string) {
 
 // A group waits while one looks into its state: so more objects take more looks, not longer ones.
 // What comes and goes between two of them neither hides others nor shows them twice.
-func TestWhatIsListedIsReadInManyLooksAndShownOnce(t *testing.T) {
+func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	looks, between := 0, func() {}

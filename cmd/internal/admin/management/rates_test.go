@@ -43,7 +43,7 @@ func TestTrendsOfSeveralGroupsAddUpAtTheTimesThatAllHave(t *testing.T) {
 	}
 }
 
-func TestRatesAndSamplesAreThereAtTheFirstLook(t *testing.T) {
+func TestTheFirstRequestHasRatesAndSamples(t *testing.T) {
 	m, q := &meter{series: map[subject]*series{}}, subject{"queue", "/", "q", 0}
 	published(m, q)
 	span := api.Range{Age: time.Minute, Step: 5 * time.Second}

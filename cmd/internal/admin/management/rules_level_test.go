@@ -15,7 +15,7 @@ import (
 func TestNewKeysOfLoginRulesWaitForTheirFeatureLevel(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
-	a := NewAccounts(AccountsOptions{View: func(look func(*core.Machine)) { look(system.Machine) }})
+	a := NewAccounts(AccountsOptions{View: func(askPaced func(*core.Machine)) { askPaced(system.Machine) }})
 	a.UseLoginRules(identity.New(identity.Options{}))
 	check := func(more string) error {
 		return a.checkRules(identity.OAuthName, []byte(`{"resource_server_id":"r","issuer":"https://id.example.com"`+more+`}`))

@@ -8,34 +8,34 @@ import (
 )
 
 // unsupportedUse is a run of a stream's messages that a node has not.
-type unsupportedUse struct {
+type streamGap struct {
 	Group  uint64 `json:"group"`
 	Stream uint64 `json:"stream"`
 	From   uint64 `json:"from"`
 	To     uint64 `json:"to"`
 }
 
-func (c *Cluster) ownUnsupported() []unsupportedUse {
-	list := []unsupportedUse{}
+func (c *Cluster) ownStreamGaps() []streamGap {
+	list := []streamGap{}
 	for _, g := range c.groups.Locals() {
 		for _, l := range g.State.Files().Missing() {
-			list = append(list, unsupportedUse{g.ID, l.Stream, l.From, l.To})
+			list = append(list, streamGap{g.ID, l.Stream, l.From, l.To})
 		}
 	}
 	return list
 }
 
 // common is what all of the lists have.
-func common(all [][]unsupportedUse) (left []unsupportedUse) {
+func common(all [][]streamGap) (left []streamGap) {
 	for i, list := range all {
 		if i == 0 {
 			left = list
 			continue
 		}
-		var both []unsupportedUse
+		var both []streamGap
 		for _, a := range left {
 			for _, b := range list {
-				x := unsupportedUse{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
+				x := streamGap{a.Group, a.Stream, max(a.From, b.From), min(a.To, b.To)}
 				if a.Group == b.Group && a.Stream == b.Stream && x.From < x.To {
 					both = append(both, x)
 				}
@@ -48,7 +48,7 @@ func common(all [][]unsupportedUse) (left []unsupportedUse) {
 
 // alone reports whether a node may be the only one with some messages of a stream: all other
 // replicas that answer lack them, or none answers.
-func (p *Placement) alone(ctx context.Context, id uint64) bool {
+func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 	var ids []uint64
 	for _, s := range p.groups.Statuses()[1:] {
 		if hasReplica(&s, id) {
@@ -59,15 +59,15 @@ func (p *Placement) alone(ctx context.Context, id uint64) bool {
 	if ids = slices.DeleteFunc(ids, func(g uint64) bool { return !with[g] && failed[g] == nil }); len(ids) == 0 {
 		return false
 	}
-	answers := askAll(ctx, p.contacts, unsupportedMethod, peer.None{})
+	answers := askAll(ctx, p.contacts, streamGapsMethod, peer.None{})
 	return slices.ContainsFunc(ids, func(group uint64) bool {
-		var all [][]unsupportedUse
+		var all [][]streamGap
 		status := p.groups.Status(group)
 		for node, list := range answers {
 			if node != id && hasReplica(&status, node) {
 				all = append(all, list)
 			}
 		}
-		return len(all) == 0 || slices.ContainsFunc(common(all), func(x unsupportedUse) bool { return x.Group == group })
+		return len(all) == 0 || slices.ContainsFunc(common(all), func(x streamGap) bool { return x.Group == group })
 	})
 }
