@@ -56,16 +56,16 @@ func TestAProxyServesClientsAndNeverGetsAReplicaOrAVote(t *testing.T) {
 		m := first.management
 		ctx := t.Context()
 		numbering(t, proxy)()
-		isRefused(t, m.PromoteMember(ctx, "", 2), "is a proxy")
-		isRefused(t, m.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
-		isRefused(t, m.SetDraining(ctx, "", 1, true), "add a node")
-		isRefused(t, m.RemoveMember(ctx, "", 1, true), "last voter")
+		isRefused(t, m.Placement.PromoteMember(ctx, "", 2), "is a proxy")
+		isRefused(t, m.Placement.StartMove(ctx, "", api.NewMove{Group: 1, From: 1, To: 2}), "is a proxy")
+		isRefused(t, m.Placement.SetDraining(ctx, "", 1, true), "add a node")
+		isRefused(t, m.Placement.RemoveMember(ctx, "", 1, true), "last voter")
 		succeeds(t, proxy.management.Placement.AddGroups(ctx, "", api.NewGroups{Total: 3}))
 		if row := memberRow(first, 2); row.Role != api.RoleProxy || row.Weight != 0 ||
 			len(row.Replicas) > 0 || len(proxy.groups.Locals()) != 1 {
 			t.Errorf("the proxy is %+v, and has %d replicas", row, len(proxy.groups.Locals()))
 		}
-		if p := m.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
+		if p := m.Placement.Placement(ctx); len(p.Moves)+len(p.Plan) > 0 {
 			t.Errorf("the placement is %+v", p)
 		}
 	})
@@ -111,25 +111,25 @@ func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T
 	simulate(t, func(t *testing.T) {
 		nodes, ctx := three(t), t.Context()
 		m := nodes[0].management
-		isRefused(t, m.SetDraining(ctx, "", 2, true), "add a node")
+		isRefused(t, m.Placement.SetDraining(ctx, "", 2, true), "add a node")
 		fourth := joinWithoutReplicas(t, nodes[0], 4)
 		advances := numbering(t, nodes[0])
 		group := nodetest.VhostOf(t, nodes[0], "/").Group
 		move := api.NewMove{Group: group, From: 1, To: 4}
-		eventually(t, "the move begins", func() bool { return m.StartMove(ctx, "", move) == nil })
+		eventually(t, "the move begins", func() bool { return m.Placement.StartMove(ctx, "", move) == nil })
 		nodetest.Stop(t, fourth)
 		fourth = start(t, fourth.cfg)
 		eventually(t, "the move ends", func() bool { return len(nodes[0].mover.Moves()) == 0 && nodes[0].groups.Status(group).Remote })
-		succeeds(t, m.StartMove(ctx, "", move))
+		succeeds(t, m.Placement.StartMove(ctx, "", move))
 		if s := fourth.groups.Status(group); !slices.Equal(s.Voters, []uint64{2, 3, 4}) || len(nodes[0].mover.Moves()) > 0 {
 			t.Errorf("the voters are %v, and the moves %v", s.Voters, nodes[0].mover.Moves())
 		}
 		advances()
 
 		closed := dial(t, nodes[1]).NotifyClose(make(chan *amqp.Error, 1))
-		eventually(t, "the drain begins", func() bool { return m.SetDraining(ctx, "", 2, true) == nil })
+		eventually(t, "the drain begins", func() bool { return m.Placement.SetDraining(ctx, "", 2, true) == nil })
 		eventually(t, "node 2 is empty", func() bool {
-			d, _ := m.Drain(ctx, 2)
+			d, _ := m.Placement.Drain(ctx, 2)
 			return d.Done
 		})
 		if reason := <-closed; reason == nil || !strings.Contains(reason.Reason, "node is drained") {
@@ -140,7 +140,7 @@ func TestAMoveByHandEndsAfterItsTargetRestartsAndADrainEmptiesANode(t *testing.T
 			t.Error("the drained node is ready")
 		}
 		advances()
-		succeeds(t, m.SetDraining(ctx, "", 2, false))
+		succeeds(t, m.Placement.SetDraining(ctx, "", 2, false))
 		eventually(t, "node 2 is ready again", func() bool { return nodes[1].Ready() == nil })
 		numbering(t, nodes[1])()
 	})

@@ -52,7 +52,7 @@ func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 		View: func(look func(*core.Machine)) { look(system.Machine) },
 	})
 	identities := identity.New(identity.Options{Host: identity.Host{Logger: slog.New(slog.DiscardHandler)}})
-	a.UseLoginRules(identities)
+	a.Connect(identities, func() {})
 	reason := func() string {
 		a.Refresh()
 		_, err := identities.OAuth().Login(t.Context(), "", "token", nil)

@@ -16,7 +16,7 @@ func TestNewKeysOfLoginRulesWaitForTheirFeatureLevel(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelGuards})
 	a := NewAccounts(AccountsOptions{View: func(askPaced func(*core.Machine)) { askPaced(system.Machine) }})
-	a.UseLoginRules(identity.New(identity.Options{}))
+	a.Connect(identity.New(identity.Options{}), func() {})
 	check := func(more string) error {
 		return a.checkRules(identity.OAuthName, []byte(`{"resource_server_id":"r","issuer":"https://id.example.com"`+more+`}`))
 	}
