@@ -12,66 +12,66 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
-// told has the manual's description of each route that RabbitMQ does not have.
-var told = map[string]string{
+// purposes has the manual's description of each route that RabbitMQ does not have.
+var purposes = map[string]string{
 	"/":                                 "the web UI",
 	"/health/live":                      "200 while the process responds",
 	"/health/ready":                     "200 while the node is [ready](monitoring.md#health-checks), otherwise 503 with the reason",
 	"/health/active":                    "200 only while this node serves clients; for load balancers",
-	"/health/cluster":                   "200 while the verdict is `ok`, otherwise 503 with the ids of the problems",
+	"/health/cluster":                   "200 while the cluster's health verdict is `ok`, otherwise 503 with the ids of the problems",
 	"/health/may-stop":                  "200 while every Raft group in which this node votes keeps its quorum without it",
 	"/metrics":                          "[metrics](#metrics) for Prometheus",
 	"/metrics/per-object":               "metrics for each queue, channel and connection",
-	"/metrics/detailed":                 "a selection of those, by `?family=`, `?vhost=` and `?queue=PATTERN`",
-	"/api/cluster":                      "the cluster as this node sees it",
-	"/api/cluster/members":              "the nodes; `POST {\"id\",\"address\",\"role\"}` adds one as a learner",
-	"/api/cluster/members/{id}":         "removes a node",
+	"/metrics/detailed":                 "per-object metrics, selected by `?family=`, `?vhost=` and `?queue=PATTERN`",
+	"/api/cluster":                      "the cluster's id and members, and this node's version and readiness",
+	"/api/cluster/members":              "lists the nodes; `POST {\"id\",\"address\",\"role\"}` adds a node as a learner, which does not vote yet",
+	"/api/cluster/members/{id}":         "removes a node from the cluster",
 	"/api/cluster/members/{id}/promote": "makes a learner a voter",
 	"/api/cluster/transfer-leader":      "`{\"group\",\"id\"}`: makes a node the leader of a group",
-	"/api/cluster/members/{id}/drain":   "what a node still has; `POST` [drains](operate.md#retire-a-node) it, in a replacement with `?replaced_by=ID`, and `DELETE` ends that",
-	"/api/cluster/placement":            "the moves in progress, the planned ones, and rules that are not met",
-	"/api/cluster/balance":              "`{\"on\"}`: turns balancing on or off",
-	"/api/cluster/moves":                "`{\"group\",\"from\",\"to\"}`: begins to move a replica; without `from` it adds one, and without `to` it removes one",
-	"/api/vhosts/{vhost}/move":          "`{\"to_group\"}` or `{\"fragments\"}`: begins to move the vhost. `GET` shows the move, and `DELETE` cancels it",
-	"/api/cluster/moves/{id}":           "cancels the move in that group",
-	"/api/groups":                       "each Raft group's rule, class, replicas, leader and progress; `POST {\"rule\",\"total\"}` adds groups until the rule has that many",
+	"/api/cluster/members/{id}/drain":   "`POST` starts to [drain](operate.md#retire-a-node) a node, and `?replaced_by=ID` names the node that replaces it. `GET` shows what remains on the node, and `DELETE` cancels the drain",
+	"/api/cluster/placement":            "the running and planned moves of replicas, and the placement rules that are not met",
+	"/api/cluster/balance":              "`{\"on\"}`: turns the automatic balancing of replicas and leaders on or off",
+	"/api/cluster/moves":                "`{\"group\",\"from\",\"to\"}`: starts to move a Raft group's replica between nodes. Without `from` it only adds a replica, and without `to` it only removes one",
+	"/api/vhosts/{vhost}/move":          "starts to move the vhost to another Raft group (`{\"to_group\"}`) or to split it (`{\"fragments\"}`). `GET` shows the move, and `DELETE` cancels it",
+	"/api/cluster/moves/{id}":           "cancels the move of a replica in the Raft group `{id}`",
+	"/api/groups":                       "each Raft group's placement rule, durability class, replicas, leader and progress; `POST {\"rule\",\"total\"}` adds groups until the rule has `total` of them",
 	"/api/status":                       "the [verdict](monitoring.md): role, quorum, node states, replication lag and problems",
 	"/api/upgrade":                      "each node's version, and the deadline for a downgrade",
-	"/api/link/rejoin":                  "makes the former primary a standby, and reports how far it is",
-	"/api/encryption":                   "each member's encrypted and plain bytes, and its keys' ids",
-	"/api/encryption/rewrite":           "starts the rewrite of outdated files on every member",
-	"/api/upgrade/finish":               "finalizes the upgrade",
-	"/api/node/alarm-limits":            "`{\"memory_high\",\"disk_free_min\"}`, each `{\"bytes\"}` or `{\"share_of_memory\"}`: this node's limits until its next start",
-	"/api/node/stop":                    "`rabbitmqctl stop_app`; only on the data directory's socket",
-	"/api/sessions":                     "named sessions",
+	"/api/link/rejoin":                  "`POST` makes the former primary a standby of this cluster; `GET` returns the progress",
+	"/api/encryption":                   "for each node, the bytes on disk that are encrypted and unencrypted, and the ids of its keys",
+	"/api/encryption/rewrite":           "makes every node rewrite the files that do not use its current encryption key",
+	"/api/upgrade/finish":               "finalizes an upgrade, after which no node can be downgraded",
+	"/api/node/alarm-limits":            "sets this node's alarm thresholds until its next start. The body has `memory_high`, `disk_free_min` or both, each as `{\"bytes\"}` or `{\"share_of_memory\"}`",
+	"/api/node/stop":                    "stops the node but not its process, for `rabbitmqctl stop_app`; served only on the data directory's socket",
+	"/api/sessions":                     "the named sessions of all vhosts",
 	"/api/sessions/{vhost}":             "a vhost's named sessions",
 	"/api/sessions/{vhost}/{id}":        "one session; `DELETE` ends it",
 	"/api/link":                         "replication status: role, lag, readers and log retention",
-	"/api/link/promotion":               "the report of the last promotion",
-	"/api/link/publishes":               "whether unreplicated publishes were repeated to this promoted cluster",
+	"/api/link/promotion":               "the report of this cluster's last promotion from standby to primary",
+	"/api/link/publishes":               "after a failover, whether clients have sent given unreplicated publishes again to this cluster",
 	"/api/link/readers/{name}":          "stops retaining the log for a standby or backup that is permanently gone",
 	"/api/link/promote":                 "failover: promotes this standby; `?force=true` overrides automatic failover",
 	"/api/link/switchover":              "switchover to this standby; `DELETE` cancels it. With `?wait=false`, this route and `promote` return 202 at once",
 	"/api/link/failover/enable":         "`{\"after_seconds\"}`: enables automatic failover",
-	"/api/link/failover/disable":        "`{\"force\"}`: disables it",
-	"/api/link/failover/pause":          "`{\"for_seconds\"}`: pauses it",
-	"/api/link/failover/resume":         "ends the pause",
+	"/api/link/failover/disable":        "`{\"force\"}`: disables automatic failover",
+	"/api/link/failover/pause":          "`{\"for_seconds\"}`: pauses automatic failover",
+	"/api/link/failover/resume":         "resumes automatic failover after a pause",
 	"/api/link/drill":                   "`{\"keep_seconds\"}`: starts a [drill](standby.md#drills) on this node; `GET` returns its progress",
 	"/api/link/drill/report":            "the report of this node's last drill",
 	"/api/link/pair":                    "the pinned keys and link addresses of a paired cluster",
 	"/api/link/invitations":             "issues an [invitation](standby.md#set-up-a-standby) for a standby",
 	"/api/link/plan":                    "whether a switchover or failover is possible, and what it would lose",
 
-	"/api/login":                                       "a [cookie login](access-reference.md#browser-logins)",
+	"/api/login":                                       "`POST` starts a [browser login](access-reference.md#browser-logins) and sets its cookie; `DELETE` logs out",
 	"/api/sign-in":                                     "the providers for [single sign-on](#single-sign-on); `POST {\"id\",\"page\"}` returns the URL at which to sign in",
-	"/api/signed-in":                                   "the redirect URI for those providers",
+	"/api/signed-in":                                   "the URI to which a single sign-on provider redirects the browser",
 	"/api/problems":                                    "current [problems](troubleshooting.md#problems)",
 	"/api/audit":                                       "the audit log of all nodes, newest first; `?count=&before=MS&changes=true`",
 	"/api/exchanges/{vhost}/{name}/route":              "tests routing: takes the body of a publish, and publishes nothing",
-	"/api/queues/{vhost}/{name}/move":                  "moves ready messages: `{\"to\"}` to another queue, `{\"back\":true}` dead letters to where they died. `?dry-run=true` counts them",
-	"/api/queues/{vhost}/{name}/pause":                 "pauses deliveries",
-	"/api/queues/{vhost}/{name}/resume":                "resumes deliveries",
-	"/api/history":                                     "totals of the cluster and of each node: every 5 s for an hour, every minute for a day; `?from=`",
+	"/api/queues/{vhost}/{name}/move":                  "moves ready messages to the queue in `{\"to\"}`, or with `{\"back\":true}` returns dead letters to their original queues. `?dry-run=true` only counts the messages",
+	"/api/queues/{vhost}/{name}/pause":                 "pauses the queue's deliveries to consumers",
+	"/api/queues/{vhost}/{name}/resume":                "resumes the deliveries of a paused queue",
+	"/api/history":                                     "past message counts and rates of the cluster and of each node, sampled every 5 s for the last hour and every minute for the last day; `?from=` is the start in Unix ms",
 	"/api/queues/{vhost}/{name}/messages":              "ready messages, without consuming them; `?from=&count=&truncate=`, up to 100 or 1 MiB. Needs read permission",
 	"/api/queues/{vhost}/{name}/unacked":               "unacknowledged deliveries and their consumers, oldest first; `?count=`",
 	"/api/sessions/{vhost}/{id}/deliveries":            "a session's unacknowledged deliveries, oldest first; `?count=`",
@@ -89,16 +89,16 @@ var told = map[string]string{
 	"/api/topic-permissions/{vhost}/{user}/{exchange}": "revokes a user's topic permission for one exchange",
 	"/api/bindings/{vhost}/e/{source}/e/{destination}/{properties}":       "one binding between exchanges",
 	"/api/aliveness-test/{vhost}":                                         "200 while this node serves clients and the vhost exists",
-	"/api/healthchecks/node":                                              "200 while there is no alarm; for older tools",
-	"/api/healthchecks/node/{name}":                                       "the same",
-	"/api/health/checks/metadata-store/initialized":                       "as `/health/ready`",
-	"/api/health/checks/metadata-store/initialized/with-data":             "the same",
+	"/api/healthchecks/node":                                              "200 while this node serves clients and there is no memory or disk alarm; for older tools",
+	"/api/healthchecks/node/{name}":                                       "200 while this node serves clients and there is no memory or disk alarm; the name is ignored",
+	"/api/health/checks/metadata-store/initialized":                       "200 while this node is ready, like `/health/ready`",
+	"/api/health/checks/metadata-store/initialized/with-data":             "200 while this node is ready, like `/health/ready`",
 	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the other nodes are a quorum without this one",
-	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "as `/health/ready`",
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "200 while this node is ready and the Raft groups of every vhost have a leader",
 
-	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "the same",
-	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "the same, if the vhost exists",
-	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "the same",
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "200 while this node is ready and the Raft groups of every vhost have a leader; the pattern is ignored",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "200 while this node is ready and the vhost's Raft groups have a leader",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "200 while this node is ready and the vhost's Raft groups have a leader; the pattern is ignored",
 }
 
 // callers maps a route's refusal of an unprivileged user to the tag that the route requires.
@@ -123,18 +123,18 @@ func TestTheManualHasEveryRoute(t *testing.T) {
 	}
 	var rows [][]string
 	for _, path := range slices.Sorted(maps.Keys(own)) {
-		if told[path] == "" {
-			t.Errorf("say in told what %s is", path)
+		if purposes[path] == "" {
+			t.Errorf("add %s to purposes", path)
 		}
 		who := "everybody"
 		if !slices.ContainsFunc(open, func(r route) bool { return r.path == path }) {
 			who = whoMay(own[path])
 		}
-		rows = append(rows, []string{"`" + path + "`", methods(own[path]), who, told[path]})
+		rows = append(rows, []string{"`" + path + "`", methods(own[path]), who, purposes[path]})
 	}
-	for path := range told {
+	for path := range purposes {
 		if own[path] == nil {
-			t.Errorf("%s is in told, and no route", path)
+			t.Errorf("%s is in purposes, and no route", path)
 		}
 	}
 	manual.Check(t, manual.Reference, "own routes", manual.Table([]string{"Route", "Methods", "Access", "Purpose"}, rows))
