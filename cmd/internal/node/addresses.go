@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// tellAddress records this node's client address and feature level in the system group. A standby
+// recordAddress records this node's client address and feature level in the system group. A standby
 // does so too, because the primary redirects clients there after a switchover.
 func (n *Node) recordAddress(ctx context.Context) {
 	select {
@@ -31,9 +31,9 @@ func (n *Node) recordAddress(ctx context.Context) {
 	}
 }
 
-// correctPeerAddress records the configured peer address if this node is the only voter and the
-// cluster has another one, as after a restore. With more voters the difference is a problem
-// instead.
+// correctPeerAddress records the configured peer address if this node is the only voter and its
+// recorded address differs, as after a restore. With more voters the difference is reported as a
+// health problem.
 func (n *Node) correctPeerAddress(ctx context.Context) {
 	select {
 	case <-n.met:
@@ -57,8 +57,8 @@ func (n *Node) correctPeerAddress(ctx context.Context) {
 	}
 }
 
-// ClientAddress is where clients find this node: as configured, or the AMQP port at the host where
-// the other nodes find it.
+// ClientAddress returns the address that is advertised to clients: the configured one, or else that
+// of the AMQP listener. A wildcard host is replaced by the host of the peer address.
 func (n *Node) ClientAddress() string {
 	if n.cfg.AMQPAdvertise != "" {
 		return n.cfg.AMQPAdvertise

@@ -75,10 +75,11 @@ func (n *Node) serveAdmin() error {
 	return nil
 }
 
-// relayAPI returns endpoint.Options.API. The user's tags are read anew for each request.
+// relayAPI returns the function that serves admin API requests which arrive over AMQP. It reads the
+// user's tags for each request.
 func relayAPI(handler http.Handler, accounts *management.Accounts) func(context.Context, endpoint.APIRequest) endpoint.APIResponse {
 	return func(ctx context.Context, x endpoint.APIRequest) (r endpoint.APIResponse) {
-		caller := api.Whoami{Name: x.User} // without tags it is refused
+		caller := api.Whoami{Name: x.User} // a caller without tags is refused
 		if x.Lease == nil {
 			u, _ := accounts.Registry().User(x.User)
 			caller.Tags = u.Tags
@@ -129,8 +130,8 @@ func (n *Node) openManagement() error {
 	return nil
 }
 
-// showMeanwhile answers on the admin port while the node is not started yet: that it lives, that it
-// is not ready and why, and pages by path.
+// serveStarting serves the admin port until the start has finished. /health/live succeeds, the
+// paths in pages use their handlers, and all others return 503 with reason.
 func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
 	page := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", contentTypeJSON)
@@ -154,15 +155,15 @@ func (n *Node) serveStarting(reason string, pages map[string]http.HandlerFunc) {
 	}))
 }
 
-// swappableHandler is what a port shows at the moment.
+// swappableHandler is an HTTP handler that can be replaced while its port is served.
 type swappableHandler struct{ now atomic.Pointer[http.Handler] }
 
 func (f *swappableHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	(*f.now.Load()).ServeHTTP(w, r)
 }
 
-// openAdmin has the admin port answer by page from now on, and the port for metrics, which is for
-// everybody, by plain.
+// openAdmin sets the handlers of the admin port (page) and of the unauthenticated metrics port
+// (plain). The first call starts the servers.
 func (n *Node) openAdmin(page, plain http.Handler) {
 	n.metricsHandler.now.Store(&plain)
 	if n.adminHandler.now.Swap(&page) != nil { // the ports are served already
@@ -177,8 +178,8 @@ func (n *Node) openAdmin(page, plain http.Handler) {
 	n.serveOn(n.listeners, protocolPrometheus, &n.metricsHandler, nil, n.shares.Admin)
 }
 
-// strictly has browsers ask this host by HTTPS alone for a day. They take that for all of its
-// ports, other programs' and that for metrics included: who gives up HTTPS has not long to wait.
+// withHSTS tells browsers to use only HTTPS for this host. Browsers apply that to all of the host's
+// ports, so the header lasts only a day, in case the operator turns HTTPS off again.
 func withHSTS(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Strict-Transport-Security", "max-age=86400")
@@ -186,7 +187,7 @@ func withHSTS(next http.Handler) http.Handler {
 	})
 }
 
-// readAdminTLS reads the certificate of the admin port, if it is to have one.
+// readAdminTLS loads the admin port's certificate, if one is configured.
 func (n *Node) readAdminTLS() (err error) {
 	if n.cfg.AdminTLSCert != "" {
 		n.adminTLS, err = certs.Server(certs.Files{Cert: n.cfg.AdminTLSCert, Key: n.cfg.AdminTLSKey}, n.log)

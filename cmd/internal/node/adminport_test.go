@@ -31,7 +31,7 @@ func secured(t *testing.T) (*Node, *certstest.Authority, certs.Files) {
 	return n, authority, files
 }
 
-// byName is an address of this machine by the name that certificates have.
+// byName replaces 127.0.0.1 in an address by localhost, the name in the test certificates.
 func byName(address string) string { return strings.Replace(address, "127.0.0.1", "localhost", 1) }
 
 // visitor is a client of the admin port that keeps its connection.
@@ -50,8 +50,7 @@ func visit(t *testing.T, n *Node, a *certstest.Authority) visitor {
 	return visitor{c, bufio.NewReader(c)}
 }
 
-// ask gets a path, and answers the serial number of the certificate that was shown at the
-// handshake.
+// ask gets a path, and returns the response and the serial number of the server's certificate.
 func (v visitor) ask(t *testing.T, path string) (*http.Response, int64) {
 	t.Helper()
 	if err := v.SetDeadline(time.Now().Add(timeout)); err != nil {
@@ -74,7 +73,7 @@ func TestGivenACertificateThatIsRenewedTheNextHandshakeHasItAndNobodyWasCut(t *t
 		t.Errorf("%s %v", answer.Status, answer.Header)
 	}
 	_, renewed := authority.Issue("admin")
-	for _, file := range []string{files.Cert, files.Key} { // whatever the disk takes for the same moment
+	for _, file := range []string{files.Cert, files.Key} { // file times may be too coarse to show the change
 		if err := os.Chtimes(file, time.Time{}, time.Now().Add(time.Minute)); err != nil {
 			t.Fatal(err)
 		}
@@ -100,7 +99,7 @@ func TestWithACertificateTheAdminPortSpeaksHTTPSAlone(t *testing.T) {
 }
 
 func TestThePortForMetricsIsPlainAndShowsThemAndHealthAlone(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n, _, _ := secured(t)
 	for path, want := range map[string]int{
 		"/metrics":            200,

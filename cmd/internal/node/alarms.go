@@ -19,8 +19,8 @@ import (
 )
 
 const (
-	alarmInterval = 500 * time.Millisecond // between readings of the gauges
-	alarmAgain    = 2 * time.Second        // before an alarm is proposed again
+	alarmInterval = 500 * time.Millisecond // the interval between readings of memory and disk
+	alarmAgain    = 2 * time.Second        // the minimum time between proposals of this node's alarms
 )
 
 // alarms watches the node's memory and disk, and blocks publishers when they run short.
@@ -38,7 +38,7 @@ type alarms struct {
 	mu   sync.Mutex // held during an evaluation
 	told time.Time  // when the alarms were last proposed to the system group
 
-	blockedVhosts int // as last logged
+	blockedVhosts int // the number of blocked vhosts that was last logged
 }
 
 func (a *alarms) limits() alarm.Limits { return *cmp.Or(a.changed.Load(), &a.configured) }
@@ -119,7 +119,7 @@ func (a *alarms) blocked(own alarm.Alarms, nodes []core.NodeInfo) (all string, b
 	return "", byVhost
 }
 
-// tellAlarm proposes this node's alarms if the system group has different ones.
+// proposeAlarms proposes this node's alarms if the system group has different ones.
 func (a *alarms) proposeAlarms(own alarm.Alarms, nodes []core.NodeInfo) {
 	at := slices.IndexFunc(nodes, func(x core.NodeInfo) bool { return x.Node == a.groups.Self() })
 	if at < 0 || !nodes[at].Up || nodes[at].Alarms == uint8(own) || time.Since(a.told) < alarmAgain {

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// gauge is a node's gauges in a test's hand.
+// gauge holds memory and disk readings that a test controls.
 type gauge struct{ now atomic.Pointer[alarm.Reading] }
 
 var (
@@ -25,8 +25,8 @@ var (
 	lowOnBoth = alarm.Reading{MemoryUsed: 15 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 20, DiskTotal: 1 << 40}
 )
 
-// startGauged starts a node whose gauges show that all is well, and that minds them as it does by
-// default.
+// startGauged starts a node with the default alarm limits and with fake gauges, which begin
+// healthy.
 func startGauged(t *testing.T, c config.Config) (*Node, *gauge) {
 	t.Helper()
 	c.DiskFreeMin = config.Default().DiskFreeMin
@@ -60,7 +60,7 @@ func wantBlocking(t *testing.T, from <-chan amqp.Blocking, active bool, reason s
 }
 
 func TestAPublisherWaitsForAnAlarmWhileItsAcksAndOthersGoOn(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n, g := startGauged(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
@@ -86,7 +86,7 @@ func TestAPublisherWaitsForAnAlarmWhileItsAcksAndOthersGoOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantBlocking(t, heard, true, "low on memory & low on disk")
-	if err := d.Ack(false); err != nil { // on the very channel that waits
+	if err := d.Ack(false); err != nil { // acknowledgements must work on a blocked channel
 		t.Fatal(err)
 	}
 	eventually(t, "the acknowledgement counts", func() bool { return queuesOf(n, "/")[0].Messages == 0 })
@@ -120,7 +120,7 @@ func TestAPublisherWaitsForAnAlarmWhileItsAcksAndOthersGoOn(t *testing.T) {
 }
 
 func TestAlarmsAreShown(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n, g := startGauged(t, settings(t, 1))
 	ready(t, n)
 	shows := func(status int, want map[string]string) {
@@ -157,7 +157,7 @@ func TestAlarmsAreShown(t *testing.T) {
 	adminCall(t, n, "POST", "/api/exchanges/%2F/amq.default/publish", publish, http.StatusOK)
 }
 
-// In RabbitMQ any node's alarm stops the publishers of all.
+// This differs from RabbitMQ, where an alarm on any node blocks the publishers on all nodes.
 func TestAnAlarmStopsTheNodesOwnPublishersAndAllOfThemWhereTheRestIsNoMajority(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2), settings(t, 3)}

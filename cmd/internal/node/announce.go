@@ -21,9 +21,9 @@ import (
 const (
 	announceName     = "announcements"
 	announceChannel  = 1
-	announcementsMax = 1024 // pending; further ones are dropped
+	announcementsMax = 1024 // the maximum of pending announcements; further ones are dropped
 	announceTimeout  = 5 * time.Second
-	changesEvery     = time.Second // between checks for changes
+	changesEvery     = time.Second // the interval between checks for changes
 )
 
 // hostExchanges all carry the nodes' addresses, and amq.session also promotions.
@@ -36,7 +36,7 @@ var hostExchanges = func() (names []string) {
 	return names
 }()
 
-// toSay is one announcement.
+// announcement is a message from the broker to its clients.
 type announcement struct {
 	vhost, exchange, key string
 	properties, body     []byte
@@ -53,7 +53,7 @@ type announcer struct {
 	woken   task.Signal
 }
 
-// sayToQueue schedules an announcement to one queue.
+// announceToQueue schedules an announcement to one queue.
 func (a *announcer) announceToQueue(vhost, queue string, properties, body []byte) {
 	select {
 	case a.pending <- announcement{vhost: vhost, key: queue, properties: properties, body: body}:
@@ -84,14 +84,14 @@ func (a *announcer) Task() task.Task {
 	}
 }
 
-// standing is the last announcement to the vhosts of a group.
+// announced is the state that was last announced to the vhosts of a group.
 type announced struct {
 	hosts      []string
 	generation uint64
 }
 
-// tellChanges announces changes in the groups that this node leads. A new leader does not know the
-// previous announcements, and repeats them.
+// announceChanges announces changes in the groups that this node leads. A new leader does not know
+// the previous announcements, and repeats them.
 func (a *announcer) announceChanges(ctx context.Context, last map[uint64]announced) {
 	hosts := a.hosts()
 	for _, id := range a.groups.Data() {
@@ -154,7 +154,7 @@ func (mute) Events([]session.Event) {}
 func (mute) Closed(*session.Error)  {}
 func (mute) Ending() bool           { return false }
 
-// say publishes an announcement on an internal session.
+// publish publishes an announcement on an internal session.
 func (a *announcer) publish(ctx context.Context, m announcement) {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 )
 
 func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	eventually(t, "the cluster knows this node's address", func() bool { return len(n.Hosts()) == 1 })
@@ -18,8 +18,8 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// next is the next message of a queue that a test accepts; what the queue is told more than once
-	// does no harm.
+	// next waits for a message of the queue that satisfies is. It skips others, because announcements
+	// may be repeated.
 	next := func(queue string, is func(amqp.Delivery) bool) {
 		t.Helper()
 		eventually(t, queue+" is told", func() bool {
@@ -38,7 +38,7 @@ func TestClientsAreToldWhenTheNodesHaveChanged(t *testing.T) {
 		if err := ch.QueueBind(exchange[4:], key, exchange, false, nil); err != nil {
 			t.Fatal(err)
 		}
-		next(exchange[4:], func(amqp.Delivery) bool { return true }) // how things stand
+		next(exchange[4:], func(amqp.Delivery) bool { return true }) // the initial announcement
 	}
 	moved := &entry.NodeAddress{Cluster: n.ClusterID(), Node: 1, Address: "elsewhere:1"}
 	if err := n.groups.System().Raft().Control(entry.Append(nil, moved)); err != nil {
@@ -59,7 +59,7 @@ func TestAClientFindsANodeWhereItsPeersDoUnlessItIsSaid(t *testing.T) {
 	for _, c := range []struct{ advertise, amqp, host string }{
 		{"broker.example:5999", "127.0.0.1:0", "broker.example"},
 		{"", "127.0.0.1:0", "127.0.0.1"},
-		{"", ":0", "127.0.0.1"}, // of --peer
+		{"", ":0", "127.0.0.1"}, // the host comes from --peer
 	} {
 		s := settings(t, 1)
 		s.AMQPAdvertise, s.AMQP = c.advertise, c.amqp

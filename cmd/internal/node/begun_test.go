@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/link/source"
 )
 
-// A standby whose system group had nothing yet of its source was promoted and never served: it had
-// neither the first vhost nor a user.
+// A standby that is promoted before its system group has replicated anything has no vhost and no
+// user. It must still start to serve.
 func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -20,7 +20,7 @@ func TestAPromotionBeforeTheFirstUserHasComeServesWhatThereIs(t *testing.T) {
 		for _, g := range original.groups.All() {
 			logs[g] = local(original, g).Raft()
 		}
-		logs[groups.System] = canned{applied: 1} // nothing of it has come yet
+		logs[groups.System] = canned{applied: 1} // the system group has nothing to replicate yet
 		to.LinkSource = serveLogs(t, logs, original.site.Identity)
 		standby := start(t, to)
 		eventually(t, "the standby has the data groups", func() bool {

@@ -25,7 +25,7 @@ func (n *Node) isOwnPort(port int) bool {
 		})
 }
 
-// inside is a connection from an insider.
+// inside is the server's end of a bridge's in-process connection.
 type inside struct {
 	net.Conn
 	from login.Bridge
@@ -36,7 +36,7 @@ func (c inside) RemoteAddr() net.Addr { return c.from }
 // enter opens a connection within the process.
 func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
 	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
-	if _, err := n.logins.Owner(from); err != nil && !identity.IsExternalOwner(user) { // whose URIs name a user
+	if _, err := n.logins.Owner(from); err != nil && !identity.IsExternalOwner(user) { // such a bridge has a user in its URIs
 		return nil, err
 	}
 	client, server := net.Pipe()

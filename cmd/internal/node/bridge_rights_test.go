@@ -134,7 +134,7 @@ func TestAFederationLinkHasTheRightsOfTheUserWhoDirectedIt(t *testing.T) {
 		policy("boss", "set", `{"federation-upstream-set":"set"}`)
 		policy("pm", "policy", `{"federation-upstream":"up"}`)
 		policy("pm", "login", `{"federation-upstream-set":"login"}`)
-		// An administrator's later changes lend nothing.
+		// An administrator's later changes must not give the bridge more rights.
 		putAs(t, n, "boss", "/api/policies/a/policy", `{"pattern":"^policy$","apply-to":"queues","definition":{"federation-upstream":"up","max-length":5}}`)
 		putAs(t, n, "boss", "/api/parameters/federation-upstream/a/up", `{"value":{"uri":"amqp:///b","prefetch-count":5}}`)
 		if d := <-policy("boss", "allowed", `{"federation-upstream":"up"}`); string(d.Body) != "of b" {

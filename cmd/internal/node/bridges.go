@@ -49,7 +49,11 @@ type bridgeFinder struct {
 
 func (n *Node) newBridgeFinder() *bridgeFinder {
 	return &bridgeFinder{
-		groups: n.groups, ready: n.Ready, vhostHome: n.VhostHome, isAdministrator: n.accounts.OwnerAdministers, federates: map[string]federated{},
+		groups:          n.groups,
+		ready:           n.Ready,
+		vhostHome:       n.VhostHome,
+		isAdministrator: n.accounts.OwnerAdministers,
+		federates:       map[string]federated{},
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// shovelIs waits until a shovel's row holds.
+// shovelIs waits until a shovel's status satisfies holds.
 func shovelIs(t *testing.T, n *Node, name, what string, holds func(api.Shovel) bool) {
 	t.Helper()
 	var text string
@@ -90,8 +90,8 @@ func TestShovelsMoveMessagesWithinTheCluster(t *testing.T) {
 	})
 }
 
-// The destination is another cluster, so that the shovel speaks to it as to any broker, and the
-// source's nodes lead in turn.
+// The destination is another cluster, which the shovel reaches over the network. Meanwhile the
+// leadership moves among the source's nodes.
 func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		nodes, there := trio(t), start(t, settings(t, 1))
@@ -110,7 +110,7 @@ func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *tes
 			t.Fatal(err)
 		}
 		home, _ := nodes[0].VhostHome(firstVhost)
-		go func() { // in time with the messages that have come
+		go func() { // paced by the messages that have arrived
 			out, err := nodetest.Dial(t, nodes[0]).Channel()
 			for i := 0; i < messages && err == nil; i++ {
 				err = out.Publish("", "from", false, false, amqp.Publishing{Body: fmt.Append(nil, i)})
@@ -143,7 +143,7 @@ func TestAShovelBetweenClustersMovesEachMessageOnceAndInOrderWhoeverLeads(t *tes
 	})
 }
 
-// own makes a queue at a node, and answers what comes to it.
+// own declares and binds a queue at a node, and returns its deliveries.
 func own(t *testing.T, n *Node, queue, exchange, key string) <-chan amqp.Delivery {
 	t.Helper()
 	ch, err := nodetest.Dial(t, n).Channel()
@@ -205,7 +205,7 @@ func TestTwoBrokersThatFederateAnExchangeFromEachOtherGetEachMessageOnce(t *test
 				t.Errorf("%s has %v", name, got)
 			}
 		}
-		send(a, "k.c", "last") // what goes in a circle would come before it
+		send(a, "k.c", "last") // a message caught in a loop would arrive before this one
 		send(b, "k.d", "last")
 		for name, in := range map[string]<-chan amqp.Delivery{"a": atA, "b": atB} {
 			for range 2 {
@@ -294,7 +294,8 @@ func TestAFollowedQueueKeepsItsMessagesKeysAndOrder(t *testing.T) {
 	}
 }
 
-// What a message says of its exchange and key is the broker's word to whoever gets it.
+// Consumers trust a delivery's exchange and routing key, so ordinary users must not be able to
+// forge them.
 func TestOnlyAdministratorsSayWhereAMessageWasPublished(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)

@@ -22,7 +22,7 @@ func openAsSole(t *testing.T, n *Node) (net.Conn, bool) {
 	open := &wire.Open{ContainerID: "billing", MaxFrameSize: 4096, DesiredCapabilities: []amqp10.Symbol{"sole-connection-for-container"}}
 	_, err = c.Write(wire.AppendFrame([]byte(v10.Header), wire.TypeAMQP, 0, open))
 	succeed(t, err)
-	head := make([]byte, len(v10.Header)+8) // and a frame header
+	head := make([]byte, len(v10.Header)+8) // the protocol header and one frame header
 	_, err = io.ReadFull(c, head)
 	succeed(t, err)
 	body := make([]byte, wire.FrameBytes(head[len(v10.Header):])-8)

@@ -67,7 +67,7 @@ func (n *Node) openClients() error {
 	return nil
 }
 
-// serveClients lets AMQP clients in. Those that knocked since the start have waited for it.
+// serveClients starts to accept AMQP connections. Earlier ones have waited in the listen backlog.
 func (n *Node) serveClients() {
 	for _, l := range n.listeners {
 		var secure *tls.Config
@@ -86,7 +86,8 @@ func (n *Node) serveClients() {
 	}
 }
 
-// VhostHome answers where a vhost is.
+// VhostHome returns the id and groups of a vhost. It returns false if the vhost is unknown or the
+// cluster is still forming.
 func (n *Node) VhostHome(name string) (session.Home, bool) {
 	v, ok := n.accounts.Vhost(name)
 	return session.Home{ID: v.ID, Group: v.Group, Fragments: v.Fragments}, ok && (n.formed.Load() || n.groups.IsStandby())

@@ -12,13 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// home is the group of the first vhost.
+// home returns the group of the first vhost.
 func home(n *Node) uint64 {
 	at, _ := n.VhostHome(firstVhost)
 	return at.Group
 }
 
-// confirmPolicy sets what the first vhost's confirms wait for.
+// confirmPolicy sets the policy that decides whether the first vhost's confirms wait for the
+// standby.
 func confirmPolicy(t *testing.T, n *Node, fields ...message.Field) {
 	t.Helper()
 	definition := message.AppendTable(nil, message.Table(fields))
@@ -28,13 +29,13 @@ func confirmPolicy(t *testing.T, n *Node, fields ...message.Field) {
 	})
 	pattern := ".*"
 	policy := api.NewPolicy{Pattern: &pattern, ApplyTo: "vhost", Definition: jsontable.DecodeRaw(definition)}
-	// once: each time the gate is named anew
+	// The policy is set only once, because each change of it resets the gate.
 	if err := n.management.SetPolicy(t.Context(), "", false, firstVhost, "confirms", policy); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// confirming is a client's channel with confirms and a queue.
+// confirming opens a channel in confirm mode, and declares a queue.
 func confirming(t *testing.T, n *Node) *amqp.Channel {
 	t.Helper()
 	return channelWithConfirms(t, dial(t, n))
@@ -98,7 +99,7 @@ func TestASyncConfirmIsAPromiseOfTheStandbyToo(t *testing.T) {
 		if _, err := standby.site.Promote(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		ch = confirming(t, standby) // it has the policy, and no standby: it must not block
+		ch = confirming(t, standby) // the promoted cluster has the policy but no standby, and must not block
 		mustConfirm(t, publish(t, ch))
 	})
 }
@@ -114,8 +115,8 @@ func TestAnAbsentStandbyDegradesWhatThePolicySays(t *testing.T) {
 		ch := confirming(t, source)
 		stop(t, standby)
 		mustConfirm(t, publish(t, ch))
-		// Where a busy machine has degraded the gate before, the standby's last word may still raise it
-		// once more.
+		// On a busy host the gate may have degraded earlier, and the standby's last report may restore it
+		// briefly.
 		eventually(t, "the gate is degraded", func() bool { return source.gateState() == entry.GateDegraded })
 		start(t, to)
 		eventually(t, "the standby holds the gate again", func() bool { return source.gateState() == entry.GateUp })

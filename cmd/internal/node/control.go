@@ -107,7 +107,7 @@ func (c *Control) Rest() (wanted <-chan struct{}, release func() error, err erro
 	})
 	routes.HandleFunc("POST "+api.StartPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusNoContent)
-		_ = http.NewResponseController(w).Flush() // before the server is closed
+		_ = http.NewResponseController(w).Flush() // send the response before the server is closed
 		once()
 	})
 	routes.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {

@@ -9,11 +9,11 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// A user who may read another queue only tries every way to read one that is kept busy, from
-// several connections at once, while what it may do otherwise changes all the time: each change has
-// every decision made anew.
+// A user without read permission for a busy queue tries every way to read it, from several
+// connections. Meanwhile the user's other permissions keep changing, which invalidates the cached
+// access decisions.
 func TestADeniedUserNeverReadsAMessage(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	newUser(t, n, "app", "", "", "^other$")
@@ -47,7 +47,8 @@ func TestADeniedUserNeverReadsAMessage(t *testing.T) {
 	busy.Wait()
 }
 
-// readDenied tries to read queue q, and what was pipelined behind a refused consume too.
+// readDenied tries to read the queue q, also with commands that are pipelined after a refused
+// consume.
 func readDenied(t *testing.T, n *Node, attempts int) {
 	c, err := dialAs(n, "app", "secret")
 	if err != nil {

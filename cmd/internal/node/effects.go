@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// effects is the node as a groups.Receiver.
+// effects implements groups.Receiver: it distributes the effects of applied entries within the
+// node.
 type effects struct {
 	*Node
 	core.Watcher

@@ -37,7 +37,8 @@ func external(t *testing.T, n *Node, server *certstest.Authority, files certs.Fi
 	return c, err
 }
 
-// startExternal starts a node that takes the authority's clients by what from says.
+// startExternal starts a node that accepts the authority's client certificates. from selects the
+// part of a certificate that names the user.
 func startExternal(t *testing.T, authority *certstest.Authority, from string) *Node {
 	t.Helper()
 	files, _ := authority.Issue("node")
@@ -73,7 +74,7 @@ func allow(t *testing.T, n *Node, name string) {
 }
 
 func TestACertificateLogsItsUserIn(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	authority, stranger := certstest.New(t), certstest.New(t)
 	n := startExternal(t, authority, certs.DistinguishedName)
 	allow(t, n, "CN=alice")
@@ -98,7 +99,7 @@ func TestACertificateLogsItsUserIn(t *testing.T) {
 	if _, err := external(t, n, authority, forged); err == nil {
 		t.Error("a certificate of another authority was taken")
 	}
-	n.audit.Keep(audit.Event{}) // and with it all before it
+	n.audit.Keep(audit.Event{}) // flushes all earlier audit lines
 	log, err := os.ReadFile(filepath.Join(n.cfg.Data, audit.Name))
 	if err != nil || !strings.Contains(string(log), `"user":"CN=alice"`) ||
 		!strings.Contains(string(log), "user 'CN=bob' of a certificate does not exist") {
@@ -107,7 +108,7 @@ func TestACertificateLogsItsUserIn(t *testing.T) {
 }
 
 func TestACommonNameLogsItsUserIn(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	authority := certstest.New(t)
 	n := startExternal(t, authority, certs.CommonName)
 	allow(t, n, "alice")

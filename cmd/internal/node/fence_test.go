@@ -13,14 +13,15 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// fenceAt is what a cluster would say that was promoted where n is now.
+// fenceAt returns the fence that a standby would send if it were promoted at n's current log
+// positions.
 func fenceAt(t *testing.T, n *Node) wire.Fence {
 	t.Helper()
 	f := wire.Fence{Cluster: n.ClusterID(), Generation: entry.Generation{Number: 1, Cluster: "another"}}
 	for _, g := range n.groups.All() {
 		at, term := local(n, g).State.Applied()
 		p := entry.Position{Index: at, Term: term}
-		r, err := local(n, g).Raft().ReadLink(p.Index, p.Term, 0, 1) // answers the hash there
+		r, err := local(n, g).Raft().ReadLink(p.Index, p.Term, 0, 1) // returns the hash at that position
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -30,7 +31,7 @@ func fenceAt(t *testing.T, n *Node) wire.Fence {
 	return f
 }
 
-// A fence is believed only where its cuts are places of this cluster's own history.
+// A cluster accepts a fence only if the promotion's log positions are in its own history.
 func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)
@@ -47,7 +48,7 @@ func TestAFenceThatDoesNotFitThisClustersHistoryFencesNothing(t *testing.T) {
 		for name, c := range map[string]struct {
 			change func(*wire.Fence)
 			reason string
-			doubt  bool // it may be that two clusters serve
+			doubt  bool // both clusters may be serving
 		}{
 			"of no cluster":           {func(f *wire.Fence) { f.Cluster = "" }, "it is cluster", false},
 			"of no later generation":  {func(f *wire.Fence) { f.Generation = entry.Generation{} }, "generation", true},
@@ -104,8 +105,8 @@ func TestADrainThatIsNotForThisClusterIsRefusedAndNothingWaits(t *testing.T) {
 	})
 }
 
-// Two switches that are asked for at the same time, on two nodes: each would fence the groups that
-// the other has not come to.
+// Two switchovers are requested at once, on two nodes. They must not each fence a part of the
+// groups.
 func TestOfTwoSwitchesTheOneThatHasFencedTheSystemGroupFencesTheOthers(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)

@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	formInterval  = 25 * time.Millisecond // between looks at what the cluster still lacks
-	proposalPause = 2 * time.Second       // before a proposal that has not been applied is made again
+	formInterval  = 25 * time.Millisecond // the polling interval while the cluster forms
+	proposalPause = 2 * time.Second       // the wait before an unapplied proposal is repeated
 )
 
 // form waits until the cluster has its id, first vhost and first user, and proposes them where this
@@ -33,7 +33,7 @@ func (n *Node) form(ctx context.Context) {
 	var since, waiting time.Time
 	n.bootstrapping.Store(!n.groups.IsStandby() && n.groups.Level(groups.System) == 0 && n.levels.unraised())
 	for {
-		var changed <-chan struct{} // what was proposed may have come; asked for before anybody looks
+		var changed <-chan struct{} // obtained before the state is read, so that no change is missed
 		if g, err := n.groups.Raft(proposed.group); err == nil && !proposed.at.IsZero() {
 			changed = g.Changed()
 		}
@@ -51,7 +51,7 @@ func (n *Node) form(ctx context.Context) {
 			}
 		}
 		if err := n.Ready(); err == nil || errors.Is(err, mover.ErrDrained) {
-			n.loader.pending.Store(nil) // a standby has what its source has
+			n.loader.pending.Store(nil) // a standby gets its definitions from the primary
 			n.logIgnoredDefaultUser()
 			n.admitClients()
 			return
@@ -90,7 +90,7 @@ func (n *Node) admitClients() {
 func (n *Node) learn() error {
 	id := n.groups.ClusterID()
 	behind := !n.groups.Registered(groups.System)
-	if n.groups.IsStandby() { // it registers nobody
+	if n.groups.IsStandby() { // nodes do not register in a standby's groups
 		behind = n.groups.Status(groups.System).Leader == 0
 	}
 	if behind || id == "" {
@@ -108,15 +108,15 @@ func (n *Node) learn() error {
 	return nil
 }
 
-// proposal is the newest proposal of something that the cluster lacks.
+// proposal records the latest command that this node has proposed to form the cluster.
 type proposal struct {
 	kind  entry.Kind
 	group uint64
 	at    time.Time
 }
 
-// missing answers the kind of the first thing that is missing, the group that has to have it, and
-// what makes the command. The commands do nothing when they come twice.
+// missing returns the next command that a forming cluster needs: its kind, its group, and a
+// function that builds it. The commands are idempotent.
 func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Command) {
 	switch {
 	case n.groups.ClusterID() == "":
@@ -127,8 +127,8 @@ func (n *Node) missing() (kind entry.Kind, group uint64, command func() entry.Co
 	return entry.KindUserPut, groups.System, n.firstUser
 }
 
-// firstUser is the administrator that a cluster starts with, who may do everything in the first
-// vhost.
+// firstUser returns the command that creates a new cluster's administrator, with all permissions in
+// the first vhost.
 func (n *Node) firstUser() entry.Command {
 	return &entry.UserPut{
 		Name: n.cfg.DefaultUser, Hash: auth.HashSlowly(n.password), Algorithm: auth.AlgorithmSlow, Tags: api.TagAdministrator,
@@ -136,8 +136,8 @@ func (n *Node) firstUser() entry.Command {
 	}
 }
 
-// propose proposes the first thing that is missing, if this node leads the group that has to have
-// it and knows what the others hold.
+// propose proposes the next command that a forming cluster needs, if this node leads that command's
+// group and has caught up in all groups.
 func (n *Node) propose(last *proposal) {
 	if _, behind := n.groups.Unregistered(); behind {
 		return
@@ -150,7 +150,7 @@ func (n *Node) propose(last *proposal) {
 	if err != nil || g.Status().Leader != n.cfg.NodeID || kind == last.kind && time.Since(last.at) < proposalPause {
 		return
 	}
-	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had one, and ended before it was needed
+	if kind == entry.KindUserPut && n.noPassword != nil { // an earlier start had a password, but did not get this far
 		n.o.Fatal(fmt.Errorf("the cluster has no user yet: %w", n.noPassword))
 		return
 	}
@@ -168,7 +168,7 @@ func (n *Node) formStandby(last *proposal) {
 	if n.groups.ClusterID() != "" || g.Status().Leader != n.cfg.NodeID || time.Since(last.at) < proposalPause {
 		return
 	}
-	id := n.dir.Identity().ClusterID // a seed's is known beforehand
+	id := n.dir.Identity().ClusterID // already set if the node started from an initial snapshot
 	if id == "" {
 		id = uuid.NewString()
 	}
@@ -257,7 +257,8 @@ func missingVhost(set *groups.Set, name string) (kind entry.Kind, group uint64, 
 	}
 }
 
-// heldFirst finds the first vhost among the data groups' own.
+// heldFirst searches the data groups for the first vhost, and returns it with its group, or group 0
+// if none has it.
 func heldFirst(set *groups.Set) (core.HeldVhost, uint64) {
 	for group, list := range heldVhosts(set) {
 		if i := slices.IndexFunc(list, func(h core.HeldVhost) bool { return h.Name == firstVhost }); i >= 0 {

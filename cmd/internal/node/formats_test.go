@@ -19,7 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What a newer version has written is refused with its name, and with nothing changed on disk.
+// A node refuses data in a newer format with an error that identifies it, and changes nothing on
+// disk.
 func TestWhatANewerVersionWroteIsRefusedAndLeftAsItIs(t *testing.T) {
 	t.Parallel()
 	c := settings(t, 1)
@@ -98,7 +99,8 @@ func patchLog(t *testing.T, data string) {
 	}
 }
 
-// patchState gives an octet of a fact about group 0 another value: the first one is the format.
+// patchState changes the byte at an offset of a stored metadata value of group 0. Byte 0 is the
+// format.
 func patchState(t *testing.T, store, name string, at int) {
 	t.Helper()
 	p, err := pebble.Open(store, &pebble.Options{FormatMajorVersion: pebble.FormatNewest, Logger: quietly{}})
@@ -121,14 +123,14 @@ func patchState(t *testing.T, store, name string, at int) {
 	}
 }
 
-// quietly has Pebble say nothing.
+// quietly is a Pebble logger that discards everything.
 type quietly struct{}
 
 func (quietly) Infof(string, ...any)      {}
 func (quietly) Errorf(string, ...any)     {}
 func (quietly) Fatalf(f string, a ...any) { panic(fmt.Sprintf(f, a...)) }
 
-// patchPebble has a newer version of Pebble's be the last one that wrote.
+// patchPebble makes the store look as if a newer version of Pebble had written it.
 func patchPebble(t *testing.T, data string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(data, datadir.StoreDir, "marker.format-version.*"))
@@ -140,7 +142,7 @@ func patchPebble(t *testing.T, data string) {
 	}
 }
 
-// copyFolder copies a data directory, of the log only how its segments begin.
+// copyFolder copies a data directory, but only the beginning of each log segment.
 func copyFolder(t *testing.T, from, to string) {
 	t.Helper()
 	eachFile(t, from, func(path string, f io.Reader) {
@@ -157,7 +159,7 @@ func copyFolder(t *testing.T, from, to string) {
 	})
 }
 
-// contents are the hashes of a folder's files.
+// contents returns the hash of each file in a directory.
 func contents(t *testing.T, dir string) map[string][32]byte {
 	t.Helper()
 	all := map[string][32]byte{}

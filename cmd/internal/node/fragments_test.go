@@ -114,7 +114,7 @@ func TestAFragmentedVhostLooksLikeOneAtANodeWithoutReplicas(t *testing.T) {
 		last, h := dialJobs(t, proxy, ids[1])
 		closed := last.NotifyClose(make(chan *amqp.Error, 1))
 		for _, name := range []string{"q", "idle", "other"} {
-			_, err := h.QueueDeclare(name, true, false, false, true, nil) // without waiting: the order must hold all the same
+			_, err := h.QueueDeclare(name, true, false, false, true, nil) // no-wait declarations must keep their order too
 			succeed(t, err)
 		}
 		succeeds(t, h.ExchangeDeclare("x", "fanout", true, false, false, true, nil), h.QueueBind("q", "", "x", true, nil))
@@ -468,7 +468,7 @@ func TestFragmentsAgreeAfterRandomChangesInterruptionsAndARestart(t *testing.T) 
 		clients.Wait()
 		nodes[0] = start(t, nodes[0].cfg)
 		ready(t, nodes...)
-		// More changes than a fragment remembers need a repair.
+		// A fragment that has missed more changes than the others retain needs a full repair.
 		var many []entry.Addressed
 		for i := range 1100 {
 			many = append(many, &entry.QueueBind{Binding: entry.Binding{Source: "amq.direct", Destination: "last", Key: fmt.Sprint(i)}})

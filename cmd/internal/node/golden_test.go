@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// The files of a data folder beside the log and the store. The first one's format is the folder's.
+// This pins the formats of a data directory's files, apart from the log and the store. The identity
+// file has the format number of the whole directory.
 func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 	var now strings.Builder
 	fmt.Fprintf(&now, "format %d, log in %s, store in %s, images in %s\n",

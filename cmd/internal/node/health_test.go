@@ -20,7 +20,7 @@ func TestGivenThreeNodesOfWhichOneIsDownNeitherOfTheOthersMayStop(t *testing.T) 
 	simulate(t, func(t *testing.T) {
 		nodes := trio(t)
 		for i, n := range nodes {
-			// once the others say that they are ready
+			// A node may stop only after the others have reported that they are ready.
 			eventually(t, fmt.Sprintf("node %d may stop", i+1), func() bool { return mayStop(t, n) })
 		}
 		stop(t, nodes[2])
@@ -50,7 +50,7 @@ func TestANodeAloneMayStopAndIsReadyOnceItIsRegisteredInEveryGroup(t *testing.T)
 	if !mayStop(t, n) {
 		t.Error("it may not")
 	}
-	for _, g := range n.groups.All() { // its NodeUp is applied there, and so is what came before
+	for _, g := range n.groups.All() { // a registered node has applied all earlier entries of the group
 		n.groups.SetRegistered(g, false)
 		if status, text := ask(t, n, "/health/ready"); status != http.StatusServiceUnavailable ||
 			!strings.Contains(text, fmt.Sprintf("catching up with Raft group %d", g)) {

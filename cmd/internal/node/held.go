@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/session/gate"
 )
 
-// holding connects the gate of a node without a replica to the replicas, in both directions.
+// holding supports synchronous replication on nodes without a replica. Such a node waits for the
+// standby through a replica, and pins the bodies of its withheld deliveries there.
 type holding struct {
 	groups *groups.Set
 	gate   *gate.Gate
@@ -53,8 +54,8 @@ func (h *holding) serveAwait(r *groups.Replica, vhost []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// pinHeld pins the bodies of effects that this node has held for a groups.PinInterval, in the
-// groups in which it is fed, until ctx is done.
+// pinHeld asks the replicas of remote groups to keep the message bodies of effects that this node
+// has withheld for at least groups.PinInterval. It runs until ctx is done.
 func (h *holding) pinHeld(ctx context.Context) {
 	type held struct {
 		group uint64

@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// beat tells a source, once, what a standby would that goes on asking and does not get further.
+// beat sends a primary one heartbeat of a standby that is connected but makes no progress.
 func beat(t *testing.T, link string, b wire.Beat) (a wire.BeatAnswer) {
 	t.Helper()
 	body, err := json.Marshal(b)
@@ -44,7 +44,7 @@ func beat(t *testing.T, link string, b wire.Beat) (a wire.BeatAnswer) {
 	return a
 }
 
-// startBeating beats until the answer is called.
+// startBeating sends heartbeats until the returned function is called.
 func startBeating(t *testing.T, link string, b wire.Beat) (end func()) {
 	t.Helper()
 	done := make(chan struct{})
@@ -67,8 +67,8 @@ func startBeating(t *testing.T, link string, b wire.Beat) (end func()) {
 	return end
 }
 
-// fill makes the log longer than two of its segments. Nobody gets the messages, so that nothing but
-// a hold keeps them.
+// fill grows the log beyond two segments. No queue gets the messages, so only the retention for a
+// standby keeps them.
 func fill(t *testing.T, n *Node) {
 	t.Helper()
 	ch, err := dial(t, n).Channel()
@@ -92,7 +92,7 @@ func fill(t *testing.T, n *Node) {
 	}
 }
 
-// only is the one hold of a source, as its API tells it.
+// only returns the primary's only log retention, as its API lists it.
 func only(t *testing.T, n *Node) api.LinkHold {
 	t.Helper()
 	holds := n.site.Link().Holds
@@ -102,8 +102,8 @@ func only(t *testing.T, n *Node) api.LinkHold {
 	return holds[0]
 }
 
-// A standby stays away and its source's log goes on: what is kept for it can be seen on both sides
-// before it is lost, and what has to be done after.
+// The primary's log grows while its standby is away. Both sides must show the retained log before
+// it is dropped, and the remedy afterwards.
 func TestAHoldThatIsLostShowsBeforeAndAfterAndANewSeedCuresIt(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)

@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	joinLimit       = 2 * time.Minute // machines and containers start in any order
+	joinLimit       = 2 * time.Minute // generous, because the cluster may start after this node
 	joinPause       = time.Second
-	joinLogInterval = 15 * time.Second // between lines that say the same
+	joinLogInterval = 15 * time.Second // the minimum time between identical log lines
 	joinTimeout     = 15 * time.Second
 	answerBytesMax  = 1 << 20
 	clusterPath     = "/api/cluster"
@@ -33,18 +33,18 @@ const (
 	contentTypeJSON = "application/json"
 )
 
-// joining asks a cluster to take a node.
+// joining is a new node's request to join a cluster through the admin API.
 type joining struct {
 	cfg            config.Config
-	password       string // of the default user
+	password       string // the default user's password
 	unattended     bool
 	timeout, pause time.Duration
 	web            *http.Client
 	log            *slog.Logger
 }
 
-// join asks the cluster behind the admin URLs to take this node as a learner, and answers what it
-// told of itself. Meanwhile the admin port says so.
+// join asks the cluster at the --join URLs to add this node as a learner, and returns that
+// cluster's description. Meanwhile the admin port reports that the node is waiting.
 func (n *Node) join(ctx context.Context) (api.Cluster, error) {
 	n.serveStarting("the node is waiting to join its cluster (--join)", nil)
 	j, err := n.joining(n.password)
@@ -75,8 +75,8 @@ func (n *Node) joining(password string) (*joining, error) {
 	}, nil
 }
 
-// run asks until the cluster takes the node, and waits where it is not there yet or still forming.
-// A refusal ends it at once, and so does ctx. Errors list what each URL said last.
+// run retries the request while the cluster is unreachable or still forming. A refusal, the timeout
+// or the end of ctx stops it. The error lists the last failure of each URL.
 func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 	bounded, cancel := context.WithTimeout(ctx, j.timeout)
 	defer cancel()
@@ -91,7 +91,7 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 			told = time.Now()
 			j.log.Info("waiting to join the cluster", "at_most", j.timeout.String(), "reason", strings.ReplaceAll(err.Error(), "\n", "; "))
 		}
-		if last == nil || bounded.Err() == nil { // what is broken off says nothing
+		if last == nil || bounded.Err() == nil { // the error of a cancelled attempt is not informative
 			last = err
 		}
 		if !task.Sleep(bounded, j.pause) {
@@ -103,12 +103,13 @@ func (j *joining) run(ctx context.Context) (api.Cluster, error) {
 	}
 }
 
-// notYet is for what may pass: nobody answers, or the cluster is still forming.
+// notYet marks a temporary error: the cluster is unreachable or still forming.
 type notYet struct{ error }
 
 func (e notYet) Unwrap() error { return e.error }
 
-// round asks each URL until one takes the node. An error is notYet only if each one's was.
+// round tries each URL until one adds the node. Its error is a notYet only if all URLs failed
+// temporarily.
 func (j *joining) round(ctx context.Context) (api.Cluster, error) {
 	var errs []error
 	refused := false
@@ -121,7 +122,7 @@ func (j *joining) round(ctx context.Context) (api.Cluster, error) {
 		errs = append(errs, fmt.Errorf("%s: %w", u, err))
 	}
 	if refused {
-		return api.Cluster{}, fmt.Errorf("cannot join the cluster:\n%v", errors.Join(errs...)) // no longer notYet, whatever else it is
+		return api.Cluster{}, fmt.Errorf("cannot join the cluster:\n%v", errors.Join(errs...)) // %v hides any notYet
 	}
 	return api.Cluster{}, errors.Join(errs...)
 }
@@ -141,7 +142,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 	}
 	self := api.NewMember{ID: j.cfg.NodeID, Address: j.cfg.Peer}
 	if j.cfg.Proxy() {
-		if len(cluster.Members) > 0 && cluster.Members[0].Replicas == nil { // 0.2.0 does not list them
+		if len(cluster.Members) > 0 && cluster.Members[0].Replicas == nil { // release 0.2.0 does not list replicas
 			return cluster, errors.New("that node runs a release without proxies: upgrade every node, and then run \"understudy upgrade finish\"")
 		}
 		self.Role = api.RoleProxy
@@ -150,7 +151,7 @@ func (j *joining) at(ctx context.Context, base string) (api.Cluster, error) {
 		if m.ID == self.ID && m.Address == self.Address && j.cfg.Proxy() { // "members add" may not have named the role
 			break
 		}
-		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier try got this far
+		if m.ID == j.cfg.NodeID && m.Address == j.cfg.Peer { // an earlier attempt has added this node
 			return cluster, nil
 		}
 		if m.ID == j.cfg.NodeID {
@@ -200,7 +201,8 @@ func (j *joining) call(ctx context.Context, method, to string, body, into any) e
 	return nil
 }
 
-// unanswered tells nobody there from somebody who speaks something else.
+// unanswered classifies a failed HTTP request. A network error is temporary; a TLS or protocol
+// error is final.
 func unanswered(err error) error {
 	var where *url.Error
 	if errors.As(err, &where) {
@@ -217,7 +219,7 @@ func (j *joining) refused(answer *http.Response, text []byte) error {
 		return errors.New("that port uses HTTPS: start its URL with https://")
 	}
 	var refusal api.Error
-	_ = json.Unmarshal(text, &refusal) // another server's has none
+	_ = json.Unmarshal(text, &refusal) // other kinds of server send no such body
 	err := fmt.Errorf("%s: %s", answer.Status, refusal.Reason)
 	switch answer.StatusCode {
 	case http.StatusServiceUnavailable:

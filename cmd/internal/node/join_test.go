@@ -51,8 +51,8 @@ func TestANodeWaitsForTheClusterThatItIsToJoin(t *testing.T) {
 	})
 }
 
-// tribunal is a cluster that answers a call of its API by what judge makes of the number of the
-// call.
+// joiningFake returns a request to join a fake cluster, whose admin API answers the nth call with
+// respond(n).
 func joiningFake(t *testing.T, respond func(call int64) (status int, body string)) *joining {
 	t.Helper()
 	var calls atomic.Int64
@@ -92,7 +92,7 @@ func TestWhatMayPassIsWaitedForAndARefusalEndsTheJoinAtOnce(t *testing.T) {
 		{200, `{"id":"x","groups":4097}`, "4097 data groups"},
 	} {
 		j := joiningFake(t, func(int64) (int, string) { return c.status, c.body })
-		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // nobody there: that alone would be waited for
+		j.cfg.Join += "," + "http://" + loopback.Addresses(t, 1)[0] // an unreachable URL, which alone would be retried
 		_, err := j.run(t.Context())
 		wantError(t, err, "cannot join the cluster:", c.want, "connection refused")
 	}

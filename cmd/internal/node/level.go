@@ -24,7 +24,7 @@ const levelInterval = time.Second
 // it serves clients.
 const levelTimeout = 3 * time.Second
 
-// returnTime is how long nodes can be downgraded after the last one was upgraded.
+// downgradeWindow is how long nodes can be downgraded after the last one was upgraded.
 const downgradeWindow = 24 * time.Hour
 
 // leveler raises the cluster's feature level once all nodes and standbys read a higher one.
@@ -34,8 +34,8 @@ type leveler struct {
 	log                   *slog.Logger
 	reads                 uint64 // the feature level that this node reads
 	clusterID             func() string
-	met                   <-chan struct{} // as in Node
-	formed, bootstrapping *atomic.Bool    // likewise
+	met                   <-chan struct{} // closed once the cluster has formed
+	formed, bootstrapping *atomic.Bool    // point to the Node's fields of the same names
 	heldBy                string          // the reader that limits the level, as last logged
 }
 
@@ -113,7 +113,8 @@ func (l *leveler) step(ctx context.Context) error {
 }
 
 // adjust raises the feature level of the groups that this node leads when that is due. The data
-// groups follow the system group. The error is that of recording the level in the data directory.
+// groups follow the system group. It returns an error if the data directory cannot record the
+// level.
 func (l *leveler) adjust() error {
 	err := l.dir.RaiseLevel(l.written())
 	if !l.formed.Load() || l.groups.IsStandby() || l.groups.Fenced() {
@@ -195,7 +196,7 @@ func (l *leveler) raise(level uint64) {
 		}
 		from, told := l.groups.Level(g), slog.LevelInfo
 		if from == 0 {
-			told = slog.LevelDebug // a group that is new
+			told = slog.LevelDebug // routine for a new group
 		}
 		l.log.Log(context.Background(), told, "raising the feature level, which every node supports", "group", g, "from", from, "to", level)
 		if err := r.Raft().Control(entry.Append(nil, &entry.LevelRaise{Level: uint8(level)})); err != nil {

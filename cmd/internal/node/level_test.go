@@ -16,10 +16,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// newest is the feature level that a newer version than this reads.
+// newest is the feature level of a simulated newer release.
 const newest = entry.Level + 1
 
-// startNewer starts a node that stands for one of a newer version.
+// startNewer starts a node that simulates a newer release.
 func startNewer(t *testing.T, c config.Config) *Node {
 	t.Helper()
 	o := options(t, c)
@@ -42,7 +42,7 @@ func raised(t *testing.T, level uint64, nodes ...*Node) {
 	})
 }
 
-// awaits waits until the nodes know when the cluster goes to the newest level.
+// awaits waits until the nodes have scheduled the rise to the newest feature level.
 func awaits(t *testing.T, nodes ...*Node) {
 	t.Helper()
 	eventually(t, "it is known when the feature level is raised", func() bool {
@@ -60,7 +60,8 @@ func TestANewClusterHasItsFeatureLevelWhenItServesClients(t *testing.T) {
 	}
 }
 
-// A source keeps to what its standby reads, also where it knows that only from before its restart.
+// A primary does not raise its feature level above its standby's, and remembers that limit across a
+// restart.
 func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -94,8 +95,8 @@ func TestTheFeatureLevelStaysWhileAStandbyReadsLess(t *testing.T) {
 	})
 }
 
-// Until a day after the last node is newer, or an operator's word, all can go back, and the day
-// begins again when one has.
+// Nodes can be downgraded until a day after the last one was upgraded, or until the operator
+// finalizes the upgrade. A downgrade restarts that day.
 func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		all := []config.Config{settings(t, 1), settings(t, 2)}
@@ -158,11 +159,10 @@ func TestNodesCanGoBackUntilTheUpgradeIsFinished(t *testing.T) {
 	})
 }
 
-// What only some members of a standby read is waited for, whoever reads: the others may lead
-// tomorrow. 0.1.0 raises its level within a second of its first start. One that was upgraded before
-// is no new cluster.
+// Release 0.1.0 raises its feature level within a second of its first start. A cluster that was
+// upgraded before then must not be mistaken for a new one.
 func TestAClusterThatNeverRaisedItsLevelCanGoBackToo(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	f, err := datadir.Open(nil, c.Data, datadir.Program{Level: 1})
 	if err == nil {
@@ -193,7 +193,7 @@ func TestAStandbyReadsWhatAllItsMembersRead(t *testing.T) {
 		other.Cluster = to.Cluster
 		newer, older := startNewer(t, to), start(t, other)
 		eventually(t, "every group waits and says why", func() bool {
-			for g := range newer.groups.All() { // one of them reads
+			for g := range newer.groups.All() { // either member may be the one that replicates a group
 				waits := func(n *Node) bool {
 					x := n.site.Link().Groups[g]
 					return x.State == "waiting" && x.Error != nil && strings.Contains(*x.Error, "feature level")

@@ -146,7 +146,7 @@ func TestAReplicaStaysUntilTheStandbyHasPassedTheStartOfTheNewLog(t *testing.T) 
 			}
 		}
 
-		standby = start(t, b) // it knows only the node whose log starts too late
+		standby = start(t, b) // the standby knows only a node that lacks the entries it needs
 		moved(t, group, old)
 		send(t, dial(t, next), "work", "only in the new log")
 		replicated(t, []*Node{old, next}, []*Node{standby})
@@ -158,7 +158,7 @@ func addVhost(t *testing.T, n *Node, name string) uint64 {
 	t.Helper()
 	group := len(n.groups.Data()) + 1
 	succeed(t, n.mover.AddGroups(t.Context(), placement.DefaultRule, group))
-	for i := 0; ; i++ { // a vhost goes to a group that has the fewest
+	for i := 0; ; i++ { // a new vhost goes to a group with the fewest vhosts
 		nodetest.Call(t, n, "PUT", nodetest.VhostPath(name), "{}", 201)
 		if nodetest.VhostOf(t, n, name).Group == uint64(group) {
 			return uint64(group)

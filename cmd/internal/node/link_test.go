@@ -23,7 +23,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// pair are the settings of a source and of its standby, a node each.
+// pair returns the settings of a single-node primary and of its single-node standby.
 func pair(t *testing.T) (source, standby config.Config) {
 	t.Helper()
 	token := filepath.Join(t.TempDir(), "token")
@@ -57,8 +57,8 @@ func follows(t *testing.T, source, standby *Node) {
 	})
 }
 
-// A standby's node that let itself be called ready just before it took note of the cluster's id
-// asked no source node, and the groups that it led were attached to none, until it was restarted.
+// A standby's node must not be ready before it knows its cluster's id. Otherwise the groups that it
+// leads would not start to replicate until a restart.
 func TestAStandbyThatHasNotTakenNoteOfItsClustersIDIsNotReady(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		_, to := pair(t)
@@ -178,8 +178,8 @@ func TestOnlyAStandbyIsPromoted(t *testing.T) {
 	})
 }
 
-// Standby stays set for good: it is of no effect on a cluster that has entries of its own, or was
-// promoted.
+// The standby setting can stay on permanently: it has no effect on a cluster that has its own
+// entries or was promoted.
 func TestAClusterWithADataOfItsOwnDoesNotBecomeAStandby(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -269,7 +269,7 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 		}
 		stop(t, source)
 		stop(t, standby)
-		standby = start(t, to) // it remembers, though nobody can tell it again
+		standby = start(t, to) // the state must survive a restart without the other cluster
 		ready(t, standby)
 		eventually(t, "the promoted cluster has tried to tell its source", func() bool {
 			return standby.site.Link().Sources[0].Error != ""
@@ -280,8 +280,8 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 	})
 }
 
-// A former source that was made a standby, or anything else, is no more: nobody will ever confirm
-// its fence.
+// A former primary that has become another cluster will never confirm its fence, and must not be
+// suspected of still serving.
 func TestAFormerSourceThatIsAnotherClusterNowIsNotSuspectedToServe(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -303,7 +303,8 @@ func TestAFormerSourceThatIsAnotherClusterNowIsNotSuspectedToServe(t *testing.T)
 	})
 }
 
-// Its source is told them at a switch, when it is too late to ask around.
+// A standby records its client addresses in advance, because it must give them to the primary
+// during a switchover.
 func TestAStandbyKnowsWhereItsClientsWillFindIt(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -314,9 +315,8 @@ func TestAStandbyKnowsWhereItsClientsWillFindIt(t *testing.T) {
 	})
 }
 
-// Groups are fenced one after the other, the system group first; one without a leader comes late.
-// Until the last is, the node does not say that it is fenced, and it lets nobody into those that
-// are not.
+// Groups are fenced one at a time, the system group first, and a group without a leader is delayed.
+// Until the last one is fenced, the node admits no client but does not yet report itself as fenced.
 func TestAClusterThatIsBeingFencedLetsNobodyInAndSaysSoOnlyOnceEveryGroupIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)
@@ -380,8 +380,8 @@ func TestAPlannedSwitchLosesNothingAndFencesTheSource(t *testing.T) {
 	})
 }
 
-// The source of a switch that cannot be completed goes on, once the standby has recorded that it
-// will not promote itself.
+// If a switchover cannot complete, the primary resumes service once the standby has recorded that
+// it will not promote itself.
 func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -393,7 +393,7 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, ok, err := ch.Get("work", false); err != nil || !ok { // in flight: the drain waits for it
+		if _, ok, err := ch.Get("work", false); err != nil || !ok { // the switchover waits for this unacknowledged delivery
 			t.Fatal(ok, err)
 		}
 		follows(t, source, standby)
@@ -418,7 +418,8 @@ func TestASwitchThatIsNotCompletedIsCancelledAndTheSourceGoesOn(t *testing.T) {
 	})
 }
 
-// What the standby has not read yet is missing; what it has is there, in order, without a gap.
+// A standby that is promoted while it catches up has a prefix of the primary's messages, in order
+// and without gaps.
 func TestAPromotionDuringCatchUpCutsWhereTheStandbyIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
@@ -473,7 +474,7 @@ func TestALinkCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 		from.LinkTLSCert = server.Cert
 		from.LinkTLSKey = server.Key
 		from.LinkTLSCA = server.CA
-		// it has the token, and the right source
+		// The standby has the right token and primary; only its certificate is wrong.
 		to.LinkTLSCert = foreign.Cert
 		to.LinkTLSKey = foreign.Key
 		to.LinkTLSCA = server.CA
@@ -494,7 +495,7 @@ func TestALinkCertificateOfAnotherAuthorityIsRefused(t *testing.T) {
 	})
 }
 
-// askWithToken asks for a path with the link's token, and answers the HTTP status.
+// askWithToken requests a path with the replication token, and returns the HTTP status.
 func askWithToken(t *testing.T, address, path string) int {
 	t.Helper()
 	r, err := http.NewRequest(http.MethodGet, "http://"+address+path, nil)
@@ -541,7 +542,7 @@ func TestALinkTokenOpensNothingButTheLink(t *testing.T) {
 }
 
 func TestADrainThatNoSwitchCanHaveIsRefused(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	talk(t, n, []exchange{

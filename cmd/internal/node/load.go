@@ -33,7 +33,7 @@ import (
 const (
 	pendingFile    = "definitions.pending"
 	loadedFile     = "definitions.loaded" // a hash of what was loaded last
-	pendingBytes   = datadir.FileBytesMax // of the files together
+	pendingBytes   = datadir.FileBytesMax // limits the total size of the definitions files
 	loadedBy       = identity.NodeOwner
 	loadAgainAfter = time.Second
 )
@@ -41,7 +41,7 @@ const (
 // toLoad are definitions that are to be loaded before clients are served.
 type toLoad struct {
 	sources []definitions.Source
-	first   bool // the cluster is made with them
+	first   bool // this is the cluster's first start
 	hash    string
 }
 

@@ -23,16 +23,16 @@ func definitionsFile(t *testing.T, text string) string {
 }
 
 func TestAFirstStartLoadsDefinitionsBeforeItServes(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
-	// The hash is of test12, as RabbitMQ's documentation has it.
+	// This is the hash of the password test12, from RabbitMQ's documentation.
 	c.LoadDefinitions = definitionsFile(t, strings.Replace(nodetest.Definitions, `"users":[`,
 		`"users":[{"name":"boss","password_hash":"kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR","hashing_algorithm":"rabbit_password_hashing_sha256","tags":["administrator"]},`, 1))
 	n := start(t, c)
 	ready(t, n)
 	talkAs(t, n, "boss:test12", []exchange{
 		{"GET", "/api/queues/v1/q1", "", 200, `"name":"q1"`},
-		{"GET", "/api/users/guest", "", 404, ""}, // the file's users are all that there are
+		{"GET", "/api/users/guest", "", 404, ""}, // only the file's users exist
 		{"DELETE", "/api/queues/v1/q1", "", 403, "access"},
 	})
 	if status, _ := ask(t, n, "/api/overview"); status != 401 {
@@ -53,7 +53,7 @@ func TestALaterStartLoadsDefinitionsThatHaveChanged(t *testing.T) {
 		c.LoadDefinitions = definitionsFile(t, one)
 		for _, step := range []struct {
 			text        string
-			again, want int // how the deleted queue "one" and the queue "two" are answered
+			again, want int // the expected HTTP statuses for the deleted queue "one" and for the queue "two"
 		}{{one, 404, 404}, {two, 200, 200}, {`{"queues":[{"name":"three"}`, 404, 200}, {two, 404, 200}} {
 			n := start(t, c)
 			ready(t, n)
@@ -74,7 +74,7 @@ func TestALaterStartLoadsDefinitionsThatHaveChanged(t *testing.T) {
 }
 
 func TestDefinitionsAddedToAnExistingNodeAreLoadedAtItsNextStart(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -110,7 +110,7 @@ func TestAFirstStartLeavesOutWhatIsRefusedIfItIsToldTo(t *testing.T) {
 }
 
 func TestAStartThatWasCutShortLoadsTheRestOfItsDefinitions(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -137,5 +137,5 @@ func TestABadFileStopsAFirstStartWithEveryFault(t *testing.T) {
 		t.Errorf("%v, want three faults", err)
 	}
 	c.LoadDefinitions = ""
-	ready(t, start(t, c)) // the folder is nobody's yet
+	ready(t, start(t, c)) // the failed start has not claimed the data directory
 }

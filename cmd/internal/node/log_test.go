@@ -26,7 +26,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// said are the messages at a level, each once.
+// said returns the distinct messages that were logged at a level.
 func (l *lines) said(t *testing.T, level slog.Level) (messages []string) {
 	t.Helper()
 	l.mu.Lock()
@@ -47,7 +47,7 @@ func (l *lines) said(t *testing.T, level slog.Level) (messages []string) {
 	return messages
 }
 
-// startLogged starts a node that logs to a place.
+// startLogged starts a node that writes its log to the given buffer.
 func startLogged(t *testing.T, c config.Config, to *lines) *Node {
 	t.Helper()
 	o := options(t, c)

@@ -10,19 +10,19 @@ import (
 )
 
 func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	closed := dial(t, n).NotifyClose(make(chan *amqp.Error, 1))
 	n.observer().Unregistered(groups.System, "no leader")
 	wantReply(t, "close", error(<-closed), 320, "CONNECTION_FORCED - no leader")
-	for _, password := range []string{"guest", "wrong"} { // it may have been changed
+	for _, password := range []string{"guest", "wrong"} { // the node may have missed a password change
 		_, err := dialAs(n, "guest", password)
 		wantReply(t, "open", err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
 	}
-	_, err := dialAs(n, "new", "secret") // it may have been made
+	_, err := dialAs(n, "new", "secret") // the node may have missed this user's creation
 	wantReply(t, "open", err, 320, "CONNECTION_FORCED - no quorum: this node cannot reach a leader of the cluster")
-	talk(t, n, []exchange{{"GET", "/api/whoami", "", 200, "guest"}}) // to see what is wrong
+	talk(t, n, []exchange{{"GET", "/api/whoami", "", 200, "guest"}}) // operators still need the API for diagnosis
 	talkAs(t, n, "new:secret", []exchange{
 		{"GET", "/api/whoami", "", 503,
 			"cannot reach a leader of the cluster; the login does not match the users that this node knew last"},
@@ -32,7 +32,7 @@ func TestANodeThatHearsNoChangesOfUsersServesNobody(t *testing.T) {
 	talkAs(t, n, "new:secret", []exchange{{"GET", "/api/whoami", "", 401, "not_authorized"}})
 }
 
-// TestANodeThatKnowsNoUsersYetSaysSo: the first of three voters waits for another one.
+// Only the first of three voters runs, so the cluster has no quorum and no users yet.
 func TestANodeThatKnowsNoUsersYetSaysSo(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		addresses := loopback.Addresses(t, 3)

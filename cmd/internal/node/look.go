@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// lookTimeout bounds a lookup in a remote group. It covers one silent replica.
+// lookupTimeout bounds a lookup in a remote group. It covers one silent replica.
 const lookupTimeout = 10 * time.Second
 
 // vhostReader reads vhosts, wherever their groups are.
@@ -60,7 +60,7 @@ var (
 type connectionLookups struct {
 	vhostReader
 	fragments    session.Fragments
-	exchangeType func(vhost, exchange string) (kind string, known bool) // it has a cache
+	exchangeType func(vhost, exchange string) (kind string, known bool) // uses the node's cache
 	failed       func(error)
 }
 
@@ -96,7 +96,7 @@ func (n *Node) look(failed func(error)) endpoint.Look {
 }
 
 func (l *connectionLookups) queue(vhost, name string) (endpoint.Queue, bool) {
-	if name == "" { // the address of an exchange
+	if name == "" { // the AMQP address names an exchange, not a queue
 		return endpoint.Queue{}, false
 	}
 	x := lookUp(l, vhost, groups.Queue, groups.Object{Vhost: vhost, Name: name})

@@ -23,7 +23,8 @@ var (
 	tracePolicyQuery = groups.NewQuery("trace-policy", readTracePolicy)
 )
 
-// lookups answers the broker's questions, and caches those that it asks for each message.
+// lookups reads group state for the broker, and caches the results that are needed for every
+// message.
 type lookups struct {
 	groups *groups.Set
 	home   func(vhost string) (session.Home, bool)
@@ -32,7 +33,8 @@ type lookups struct {
 	tracePolicies queryCache[names, tracePolicy]
 }
 
-// queryCache keeps a query's results at a fed node, until the feed brings another summary.
+// queryCache caches a query's results on a node without a replica, until the group's leader sends a
+// new summary of the state.
 type queryCache[A comparable, R any] struct {
 	mu     sync.Mutex
 	groups map[uint64]*cachedResults[A, R]
@@ -51,7 +53,7 @@ type cachedResult[R any] struct {
 // resultsCached bounds the results of one query in one group.
 const resultsCached = 1 << 14
 
-// Lifetimes of a cached result, besides a duration.
+// Special lifetimes of a result: not cached, or cached until the next summary.
 const (
 	notCached   time.Duration = 0
 	withSummary time.Duration = -1
@@ -129,7 +131,7 @@ func (l *lookups) heldFrom(vhost, user, owner, key string) ([]string, error) {
 	return heldFromQuery.Ask(context.Background(), l.groups, r.ID, names{vhost, user, owner, key})
 }
 
-// sessionPolicy returns what a vhost's policies say of the session of a connection.
+// sessionPolicy returns the session settings that a vhost's policies give to a connection.
 func (l *lookups) sessionPolicy(vhost, user, connectionName string) (core.SessionPolicy, error) {
 	r := l.replicaOf(vhost)
 	if r == nil {

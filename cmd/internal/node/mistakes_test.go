@@ -106,7 +106,7 @@ func TestAFencedClusterWritesNothingWhileIdle(t *testing.T) {
 		o.Gauges = func() alarm.Reading {
 			select {
 			case <-fenced:
-				return alarm.Reading{} // another alarm state, which cannot be recorded behind the fence
+				return alarm.Reading{} // changes the alarms, which a fenced cluster cannot record
 			default:
 				return well
 			}

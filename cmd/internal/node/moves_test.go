@@ -41,7 +41,7 @@ func moveReplica(t *testing.T, group uint64, from, to *Node) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), nodetest.Timeout)
 	defer cancel()
-	err := to.groups.Node().Change(ctx, 0, replication.Promote, to.cfg.NodeID, "") // or the mover empties it again
+	err := to.groups.Node().Change(ctx, 0, replication.Promote, to.cfg.NodeID, "") // otherwise the mover removes its replicas
 	if err == nil {
 		err = to.groups.Node().AddReplica(ctx, group)
 	}
@@ -58,8 +58,8 @@ func moveReplica(t *testing.T, group uint64, from, to *Node) {
 	eventually(t, from.Name()+" discards its replica", func() bool { return from.groups.Status(group).Remote })
 }
 
-// numbering publishes and consumes numbered messages at a node until the test ends. The result
-// waits until a hundred more have arrived in order.
+// numbering publishes and consumes numbered messages at a node until the test ends. The returned
+// function waits until a hundred more have arrived in order.
 func numbering(t *testing.T, n *Node) (advances func()) {
 	t.Helper()
 	h, err := dial(t, n).Channel()

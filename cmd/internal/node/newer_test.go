@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// canned is a group's log of a source, up to the entry applied; entries are those after the origin.
+// canned is a fake log of a primary's group. It ends at the index applied, and entries are those
+// after its origin.
 type canned struct {
 	applied uint64
 	entries []replication.LinkEntry
@@ -34,7 +35,7 @@ func (canned) Changed() <-chan struct{} { return nil }
 
 func (l canned) Committed(context.Context) (uint64, error) { return l.applied, nil }
 
-// serveLogs serves logs as a source's node does and answers where.
+// serveLogs serves logs as a primary's node does, and returns the address.
 func serveLogs(t *testing.T, logs map[uint64]source.Log, identity func() source.Identity) string {
 	t.Helper()
 	l, err := nodetest.Host().Listen("tcp", "127.0.0.1:0")
@@ -42,7 +43,7 @@ func serveLogs(t *testing.T, logs map[uint64]source.Log, identity func() source.
 	s := &http.Server{Handler: source.New(source.Options{
 		Node: 1, Logs: logs, Notes: noNotes{}, Open: true, Identity: identity, Logger: slog.New(slog.DiscardHandler),
 	})}
-	go func() { _ = s.Serve(l) }() // until Close
+	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { _ = s.Close() })
 	return l.Addr().String()
 }
@@ -55,7 +56,8 @@ func (noNotes) Returned(string)                              {}
 func (noNotes) Done(string)                                  {}
 func (noNotes) Held(string) *wire.Hold                       { return nil }
 
-// A group that is handed what it cannot read ends its node: the link must not hand it over.
+// Applying an entry of an unknown format would stop the node, so replication must not pass such an
+// entry to the group.
 func TestAStandbyOutlivesAnEntryOfANewerFormat(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		_, to := pair(t)

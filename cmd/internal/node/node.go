@@ -73,8 +73,7 @@ type Options struct {
 	TaskFallback time.Duration
 	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
 	DrillChild []string
-	// NoBridges keeps shovels and federation links from running, and reports from being published,
-	// as in that copy.
+	// NoBridges disables shovels, federation links and the broker's reports. A drill's copy sets it.
 	NoBridges bool
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export
@@ -140,11 +139,11 @@ type Node struct {
 	ldap           ldap.Settings // zero in an offline node, whose host may lack the files
 	signIn         *signin.Flow
 
-	password   string // of the first user
+	password   string // the password of a new cluster's first user
 	noPassword error  // why password is not set
 
 	loader        *loader
-	unattended    bool // it joins, and promotes itself to a voter: see findPlace
+	unattended    bool // the node joins and becomes a voter without an operator; see findPlace
 	clusterID     atomic.Pointer[string]
 	formed        atomic.Bool // the cluster has its id, the first vhost and the first user, or had them
 	bootstrapping atomic.Bool // the cluster is new and has no feature level yet
@@ -155,7 +154,7 @@ type Node struct {
 	ready         chan struct{} // closed when clients were first served
 	readyOnce     sync.Once
 	runner        *task.Runner
-	closers       []func(context.Context) error // see close
+	closers       []func(context.Context) error // called in reverse order by close
 }
 
 var errForming = errors.New("cluster is forming")

@@ -28,7 +28,7 @@ func options(t *testing.T, c config.Config) Options {
 		Config: c, Version: "test", Logger: slog.New(slog.DiscardHandler),
 		Network: nodetest.Host().Network, FS: nodetest.Host().FS,
 		Fatal:  func(err error) { t.Errorf("node %d: fatal: %v", c.NodeID, err) },
-		Gauges: func() alarm.Reading { return well }, // whatever memory and disk the machine has
+		Gauges: func() alarm.Reading { return well }, // independent of the host's real memory and disk
 	}
 }
 
@@ -53,7 +53,7 @@ func startWith(t *testing.T, o Options) *Node {
 }
 
 func TestANodeAloneServesAndKeepsWhatItConfirmedOverARestart(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -174,14 +174,16 @@ func TestANodeJoinsARunningClusterAndIsPromoted(t *testing.T) {
 		send(t, dial(t, first), "q", "before")
 
 		c := settings(t, 2)
-		c.Groups, c.Join = 7, "http://"+address(first, protocolHTTP) // the cluster has two groups; it decides
+		c.Groups, c.Join = 7, "http://"+address(first, protocolHTTP) // the cluster's two groups override the setting
 		second := start(t, c)
 		ready(t, second)
 		if second.ClusterID() != first.ClusterID() || len(second.groups.All()) != len(first.groups.All()) {
 			t.Errorf("it is in cluster %s with %d groups, want %s with %d",
 				second.ClusterID(), len(second.groups.All()), first.ClusterID(), len(first.groups.All()))
 		}
-		eventually(t, "node 2 is promoted", func() bool { return first.management.Placement.PromoteMember(context.Background(), "", 2) == nil })
+		eventually(t, "node 2 is promoted", func() bool {
+			return first.management.Placement.PromoteMember(context.Background(), "", 2) == nil
+		})
 		eventually(t, "node 2 knows that it is a voter", func() bool {
 			members := second.management.Cluster().Members
 			return len(members) == 2 && members[1].Role == "voter" && members[1].Address == c.Peer
@@ -251,7 +253,7 @@ func TestASurvivorBecomesAClusterOfItsOwn(t *testing.T) {
 		if got := take(t, dial(t, n), "q"); got != "kept" {
 			t.Errorf("got %q, want kept", got)
 		}
-		third := settings(t, 3) // the log that it gets still has the former id in it
+		third := settings(t, 3) // this node replays a log that still has the former cluster id
 		third.Join = "http://" + address(n, protocolHTTP)
 		ready(t, start(t, third))
 	})
@@ -270,7 +272,7 @@ func TestAStopEndsWithItsTime(t *testing.T) {
 	if err := n.Stop(over); err != nil && !errors.Is(err, context.Canceled) {
 		t.Errorf("stop: %v", err)
 	}
-	eventually(t, "the folder is given back", func() bool { // what was not done in time is done all the same
+	eventually(t, "the folder is given back", func() bool { // the shutdown continues after Stop has timed out
 		f, err := datadir.Open(nil, n.cfg.Data, tested)
 		return err == nil && f.Close() == nil
 	})
@@ -366,7 +368,7 @@ func TestADrainMovesLeadershipBeforeClientsAreClosed(t *testing.T) {
 	})
 }
 
-// trio is a cluster of three.
+// trio starts a cluster of three nodes.
 func trio(t *testing.T) []*Node {
 	t.Helper()
 	var nodes []*Node

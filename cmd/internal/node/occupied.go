@@ -19,12 +19,12 @@ import (
 // is still connected.
 
 const (
-	occupantPoll = 50 * time.Millisecond // between looks at whether a queue is free
-	rollTimeout  = time.Second           // for a node's answer
+	occupantPoll = 50 * time.Millisecond // the interval between checks whether a queue is free
+	rollTimeout  = time.Second           // limits the wait for another node's response
 	// holderWait is the wait within one Raft term. A leader declares a dead node down well before
 	// that, but each new leader starts counting again.
 	holderWait    = 10 * time.Second
-	holderWaitMax = time.Minute // over all terms
+	holderWaitMax = time.Minute // limits the whole wait, across leader changes
 )
 
 // occupancy checks with other nodes whether the holder of an exclusive queue or of a client id is
@@ -41,7 +41,7 @@ type occupancy struct {
 type sighting struct {
 	node    uint64 // 0 if no other node has a holder
 	session management.SessionRef
-	term    uint64 // of the group
+	term    uint64 // the group's Raft term at the lookup
 	failed  bool   // the group did not answer, so there may be a holder
 }
 
@@ -141,14 +141,14 @@ type roll struct {
 	ask func(ctx context.Context, node uint64, sessions []management.SessionRef) ([]bool, error)
 
 	mu   sync.Mutex
-	next map[uint64]*rollCall // by node that is being asked: what it is asked then, nil for nothing
+	next map[uint64]*rollCall // for each node with a request in flight, the next request or nil
 }
 
-// rollCall is one question.
+// rollCall is one request that asks a node which sessions are attached to it.
 type rollCall struct {
 	sessions []management.SessionRef
-	answered chan struct{}                  // closed at the answer, or when there is none
-	attached map[management.SessionRef]bool // by the answer
+	answered chan struct{}                  // closed when the request has succeeded or failed
+	attached map[management.SessionRef]bool // the response; empty after a failure
 }
 
 func newRoll(ask func(ctx context.Context, node uint64, sessions []management.SessionRef) ([]bool, error)) *roll {
@@ -166,7 +166,7 @@ func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 	var (
 		call     *rollCall
 		asked    management.SessionRef
-		answered chan struct{} // nil unless a question is open
+		answered chan struct{} // nil unless a request is pending
 	)
 	ask := func() {
 		if !seen.failed && (answered == nil || seen.session != asked) {

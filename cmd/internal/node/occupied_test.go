@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/admin/management"
 )
 
-// peers are nodes that answer a roll, by what is attached to them; one that is not there says
-// nothing until its time is up.
+// peers are fake nodes that report which sessions are attached to them. A request to an unknown
+// node times out.
 type peers struct {
 	attached map[uint64][]uint64
 	slow     time.Duration
@@ -42,7 +42,7 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []management.Sess
 // timeline returns the holder's lookup at a time since the declaration.
 type timeline = func(time.Duration) sighting
 
-// waited is how long a declaration waits.
+// waited returns how long a declaration waits for the holder of an exclusive queue.
 func waited(r *roll, occupant timeline) time.Duration {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(context.Background(), holderWaitMax)
@@ -103,7 +103,7 @@ func TestADeclarationWaitsUntilItsQueuesNodeSaysThatTheOwnerIsThere(t *testing.T
 				if d := waited(r, c.occupant); d < c.minimum || d > c.limit {
 					t.Errorf("it waited %v, want %v to %v", d, c.minimum, c.limit)
 				}
-				time.Sleep(rollTimeout) // the last question's
+				time.Sleep(rollTimeout) // lets the last request time out
 			})
 		})
 	}

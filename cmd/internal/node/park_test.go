@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// parking starts a source and a standby that has its clients wait.
+// parking starts a primary, and a standby that keeps connecting clients waiting instead of refusing
+// them.
 func parking(t *testing.T) (standby *Node) {
 	t.Helper()
 	from, to := pair(t)
@@ -24,13 +25,13 @@ func parking(t *testing.T) (standby *Node) {
 	return standby
 }
 
-// dialed is how an attempt to connect ended.
+// dialed is the result of a connection attempt.
 type dialed struct {
 	conn *amqp.Connection
 	err  error
 }
 
-// knock connects to a node that may take its time to answer.
+// dialInBackground connects to a node in a goroutine, and returns a channel for the result.
 func dialInBackground(n *Node) <-chan dialed {
 	answer := make(chan dialed, 1)
 	go func() {
@@ -40,14 +41,15 @@ func dialInBackground(n *Node) <-chan dialed {
 	return answer
 }
 
-// seeks has a client ask to be let in, for as long as it takes.
+// requestAdmission asks a node to admit a client, in a goroutine, and returns a channel for the
+// result.
 func requestAdmission(ctx context.Context, n *Node) (answer chan error) {
 	answer = make(chan error, 1)
 	go func() { answer <- n.site.Admit(ctx) }()
 	return answer
 }
 
-// wantRefused wants the answer, soon, to be what every client of a standby is told.
+// wantRefused checks that a standby's usual refusal of clients arrives soon.
 func wantRefused(t *testing.T, answer chan error) {
 	t.Helper()
 	eventually(t, "there is an answer", func() bool { return len(answer) > 0 })
@@ -102,8 +104,8 @@ func TestParkedClientsAreBoundedAndThoseBeyondAreToldAtOnce(t *testing.T) {
 	})
 }
 
-// A client that has waited for as long as a handshake may take is told what it would have been told
-// at once.
+// A client that has waited at a standby until its handshake times out gets the standby's usual
+// refusal.
 func TestAParkedClientWhoseTimeIsUpIsToldWhereItIs(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		standby := parking(t)
@@ -137,8 +139,8 @@ func takenOver(t *testing.T) *Node {
 	return n
 }
 
-// Between its promotion and its registration a node hears of no changes, and there are none: who
-// comes then waits until it is registered in every group.
+// A client that connects between a promotion and the node's registration waits until the node is
+// registered in every group. Users cannot change in that interval, so its login can be checked.
 func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := takenOver(t)
@@ -163,8 +165,8 @@ func TestAClientThatComesInTheMidstOfAPromotionWaitsForItsEnd(t *testing.T) {
 	})
 }
 
-// One of whose groups has lost its leader: who is to be told so, or wants another group's vhost,
-// must not wait as in a promotion.
+// Once a promoted node has served, the loss of a group's leader must not make clients wait as
+// during the promotion. They are refused at once, or served if their vhost is in another group.
 func TestANodeThatHasServedSinceItsPromotionIsAsAnyOther(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		n := takenOver(t)

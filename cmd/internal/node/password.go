@@ -7,13 +7,13 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 )
 
-// takePassword reads the password of the user that a new cluster has. A first start ends without
-// one: a password that everybody knows would open the cluster to everybody. Later starts may do
-// without: there are users. So may a standby, whose users are its source's.
+// takePassword reads the password of a new cluster's first user. A first start fails without one,
+// because a well-known password would open the cluster to everybody. Later starts need none, and
+// neither does a standby, which gets its users from the primary.
 func (n *Node) takePassword() error {
 	n.password, n.noPassword = n.cfg.Password()
 	if n.noPassword != nil && n.cfg.DefaultPassFile == "" && n.loader.bringsAdministrator() {
-		// which nobody needs to know
+		// The definitions have an administrator, so nobody needs to know this password.
 		n.password = rand.Text()
 		n.noPassword = nil
 	}
@@ -29,8 +29,8 @@ func (n *Node) takePassword() error {
 	return nil
 }
 
-// tellUnmadeUser tells who sets --default-user for a cluster that has its users already why nobody
-// can log in by that name.
+// logIgnoredDefaultUser logs that --default-user has no effect because the cluster already has
+// other users.
 func (n *Node) logIgnoredDefaultUser() {
 	if n.cfg.DefaultUser != config.Default().DefaultUser && n.cfg.LoadDefinitions == "" &&
 		!n.groups.IsStandby() && !hasUser(n.groups, n.cfg.DefaultUser) {

@@ -40,11 +40,11 @@ func TestAFirstStartNeedsAPasswordForAnotherUserThanGuest(t *testing.T) {
 		if err := os.Remove(c.DefaultPassFile); err != nil {
 			t.Fatal(err)
 		}
-		n = start(t, c) // with a password that cannot be read any more
+		n = start(t, c) // a restart works although the password is no longer readable
 		ready(t, n)
 		stop(t, n)
 		c.DefaultPassFile = ""
-		n = start(t, c) // and without one
+		n = start(t, c) // a restart also works without a password
 		ready(t, n)
 		talkAs(t, n, "admin:secret", welcome)
 	})
@@ -61,7 +61,7 @@ func TestAStandbyNeedsNoPassword(t *testing.T) {
 }
 
 func TestAnAdministratorOfTheDefinitionsMakesAPasswordNeedless(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	c.DefaultUser, c.LoadDefinitions = "admin", filepath.Join(t.TempDir(), "definitions.json")
 	text := `{"users":[{"name":"boss","password":"secret","tags":["administrator"]}]}`
@@ -73,8 +73,8 @@ func TestAnAdministratorOfTheDefinitionsMakesAPasswordNeedless(t *testing.T) {
 	talkAs(t, n, "boss:secret", []exchange{{"GET", "/api/users/admin", "", 404, ""}})
 }
 
-// TestNoUserIsMadeWithoutAPassword: each of two nodes was started with one, and stopped before the
-// cluster had a user.
+// Each of two nodes is first started with a password, and stopped before the cluster has created
+// its first user.
 func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		both := nodetest.Together(t, 2)
@@ -103,10 +103,10 @@ func TestNoUserIsMadeWithoutAPassword(t *testing.T) {
 	})
 }
 
-// TestGivenServeWithoutFlags: guest comes from this machine alone, and everybody may ask whether
-// the node is ready.
+// With the default settings, guest can log in only from the node's host, but any host may check
+// readiness.
 func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	for name, c := range map[string]struct {
@@ -138,7 +138,7 @@ func TestGivenServeWithoutFlagsGuestComesFromThisMachineAlone(t *testing.T) {
 }
 
 func TestWhoSetsAUserForAClusterThatHasItsOwnIsTold(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c, log := settings(t, 1), &lines{}
 	n := start(t, c)
 	ready(t, n)

@@ -11,20 +11,20 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// A cluster manager starts all nodes with the same settings, whenever they come: --cluster and
-// --join, and its own number for each as
-// --node-id. What a node is then, it finds out here.
+// An orchestrator starts all nodes with the same --cluster and --join, and gives each an ordinal as
+// --node-id. This file decides whether such a node founds the cluster, joins it, or replaces a
+// removed node.
 
-// successorStep is by how much the id of a node is above that of the removed one whose place it
-// takes: no id is used twice.
+// successorStep is added to a removed node's id to get the id of its replacement, because ids are
+// never reused.
 const successorStep = 100
 
-// placeTimeout is how long a node with an empty folder waits to hear whether there is a cluster
-// already.
+// placeTimeout is how long a node with an empty data directory waits for an existing cluster to
+// respond.
 const placeTimeout = 3 * time.Second
 
-// findPlace leaves one of --cluster and --join where both are set, and gives a successor its id. It
-// is called before anything runs.
+// findPlace clears either --cluster or --join if both are set, and gives the replacement of a
+// removed node its new id. It runs before the steps of the start.
 func (n *Node) findPlace(ctx context.Context) {
 	c := &n.cfg
 	if c.Cluster == "" || c.Join == "" {
@@ -34,13 +34,13 @@ func (n *Node) findPlace(ctx context.Context) {
 		for removed := n.removedMembers(ctx); slices.Contains(removed, c.NodeID); {
 			c.NodeID += successorStep
 		}
-		first, _ := c.Members() // they were checked
+		first, _ := c.Members() // the settings were validated
 		n.unattended = first[c.NodeID] == ""
 	} else if n.unattended = known.Joined; known.Joined && known.NodeID%successorStep == c.NodeID%successorStep {
 		c.NodeID = known.NodeID
 	}
 	if n.unattended {
-		// it is what its cluster is
+		// A joining node takes its members and its role from the cluster.
 		c.Cluster = ""
 		c.Standby = false
 	} else {
@@ -52,11 +52,11 @@ func (n *Node) findPlace(ctx context.Context) {
 	n.o.Config = *c
 }
 
-// removedMembers asks the cluster to join for its former members. Where nobody answers there are
-// none: the cluster is new. If it is not, its members keep out a node that they know and that has
-// lost its data.
+// removedMembers returns the ids that the cluster at --join has removed. If no node responds, it
+// assumes a new cluster and returns nil. That is safe, because an existing cluster refuses a member
+// that has lost its data.
 func (n *Node) removedMembers(ctx context.Context) []uint64 {
-	password, _ := n.cfg.Password() // what is wrong with it, or with the authority, is told where they are needed
+	password, _ := n.cfg.Password() // later steps report an unusable password or CA file
 	j, err := n.joining(password)
 	if err != nil {
 		return nil

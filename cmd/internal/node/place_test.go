@@ -30,7 +30,9 @@ func TestNodesWithTheSameSettingsFoundJoinAndSucceedEachOther(t *testing.T) {
 		send(t, dial(t, nodes[0]), "q", "kept")
 
 		stop(t, nodes[1])
-		eventually(t, "node 2 is removed", func() bool { return nodes[0].management.Placement.RemoveMember(t.Context(), "", 2, false) == nil })
+		eventually(t, "node 2 is removed", func() bool {
+			return nodes[0].management.Placement.RemoveMember(t.Context(), "", 2, false) == nil
+		})
 		vote(1, 3)
 		all[1].Data = t.TempDir()
 		successor := serving(t, all[1])

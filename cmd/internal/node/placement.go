@@ -4,7 +4,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/mover"
 )
 
-// balanceNewClusters says whether a new cluster begins with balancing on.
+// balanceNewClusters is whether a new cluster begins with balancing on.
 const balanceNewClusters = true
 
 func (n *Node) newMover() *mover.Service {

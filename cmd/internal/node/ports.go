@@ -21,7 +21,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// port is an open one.
+// port is a listening socket and its protocol.
 type port struct {
 	net.Listener
 	protocol string
@@ -38,7 +38,7 @@ const (
 	protocolPrometheus = "http/prometheus"
 )
 
-// listen opens the ports, so that one in use stops the start; they are served later.
+// listen opens the ports early, so that an address in use fails the start. Later steps serve them.
 func (n *Node) listen() (err error) {
 	if n.keys, err = pairing.Open(n.dir); err != nil {
 		return err
@@ -87,16 +87,16 @@ func (n *Node) closePorts() error {
 	return nil
 }
 
-// occupied names the flag of an address that cannot be listened on.
+// occupied adds the flag's name and a remedy to an error from listening on an address.
 func occupied(flag string, err error) error {
 	return fmt.Errorf("--%s: %w (choose another address, or stop the process that uses it)", flag, err)
 }
 
-// ClientsMax is how many clients may be connected: what the limit of open files leaves beside the
-// log, the store and other ports.
+// ClientsMax returns how many clients may be connected: the limit of open files, less the shares of
+// the log, the store and the other ports.
 func (n *Node) ClientsMax() int { return n.shares.Clients(n.groups.Node().Stats().Segments) }
 
-// These bound what a slow or silent caller can hold.
+// These timeouts limit how long a slow or idle HTTP client can hold a connection.
 const (
 	httpHeaderTimeout = 10 * time.Second
 	httpReadTimeout   = 30 * time.Second
@@ -136,8 +136,9 @@ func (n *Node) serveOn(ports []port, protocol string, h http.Handler, secure *tl
 	return s
 }
 
-// complaints take what net/http says of single connections: a handshake that fails is the caller's,
-// and one that is broken off is as a rule somebody's look whether the port is open.
+// httpErrorLog passes the error log of net/http to slog. A failed TLS handshake is the client's
+// fault, and is logged at info level. An aborted one is usually a port probe, and is logged at
+// debug level.
 type httpErrorLog struct{ log *slog.Logger }
 
 func (c httpErrorLog) Write(line []byte) (int, error) {
@@ -156,7 +157,7 @@ func (c httpErrorLog) Write(line []byte) (int, error) {
 // LogReads returns the number of reads from the log's files so far. The node must have started.
 func (n *Node) LogReads() uint64 { return n.groups.Node().LogReads() }
 
-// Listeners are the open ports.
+// Listeners returns the node's open ports.
 func (n *Node) Listeners() []api.Listener {
 	rows := make([]api.Listener, 0, len(n.listeners)+1)
 	add := func(protocol, address string) {
@@ -173,7 +174,7 @@ func (n *Node) Listeners() []api.Listener {
 	return rows
 }
 
-// Describe says in one line what is served where.
+// Describe returns one line with the node's id, its cluster and its listening addresses.
 func (n *Node) Describe() string {
 	s := fmt.Sprintf("node %d of cluster %s", n.cfg.NodeID, n.ClusterID())
 	for _, l := range n.listeners {

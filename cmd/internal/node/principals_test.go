@@ -34,7 +34,8 @@ var auditedChanges = [][3]string{
 	{"POST", "/api/auth/explain", `{"username":"nobody","password":"wrong"}`},
 }
 
-// auditedEvents must be among the lines of a walk, which would otherwise prove little.
+// auditedEvents must all be in the audit log after walkRoutes, to prove that its requests had an
+// effect.
 var auditedEvents = strings.Fields(`user_put user_limit user_deleted permission_set permission_cleared topic_permission_set
 	topic_permission_cleared vhost_put vhost_protected vhost_tracing vhost_limit vhost_deleted definitions_imported policy_set policy_deleted
 	operator_policy_set operator_policy_deleted parameter_set parameter_cleared queue_paused queue_resumed session_closed alarm_limits_set

@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// provocations bring a problem about, and answer the node that is to see it.
+// provocations each cause one health problem, and return the node that should report it.
 var provocations = map[string]func(t *testing.T) *Node{
 	api.ProblemGroupStopped: func(t *testing.T) *Node {
 		o := options(t, settings(t, 1))
@@ -107,7 +107,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 	},
 }
 
-// provokedIn are the files whose tests bring the other problems about.
+// provokedIn lists the files whose tests cause the health problems that provocations lacks.
 var provokedIn = map[string][]string{
 	"mistakes_test.go":       {api.ProblemNodeExcluded},
 	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},
@@ -117,7 +117,7 @@ var provokedIn = map[string][]string{
 }
 
 func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	read := func(name string) string {
 		text, err := os.ReadFile(name)
 		succeed(t, err)
@@ -143,7 +143,7 @@ func TestEachProblemIsProvokedAndHasItsRemedyInTheManual(t *testing.T) {
 		t.Run(id, func(t *testing.T) {
 			t.Parallel()
 			n := provoke(t)
-			eventually(t, "it is seen", func() bool { // as the node tells the others: people are told of some only after a minute or a week
+			eventually(t, "it is seen", func() bool { // uses the report between nodes, because the API delays some problems
 				var seen health.Report
 				succeed(t, json.Unmarshal(n.groups.Peers().Answer(0, []byte(`{"want":"health"}`)), &seen))
 				return slices.ContainsFunc(seen.Findings, func(p api.Problem) bool { return p.ID == id && p.Why != "" && p.Remedy != "" })
@@ -173,7 +173,7 @@ func administer(t *testing.T, n *Node, method, path, body string) {
 	}
 }
 
-// followed starts a source, and a standby that has all of it.
+// followed starts a primary, and a standby that has caught up with it.
 func followed(t *testing.T, holdSeconds float64) (source, standby *Node) {
 	t.Helper()
 	from, to := pair(t)

@@ -71,10 +71,10 @@ func TestConfirmsAndStreamsAtAProxyWaitForASynchronousStandby(t *testing.T) {
 		source, proxy := withProxy(t, from)
 		standby := start(t, to)
 		ready(t, standby)
-		early := confirming(t, proxy) // it learns of the policy in the feed
+		early := confirming(t, proxy) // this proxy learns of the policy from the leader's feed
 		confirmPolicy(t, source, message.Field{Key: "link-confirm", Value: "sync"}, longLag)
 		eventually(t, "the standby is synchronous", func() bool { return source.gateState() == entry.GateUp })
-		late := joinWithoutReplicas(t, source, 3) // and this one with its first client
+		late := joinWithoutReplicas(t, source, 3) // this proxy learns of the policy when its first client connects
 		nodes := []*Node{proxy, late}
 		channels := []*amqp.Channel{early, confirming(t, late)}
 		declareDurable(t, early, "s", streamArguments)
@@ -189,7 +189,7 @@ func TestAProxyServesABacklogWhileAReplicaDies(t *testing.T) {
 		nodes := trio(t)
 		proxy := joinWithoutReplicas(t, nodes[0], 4)
 		ch := confirming(t, proxy)
-		size := func(i int) int { return map[bool]int{false: 500, true: 1300 << 10}[i%100 == 1] } // fragments
+		size := func(i int) int { return map[bool]int{false: 500, true: 1300 << 10}[i%100 == 1] } // some span several commands
 		const count = 300
 		var last *amqp.DeferredConfirmation
 		for i := range count {
@@ -218,7 +218,7 @@ func TestAProxyServesABacklogWhileAReplicaDies(t *testing.T) {
 		for i := 2; i < count; i++ {
 			d := nextDelivery(t, deliveries)
 			if want(i, d); i == 60 {
-				stop(t, nodes[4%len(nodes)]) // the proxy prefers this one, unless it leads
+				stop(t, nodes[4%len(nodes)]) // the proxy prefers this replica, unless it is the leader
 			}
 			succeeds(t, d.Ack(false))
 		}

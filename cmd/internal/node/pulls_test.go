@@ -69,7 +69,7 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 			eventually(t, "a get has a message", func() (ok bool) {
 				d, ok = get()
 				return ok
-			}) // it gives up on a stalled host
+			}) // retried, because a pull times out on a stalled host
 			arrives(d.Body)
 		}
 		if q := queueIn(t, replica, v, 0); q.Ready != 5 {

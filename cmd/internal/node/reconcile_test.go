@@ -13,9 +13,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// What a node leaves half done when it dies is finished after its next start.
+// The creation or deletion of a vhost that a crash has interrupted is finished after the next
+// start.
 func TestVhostsLeftHalfDoneAreFinishedAfterARestart(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	id := uuid.NewString()
 	registered := func(m *core.Machine) bool {
 		_, is := m.RegisteredVhost("v")
@@ -86,8 +87,8 @@ func permitIn(t *testing.T, n *Node, vhost string) {
 	}
 }
 
-// carryOut has a group carry out a command, and nothing come of it; done says whether the group
-// has.
+// carryOut proposes a command directly to one group, without the steps that normally follow it, and
+// waits until done reports that it is applied.
 func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(*core.Machine) bool) {
 	t.Helper()
 	if err := local(n, group).Raft().Control(entry.Append(nil, cmd)); err != nil {
@@ -99,9 +100,9 @@ func carryOut(t *testing.T, n *Node, group uint64, cmd entry.Command, done func(
 	})
 }
 
-// A data directory from before the system group knew of vhosts goes on.
+// A data directory from before vhosts were registered in the system group keeps its vhost.
 func TestAVhostOfAnOlderFolderIsKept(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	dir, err := datadir.Open(nil, c.Data, tested)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 
 const recoverTimeout = 2 * time.Minute
 
-// Recovered says what ForceNewCluster has made.
+// Recovered is the result of ForceNewCluster.
 type Recovered struct {
 	Former, ClusterID string
 	Groups            []replication.Status
@@ -112,7 +112,8 @@ func (n *Node) recover(ctx context.Context, discard bool) (r Recovered, err erro
 	return r, n.dir.ReplaceClusterID(r.ClusterID)
 }
 
-// stayAlone rewrites a group's membership, on disk. Without a replica the group begins empty.
+// stayAlone makes this node the only member of a group, on disk. Without a replica the group begins
+// empty.
 func (n *Node) stayAlone(g replication.Machine) error {
 	index, term := g.Applied()
 	if len(g.Conf()) == 0 {
@@ -142,7 +143,8 @@ func (n *Node) renew(ctx context.Context, id string) error {
 	return nil
 }
 
-// behind says why a group does not lead itself yet or has entries to apply, "" if it is whole.
+// behind returns why a group's recovery is unfinished, or "" once this node is its leader and only
+// voter and has applied its whole log.
 func (n *Node) behind(s replication.Status) string {
 	switch {
 	case s.Error != "":

@@ -31,7 +31,7 @@ const (
 type reports struct {
 	*events.Hub
 	n       *Node
-	guarded *sync.Map // the groups at entry.LevelReports: a level never falls, and asking waits for the group
+	guarded *sync.Map // caches the groups that have reached entry.LevelReports, because reading a level may block
 }
 
 var _ session.ReportsGuard = reports{}

@@ -149,11 +149,11 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	newUser(t, s.n, "local", ".*", ".*", read)
 	setTags(t, s.n, "local", "policymaker")
 	scopes = append(scopes, "configure:*/*", "write:*/*/*", "tag:policymaker")
-	token := admitTokens(t, s.n)("guest", scopes...) // the namesake of an administrator
+	token := admitTokens(t, s.n)("guest", scopes...) // a token user with the same name as the local administrator
 	s.users = []*flowUser{newFlowUser(s, "local", "secret"), newFlowUser(s, "guest", token)}
 	s.listen()
 	s.forward()
-	for i, queue := range flowQueues { // the steps replace these
+	for i, queue := range flowQueues { // the random steps may replace these queues
 		s.users[0].do(func(ch *amqp.Channel) error { return errorOf(ch.QueueDeclare(queue, true, false, false, false, nil)) })
 		s.users[0].http("PUT", "exchanges/%2F/"+flowExchanges[i%2], `{"type":"direct","durable":true}`)
 	}
@@ -181,7 +181,7 @@ func (s *flowSearch) listen() {
 			continue
 		}
 		declareDurable(s.T, ch, kept, amqp.Table{"x-max-length": 20})
-		if s.fragmented { // which has no streams
+		if s.fragmented { // a fragmented vhost has no streams
 			stream = kept
 		} else {
 			declareDurable(s.T, ch, stream, amqp.Table{"x-queue-type": "stream"})
@@ -192,7 +192,7 @@ func (s *flowSearch) listen() {
 	}
 	declareDurable(s.T, ch, "heard.behind", amqp.Table{"x-max-length": 20})
 	succeeds(s.T, ch.QueueBind("heard.behind", "#", "relay", false, nil))
-	if !s.fragmented { // where only a direct binding makes a listener
+	if !s.fragmented { // in a fragmented vhost, only a direct binding makes a listener
 		s.tap()
 	}
 	eventually(s.T, "the node knows the bindings", func() bool { return s.fragmented || s.n.reports.WantsEvents() })
@@ -264,7 +264,7 @@ func (s *flowSearch) provoke() {
 	s.n.reports.Flush(ctx)
 }
 
-// received judges something that a user has read.
+// received checks that a message which a user has read contains no forbidden report.
 func (s *flowSearch) received(way, text string) {
 	for _, exchange := range s.secret {
 		if strings.Contains(text, reportMarks[exchange]) {
@@ -276,7 +276,7 @@ func (s *flowSearch) received(way, text string) {
 	}
 }
 
-// heard judges a message in a listener of an exchange.
+// heard checks that a message in a queue of reports comes from the broker.
 func (s *flowSearch) heard(exchange string, d amqp.Delivery) {
 	text, sources := textOf(d), []string{exchange}
 	if exchange == relayed {
@@ -347,12 +347,13 @@ func (s *flowSearch) drain(queue, exchange string) {
 	}
 }
 
-// finish judges all that the listeners have got, and checks that messages have flowed.
+// finish checks all messages that the listeners have received, and that messages have flowed at
+// all.
 func (s *flowSearch) finish() {
 	local := s.users[0]
 	s.shovelOnce(local)
 	s.sweep()
-	for _, name := range []string{"p0", "p1"} { // they may keep reports out of the listeners
+	for _, name := range []string{"p0", "p1"} { // these policies may keep reports out of the listeners
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/policies/%2F/"+name, "")
 		request(s.T, s.n, "guest:guest", "DELETE", "/api/operator-policies/%2F/"+name, "")
 	}

@@ -38,7 +38,8 @@ func (u *flowUser) count(accepted bool) {
 	u.s.counts[map[bool]string{true: "accepted", false: "refused"}[accepted]]++
 }
 
-// do runs f on a new channel of a connection that calls itself like the broker's own.
+// do runs f on a new channel of a connection that uses the name of the broker's internal
+// connection.
 func (u *flowUser) do(f func(*amqp.Channel) error) {
 	for {
 		if u.conn != nil {
@@ -101,7 +102,7 @@ func (u *flowUser) get(queue string, limit int) (n int) {
 	return n
 }
 
-// glance is the wait for a delivery that need not come.
+// glance is how long to wait for a delivery that may never come.
 const glance = 5 * time.Millisecond
 
 func (u *flowUser) consume(queue string) {
@@ -148,7 +149,7 @@ func (u *flowUser) over10(address string, sends bool) {
 }
 
 func asText(value any) string {
-	text, _ := json.Marshal(value) // of maps and strings
+	text, _ := json.Marshal(value) // cannot fail for maps and strings
 	return string(text)
 }
 

@@ -22,7 +22,7 @@ import (
 	"github.com/understudy-mq/understudy/link/wire"
 )
 
-// both are the settings of a pair of which each can be the other's source.
+// both returns the settings of two clusters, each of which can be the other's primary.
 func both(t *testing.T) (a, b config.Config) {
 	a, b = pair(t)
 	b.Link = loopback.Addresses(t, 1)[0]
@@ -30,7 +30,7 @@ func both(t *testing.T) (a, b config.Config) {
 	return a, b
 }
 
-// back are the settings with which a's node becomes a standby of b.
+// back returns the settings with which a's node becomes a standby of b.
 func back(a, b config.Config) config.Config {
 	a.LinkSource = b.Link
 	a.LinkTokenFile = a.LinkServeTokenFile
@@ -46,7 +46,7 @@ func rewindOptions(dir *datadir.Dir, a, b config.Config) standby.RewindOptions {
 	}
 }
 
-// windBack makes a stopped node's folder one of a standby of b.
+// windBack rewinds the data directory of the stopped node a, so that it can be a standby of b.
 func windBack(t *testing.T, a, b config.Config) (*standby.Rewound, error) {
 	t.Helper()
 	dir, err := datadir.Open(nil, a.Data, tested)
@@ -67,7 +67,7 @@ func windBack(t *testing.T, a, b config.Config) (*standby.Rewound, error) {
 	return r, nil
 }
 
-// imaged waits until a source has an image of a state that its standby has reached.
+// imaged waits until a primary has saved a rewind image of a state that its standby has reached.
 func imaged(t *testing.T, n *Node) {
 	t.Helper()
 	eventually(t, "the source has an image of its state", func() bool {
@@ -76,8 +76,8 @@ func imaged(t *testing.T, n *Node) {
 	})
 }
 
-// crashed is a source that was lost with a tail that its standby, which is promoted, does not have.
-// A message of before was settled in the tail.
+// crashed sets up a stopped primary with unreplicated entries, and its promoted standby. One of
+// those entries acknowledges a message that was replicated.
 func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 	t.Helper()
 	a, b = both(t)
@@ -96,7 +96,7 @@ func crashed(t *testing.T) (a, b config.Config, former string, promoted *Node) {
 		t.Fatalf("took %q", got)
 	}
 	send(t, c, "work", "lost")
-	stop(t, source) // the newest checkpoint is beyond the cut
+	stop(t, source) // its last checkpoint includes unreplicated entries
 	standby = start(t, b)
 	eventually(t, "it is a standby with a leader", func() bool { return standby.Ready() == nil })
 	if _, err := standby.site.Promote(t.Context()); err != nil {
@@ -148,8 +148,7 @@ func TestASourceThatWasLostIsWoundBackToTheCutAndFollows(t *testing.T) {
 			}
 		}
 
-		// And the one that had been promoted comes back in the same way: its log has its own promotion in
-		// it.
+		// The promoted cluster can be rewound in turn, although its log contains its own promotion.
 		stop(t, promoted)
 		send(t, c, "work", "7")
 		if _, err := windBack(t, b, a); err != nil {
@@ -176,7 +175,7 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 		}
 		eventually(t, "the fence is permanent", func() bool { return source.groups.Link(groups.System).Fence.By.Number > 0 })
 		stop(t, source)
-		source = start(t, a) // an hour later it would have no standby any more
+		source = start(t, a) // restarted before its retention for the standby expires
 		eventually(t, "it has its fence", source.groups.Fenced)
 		stop(t, source)
 		send(t, dial(t, standby), "work", "3")
@@ -189,10 +188,9 @@ func TestASourceThatHandedOverIsWoundBackToItsFence(t *testing.T) {
 	})
 }
 
-// TestWhatDoesNotFitIsNotWoundBack: each leaves the former node's folder as it was, and nothing of
-// a new one.
+// A refused rewind leaves the old data directory unchanged, and creates no new one.
 func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	a, b, former, promoted := crashed(t)
 	cuts, err := promoted.site.Cuts(former)
 	if err != nil {
@@ -239,7 +237,7 @@ func TestWhatDoesNotFitIsNotWoundBack(t *testing.T) {
 	}
 }
 
-// damage takes an image's tables away, until the test ends.
+// damage removes the table files of a rewind image until the test ends.
 func damage(t *testing.T, images string) {
 	t.Helper()
 	tables, err := filepath.Glob(filepath.Join(images, "*", "*.sst"))
@@ -254,8 +252,7 @@ func damage(t *testing.T, images string) {
 	}
 }
 
-// TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew: at any moment there is the former folder
-// or a whole new one.
+// Wherever a rewind is interrupted, either the old data directory or a complete new one exists.
 func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b, _, promoted := crashed(t)
@@ -272,7 +269,7 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 		if _, err := os.Stat(o.To); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("there is a new folder: %v", err)
 		}
-		for _, half := range []string{o.To, o.To + ".part"} { // as a process leaves it that is killed
+		for _, half := range []string{o.To, o.To + ".part"} { // the leftovers of a killed process
 			if err := errors.Join(os.MkdirAll(filepath.Join(half, rewindDir, "0"), 0o700),
 				os.WriteFile(filepath.Join(half, rewindDir, "0", "MANIFEST-000001"), []byte("half"), 0o600)); err != nil {
 				t.Fatal(err)
@@ -284,9 +281,9 @@ func TestARewindThatBreaksOffLeavesWhatWasAndIsTakenUpAnew(t *testing.T) {
 		if _, err := windBack(t, a, b); err != nil {
 			t.Fatal(err)
 		}
-		// The node that begins with it may break off too: what it has taken it does not take again.
+		// The first start after a rewind may be interrupted too, and must not load the same state twice.
 		c := back(a, b)
-		c.LinkSource = loopback.Addresses(t, 1)[0] // nobody there: it does not need to be asked
+		c.LinkSource = loopback.Addresses(t, 1)[0] // unreachable: the start must not need the primary
 		standby := start(t, c)
 		eventually(t, "the groups stand on it", func() bool {
 			at, _ := local(standby, 1).State.Applied()

@@ -279,7 +279,8 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 			},
 		})
 
-		// The only replica of far is down: nothing of it looks empty, and near works.
+		// The only replica of the vhost far is down. Its listings must not look empty, and the vhost near
+		// must still work.
 		nodetest.Stop(t, second)
 		for _, route := range recordedRoutes(t, "GET") {
 			for i, path := range requestsOf(route, "far") {

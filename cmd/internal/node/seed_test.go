@@ -14,7 +14,7 @@ import (
 func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
-		// the number of groups is the source's
+		// The standby takes its number of groups from the primary.
 		to.Standby = false
 		to.LinkSeed = 1
 		to.Groups = 7
@@ -33,10 +33,10 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 		}
 		stop(t, standby)
 		left := filepath.Join(to.Data, seedDir)
-		if err := os.Mkdir(left, 0o700); err != nil { // as after a cut between the record and the removal
+		if err := os.Mkdir(left, 0o700); err != nil { // simulates a crash before the loaded snapshot was removed
 			t.Fatal(err)
 		}
-		standby = start(t, to) // the seed is taken once
+		standby = start(t, to) // a restart does not load the initial snapshot again
 		if _, err := os.Stat(left); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the seed's files are left: %v", err)
 		}
@@ -53,12 +53,12 @@ func TestAStandbyBeginsWithASnapshotOfASourceThatHasAHistory(t *testing.T) {
 	})
 }
 
-// A node that is to begin with a seed must not begin empty where it gets none.
+// A node that needs an initial snapshot must not start empty if it cannot get one.
 func TestANodeThatGetsNoSeedDoesNotStart(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, to := pair(t)
 		to.Standby, to.LinkSeed = false, 1
-		_ = from // the source is not there
+		_ = from // the primary is never started
 		ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 		defer cancel()
 		if n, err := Start(ctx, options(t, to)); err == nil {

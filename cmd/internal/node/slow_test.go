@@ -18,7 +18,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// relay is a way to an address that can be cut. Both sides of a connection see its end at once.
+// relay is a TCP proxy that a test can cut. Both ends of a connection see the cut at once.
 type relay struct {
 	net.Listener
 	to string
@@ -86,7 +86,7 @@ func (r *relay) add(conns ...net.Conn) (whole bool) {
 	return !r.cut
 }
 
-// set cuts the way or mends it.
+// set cuts or restores the relay.
 func (r *relay) set(cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,8 +112,8 @@ func elsewhere(t *testing.T, n *Node) string {
 	return ""
 }
 
-// publisher is a client that hears whether it has to wait, and a channel of it with confirms and a
-// queue.
+// publisher returns a connection, a channel in confirm mode with a queue, and the connection's
+// blocked notifications.
 func publisher(t *testing.T, n *Node, vhost string) (*amqp.Connection, *amqp.Channel, <-chan amqp.Blocking) {
 	t.Helper()
 	c := inVhost(t, n, vhost)
@@ -121,7 +121,7 @@ func publisher(t *testing.T, n *Node, vhost string) (*amqp.Connection, *amqp.Cha
 	return c, channelWithConfirms(t, c), heard
 }
 
-// consuming is what a new consumer of a queue is delivered.
+// consuming starts a consumer of a queue, and returns its deliveries.
 func consuming(t *testing.T, ch *amqp.Channel, queue string) <-chan amqp.Delivery {
 	t.Helper()
 	deliveries, err := ch.Consume(queue, "", false, false, false, false, nil)
@@ -169,7 +169,7 @@ func TestPublishersWaitWhileTheStandbyIsFurtherBehindThanTheirPolicyHasIt(t *tes
 		mustConfirm(t, publish(t, ch))
 		deliveries, more := consuming(t, ch, "q"), consuming(t, ch, "more")
 		d := next(t, deliveries)
-		t.Cleanup(func() { link.set(false) }) // a client that closes waits for what it published
+		t.Cleanup(func() { link.set(false) }) // closing a client waits for its publishes, which need the standby
 
 		link.set(true)
 		ack(t, next(t, more))
@@ -206,7 +206,7 @@ func TestPublishersWaitWhileTheStandbyIsFurtherBehindThanTheirPolicyHasIt(t *tes
 	})
 }
 
-// messagesIn counts what a queue of the first vhost has.
+// messagesIn returns the number of messages in a queue of the first vhost.
 func messagesIn(n *Node, queue string) (count uint64) {
 	for _, q := range queuesOf(n, firstVhost) {
 		if q.Name == queue {
@@ -216,8 +216,8 @@ func messagesIn(n *Node, queue string) (count uint64) {
 	return count
 }
 
-// unsettled has a client hold a delivery, so that a drain takes its time, and answers how to settle
-// it.
+// unsettled leaves a delivery unacknowledged, which delays a switchover's drain. It returns a
+// function that settles the delivery.
 func unsettled(t *testing.T, n *Node) (settle func()) {
 	t.Helper()
 	c := dial(t, n)

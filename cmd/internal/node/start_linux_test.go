@@ -24,7 +24,8 @@ func openFiles(t *testing.T, dir string) (open []string) {
 	return open
 }
 
-// Simulate fails if a goroutine is left, and the next start fails if a port or the lock is.
+// Simulate fails if a goroutine leaks, and the next start fails if a port or the directory's lock
+// leaks.
 func TestAStartThatFailsAtAnyStepLeavesNothingOpen(t *testing.T) {
 	planted := errors.New("planted")
 	for taken := range len(new(Node).startSteps(t.Context())) + 1 {

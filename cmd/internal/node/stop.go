@@ -61,7 +61,7 @@ func (n *Node) closeDownTo(ctx context.Context, keep int) (err error) {
 // stopWork ends the tasks, the HTTP servers and the node's own sessions.
 func (n *Node) stopWork() error {
 	n.runner.Stop()
-	for _, group := range n.groups.All() { // or those sessions would retry their last command forever
+	for _, group := range n.groups.All() { // otherwise internal sessions would retry their last command forever
 		n.broker.Unregistered(group, "node is being stopped")
 	}
 	return nil

@@ -26,7 +26,7 @@ const kindRead = "read stream"
 type readRequest struct {
 	Stream, Offset uint64
 	Since          int64
-	Skip           uint64 // bytes of the first record that the reader has
+	Skip           uint64 // bytes of the first record that the reader has already received
 }
 
 const (
@@ -143,13 +143,13 @@ func (s *streamReaders) watch(r *streamReader, on bool) {
 type streamReader struct {
 	all     *streamReaders
 	replica *groups.Replica
-	at      readRequest // the next message that is not in ahead
+	at      readRequest // the position of the first message after those buffered in ahead
 
 	local    session.Reader // nil while another node is read
 	fedIndex uint64         // store.Fed.Index when local was opened; it changes if the replica goes
 	ahead    []message.Numbered
 	watching bool
-	pause    time.Duration // before the next request; 0 if there is no reason for one
+	pause    time.Duration // the delay before a retry; 0 if no retry is needed
 	timer    *time.Timer
 
 	mu   sync.Mutex
@@ -193,12 +193,12 @@ func (r *streamReader) localLasts() bool {
 	return r.replica.Current() && r.replica.State.Fed().Index == r.fedIndex
 }
 
-// choose opens or closes r.local.
+// choose opens the local reader if this node has a usable replica, and closes it otherwise.
 func (r *streamReader) choose() {
 	if r.local != nil && r.localLasts() {
 		return
 	}
-	_ = r.closeLocal() // its files were only read
+	_ = r.closeLocal() // closing read-only files loses nothing
 	id, g := r.replica.ID, r.all.gate
 	if r.fedIndex = r.replica.State.Fed().Index; r.replica.Current() && (r.fedIndex == 0 || g.Marked(id, r.at.Stream)) {
 		r.local = g.Reader(id, r.at.Stream, r.replica.State.Read(r.at.Stream, r.at.Offset, r.at.Since))
@@ -227,7 +227,7 @@ func (r *streamReader) fetch() error {
 	case len(list) > 0:
 		r.pause = 0
 		r.due = r.due || r.at.Offset != r.end
-	case behind || err != nil || r.replica.Current(): // the last is no longer fed, and reads here soon
+	case behind || err != nil || r.replica.Current(): // a current replica gets no wake-ups from the feed
 		r.pause = min(max(2*r.pause, readPauseFirst), readPauseLast)
 	default:
 		r.pause = 0

@@ -158,7 +158,7 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 func (f *streamFetcher) nextGap() (group *groups.Replica, l streams.Lack, some bool) {
 	for _, replica := range f.groups.Locals() {
 		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
-			// they are in order
+			// Lacking returns a replica's most urgent gap first.
 			group = replica
 			l = list[0]
 			some = true

@@ -16,11 +16,11 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/datadir"
 )
 
-// streamArguments are those of a stream.
+// streamArguments declare a queue as a stream.
 var streamArguments = amqp.Table{"x-queue-type": "stream"}
 
-// fillStream declares a stream and publishes messages 0 to n-1, which are confirmed when it comes
-// back.
+// fillStream declares a stream, publishes the messages numbered from up to but excluding to, and
+// waits for their confirms.
 func fillStream(t *testing.T, c *amqp.Connection, name string, from, to int) {
 	t.Helper()
 	ch, err := c.Channel()
@@ -48,7 +48,8 @@ func fillStream(t *testing.T, c *amqp.Connection, name string, from, to int) {
 	}
 }
 
-// readStream reads so many messages of a stream and checks that they follow each other.
+// readStream reads n messages of a stream, and checks that they are numbered consecutively from
+// first.
 func readStream(t *testing.T, c *amqp.Connection, name string, offset any, first, n int) {
 	t.Helper()
 	ch, err := c.Channel()
@@ -87,7 +88,7 @@ func readStream(t *testing.T, c *amqp.Connection, name string, offset any, first
 }
 
 func TestAStreamIsReadTwiceAndOutlivesItsNode(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	n := start(t, c)
 	ready(t, n)
@@ -106,7 +107,7 @@ func TestAStreamIsReadTwiceAndOutlivesItsNode(t *testing.T) {
 }
 
 func TestTheLastOfAStreamAndAQueueSettlesBoth(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)
@@ -175,7 +176,7 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 		if err := ch.Confirm(false); err != nil {
 			t.Fatal(err)
 		}
-		// As much as it takes for the log to let go of its beginning.
+		// Publish enough for the Raft log to drop its first entries.
 		big := make([]byte, 256<<10)
 		snapshots := func() bool {
 			for _, g := range first.groups.All() {
@@ -204,7 +205,7 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 		fillStream(t, client, "s", 1000, 1010)
 		readStream(t, dial(t, second), "s", "first", 0, 1010)
 
-		stop(t, second) // and loses all that it has
+		stop(t, second) // the node then loses its data
 		if err := os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)); err != nil {
 			t.Fatal(err)
 		}
@@ -235,7 +236,7 @@ func TestStreamCase2ReadingBeginsWhereItIsAskedTo(t *testing.T) {
 		fillStream(t, client, "s", half, 2*half)
 		for _, x := range []struct {
 			offset      any
-			from, until int // the first message is one of these
+			from, until int // the range in which the first delivered message must be
 		}{
 			{"first", 0, 0},
 			{"last", half + 1, 2*half - 1},
@@ -304,7 +305,7 @@ func TestStreamCase4AStreamLosesWhatIsTooOldWithoutAPublish(t *testing.T) {
 }
 
 func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	g := &gauge{}
 	g.now.Store(&well)
 	o := options(t, settings(t, 1))
@@ -322,7 +323,7 @@ func TestASnapshotWithStreamsIsRefusedWhereTheDiskHasNoRoom(t *testing.T) {
 }
 
 func TestAFirstStartLoadsDefinitionsWithStreams(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	c := settings(t, 1)
 	c.LoadDefinitions = filepath.Join(t.TempDir(), "definitions.json")
 	const text = `{"vhosts":[{"name":"v","default_queue_type":"stream"}],"queues":[{"vhost":"v","name":"s","durable":true,"arguments":{}},
@@ -340,7 +341,7 @@ func TestAFirstStartLoadsDefinitionsWithStreams(t *testing.T) {
 }
 
 func TestTheMessagesOfAStreamAreShownByPlace(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	fillStream(t, dial(t, n), "s", 0, 30)

@@ -15,10 +15,10 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// traceLevel is the feature level from which on a publish may say that it is traced.
+// traceLevel is the lowest feature level at which a publish can be marked as traced.
 const traceLevel = 2
 
-// openTracing makes the tracer, where one is wanted.
+// openTracing creates the tracer, if tracing is configured.
 func (n *Node) openTracing() (err error) {
 	n.tracer, err = tracing.New(tracing.Options{
 		Endpoint: n.cfg.OTLPEndpoint, Trace: n.cfg.Trace, PerSecondMax: n.cfg.TracesPerSecondMax,
@@ -29,7 +29,7 @@ func (n *Node) openTracing() (err error) {
 	return err
 }
 
-// spansMax is how long a node that stops waits for its last spans to arrive.
+// spansMax is how long a stopping node waits for the export of its last spans.
 const spansMax = 2 * time.Second
 
 func (n *Node) closeTracing() error {
@@ -38,12 +38,13 @@ func (n *Node) closeTracing() error {
 	return n.tracer.Stop(ctx)
 }
 
-// trace is session.Options.Trace and Published; nothing where there is no tracer.
+// trace returns the broker's tracing hooks, session.Options.Trace and Published. Both are nil
+// without a tracer.
 func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, published func(string, *session.Event)) {
 	if n.tracer == nil {
 		return nil, nil
 	}
-	var raised sync.Map // groups at traceLevel: a level never falls, and asking for it waits for the group
+	var raised sync.Map // caches the groups that have reached traceLevel, because reading a level may block
 	return func(vhost string, group uint64, r *message.Record) []byte {
 		s := n.tracer.Sampling()
 		if replica := n.groups.Replica(group); !replica.Current() {
@@ -62,14 +63,14 @@ func (n *Node) trace() (begin func(string, uint64, *message.Record) []byte, publ
 	}, n.tracer.Published
 }
 
-// tracePolicies is what policies say of which messages are traced, looked up once in a while for
-// each destination.
+// tracePolicies caches the trace sampling that policies set for each destination. readTracePolicies
+// replaces the cache.
 type tracePolicies struct {
-	vhosts []string // that have any
+	vhosts []string // the vhosts that have a tracing policy
 	known  sync.Map // core.Sampling by destination
 }
 
-// tracesEvery is the time after which a policy that says what is traced counts at the latest.
+// tracesEvery is the longest delay before a change of a tracing policy takes effect.
 const tracesEvery = time.Second
 
 // readTracePolicies finds the vhosts whose policies configure tracing, and empties the cache of
@@ -89,7 +90,8 @@ func (n *Node) readTracePolicies(context.Context) error {
 	return nil
 }
 
-// sampling is what counts for a message: ours, unless a policy says something else.
+// sampling returns the trace sampling for a message: that of a matching policy, or else ours, the
+// node's default.
 func (p *tracePolicies) sampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
 	if !slices.Contains(p.vhosts, vhost) {
 		return ours
@@ -133,7 +135,7 @@ func readTracePolicy(m *core.Machine, to names) (p tracePolicy) {
 	return p
 }
 
-// fedSampling is sampling at a node that is fed.
+// fedSampling returns the trace sampling for a message on a node that has no replica of its group.
 func (l *lookups) fedSampling(ours core.Sampling, vhost string, replica *groups.Replica, r *message.Record) core.Sampling {
 	if s := replica.Summary(); s == nil || !s.Traits(vhost).TracePolicies {
 		return ours
@@ -150,9 +152,9 @@ func (l *lookups) fedSampling(ours core.Sampling, vhost string, replica *groups.
 	return ours
 }
 
-// stepsOver tells of steps of traced messages. What a node applies before it is registered it has
-// told of in an earlier life, or its clients were another process's; on a standby, which registers
-// nowhere, that is what its log had when the process began.
+// reportSteps passes the steps of traced messages to the tracer. It skips entries that are applied
+// before the node has registered, because they belong to an earlier process. A standby's nodes
+// never register, so there the leader reports the entries that are new since its start.
 func (n *Node) reportSteps(group uint64, fx *core.Effects) {
 	if n.tracer == nil {
 		return

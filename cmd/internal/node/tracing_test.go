@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/spans"
 )
 
-// The span that publishers of these tests have begun, and its trace.
+// The ids of the trace and of the parent span that the tests' publishers send.
 const (
 	publishersTrace  = "0af7651916cd43dd8448eb211c80319c"
 	publishersSpan   = "b7ad6b7169203331"
@@ -100,7 +100,7 @@ func (x *traced) get(queue string) amqp.Delivery {
 	return d
 }
 
-// await waits until spans of these names have come, as often as they are there, and answers them.
+// await waits for one span for each of the names, which may repeat, and returns the spans.
 func (x *traced) await(names ...string) []*spans.Span {
 	x.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -176,7 +176,7 @@ func TestTracingCase01_AMessagesWayIsInItsPublishersTrace(t *testing.T) {
 
 func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace = "1" })
-	x.queue("q", amqp.Table{"x-queue-type": "quorum"}) // which shows how many deliveries have failed
+	x.queue("q", amqp.Table{"x-queue-type": "quorum"}) // a quorum queue counts failed deliveries
 	for _, p := range []amqp.Publishing{
 		{
 			Body:        []byte("all"),
@@ -197,7 +197,7 @@ func TestTracingCase02_WhatIsDeliveredIsWhatWasPublished(t *testing.T) {
 			t.Errorf("%+v came as %+v", p, got)
 		}
 	}
-	x.await("deliver q", "deliver q", "deliver q") // each was traced
+	x.await("deliver q", "deliver q", "deliver q") // every delivery has its own span
 }
 
 func TestTracingCase03_AContextThatIsNoneHarmsNobody(t *testing.T) {
@@ -459,8 +459,8 @@ func TestAMessageThatAnExchangeHoldsBackStaysInItsTrace(t *testing.T) {
 	}
 }
 
-// A message of AMQP 1.0 has its context in its application properties, and what the broker adds in
-// its annotations.
+// An AMQP 1.0 message carries the publisher's trace context in its application properties, and the
+// broker's in its annotations.
 func TestMessagesOfAMQP10TakePart(t *testing.T) {
 	x := startTraced(t, func(c *config.Config) { c.Trace, c.TraceInject = "1", true })
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)

@@ -15,12 +15,12 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// finishTimeout is for all groups to be seen raised.
+// finishTimeout limits the wait for all groups to reach the new feature level.
 const finishTimeout = 10 * time.Second
 
 var _ admin.Upgrades = (*Node)(nil)
 
-// Upgrade is how far the cluster's nodes are on their way to a newer version.
+// Upgrade returns the progress of an upgrade: the nodes' versions and feature levels.
 func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 	members, standbys := n.levels.readers()
 	running := n.management.Nodes(ctx) // in the members' order
@@ -47,8 +47,8 @@ func (n *Node) Upgrade(ctx context.Context) api.Upgrade {
 	return u
 }
 
-// FinishUpgrade raises the cluster's feature level to what all read, and answers once every group
-// has it here.
+// FinishUpgrade raises the cluster's feature level to the one that all nodes and standbys support.
+// It returns once this node sees that level in every group.
 func (n *Node) FinishUpgrade(ctx context.Context) error {
 	if err := n.groups.ReadOnly(); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	// due by whatever clock the leader has
+	// A Rise without a time is due at once, whatever the leader's clock shows.
 	g := n.groups.System().Raft()
 	now := core.Rise{Level: u.Next}
 	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)

@@ -9,17 +9,18 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// sessionsAtOnce are looked at while the group waits.
+// sessionsAtOnce is the number of sessions that one read examines while it blocks a group.
 const sessionsAtOnce = 1024
 
-// usageTimeout is how long a new connection or channel waits for the count of its user's others.
+// usageTimeout is how long a new connection or channel waits for the count of its user's
+// connections and channels on other nodes.
 const usageTimeout = 2 * time.Second
 
 var usageOf = groups.NewServedQuery[usageRequest, usage]("usage")
 
 type usageRequest struct {
 	User   string
-	Except uint64 // a node
+	Except uint64 // the node whose clients are not counted
 	// ByOwner leaves out the users of that name with another Owner. Earlier releases neither send
 	// nor read these two fields, and count by name.
 	ByOwner bool
@@ -35,8 +36,9 @@ func (x usageRequest) count(m *core.Machine, at *core.Place) (sessions, channels
 
 type usage struct{ Connections, Channels int }
 
-// usageElsewhere returns session.Options.OwnedElsewhere. A group that does not answer counts as
-// empty, so that it keeps nobody from the other groups.
+// usageElsewhere returns a function that counts a user's connections and channels on other nodes. A
+// group that does not respond counts as empty, so that its outage does not block clients of other
+// groups.
 func usageElsewhere(set *groups.Set) func(user, owner string) (connections, channels int) {
 	usageOf.Serve(set, func(r *groups.Replica, x usageRequest) (sum usage, err error) {
 		for at := (core.Place{}); !at.Ended(); {

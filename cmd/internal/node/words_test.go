@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// The words of nodetest, short.
+// Short aliases for the helpers of package nodetest.
 const timeout = nodetest.Timeout
 
 type exchange = nodetest.Exchange
@@ -48,10 +48,10 @@ func local(n *Node, group uint64) *groups.Replica {
 	return r
 }
 
-// tested opens the data directories of tests.
+// tested describes the program as which tests open data directories.
 var tested = datadir.Program{Version: "0.2.0", Level: entry.Level}
 
-// wantError checks that an error names what it is about.
+// wantError checks that an error's text contains all of parts.
 func wantError(t *testing.T, err error, parts ...string) {
 	t.Helper()
 	if err == nil {

@@ -17,7 +17,7 @@ import (
 
 var workSeeds = flag.Uint64("work-seeds", 1, "how many seeds TestWorkIsBoundedAtEveryEntrance tries")
 
-// stepsMax is 50 ms of apply.
+// stepsMax is the number of work steps that the state machine performs in about 50 ms.
 const stepsMax = 5_000_000
 
 // workOf sums up the step counters of a node's data groups.

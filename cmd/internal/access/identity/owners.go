@@ -5,7 +5,8 @@ import (
 	"strings"
 )
 
-// The stored owner of a shovel or federation link is a local user's name, or has one of these forms.
+// The stored owner of a shovel or federation link is a local user's name, or has one of these
+// forms.
 const (
 	// NodeOwner owns the bridges that come from --load-definitions or from the admin socket. They
 	// run with an administrator's rights.

@@ -6,7 +6,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// attempts counts logins since the node started, by protocol. Undecided ones are not counted.
+// attempts counts logins since the node started, by protocol. Logins that could not be checked are
+// not counted.
 type attempts struct{ amqp091, http tally }
 
 type tally struct{ succeeded, failed atomic.Uint64 }

@@ -31,8 +31,8 @@ func (s *Service) Certificate(cert *x509.Certificate, peer net.Addr) (string, er
 	return amqp.NameOf(s.client(Credentials{Certificate: cert, Peer: peer}, "certificate "+cert.SerialNumber.Text(16)))
 }
 
-// client authenticates an AMQP client, and records the attempt. how is the audit log's text. An
-// error is for the log, unless it is a *session.Error.
+// client authenticates an AMQP client, and records the attempt. how describes the mechanism in the
+// audit log. Only a *session.Error is shown to the client; other errors are only logged.
 func (s *Service) client(c Credentials, how string) (*auth.Identity, error) {
 	if err := s.undecided(); err != nil {
 		return nil, &session.Error{Code: core.CodeConnectionForced, Text: err.Error()}
@@ -59,7 +59,8 @@ func (s *Service) recordRefusal(c Credentials, text string) {
 	s.o.Audit(audit.Event{Event: "login_refused", User: s.userOf(c), Principal: audit.Anonymous, Peer: peerText(c.Peer), Text: text})
 }
 
-// silent logs why a backend cannot check a login, and returns the error for the unknown caller.
+// silent logs why a backend cannot check a login, and returns an error without details for the
+// unauthenticated caller.
 func (s *Service) silent(c Credentials, err error) error {
 	s.o.Logger.Warn("cannot check a login", "user", s.userOf(c), "from", peerText(c.Peer), "error", err)
 	if errors.Is(err, identity.ErrBusy) {
@@ -93,7 +94,7 @@ func (s *Service) Admin(user, password string, peer net.Addr) (api.Whoami, error
 	return s.admin(Credentials{User: user, Password: password, Peer: peer})
 }
 
-// Bearer is Admin for a token.
+// Bearer authenticates a caller of the admin API by token, with the same rules as Admin.
 func (s *Service) Bearer(token string, peer net.Addr) (api.Whoami, error) {
 	return s.admin(Credentials{Password: token, Bearer: true, Peer: peer})
 }
@@ -115,7 +116,7 @@ func (s *Service) admin(c Credentials) (api.Whoami, error) {
 	s.count(&s.attempts.http, c, err)
 	if r := (*auth.Refusal)(nil); errors.As(err, &r) {
 		s.recordRefusal(c, "admin API: "+r.Reason)
-		return api.Whoami{}, errors.New(r.Reason) // for the log only
+		return api.Whoami{}, errors.New(r.Reason) // logged, but not shown to the caller
 	}
 	if err != nil {
 		return api.Whoami{}, err

@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// While a login is judged a user is made, and nobody has looked since.
+// A user who is created during a login must be accepted, although the node's copy of the users is
+// not refreshed yet.
 func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	system := coretest.New(t)
 	a := management.NewAccounts(management.AccountsOptions{
@@ -44,7 +45,8 @@ func TestALoginIsJudgedByTheNewestState(t *testing.T) {
 	}
 }
 
-// A release cannot read the sessions of token users, and may have stored anything as "oauth2".
+// An earlier release cannot read the sessions of token users, and may have stored any value in the
+// parameter "oauth2".
 func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	system := coretest.NewReleased(t)
 	system.Control(&entry.LevelRaise{Level: entry.LevelStreams}, &entry.Parameter{Name: identity.OAuthName, Value: `"a note"`})

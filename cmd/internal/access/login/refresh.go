@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// errRefresh is RabbitMQ's text.
+// errRefresh refuses a client's new secret, in the words that RabbitMQ uses.
 var errRefresh = errors.New("New secret was refused by one of the backends")
 
 // Refresh checks the new secret of a connected AMQP client, and renews its lease. A local user has
@@ -48,7 +48,7 @@ func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer ne
 
 func (s *Service) renew(lease *auth.Lease, c Credentials) error {
 	who, err := s.Authenticate(context.Background(), c)
-	// The client does not repeat a refresh, so its token waits for as long as the old one holds.
+	// The client does not repeat a refresh, so retry a busy backend while the old token is valid.
 	for errors.Is(err, identity.ErrBusy) && lease.Check() == nil {
 		who, err = s.Authenticate(context.Background(), c)
 	}

@@ -21,25 +21,24 @@ import (
 )
 
 const (
-	// accessInterval is between looks at the system group's state: changes announce themselves, but
-	// not those that come with a snapshot.
+	// accessInterval is the interval of the task that copies users and vhosts from the system group.
 	accessInterval = 250 * time.Millisecond
-	accessTimeout  = 10 * time.Second // for a change to be applied
+	accessTimeout  = 10 * time.Second // limits the wait for a change to be applied
 )
 
-// AccountsOptions are what Accounts work with.
+// AccountsOptions configure NewAccounts.
 type AccountsOptions struct {
 	View     func(func(*core.Machine)) // reads the system group
 	Submit   func(commands []byte, n int) error
-	ReadOnly func() error // groups.Set.ReadOnly
+	ReadOnly func() error // returns an error if the cluster accepts no changes
 	Audit    func(audit.Event)
 	Events   *events.Hub // may be nil
 	// Loopback are the users that log in from the node's own machine only.
 	Loopback []string
 }
 
-// Accounts keep what the node knows of users and vhosts up to date with the system group, and
-// change it there.
+// Accounts keeps this node's copy of the users, permissions and vhosts up to date with the system
+// group, and proposes changes to that group.
 type Accounts struct {
 	o        AccountsOptions
 	registry *auth.Registry
@@ -50,27 +49,27 @@ type Accounts struct {
 	predates atomic.Bool
 
 	refreshing sync.Mutex
-	wake       task.Signal // holds one: something may have changed
+	wake       task.Signal // signalled when a command may have changed the accounts
 
 	mu      sync.Mutex
 	request uint64
-	waiting map[uint64]chan core.Effect // by request
+	waiting map[uint64]chan core.Effect // receives the result of each pending change, by request number
 }
 
-// NewAccounts makes Accounts that know nobody before the first Refresh.
+// NewAccounts returns Accounts that are empty until the first Refresh.
 func NewAccounts(o AccountsOptions) *Accounts {
 	return &Accounts{
 		o: o, registry: auth.NewRegistry(slices.Concat([]string{""}, o.Loopback)...), wake: task.NewSignal(),
 		changed: func() {},
-		request: rand.Uint64(), // unlike an earlier run's, whose changes may still be applied
+		request: rand.Uint64(), // random, because an earlier process's changes may still be applied
 		waiting: map[uint64]chan core.Effect{},
 	}
 }
 
-// Registry knows who may do what.
+// Registry returns the users and their permissions.
 func (a *Accounts) Registry() *auth.Registry { return a.registry }
 
-// Vhost is a vhost as the system group has it.
+// Vhost returns the system group's record of a vhost, and whether the vhost exists.
 func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.homes.of(name) }
 
 // PredatesReportRules reports whether a version before feature level 4 has run the cluster.
@@ -84,7 +83,7 @@ func (a *Accounts) Task(changes *task.Changes) task.Task {
 	return t
 }
 
-// Refresh makes the registry what the system group says.
+// Refresh copies the users, permissions, vhosts and login rules from the system group.
 func (a *Accounts) Refresh() {
 	a.refreshing.Lock()
 	defer a.refreshing.Unlock()
@@ -110,7 +109,8 @@ func (a *Accounts) Refresh() {
 	}
 }
 
-// Applied takes the system group's effects, in its apply goroutine.
+// Applied passes the results of applied commands to the changes that wait for them. It runs in the
+// system group's apply goroutine.
 func (a *Accounts) Applied(node uint64, fx *core.Effects) {
 	for i := range fx.List {
 		e := &fx.List[i]
@@ -128,12 +128,12 @@ func (a *Accounts) answer(e *core.Effect) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if to := a.waiting[e.Request]; to != nil {
-		to <- *e // holds one, and gets no more
+		to <- *e // never blocks: the channel has room for its only result
 		delete(a.waiting, e.Request)
 	}
 }
 
-// expect makes the number of a change, and where its answer comes.
+// expect returns a new request number, and the channel that will receive the request's result.
 func (a *Accounts) expect() (uint64, chan core.Effect) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -149,7 +149,8 @@ func (a *Accounts) forget(request uint64) {
 	delete(a.waiting, request)
 }
 
-// change carries out a change and takes note of it. Errors: api.ErrNoUser; those of propose.
+// change applies a command to the system group, and then audits it and publishes its event. It
+// returns api.ErrNoUser if the command is refused, or an error of propose.
 func (a *Accounts) change(ctx context.Context, what audit.Event, command func(request uint64) entry.Command) error {
 	e, err := a.propose(ctx, command)
 	switch {
@@ -163,9 +164,9 @@ func (a *Accounts) change(ctx context.Context, what audit.Event, command func(re
 	return nil
 }
 
-// propose has the system group carry out a command and answers its reply or refusal: by then this
-// node judges by the new state. command makes it with its number. Errors: api.Unavailable, and then
-// the change may still come.
+// propose submits a command to the system group, and returns the reply or refusal once this node's
+// registry reflects it. command builds the command for a request number. After an api.Unavailable
+// error the command may still be applied.
 func (a *Accounts) propose(ctx context.Context, command func(request uint64) entry.Command) (core.Effect, error) {
 	if err := a.o.ReadOnly(); err != nil {
 		return core.Effect{}, err

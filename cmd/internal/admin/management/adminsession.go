@@ -14,18 +14,18 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// What the sessions of the admin API are called, and their one channel.
+// The connection name of the admin API's sessions, and the number of their only channel.
 const (
 	adminSessionName = "admin API"
 	adminChannel     = 1
 )
 
-// adminSession is a session on behalf of a caller of the admin API, by the rules for an AMQP
-// client's.
+// adminSession is a broker session for a caller of the admin API. The same rules apply to it as to
+// an AMQP client's session.
 type adminSession struct {
 	*session.Session
 
-	wake   task.Signal // holds one: there is something
+	wake   task.Signal // signalled when an event arrives or the session closes
 	mu     sync.Mutex
 	events []session.Event
 	closed *session.Error
@@ -33,7 +33,8 @@ type adminSession struct {
 
 var _ session.Endpoint = (*adminSession)(nil)
 
-// Events implements session.Endpoint. It keeps little: a caller asks one thing after the other.
+// Events implements session.Endpoint. The buffer stays small, because callers wait for their
+// replies.
 func (t *adminSession) Events(events []session.Event) {
 	t.mu.Lock()
 	t.events = append(t.events, events...)
@@ -56,8 +57,8 @@ func (t *adminSession) Ending() bool {
 	return t.closed != nil
 }
 
-// adminSession opens a session for a user, and its channel. The caller Ends it. Errors are those of
-// refusal.
+// adminSession opens a session and its channel for a user. The caller must End the session. Errors
+// are converted by refusal.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: task.NewSignal()}
 	return c.begin(ctx, t, session.Attach{
@@ -66,7 +67,8 @@ func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminS
 	})
 }
 
-// trusted is errand for what an administrator may have done in any vhost.
+// trusted opens an admin session without permission checks, for an administrator's import into any
+// vhost.
 func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: task.NewSignal()}
 	a := session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true}
@@ -82,8 +84,8 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return nil, err
 	}
-	// so that the refusal, which names the fragment, comes first
 	a.Group = c.fragment
+	// Shorter than the request timeout, so that the caller gets the error that names the fragment.
 	a.TopologyWait = controlTimeout * 4 / 5
 	s, err := c.broker.Attach(ctx, a, t)
 	if err != nil {
@@ -97,16 +99,16 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 	return t, nil
 }
 
-// withAdminSession is the address of a command of an errand, but for its session.
+// adminRef addresses a command to the admin session's channel. The session adds its own id.
 func adminRef() entry.Ref { return entry.Ref{Channel: adminChannel} }
 
-// do has a command carried out that is answered with one event.
+// do submits a command that has exactly one reply, and returns that reply.
 func (t *adminSession) do(ctx context.Context, cmd entry.Addressed) (session.Event, error) {
 	t.Do(cmd)
 	return t.answer(ctx)
 }
 
-// answer hands on what was encoded, and waits for the next event.
+// answer submits the buffered commands, and waits for the next event.
 func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 	if err := t.Flush(); err != nil {
 		return session.Event{}, api.Unavailable{Err: err}
@@ -123,7 +125,8 @@ func (t *adminSession) answer(ctx context.Context) (session.Event, error) {
 	}
 }
 
-// next takes an event; a refusal is an error.
+// next removes and returns the oldest event; ok is false if there is none yet. A refusal or the end
+// of the session is returned as an error.
 func (t *adminSession) next() (e session.Event, err error, ok bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -141,9 +144,9 @@ func (t *adminSession) next() (e session.Event, err error, ok bool) {
 	return e, nil, false
 }
 
-// run carries out a command on behalf of a user and answers once it is applied here. The command is
-// made, or refused, on sight of a state that is at least as new as the call. Errors: NotFound,
-// Forbidden, Unavailable, or what else the machine refuses.
+// run submits a command on behalf of a user, and returns once this node has applied it. The
+// function command builds it after the session has opened, and so reads a state at least as new as
+// the call. Errors: NotFound, Forbidden, Unavailable, or another refusal of the state machine.
 func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (entry.Addressed, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, controlTimeout)
 	defer cancel()
@@ -160,7 +163,7 @@ func (c *Cluster) run(ctx context.Context, user, vhost string, command func() (e
 	return err
 }
 
-// refusal classes what a session was refused with.
+// refusal converts a session's error to the api error that selects the HTTP status.
 func refusal(err error) error {
 	var e *session.Error
 	if !errors.As(err, &e) {

@@ -14,13 +14,13 @@ type auditor struct {
 	principal string
 }
 
-// Keep is audit.Log.Keep.
+// Keep passes an event to audit.Log.Keep under the request's principal.
 func (a auditor) Keep(e audit.Event) {
 	e.Principal = a.principal
 	a.log.Keep(e)
 }
 
-// Note is audit.Log.Note.
+// Note passes an event to audit.Log.Note under the request's principal.
 func (a auditor) Note(e audit.Event) {
 	e.Principal = a.principal
 	a.log.Note(e)
@@ -37,11 +37,10 @@ func (c *Cluster) Record(ctx context.Context, by, event string) {
 	c.scoped(ctx).audit.Keep(audit.Event{Event: event, By: by})
 }
 
-// onlookers are the events by which nothing has changed.
+// readOnlyEvents are the audit events that record no change.
 var readOnlyEvents = []string{"login", "login_refused", "login_explained", "denied"}
 
-// Audit lists what the nodes have on record, the newest first. A node that does not answer is left
-// out.
+// Audit returns lines from the audit logs of all nodes that respond, newest first.
 func (c *Cluster) Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine {
 	rows := []api.AuditLine{}
 	for id, lines := range askAll(ctx, c.Contacts, auditMethod, auditRequest{Audit: &ask}) {

@@ -2,12 +2,12 @@ package management
 
 import "slices"
 
-// best keeps the first of many things in an order, and never many more than are wanted.
+// best selects the limit smallest items of a sequence, using memory proportional to limit.
 type best[T any] struct {
 	limit   int
 	compare func(a, b T) int
 	items   []T
-	full    bool // items[most-1] was the last of the best when they were sorted
+	full    bool // the last sort left limit items, so items[limit-1] is the cutoff
 }
 
 func (b *best[T]) add(x T) {
@@ -19,7 +19,7 @@ func (b *best[T]) add(x T) {
 	}
 }
 
-// sorted are the best so far, in order.
+// sorted returns the smallest items so far, in order.
 func (b *best[T]) sorted() []T {
 	slices.SortStableFunc(b.items, b.compare)
 	b.full = b.limit > 0 && len(b.items) >= b.limit

@@ -72,7 +72,7 @@ func federationDigest(p core.PolicyInfo) string {
 func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 	record, there := findParameter(m, p.Vhost, bridge.ComponentPolicyAuthor, p.Name)
 	if there && record.Value != federationDigest(p) {
-		record.User = unknownAuthor // the policy's last change was refused, so nobody's rights are lent
+		record.User = unknownAuthor // the record is of a refused change, so it must grant no rights
 	}
 	return record
 }

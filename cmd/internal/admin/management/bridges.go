@@ -88,7 +88,7 @@ func (c *Cluster) FinishBridge(ctx context.Context, b bridge.Bridge) error {
 	}, forgetPosition(cmd)...)
 }
 
-// Shovels implements admin.Bridges. One that no node tells of is about to start.
+// Shovels implements admin.Bridges. A shovel that no node reports is listed as starting.
 func (c *Cluster) Shovels(ctx context.Context, vhost string) []api.Shovel {
 	rows := []api.Shovel{}
 	var reported map[[2]string]api.Shovel
@@ -209,7 +209,7 @@ func (c *Cluster) ownFederationLinks() []api.FederationLink {
 			row.Type = "queue"
 		}
 		if s.State == bridge.Retrying || s.State == bridge.Stopped {
-			row.Status = "error" // in RabbitMQ's word
+			row.Status = "error" // RabbitMQ's name for these states
 		}
 		rows = append(rows, row)
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	estimateRetry = 250 * time.Millisecond // while a member's clock is unknown
+	estimateRetry = 250 * time.Millisecond // the pause between attempts while a member's clock is unknown
 	estimateEvery = 30 * time.Second
 )
 
@@ -45,7 +45,8 @@ func (c *Cluster) estimateClock(ctx context.Context, id uint64) bool {
 	return true
 }
 
-// estimate returns own if that fits a node's newest sample, and else the earliest time that does.
+// estimate guesses another node's current time from the time of its newest sample. It returns own,
+// this node's time, if the sample is recent by that clock, and otherwise the sample's time.
 func estimate(sampled, own time.Time) time.Time {
 	if age := own.Sub(sampled); age >= 0 && age <= historyStep+time.Second {
 		return own

@@ -12,7 +12,8 @@ import (
 
 // Cluster returns the cluster and its members as this node sees them.
 func (c *Cluster) Cluster() api.Cluster {
-	all, service := c.groups.Statuses(), c.Health.Service()
+	all := c.groups.Statuses()
+	service := c.Health.Service()
 	about := api.Cluster{
 		ID:      c.o.Node.ClusterID(),
 		Node:    c.cfg.NodeID,
@@ -55,7 +56,8 @@ func (c *Cluster) Cluster() api.Cluster {
 	return about
 }
 
-// memberAlarms returns the members' alarms. The log of a standby has those of its primary's nodes.
+// memberAlarms returns the alarms by member. A standby returns only this node's, because its
+// replicated state has the alarms of the primary's nodes.
 func (c *Cluster) memberAlarms() map[uint64]alarm.Alarms {
 	alarms := map[uint64]alarm.Alarms{}
 	if !c.groups.IsStandby() {
@@ -69,7 +71,7 @@ func (c *Cluster) memberAlarms() map[uint64]alarm.Alarms {
 	return alarms
 }
 
-// Groups are the raft groups as this node sees them.
+// Groups lists the Raft groups as this node sees them.
 func (c *Cluster) Groups() []api.Group {
 	all := c.groups.Statuses()
 	rows := make([]api.Group, len(all))
@@ -84,7 +86,7 @@ func (c *Cluster) Groups() []api.Group {
 	return rows
 }
 
-// orEmpty makes no list JSON's empty one.
+// orEmpty replaces a nil slice by an empty one, so that JSON has [] instead of null.
 func orEmpty[T any](list []T) []T {
 	if list == nil {
 		return []T{}

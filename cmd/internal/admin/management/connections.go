@@ -63,13 +63,13 @@ func (c *Cluster) Connections(ctx context.Context) []api.Connection {
 	return rows
 }
 
-// secured says whether the port is the one for TLS.
+// secured reports whether port is this node's port for AMQP over TLS.
 func (c *Cluster) secured(port int) bool {
 	return slices.ContainsFunc(c.Listeners(), func(l api.Listener) bool { return l.Protocol == ProtocolAMQPS && l.Port == port })
 }
 
-// CloseConnection closes a client's connection with 320, at whatever node it is; false if there is
-// none of that name.
+// CloseConnection closes the named connection with reply code 320, on whichever node has it. It
+// reports whether the connection was found.
 func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (bool, error) {
 	answers := askAll(ctx, c.Contacts, closeMethod, closeRequest{Name: name, Reason: reason})
 	for _, closed := range answers {
@@ -80,8 +80,8 @@ func (c *Cluster) CloseConnection(ctx context.Context, name, reason string) (boo
 	return false, c.checkAllAnswered(len(answers))
 }
 
-// CloseConnectionsOf closes the connections with a user name with 320, on every node. A principal
-// other than "" selects one of the users with that name.
+// CloseConnectionsOf closes a user's connections on every node, with reply code 320. A principal
+// other than "" selects one of several users with that name.
 func (c *Cluster) CloseConnectionsOf(ctx context.Context, user, principal, reason string) error {
 	if principal != "" {
 		named := slices.DeleteFunc(c.Connections(ctx), func(x api.Connection) bool { return x.User != user })
@@ -112,7 +112,7 @@ func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 	return true
 }
 
-// heardAll is an error if fewer answered than run.
+// checkAllAnswered returns an error if there are fewer answers than running nodes.
 func (c *Cluster) checkAllAnswered(answers int) error {
 	if all := len(c.Contacts.running()); answers < all {
 		return api.Unavailable{Err: fmt.Errorf("%d of %d nodes are unreachable, and the object may be on one of them", all-answers, all)}
@@ -131,7 +131,7 @@ func (c *Cluster) ConnectionsByUser(ctx context.Context) map[string]int {
 	return users
 }
 
-// HostPort takes an address apart; one without a port has 0.
+// HostPort splits an address into host and port. The port is 0 if it is missing or invalid.
 func HostPort(address string) (string, int) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {

@@ -28,12 +28,12 @@ type Contacts struct {
 
 type contact struct {
 	report *health.Report
-	at     time.Time // of the report, or else of the first question
+	at     time.Time // when the report arrived, or else when it was first requested
 	failed bool
-	asking chan struct{} // closed when the open question ends; nil if there is none
+	asking chan struct{} // closed when the pending request ends; nil if there is none
 }
 
-// fill adds the contact with a member to its facts.
+// fill sets a member's last report, the age of that report, and whether the last request failed.
 func (c *Contacts) fill(m *health.Member) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -44,7 +44,8 @@ func (c *Contacts) fill(m *health.Member) {
 	}
 }
 
-// askMembers asks each member that has no open question, and waits briefly for the answers.
+// askMembers requests a health report from each member that has no request pending, and waits up to
+// reportWait for the responses.
 func (c *Contacts) askMembers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportWait)
 	defer cancel()
@@ -136,8 +137,8 @@ func (c *Contacts) Down(id uint64) time.Duration {
 	return down
 }
 
-// running are the nodes that the system group takes for up, and this one. On a standby that group
-// tells of the source's nodes: all members are asked there.
+// running returns this node and the nodes that the system group considers up. On a standby that
+// group describes the primary's nodes, so running returns all members.
 func (c *Contacts) running() []uint64 {
 	if s := c.groups.Status(groups.System); s.Standby {
 		return slices.Concat(s.Voters, s.Learners)

@@ -13,14 +13,13 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// controlTimeout is for a command to be seen applied.
+// controlTimeout limits the wait for a command to be applied.
 const controlTimeout = 10 * time.Second
 
-// control has the group of a vhost carry out an idempotent command, and answers once a replica
-// shows what the command asks for. shows reads through its argument. It works from any node. Of two
-// that contradict each other at the same moment the later one counts; one that had to be sent
-// again, because its effect did not show, may be that later one. The commands in with are applied
-// in the same step.
+// control proposes an idempotent command to a vhost's group, from any node. It returns once shows,
+// which must read through its argument, reports that the command has taken effect. Until then the
+// command may be proposed again, so it may override a conflicting concurrent change. The commands
+// in with are applied in the same entry.
 func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
 	home, ok := c.o.Node.VhostHome(vhost)
 	if !ok {
@@ -29,7 +28,7 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 	return c.inAllFragments(ctx, vhost, cmd, func() error { return c.controlGroup(ctx, c.groupOf(home.Group), cmd, shows, with...) })
 }
 
-// controlGroup is control for a group.
+// controlGroup is like control, but addresses a Raft group instead of a vhost.
 func (c *Cluster) controlGroup(
 	ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
 ) error {
@@ -58,7 +57,7 @@ func (c *Cluster) controlGroup(
 	return api.Unavailable{Err: err}
 }
 
-// notApplied says why a command has not been seen applied in time.
+// notApplied returns the error for a command that was not applied in time.
 func (c *Cluster) notApplied(group uint64) error {
 	if c.groups.Status(group).Leader == 0 {
 		return api.Unavailable{Err: fmt.Errorf("no quorum: Raft group %d has no leader; a majority of the nodes must be running", group)}
@@ -67,11 +66,11 @@ func (c *Cluster) notApplied(group uint64) error {
 		group, controlTimeout)}
 }
 
-// readable refuses what needs a feature level that a group has not reached: nodes of an older
-// version could not read it.
+// readable returns an error if a group is below the feature level that a change needs, because
+// nodes of an older release could not read the change.
 func readable(needs uint64, m *core.Machine) error { return levelAllows(needs, m.Level()) }
 
-// readableIn is readable for the group of a vhost.
+// readableIn returns an error if a vhost's group is below the needed feature level.
 func (c *Cluster) readableIn(needs uint64, vhost string) error {
 	level := ask(c, vhost, levelOf, struct{}{})
 	return cmp.Or(c.Err(), levelAllows(needs, level))

@@ -22,11 +22,11 @@ import (
 
 const (
 	importTimeout = 5 * time.Minute
-	importChunk   = 500 // commands that are under way at once
+	importChunk   = 500 // the maximum number of an import's commands in flight
 )
 
-// Definitions are all that the cluster has, or of one vhost; no messages, and nothing that ends
-// with a client's connection.
+// Definitions exports the definitions of a vhost, or of the whole cluster if vhost is "". It omits
+// messages, and objects that end with a client's connection.
 func (c *Cluster) Definitions(vhost string) api.Definitions {
 	d := api.Definitions{
 		RabbitVersion:   api.CompatibleVersion,
@@ -61,7 +61,7 @@ func (c *Cluster) Definitions(vhost string) api.Definitions {
 	return d
 }
 
-// defineCluster fills in what is no vhost's.
+// defineCluster adds the users, vhosts, permissions and global parameters to an export.
 func (c *Cluster) defineCluster(d *api.Definitions) {
 	for _, u := range c.accounts.Users() {
 		tags := api.Tags(orEmpty(u.Tags))
@@ -73,7 +73,7 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 	for _, v := range c.Vhosts() {
 		tags := api.Tags(v.Tags)
 		row := api.DefinedVhost{Name: v.Name, Description: &v.Description, Tags: &tags, DefaultQueueType: &v.DefaultQueueType}
-		// where RabbitMQ reads them
+		// RabbitMQ reads these fields from the metadata.
 		row.Metadata = &api.NewVhost{Description: row.Description, Tags: row.Tags, DefaultQueueType: row.DefaultQueueType}
 		if v.Protected {
 			row.Metadata.Protected = &v.Protected
@@ -87,13 +87,13 @@ func (c *Cluster) defineCluster(d *api.Definitions) {
 		d.Vhosts = append(d.Vhosts, row)
 	}
 	d.Permissions, d.TopicPermissions = c.accounts.Permissions(), c.accounts.TopicPermissions()
-	d.GlobalParameters = c.GlobalParameters() // without the cluster's id, which a RabbitMQ would take for its own
+	d.GlobalParameters = c.GlobalParameters() // omits the cluster's id, which an importing RabbitMQ would adopt
 	for i, p := range d.GlobalParameters {
 		d.GlobalParameters[i].Value = validJSON(p.Value)
 	}
 }
 
-// definedPolicies are as their commands, definitions exact.
+// definedPolicies returns the policies or operator policies, with their definitions as stored.
 func (c *Cluster) definedPolicies(vhost string, operator bool) []core.PolicyInfo {
 	return slices.DeleteFunc(gather(c, vhost, c.policies, same), func(p core.PolicyInfo) bool { return p.Operator != operator })
 }
@@ -160,7 +160,7 @@ func (c *Cluster) ImportDefinitions(
 	return plan.LeftOut, nil
 }
 
-// definitionState is what definitions are judged by.
+// definitionState returns the rules and the current state against which an import is validated.
 func (c *Cluster) definitionState() definitions.State {
 	state := DefinitionRules()
 	state.Vhost = c.definedVhost
@@ -205,8 +205,8 @@ func (c *Cluster) definedVhost(name string) (v definitions.Vhost, ok bool) {
 	}, true
 }
 
-// carryOut does what a plan asks for; done again, it does nothing. Limits come last: what is
-// defined may be more than they let clients make.
+// applyPlan applies a validated import, and is idempotent. It sets a vhost's limits last, because
+// the import may have more objects than the limits allow.
 func (c *Cluster) applyPlan(ctx context.Context, by string, p *definitions.Plan) error {
 	if err := c.applyToCluster(ctx, by, p); err != nil {
 		return err
@@ -222,7 +222,7 @@ func (c *Cluster) applyPlan(ctx context.Context, by string, p *definitions.Plan)
 func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.Plan) error {
 	for _, u := range p.Users {
 		if u.Password == nil && u.PasswordHash == nil && !c.accounts.has(u.Name) {
-			u.PasswordHash = new(string) // who logs in with a certificate has none
+			u.PasswordHash = new(string) // a user who logs in with a certificate has no password
 		}
 		if err := c.accounts.PutUser(ctx, by, u.Name, u.NewUser); err != nil {
 			return fmt.Errorf("user '%s': %w", u.Name, err)
@@ -237,7 +237,7 @@ func (c *Cluster) applyToCluster(ctx context.Context, by string, p *definitions.
 	if p.Restores {
 		owner = ""
 	}
-	if err := c.setGlobals(ctx, by, p.Globals, true); err != nil { // the rules place the vhosts
+	if err := c.setGlobals(ctx, by, p.Globals, true); err != nil { // placement rules first: they choose the vhosts' groups
 		return err
 	}
 	for _, v := range p.Vhosts {
@@ -286,7 +286,7 @@ func (c *Cluster) applyToVhost(ctx context.Context, by string, w *definitions.Wi
 		if err := c.setOwnedParameter(ctx, definitions.OwnerOf(p, by), owner, p.Component, w.Vhost, p.Name, p.Value); err != nil {
 			return err
 		}
-		if owner != importer { // the line before names the owner
+		if owner != importer { // the previous audit line names only the owner
 			c.audit.Keep(audit.Event{Event: "parameter_restored", By: by, User: owner, Vhost: w.Vhost, Text: p.Component + " " + p.Name})
 		}
 	}
@@ -298,7 +298,7 @@ func (c *Cluster) applyToVhost(ctx context.Context, by string, w *definitions.Wi
 	return nil
 }
 
-// declareAll has a vhost's group carry out commands, many at once.
+// declareAll applies an import's declarations to a vhost, in pipelined chunks.
 func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []entry.Addressed) error {
 	if len(commands) == 0 {
 		return nil
@@ -326,7 +326,7 @@ func (c *Cluster) declareAll(ctx context.Context, by, vhost string, commands []e
 	return nil
 }
 
-// DefinitionRules are the rules for definitions, whatever there is.
+// DefinitionRules returns the checks of an import that do not depend on a cluster's state.
 func DefinitionRules() definitions.State {
 	return definitions.State{
 		CheckExchange: checkTopicExchange,

@@ -13,7 +13,7 @@ func TestDefinitionsAreImportedWholeAndComeBackTheSame(t *testing.T) {
 	ready(t, first, second)
 	talk(t, first, []exchange{
 		{"POST", "/api/definitions", nodetest.Definitions, 204, ""},
-		{"POST", "/api/definitions", nodetest.Definitions, 204, ""}, // again: nothing changes
+		{"POST", "/api/definitions", nodetest.Definitions, 204, ""}, // a second import changes nothing
 		{"GET", "/api/users/u1", "", 200, `"hashing_algorithm":"rabbit_password_hashing_sha256","tags":["management","policymaker"],"limits":{"max-connections":5}`},
 		{"GET", "/api/vhosts/v1", "", 200, `"description":"d","tags":["a"]`},
 		{"GET", "/api/permissions/v1/u1", "", 200, `"configure":"^a","write":".*","read":""`},
@@ -34,7 +34,7 @@ func TestDefinitionsAreImportedWholeAndComeBackTheSame(t *testing.T) {
 			t.Errorf("%s:\n got %s\nwant %s", path, back, text)
 		}
 	}
-	talk(t, first, []exchange{ // what RabbitMQ asks for, or would take as being about itself
+	talk(t, first, []exchange{ // the export must suit an importing RabbitMQ
 		{"GET", "/api/definitions/v1", "", 200, `"value":{"pattern":"^o","definition":{"max-length":10},"apply-to":"queues","priority":0}`},
 		{"GET", "/api/definitions", "", 200, `"global_parameters":[]`},
 	})
@@ -85,7 +85,7 @@ func TestABadFileOfDefinitionsChangesNothingAndEveryFaultIsListed(t *testing.T) 
 	if err := json.Unmarshal([]byte(text), &answer); err != nil || status != 400 {
 		t.Fatalf("%d %s", status, text)
 	}
-	// What cannot be read hides only what may follow from it.
+	// An unreadable entry must not hide the file's unrelated errors.
 	for _, want := range []string{"line 2: users: name must be a string", "spells: unknown section", "vhosts: '': vhost name is empty"} {
 		if !strings.Contains(strings.Join(answer.Faults, "\n"), want) {
 			t.Errorf("no fault %q in %q", want, answer.Faults)

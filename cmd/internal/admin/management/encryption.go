@@ -34,7 +34,8 @@ func (c *Cluster) BeginRewrite(ctx context.Context, by string) api.Encryption {
 	return c.askEncryption(ctx, rewriteMethod)
 }
 
-// askEncryption lists members that do not answer too: their keys must not be taken for unneeded.
+// askEncryption calls m on every member. Members that do not respond are listed as unknown, so that
+// an operator does not discard a key that they still need.
 func (c *Cluster) askEncryption(ctx context.Context, m peer.Method[peer.None, api.NodeEncryption]) (all api.Encryption) {
 	ids := slices.Compact(slices.Sorted(slices.Values(append(c.groups.Members(), c.cfg.NodeID))))
 	running := c.Contacts.running()

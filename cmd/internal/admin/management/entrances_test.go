@@ -13,17 +13,17 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// operation is one request in a form that every entrance can translate.
+// operation is a client request in a form that can be sent through every protocol and API.
 type operation struct {
 	verb      string // queue, exchange, bind, delete, purge, publish or get
-	name      string // of the queue, or of the exchange for the verbs exchange and publish
-	source    string // of a binding
+	name      string // the queue's name, or the exchange's for the verbs exchange and publish
+	source    string // the source exchange of a binding
 	key       string
 	arguments map[string]any // the headers of a publish
 	userID    string
 }
 
-// The verdicts of an entrance.
+// The possible outcomes of an operation.
 const (
 	accepted  = "accepted"
 	forbidden = "forbidden"
@@ -95,7 +95,7 @@ func do091(ch *amqp.Channel, o operation) (err error) {
 		_, _, err = ch.Get(o.name, true)
 	case "publish":
 		if err = ch.Publish(o.name, o.key, false, false, amqp.Publishing{Headers: o.arguments, UserId: o.userID}); err == nil {
-			err = ch.Qos(0, 0, false) // its answer comes after a refusal
+			err = ch.Qos(0, 0, false) // a round trip, so that any refusal has arrived
 		}
 	}
 	return err
@@ -217,7 +217,8 @@ func (c *client10) ask(method, path string, o operation) string {
 	return verdictOfStatus(must(strconv.Atoi(*response.Properties.Subject))(c.t))
 }
 
-// overHTTP with inspect uses the routes route and messages in place of publish and get.
+// overHTTP performs operations through the admin API. If inspect is set, it uses /route and
+// /messages instead of /publish and /get.
 func overHTTP(t *testing.T, n *running, who, vhost string, inspect bool) entrance {
 	return overAPI(t, vhost, inspect, func(method, path, body string) (int, string) { return request(t, n, who, method, path, body) })
 }

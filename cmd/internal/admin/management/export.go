@@ -39,7 +39,7 @@ func (c *Cluster) defineObjects(d *api.Definitions, vhost string) {
 	}
 	for _, x := range gather(c, vhost, c.exchanges, same) {
 		if exchanges[x.Name] = true; x.Name == "" || strings.HasPrefix(x.Name, "amq.") {
-			continue // every vhost has them
+			continue // every vhost has the built-in exchanges
 		}
 		d.Exchanges = append(d.Exchanges, api.DefinedExchange{
 			Name: x.Name, Vhost: vhost, Type: x.Type, Durable: api.Bool(x.Durable), AutoDelete: api.Bool(x.AutoDelete),

@@ -11,30 +11,30 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// LongUnacked changes longUnacked.
+// LongUnacked sets the age from which a delivery counts as long unacknowledged.
 func LongUnacked(is time.Duration) { longUnacked = is }
 
-// RowsAtOnce is rowsAtOnce.
+// RowsAtOnce exports the size of a listing's portions to the tests.
 const RowsAtOnce = rowsAtOnce
 
-// Control is control.
+// Control exports Cluster.control to the tests.
 func (c *Cluster) Control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool) error {
 	return c.control(ctx, vhost, cmd, shows)
 }
 
-// RunsAdminSessions says whether the admin API has a session in a vhost.
+// RunsAdminSessions reports whether the admin API has a session in a vhost.
 func (c *Cluster) RunsAdminSessions(vhost string) bool {
 	return slices.ContainsFunc(c.sessions(newPace(), vhost), func(s core.SessionInfo) bool { return s.Connection == adminSessionName })
 }
 
-// Watched is the same cluster over again, which calls before each look into a group's state.
+// Watched returns a copy of c that calls before between the portions of a listing.
 func (c *Cluster) Watched(before func()) *Cluster {
 	w := c.For(context.Background())
 	w.portionHook = before
 	return w
 }
 
-// QueueRefs are the queues of one vhost, or with "" of all, by name in each.
+// QueueRefs returns the queues of a vhost, or of all vhosts for "", sorted by vhost and name.
 func (c *Cluster) QueueRefs(vhost string) []api.QueueRef {
 	refs, _, _ := c.PickQueues(api.QueuePick{Vhosts: c.vhostsToList(vhost), Match: func(string) bool { return true }, Max: math.MaxInt})
 	return refs

@@ -102,7 +102,8 @@ func checkPolicyAuthor(commands []entry.Command) error {
 	return nil
 }
 
-// checkBridgeOwners refuses an import, before it changes anything, for either of those reasons.
+// checkBridgeOwners refuses an import, before it changes anything, if one of its bridges or
+// federating policies would need the rights of an external user.
 func checkBridgeOwners(ctx context.Context, by string, plan *definitions.Plan) error {
 	for _, w := range plan.Within {
 		for _, p := range w.Parameters {

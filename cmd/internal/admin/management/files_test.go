@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// files are those that RabbitMQ takes, each with something that is there afterwards.
+// files are definitions files that RabbitMQ accepts, each with an API path and the text that it
+// must return after the import.
 var files = map[string]struct{ path, want string }{
 	"defs-3.6.5-trailing-commas.json":   {"/api/queues/%2F/auto--%3Eack-with-delay", `"durable":true`},
 	"defs-3.7.2-mqtt-mapping.json":      {"/api/global-parameters/mqtt_port_to_vhost_mapping", `"1884":"vhost2"`},
@@ -37,7 +38,7 @@ func TestFilesThatRabbitMQTakesAreTakenWhole(t *testing.T) {
 			}
 			user := "guest:guest"
 			if strings.Contains(string(text), `"guest"`) {
-				user = "guest:made-up" // as the file says
+				user = "guest:made-up" // the imported file sets this password
 			}
 			if status, text := request(t, n, user, "GET", file.path, ""); status != 200 || !strings.Contains(text, file.want) {
 				t.Errorf("%s: %d %s", file.path, status, text)
@@ -91,7 +92,7 @@ func TestAUserWithoutAPasswordIsImportedAndCannotLogInWithOne(t *testing.T) {
 	talk(t, n, []exchange{
 		{"POST", "/api/definitions",
 			`{"users":[{"name":"CN=bob","tags":"administrator"},{"name":"guest","tags":"administrator"}]}`, 204, ""},
-		{"GET", "/api/users/CN=bob", "", 200, `"password_hash":""`}, // and guest has its own still
+		{"GET", "/api/users/CN=bob", "", 200, `"password_hash":""`}, // guest's password still works
 	})
 	if status, _ := request(t, n, "CN=bob:", "GET", "/api/whoami", ""); status != 401 {
 		t.Errorf("who has no password logs in with none: %d", status)

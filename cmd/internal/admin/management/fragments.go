@@ -118,7 +118,8 @@ func (q *detailedQueue) add(x *detailedQueue) {
 	}
 }
 
-// fragmentNumbers is numbers for a fragmented vhost, without the filter api.OnlyUnackedLong.
+// fragmentNumbers returns the sort keys and filter results of a fragmented vhost's queues, combined
+// over the fragments. It does not apply the filter api.OnlyUnackedLong.
 func (c *Cluster) fragmentNumbers(p *pace, x numbersRequest) []numberedQueue {
 	read := func(x numbersRequest) []numberedQueue {
 		return summed(c, x.Vhost, func(f *Cluster) (rows []numberedQueue) {

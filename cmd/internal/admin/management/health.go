@@ -69,13 +69,14 @@ func (h *Health) Service() api.Status {
 	return facts.Service()
 }
 
-// Alert returns the problem that the other cluster of a pair is told, or nil.
+// Alert returns the problem to report to the other cluster of a pair, or nil.
 func (h *Health) Alert() *wire.Alert {
 	v, _ := h.assessment.get()
 	return v.Alert()
 }
 
-// Plan returns what this standby can do now. It tries the credentials of a switchover.
+// Plan reports whether this standby can switch over or fail over now. It also checks that the
+// primary accepts the credentials for a switchover.
 func (h *Health) Plan(ctx context.Context) api.LinkPlan {
 	f := h.facts()
 	p := health.Plan(f, nil)
@@ -85,7 +86,7 @@ func (h *Health) Plan(ctx context.Context) api.LinkPlan {
 	return h.o.Link.WithProgress(p)
 }
 
-// ownReport answers another member.
+// ownReport returns this node's health report for another member.
 func (h *Health) ownReport() *health.Report {
 	v, at := h.assessment.get()
 	if at.IsZero() {
@@ -97,7 +98,7 @@ func (h *Health) ownReport() *health.Report {
 	return r
 }
 
-// lastProblems answers a member of a release without reports.
+// lastProblems returns the latest problems, for members of releases that predate health reports.
 func (h *Health) lastProblems() []api.Problem {
 	v, _ := h.assessment.get()
 	return orEmpty(v.Problems)

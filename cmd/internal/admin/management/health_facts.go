@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	wellKnownUser = "guest" // and its password
+	wellKnownUser = "guest" // also that user's default password
 	// acceptedParameter is the global parameter that lists the ids of accepted warnings.
 	acceptedParameter = "accepted-warnings"
 )
@@ -145,8 +145,8 @@ type guestCheck struct {
 	isDefault bool
 }
 
-// hasGuest reports whether the user guest has its default password, unless it is the only user and
-// restricted to the node's host: that is a trial.
+// hasGuest reports whether the user guest has its default password. It returns false if guest is
+// the only user and restricted to the node's host, as in a trial installation.
 func (h *Health) hasGuest() bool {
 	u, there := h.o.Accounts.Registry().User(wellKnownUser)
 	if !there || u.LoopbackOnly && h.o.Accounts.Registry().Count() < 2 {

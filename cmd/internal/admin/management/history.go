@@ -15,8 +15,8 @@ import (
 
 const (
 	historyStep   = 5 * time.Second
-	historyFine   = 720  // samples of a step each: an hour
-	historyCoarse = 1440 // of a minute each: a day
+	historyFine   = 720  // samples kept at historyStep: one hour
+	historyCoarse = 1440 // samples kept at one per minute: one day
 )
 
 // moment is a sample with its time in Unix ms. All nodes take their samples at the same times.
@@ -29,7 +29,7 @@ type moment struct {
 type history struct {
 	mu           sync.Mutex
 	fine, coarse timeline
-	counted      []float64 // the counters at last
+	counted      []float64 // the counters' values at the time in last
 	last         time.Time
 }
 
@@ -92,7 +92,7 @@ func (h *history) minute(last moment) moment {
 
 func rounded(x float64) float64 { return math.Round(x*10) / 10 }
 
-// since lists samples of a step after a time.
+// since returns the samples after from, in Unix ms, at the resolution step.
 func (h *history) since(from int64, step time.Duration) [][]float64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -111,7 +111,7 @@ func (c *Cluster) keepHistory(ctx context.Context) {
 	}
 }
 
-// gauges are the first fields of api.HistoryFields, counters the others.
+// gauges returns the values of the gauges in api.HistoryFields, which precede the counters.
 func (c *Cluster) gauges() []float64 {
 	t := c.leading()
 	p := telemetry.ReadProcess(c.cfg.Data)

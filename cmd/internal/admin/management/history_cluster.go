@@ -21,8 +21,8 @@ const wholeCluster = "cluster"
 type clusterHistory struct {
 	history
 	byVhost map[string]clusterCounters // by vhost id, at the last reading
-	sources map[uint64]counterSource   // by group, likewise
-	sum     clusterCounters            // of all increases; deleting a vhost does not lower it
+	sources map[uint64]counterSource   // the process that supplied each group's last reading
+	sum     clusterCounters            // the sum of all increases; deleting a vhost does not lower it
 	gap     bool                       // the last step has no sample
 }
 

@@ -20,7 +20,7 @@ func historyAt(t *testing.T, n *running) (h api.History) {
 }
 
 func TestTheClusterHistoryOutlivesTheNodeThatHadTheClients(t *testing.T) {
-	t.Parallel() // it mostly waits
+	t.Parallel()
 	configs := nodetest.Together(t, 3)
 	var nodes []*running
 	for _, c := range configs {

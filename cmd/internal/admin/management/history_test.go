@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// kept fills a history for some time with a gauge of seconds, and a counter that counts ten a
-// second.
+// kept fills a history for the given duration. Its gauge counts seconds, and its counter rises by
+// ten per second.
 func kept(h *history, from time.Time, lasts time.Duration) {
 	for at := time.Duration(0); at < lasts; at += historyStep {
 		h.take(from.Add(at+time.Millisecond), []float64{at.Seconds()}, []float64{10 * at.Seconds()})

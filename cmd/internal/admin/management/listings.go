@@ -23,8 +23,8 @@ func (c *Cluster) vhostsToList(vhost string) []string {
 	return []string{vhost}
 }
 
-// QueuesAt makes rows of the queues among refs that are there, each with its ref's place. It reads
-// them as it goes.
+// QueuesAt yields the row of each queue in refs that exists, with its index in refs. It reads the
+// queues lazily, in portions.
 func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {
 	return func(yield func(int, api.Queue) bool) {
 		row, p := c.queueRows(spans), newPace()
@@ -52,7 +52,7 @@ func (c *Cluster) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int,
 	}
 }
 
-// Queue is one queue's row.
+// Queue returns the row of a queue, and whether the queue exists.
 func (c *Cluster) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	for _, row := range c.QueuesAt([]api.QueueRef{{Name: name, Vhost: vhost}}, spans) {
 		return row, true
@@ -60,7 +60,8 @@ func (c *Cluster) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) 
 	return api.Queue{}, false
 }
 
-// queueRows answers what makes rows of queues; the rows of one listing are of the same moment.
+// queueRows returns a function that builds the rows of one listing of queues, all with the same
+// timestamp.
 func (c *Cluster) queueRows(spans api.Ranges) func(group uint64, q *detailedQueue) api.Queue {
 	now := time.Now()
 	effective := c.effectivePolicies()
@@ -169,7 +170,7 @@ func hasReplica(s *replication.Status, node uint64) bool {
 	return slices.Contains(s.Voters, node) || slices.Contains(s.Learners, node)
 }
 
-// leaderName is the node that leads a group, "" for none.
+// leaderName returns the name of a group's leader, or "" if there is none.
 func (c *Cluster) leaderName(group uint64) string {
 	if leader := c.groups.Status(group).Leader; leader != 0 {
 		return api.NodeName(leader)
@@ -200,7 +201,7 @@ var listExchangeRates = groups.NewServedListing[string, ratedExchange]("exchange
 
 type ratedExchange struct {
 	core.ExchangeInfo
-	Passed []trend // of exchangeCounts
+	Passed []trend // one trend for each of exchangeCounts
 }
 
 func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Place, limit int) ([]ratedExchange, error) {
@@ -216,7 +217,7 @@ func (c *Cluster) readExchangeRates(r *groups.Replica, vhost string, at *core.Pl
 	return rows, err
 }
 
-// orNull makes no name JSON's null.
+// orNull returns nil for an empty name, so that JSON has null.
 func orNull(name string) *string {
 	if name == "" {
 		return nil
@@ -301,7 +302,7 @@ func (c *Cluster) Channels(vhost string) []api.Channel {
 	})
 }
 
-// channelName is what listings call a channel.
+// channelName returns a channel's name in listings.
 func channelName(connection string, number uint16) string {
 	return fmt.Sprintf("%s (%d)", connection, number)
 }

@@ -40,7 +40,7 @@ func TestQueuesAreListedByNameInEachVhostHoweverManyAreReadAtOnce(t *testing.T) 
 	if !slices.Equal(got, want) {
 		t.Errorf("listed %q", got)
 	}
-	for range n.Management().QueuesAt(refs, api.Ranges{}) { // a reader may stop
+	for range n.Management().QueuesAt(refs, api.Ranges{}) { // the iterator must allow an early break
 		break
 	}
 	if bindings := n.Management().Bindings("other"); len(bindings) != 1 || bindings[0].Destination != "q" || bindings[0].Vhost != "other" {

@@ -25,8 +25,8 @@ import (
 const (
 	loginLasts        = api.LoginLasts
 	loginIdles        = time.Hour
-	loginsMax         = 1000        // that have not ended, and as many that have; see surplus
-	loginSyncInterval = time.Minute // to the other nodes, so that each knows what is in use
+	loginsMax         = 1000        // applies separately to active and to ended logins; see surplus
+	loginSyncInterval = time.Minute // how often a node sends its logins to the other nodes
 )
 
 // Logins keeps the browser logins of the web UI. They are held in memory, and shared between the
@@ -40,12 +40,12 @@ type Logins struct {
 	log        *slog.Logger
 }
 
-// login is a login of the web page, as nodes tell each other of it. They tell ages: their clocks
-// may differ.
+// login is a browser login as it is sent between nodes. It has ages instead of times, because the
+// nodes' clocks may differ.
 type login struct {
-	Hash   string `json:"hash"`            // of its secret, which the browser alone has
-	User   string `json:"user,omitempty"`  // "" asks what the other knows of it
-	Owner  string `json:"owner,omitempty"` // of a token or LDAP user; members at feature level 3 omit it
+	Hash   string `json:"hash"`            // the hash of the secret, which only the browser has
+	User   string `json:"user,omitempty"`  // "" requests the receiver's record of this login
+	Owner  string `json:"owner,omitempty"` // the principal of a token or LDAP user; feature level 3 omits it
 	Proof  string `json:"proof,omitempty"`
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
@@ -62,27 +62,27 @@ func (l login) with(e *external) login {
 	return l
 }
 
-// logins are those that a node knows, by the hashes of their secrets. An ended one is kept for as
-// long as another node could take it for good.
+// logins is a node's table of browser logins, by the hash of their secrets. An ended login is kept
+// for as long as another node could consider it valid.
 type logins struct {
 	mu     sync.Mutex
 	known  map[string]knownLogin
 	log    *slog.Logger
-	asking chan struct{} // full while the others are asked about one
+	asking chan struct{} // a semaphore, held while the other nodes are asked about an unknown login
 }
 
 type knownLogin struct {
-	user, proof string // the proof is of the password and tags that it was begun with
+	user, proof string // proof is a hash of the user's password and tags at login
 	owner       string // "" for a local user
 	password    []byte // see login.Password
 	begun, used time.Time
 	ended       bool
-	external    *external // of a token or LDAP user
+	external    *external // nil unless the user is a token or LDAP user
 	leaseEnd    time.Time // until then a request is renewing this version of external
 	recheckAt   time.Time // until then the directory is not asked about password, because it has failed
 }
 
-// principal returns the value that tells the login's user from all others.
+// principal returns the unique identifier of the login's user.
 func (l *knownLogin) principal() string {
 	if l.proof == externalProof {
 		return cmp.Or(l.owner, externalProof+":"+l.user) // an older member's report has only the name
@@ -94,7 +94,8 @@ func (l *knownLogin) over(now time.Time) bool {
 	return l.ended || now.Sub(l.begun) >= loginLasts || now.Sub(l.used) >= loginIdles
 }
 
-// exchange takes what another node tells, and answers what is known of the same logins here.
+// exchange merges another node's logins into the table, and returns this node's previous records of
+// the same logins.
 func (l *logins) exchange(now time.Time, told []login) (answer []login) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,7 +114,7 @@ func (l *logins) exchange(now time.Time, told []login) (answer []login) {
 	return answer
 }
 
-// merged returns a login as it is with another node's report of it.
+// merged returns the login combined with another node's record of it.
 func (l *knownLogin) merged(now time.Time, x login) knownLogin {
 	is := knownLogin{
 		user: x.User, owner: cmp.Or(l.owner, x.Owner), proof: x.Proof, ended: x.Ended || l.ended, recheckAt: l.recheckAt,
@@ -195,7 +196,7 @@ func (l *logins) surplus(now time.Time, hashes []string) string {
 	})
 }
 
-// use answers a login that is not over, and takes note that it is used.
+// use looks up a login, and resets its idle time unless it has ended or expired.
 func (l *logins) use(now time.Time, hash string) (x knownLogin, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -203,12 +204,13 @@ func (l *logins) use(now time.Time, hash string) (x knownLogin, known bool) {
 	if known && !x.over(now) {
 		x.used = now
 		l.known[hash] = x
-		known = x.proof != externalProof || x.external != nil // the periodic reports leave that out
+		known = x.proof != externalProof || x.external != nil // the periodic exchange omits the external part
 	}
 	return x, known
 }
 
-// all are told to the other nodes.
+// all drops the logins that have reached their maximum age, and returns the rest for the other
+// nodes.
 func (l *logins) all(now time.Time) (list []login) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -219,7 +221,7 @@ func (l *logins) all(now time.Time) (list []login) {
 	return list
 }
 
-// tellLogins has all nodes know what each knows of some logins.
+// syncLogins sends logins to all running nodes, and merges their responses into the table.
 func (s *Logins) syncLogins(ctx context.Context, of []login) {
 	for _, known := range askAll(ctx, s.contacts, loginsMethod, loginsRequest{Logins: of}) {
 		s.table.exchange(time.Now(), known)
@@ -238,7 +240,7 @@ func hashOf(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// proofOf changes with a user's password and tags.
+// proofOf returns a hash that changes when a user's password or tags change.
 func proofOf(u auth.User) string {
 	return hashOf(strings.Join(append([]string{u.Algorithm, u.PasswordHash}, u.Tags...), "\x00"))
 }
@@ -275,7 +277,8 @@ func (s *Logins) beginLogin(ctx context.Context, caller api.Whoami, grant []byte
 	return secret
 }
 
-// LoggedIn answers whose login a secret is; false where it is over, or there is none.
+// LoggedIn returns the user whose login has the secret, and false if the login is unknown or no
+// longer valid.
 func (s *Logins) LoggedIn(ctx context.Context, secret string, peer net.Addr) (api.Whoami, bool) {
 	x := s.findLogin(ctx, hashOf(secret))
 	if x.over(time.Now()) {
@@ -294,7 +297,7 @@ func (s *Logins) LoggedIn(ctx context.Context, secret string, peer net.Addr) (ap
 	}
 	u, same := s.sameUser(x)
 	if !same {
-		s.accounts.Refresh() // what is known of users is a moment old
+		s.accounts.Refresh() // this node's copy of the users may be stale
 		u, same = s.sameUser(x)
 	}
 	if !same || !u.MayComeFrom(peer) {
@@ -309,15 +312,16 @@ func (s *Logins) LoggedIn(ctx context.Context, secret string, peer net.Addr) (ap
 	return api.Whoami{Name: u.Name, Tags: u.Tags}, true
 }
 
-// sameUser says whether a user has the password and tags that a login was begun with.
+// sameUser returns a login's user, and reports whether the password and tags are unchanged since
+// the login.
 func (s *Logins) sameUser(x knownLogin) (auth.User, bool) {
 	u, there := s.accounts.Registry().User(x.user)
 	return u, there && proofOf(u) == x.proof
 }
 
-// findLogin answers a login, and takes note that it is used. The other nodes are asked about one
-// that began before this one's start, by one call after the other: whoever makes secrets up keeps
-// the nodes busy with one question at most.
+// findLogin returns a login and marks it as used. An unknown login may predate this node's start,
+// so the other nodes are asked. Only one such request runs at a time, so that invented secrets
+// cannot flood the nodes.
 func (s *Logins) findLogin(ctx context.Context, hash string) knownLogin {
 	if x, known := s.table.use(time.Now(), hash); known {
 		return x
@@ -325,7 +329,7 @@ func (s *Logins) findLogin(ctx context.Context, hash string) knownLogin {
 	select {
 	case s.table.asking <- struct{}{}:
 		defer func() { <-s.table.asking }()
-	case <-ctx.Done(): // nobody waits for the answer any more
+	case <-ctx.Done(): // the caller has given up
 		return knownLogin{}
 	}
 	x, known := s.table.use(time.Now(), hash)

@@ -65,7 +65,7 @@ func TestLoginsAreBounded(t *testing.T) {
 
 func TestWhoHasGoneWaitsForNoAnswerAboutALogin(t *testing.T) {
 	c := &Logins{table: logins{asking: make(chan struct{}, 1)}}
-	c.table.asking <- struct{}{} // somebody else asks, and a node is silent
+	c.table.asking <- struct{}{} // simulates another lookup that waits for an unresponsive node
 	ctx, gone := context.WithCancel(t.Context())
 	gone()
 	if _, in := c.LoggedIn(ctx, "made up", nil); in {
@@ -79,7 +79,7 @@ func TestAUserWhoLogsInVeryOftenDisplacesNobodyElse(t *testing.T) {
 		{User: "alice", Proof: externalProof, External: &external{Owner: "ldap:uid=alice"}},
 		{User: "alice", Proof: externalProof, External: &external{Owner: "oauth2:a#1"}},
 		{User: "alice", Proof: externalProof, External: &external{Owner: "oauth2:a#2"}},
-		{User: "alice", Proof: externalProof}, // as a member at feature level 3 reports one
+		{User: "alice", Proof: externalProof}, // a member at feature level 3 sends no owner
 	}
 	for busy, flood := range users {
 		var here, there logins

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// changingDirectory is the directory of withDirectory, which can change all passwords and can fail.
+// changingDirectory is a fake LDAP server that can simulate a password change and an outage.
 type changingDirectory struct {
 	url           string
 	changed, down atomic.Bool

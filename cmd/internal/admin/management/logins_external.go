@@ -149,7 +149,7 @@ func (l *logins) lease(now time.Time, told []login) lease {
 	x := l.known[hash]
 	answer := lease{Login: x.told(now, hash)}
 	switch {
-	case x.external == nil: // it has ended
+	case x.external == nil: // the login has ended
 	case x.external.Version > told[0].External.Version:
 		answer.Login.External = x.external
 	case !now.Before(x.leaseEnd):
@@ -160,8 +160,8 @@ func (l *logins) lease(now time.Time, told []login) lease {
 	return answer
 }
 
-// renew gets a new token and passes the outcome to all nodes. valid says whether the old token
-// still is.
+// renew gets a new token for a login, and sends the outcome to all nodes. valid is whether the old
+// token is still valid.
 func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid bool) {
 	who, grant, err := s.renewer.Renew(ctx, x.external.grant(secret))
 	if err == nil && who.Owner != x.external.Owner {

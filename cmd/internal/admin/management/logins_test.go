@@ -47,7 +47,7 @@ func (p *page) login(t *testing.T, n *running, user, password string) {
 	}
 }
 
-// in says whether a node takes the login.
+// in reports whether a node accepts the page's login cookie.
 func (p *page) in(t *testing.T, n *running) bool {
 	t.Helper()
 	status, text := p.call(t, n, "GET", "/api/whoami", "")
@@ -123,7 +123,9 @@ func TestAGuestWhomEverybodyMayBeIsAProblemAlsoWhenAlone(t *testing.T) {
 		c.Loopback = loopback
 		n := start(t, c)
 		ready(t, n)
-		told := slices.ContainsFunc(n.Management().Health.Status(t.Context()).Problems, func(p api.Problem) bool { return p.ID == api.ProblemGuest })
+		told := slices.ContainsFunc(n.Management().Health.Status(t.Context()).Problems, func(p api.Problem) bool {
+			return p.ID == api.ProblemGuest
+		})
 		if told != want {
 			t.Errorf("--loopback-users %s: told is %v", loopback, told)
 		}

@@ -61,7 +61,7 @@ type Options struct {
 	Config     config.Config
 	Version    string
 	Logger     *slog.Logger
-	Limits     *limits.Tally // of Logger; may be nil
+	Limits     *limits.Tally // the reached limits that Logger has recorded; may be nil
 	Audit      *audit.Log
 	Tasks      *task.Runner
 	Accounts   *Accounts
@@ -111,7 +111,7 @@ type Cluster struct {
 	started  time.Time
 
 	reading     *reading // nil except in the copies that For makes
-	fragment    uint64   // 0 except in the copies that in makes
+	fragment    uint64   // the group of the selected fragment, or 0; see Cluster.in
 	portionHook func()   // set by tests
 	*shared
 }
@@ -160,8 +160,8 @@ func (c *Cluster) Tasks() []task.Task {
 	}
 }
 
-// Name is the node as listings name it.
+// Name returns this node's name in listings.
 func (c *Cluster) Name() string { return api.NodeName(c.cfg.NodeID) }
 
-// Listeners are the node's open ports.
+// Listeners returns the node's open ports.
 func (c *Cluster) Listeners() []api.Listener { return c.o.Node.Listeners() }

@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	getBytesMax   = 32 << 20        // of the messages that one call gets; then it answers those
-	getTime       = 5 * time.Second // after which a call answers what it has
-	fragmentBytes = 512 << 10       // of a body, in one command
+	getBytesMax   = 32 << 20        // a request gets no further messages after this many bytes
+	getTime       = 5 * time.Second // a request gets no further messages after this time
+	fragmentBytes = 512 << 10       // the largest part of a body in one command
 )
 
-// settlements are what becomes of messages that were got.
+// settlements maps the ackmode of a get request to the outcome of its messages.
 var settlements = map[string]entry.Outcome{
 	api.AckRequeue: entry.Released, api.AckRemove: entry.Accepted, api.RejectRequeue: entry.Modified, api.RejectRemove: entry.Rejected,
 }
 
-// GetMessages gets messages from the head of a queue, as an AMQP client does with basic.get: all
-// that are asked for are taken, and then settled.
+// GetMessages gets messages from the head of a queue, like basic.get. It first takes the requested
+// messages, and then settles them together.
 func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q api.GetMessages) ([]api.Message, error) {
 	outcome, known := settlements[q.AckMode]
 	switch {
@@ -88,11 +88,11 @@ func (c *Cluster) getMessages(
 	if last > 0 {
 		t.Settle(adminChannel, outcome, true, 0, last)
 	}
-	_, err = t.do(ctx, &entry.ChannelClose{Ref: adminRef(), Reply: true}) // once it answers, the settlement is applied
+	_, err = t.do(ctx, &entry.ChannelClose{Ref: adminRef(), Reply: true}) // the reply follows the settlement
 	return rows, err
 }
 
-// getSome gets messages one after the other; last is the newest one's tag.
+// getSome gets messages one at a time. last is the delivery tag of the last one.
 func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessages) (rows []api.Message, last uint64, err error) {
 	rows = []api.Message{}
 	until := time.Now().Add(getTime)
@@ -115,7 +115,7 @@ func (t *adminSession) getSome(ctx context.Context, queue string, q api.GetMessa
 	return rows, last, nil
 }
 
-// render reads a message that was got.
+// render reads the message of a get reply, and converts it for the API.
 func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message, error) {
 	record, parts, err := t.Content(e)
 	if err != nil {
@@ -127,8 +127,8 @@ func (t *adminSession) render(e *session.Event, q api.GetMessages) (api.Message,
 	return row, err
 }
 
-// messageRow is a message as a client sees it, with its payload or, if truncate is not nil, so many
-// bytes of it. parts precede the record's own body.
+// messageRow converts a stored message for the API. The body is parts followed by the record's own
+// body. If truncate is not nil, the body is cut to that many bytes.
 func messageRow(record []byte, parts [][]byte, extra *core.Extra, encoding string, truncate *int) (api.Message, error) {
 	var r message.Record
 	if err := message.ParseRecord(record, &r); err != nil {
@@ -179,7 +179,7 @@ func propertiesOf(b []byte) map[string]any {
 	return out
 }
 
-// PublishMessage publishes a message, and says once it is confirmed whether it was routed to a
+// PublishMessage publishes a message, waits for its confirm, and reports whether it was routed to a
 // queue.
 func (c *Cluster) PublishMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (routed bool, err error) {
 	rec, body, err := c.recordOf(ctx, user, exchange, p)
@@ -229,7 +229,8 @@ func (c *Cluster) publishersBlocked(vhost string) error {
 	return nil
 }
 
-// RouteMessage finds the way that a message would go, for a user who may publish it.
+// RouteMessage returns the route that a message would take, without publishing it. The user needs
+// permission to publish it.
 func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string, p api.PublishMessage) (api.Route, error) {
 	rec, _, err := c.recordOf(ctx, user, exchange, p)
 	if err != nil {
@@ -266,7 +267,7 @@ func (c *Cluster) RouteMessage(ctx context.Context, user, vhost, exchange string
 	return out, nil
 }
 
-// recordOf makes a record of a message; its body comes apart.
+// recordOf validates a publish request, and returns its message record and, separately, its body.
 func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.PublishMessage) (rec message.Record, body []byte, err error) {
 	body = []byte(p.Payload)
 	switch p.PayloadEncoding {
@@ -302,7 +303,7 @@ func (c *Cluster) recordOf(ctx context.Context, user, exchange string, p api.Pub
 	return rec, body, nil
 }
 
-// encodeProperties makes a property list.
+// encodeProperties encodes message properties as an AMQP 0-9-1 property list.
 func encodeProperties(p api.MessageProperties) ([]byte, error) {
 	var x message.Properties
 	if err := errors.Join(setTexts(&x, p), setOctet(&x, message.PropDeliveryMode, p.DeliveryMode, &x.DeliveryMode),

@@ -58,7 +58,7 @@ func TestABigMessageIsPublishedOverTheAPIAsItIs(t *testing.T) {
 	c.MaxMessageBytes = 2_000_000
 	n := start(t, c)
 	ready(t, n)
-	big := strings.Repeat("0123456789", 200_000) // several fragments
+	big := strings.Repeat("0123456789", 200_000) // the body spans several commands
 	talk(t, n, []exchange{
 		{"PUT", "/api/queues/%2F/q", `{}`, 201, ""},
 		{"POST", publishTo, `{"routing_key":"q","payload":"` + big + `","payload_encoding":"string","properties":{}}`,
@@ -75,7 +75,7 @@ func TestABigMessageIsPublishedOverTheAPIAsItIs(t *testing.T) {
 }
 
 func TestEveryNodeListsAndClosesTheClientsOfAll(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	var nodes []*running
 	for _, c := range nodetest.Together(t, 3) {
 		nodes = append(nodes, start(t, c))

@@ -11,7 +11,7 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Sources are what /metrics shows.
+// Sources returns the functions that supply the values of /metrics.
 func (c *Cluster) Sources() telemetry.Sources {
 	return telemetry.Sources{
 		Messages:  c.messages,
@@ -34,7 +34,7 @@ func (c *Cluster) reportsOn(s *replication.Status) func(node uint64) bool {
 	}
 }
 
-// messages add up what the vhosts have counted here, as tally does.
+// messages returns this node's message counters, summed over all vhosts. They never decrease.
 func (c *Cluster) messages() telemetry.Messages {
 	c.tally.Lock()
 	defer c.tally.Unlock()
@@ -61,7 +61,7 @@ func (c *Cluster) messages() telemetry.Messages {
 	return out
 }
 
-// sessionCounts add up what the groups' states have counted here.
+// sessionCounts returns the session counters, summed over this node's replicas.
 func (c *Cluster) sessionCounts() telemetry.Sessions {
 	c.tally.Lock()
 	defer c.tally.Unlock()
@@ -71,7 +71,8 @@ func (c *Cluster) sessionCounts() telemetry.Sessions {
 	return c.tally.sessions
 }
 
-// totals are what the groups hold that this node leads, and its own clients.
+// totals counts the objects and messages in the groups that this node leads, and this node's
+// clients.
 func (c *Cluster) totals() telemetry.Totals {
 	t, clients := c.leading(), c.ownClients()
 	t.Publishers = uint64(clients.Publishers)
@@ -79,7 +80,8 @@ func (c *Cluster) totals() telemetry.Totals {
 	return t
 }
 
-// leading are totals without what clients would have to be looked at for.
+// leading returns the totals except this node's publishers and consumers, which take a scan of the
+// clients to count.
 func (c *Cluster) leading() (t telemetry.Totals) {
 	for _, s := range c.groups.Statuses() {
 		if s.Leader != c.cfg.NodeID {
@@ -135,16 +137,16 @@ func (c *Cluster) groupMetrics() []telemetry.Group {
 	return rows
 }
 
-// logStats are the log's own counters.
+// logStats returns the counters of the Raft log on disk.
 func (c *Cluster) logStats() telemetry.Log {
 	s := c.groups.Node().Stats()
 	return telemetry.Log{Bytes: s.Bytes, Writes: s.Writes, Syncs: s.Syncs, Segments: s.Segments, SegmentBytes: s.SegmentBytes}
 }
 
-// Objects are what /metrics/per-object and /metrics/detailed show.
+// Objects returns the source of /metrics/per-object and /metrics/detailed.
 func (c *Cluster) Objects() telemetry.Objects { return objects{c} }
 
-// objects are read as listings are: in portions.
+// objects implements telemetry.Objects. Like a listing, it reads the state in portions.
 type objects struct{ c *Cluster }
 
 func (o objects) Vhosts() []string { return o.c.VhostNames() }
@@ -184,8 +186,8 @@ func (o objects) Connections() []telemetry.Connection {
 	return rows
 }
 
-// led lists something of a vhost if this node leads its first group. It lists nothing if a fragment
-// does not answer, because a sum without it would pass for a fall.
+// led returns list's rows for a vhost if this node leads the vhost's first group. It returns nil if
+// a fragment does not respond, because a partial sum would look like a counter reset.
 func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T) []T {
 	stuck := func(f *Cluster) bool { return f.stuck(vhost) }
 	if home, ok := c.o.Node.VhostHome(vhost); !ok || !c.groups.Leads(home.Group) || slices.ContainsFunc(c.fragments(vhost), stuck) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// scrape asks the port for Prometheus, without a password.
+// scrape gets a path from the metrics port, without credentials.
 func scrape(t *testing.T, n *running, path string) string {
 	t.Helper()
 	a, err := http.Get("http://" + address(n, "http/prometheus") + path)
@@ -23,7 +23,7 @@ func scrape(t *testing.T, n *running, path string) string {
 	return string(text)
 }
 
-// Prometheus takes a metric's lines for one group, and refuses or drops what is told twice.
+// Prometheus requires a metric's lines to be adjacent, and rejects or drops duplicates.
 func TestMetricsOfSingleQueuesAreNamedAsInRabbitMQ(t *testing.T) {
 	settings := settings(t, 1)
 	settings.Metrics = "127.0.0.1:0"
@@ -84,7 +84,7 @@ func TestMetricsOfSingleQueuesAreNamedAsInRabbitMQ(t *testing.T) {
 	}
 }
 
-// count counts what follows a mark at the beginning of lines, by its first word.
+// count counts the lines that start with mark, grouped by the first word after it.
 func count(text, mark string) map[string]int {
 	times := map[string]int{}
 	for line := range strings.Lines(text) {
@@ -96,7 +96,7 @@ func count(text, mark string) map[string]int {
 	return times
 }
 
-// Nobody has asked for the queue before.
+// A queue is sampled in the background, even if no request has asked for it yet.
 func TestTheFirstRequestForAQueueHasSamples(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)

@@ -17,30 +17,30 @@ import (
 
 const (
 	moveLevel     = 2               // the feature level of entry.Move and entry.QueuePause
-	moveAtOnce    = 1000            // messages, in one entry at most
-	moveTime      = 5 * time.Second // after which a call answers what it has done
-	headsBytesMax = 8 << 20         // of records that are read for one entry
+	moveAtOnce    = 1000            // the maximum number of messages that one log entry moves
+	moveTime      = 5 * time.Second // after this time a request returns its partial result
+	headsBytesMax = 8 << 20         // limits the message records that are read for one log entry
 )
 
-// moves is one call that moves messages.
+// moves is the state of one MoveMessages request.
 type moves struct {
 	*Cluster
 	api.Move
 	access       *auth.Access
 	began        time.Time
 	group        uint64
-	until        uint64 // the last message that moves in the group
+	until        uint64 // the highest message number to move in this group
 	vhost, queue string
-	only         map[uint64]bool // of Numbers
+	only         map[uint64]bool // Move.Numbers as a set
 	pace         *pace
-	refusals     map[string]string // why nothing goes to a queue, "" where it does
-	adminSession *adminSession     // nil: nothing moves, it is counted
+	refusals     map[string]string // caches the result of refusal, by destination queue
+	adminSession *adminSession     // nil in a dry run, which only counts
 	out          api.Moved
 }
 
-// MoveMessages moves ready messages to another queue, or dead letters back to where they died. Each
-// is in one of the two whatever happens, and who asks again moves none twice: a message has another
-// number where it has come to.
+// MoveMessages moves ready messages to another queue, or dead letters back to their original
+// queues. Even after a failure, each message is in exactly one of the two queues. A retry moves no
+// message twice, because a moved message gets a new number.
 func (c *Cluster) MoveMessages(ctx context.Context, user, vhost, queue string, x api.Move, dry bool) (api.Moved, error) {
 	v := &moves{Cluster: c, Move: x, vhost: vhost, queue: queue, only: map[uint64]bool{}, pace: newPace(), refusals: map[string]string{},
 		out: api.Moved{Queues: []api.MovedTo{}}}
@@ -106,7 +106,7 @@ func (v *moves) inGroup(ctx context.Context, user string, fragment int, dry bool
 	return v.run(ctx)
 }
 
-// begin checks the queues.
+// begin checks that the source and destination queues allow the move.
 func (v *moves) begin() error {
 	if err := v.readableIn(moveLevel, v.vhost); err != nil {
 		return err
@@ -131,8 +131,8 @@ func (v *moves) begin() error {
 	return nil
 }
 
-// run goes through the queue, again and again as long as something moves: consumers may shift the
-// places of messages meanwhile.
+// run scans the queue repeatedly until a scan moves nothing, because consumers may shift the
+// messages' positions during a scan.
 func (v *moves) run(ctx context.Context) error {
 	earlier := slices.Clone(v.out.Queues) // the counts of the other fragments
 	for again := true; again; {
@@ -165,21 +165,21 @@ func (v *moves) run(ctx context.Context) error {
 	return nil
 }
 
-// wants says whether a message is among those that are asked for.
+// wants reports whether a message matches the request's filters.
 func (v *moves) wants(x *core.MessageInfo) bool {
 	died := x.Extra != nil && x.Extra.Moved
 	return x.Number <= v.until && (len(v.only) == 0 || v.only[x.Number]) &&
 		(v.Reason == "" || died && x.Extra.FirstReason == v.Reason) && (v.From == "" || died && x.Extra.FirstQueue == v.From)
 }
 
-// batch is messages that go to one queue, and died of one thing.
+// batch collects messages with the same destination queue and dead-letter reason.
 type batch struct {
 	to, reason string
 	messages   []byte
 	n, read    int
 }
 
-// some moves what is asked for of a part of the queue, and says how many that were.
+// some moves the messages in list that match the request, and returns their number.
 func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, err error) {
 	var batches []*batch
 	for i := range list {
@@ -221,7 +221,8 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 	return moved, nil
 }
 
-// add names a message, with what its new queue has to know of its record.
+// add appends a message's number to a batch, with the head of its record if the destination needs
+// that.
 func (v *moves) add(b *batch, x *core.MessageInfo) error {
 	var head []byte
 	if x.GoesAsPublished(b.to) {
@@ -237,7 +238,7 @@ func (v *moves) add(b *batch, x *core.MessageInfo) error {
 	return nil
 }
 
-// send has a batch moved, and empties it.
+// send submits the move of a batch, empties the batch, and returns the number of moved messages.
 func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 	if b.n == 0 {
 		return 0, nil
@@ -258,7 +259,8 @@ func (v *moves) send(ctx context.Context, b *batch) (moved int, err error) {
 	return int(e.Messages), nil
 }
 
-// count notes a message that does not move: refusal says why not, "" where it only would.
+// count adds an unmoved message to the result: as left behind if refusal gives a reason, and
+// otherwise as one that a dry run would move.
 func (v *moves) count(to, reason, refusal string) {
 	row := v.row(to, reason)
 	if refusal != "" {
@@ -279,7 +281,7 @@ func (v *moves) row(to, reason string) *api.MovedTo {
 	return &v.out.Queues[at]
 }
 
-// refusal says why nothing goes to a queue, "" where it does.
+// refusal returns why messages cannot be moved to a queue, or "" if they can.
 func (v *moves) refusal(to string) string {
 	text, known := v.refusals[to]
 	if known {
@@ -304,7 +306,7 @@ func (v *moves) refusal(to string) string {
 	return text
 }
 
-// PauseQueue has a queue hand out nothing, or go on.
+// PauseQueue pauses or resumes a queue's deliveries.
 func (c *Cluster) PauseQueue(ctx context.Context, user, vhost, name string, paused bool) error {
 	err := c.run(ctx, user, vhost, func() (entry.Addressed, error) {
 		return &entry.QueuePause{Ref: adminRef(), Name: name, Paused: paused}, c.readableIn(moveLevel, vhost)

@@ -43,7 +43,7 @@ func TestDeadLettersAreCountedAndSentBackWhereTheyDied(t *testing.T) {
 		{"POST", "/api/queues/%2F/a/get", `{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}`, 200, `"payload":"a0"`},
 		{"POST", move, `{"to":"other"}`, 200, `{"messages":4,`},
 		{"GET", "/api/queues/%2F/dead", "", 200, `"messages":0,"messages_ready":`},
-		// What cannot be.
+		// Invalid requests.
 		{"POST", move, `{}`, 400, "give either back=true or to=QUEUE, and not both"},
 		{"POST", move, `{"to":"none"}`, 404, "no queue 'none'"},
 		{"POST", move, `{"to":"dead"}`, 400, "they are already in that queue"},

@@ -183,7 +183,8 @@ func seesOnlyItsOwn(t *testing.T, n *running, u, other namesake) {
 	})
 }
 
-// hasItsOwnCounts fills, at far, the limits of a user with one connection and one channel at n.
+// hasItsOwnCounts checks that a user's limits count only that user. The user has one connection and
+// one channel at n, and uses up the rest at the node far.
 func hasItsOwnCounts(t *testing.T, n, far *running, u namesake) {
 	t.Helper()
 	var second *amqp.Connection

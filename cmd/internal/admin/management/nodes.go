@@ -20,7 +20,7 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Nodes lists the members of the cluster, each with what it says of itself.
+// Nodes lists the members of the cluster, with the statistics of those that respond.
 func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 	answers := askAll(ctx, c.Contacts, nodeMethod, peer.None{})
 	rows := []api.Node{}
@@ -40,7 +40,7 @@ func (c *Cluster) Nodes(ctx context.Context) []api.Node {
 	return rows
 }
 
-// reads are the feature levels that members have told, 0 for who has told none.
+// reads returns the feature level that each member supports, or 0 if it has not reported one.
 func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
 	told := map[uint64]uint64{}
 	for _, m := range members {
@@ -58,14 +58,15 @@ func (c *Cluster) reads(members []api.Member) map[uint64]uint64 {
 
 const ratesMode = "basic"
 
-// plugins are those of RabbitMQ's whose work is done here. Tools look for them before they call.
+// plugins are the RabbitMQ plugins whose features are built in. Tools check this list before they
+// use a feature.
 var plugins = []string{
 	"rabbitmq_consistent_hash_exchange", "rabbitmq_delayed_message_exchange", "rabbitmq_management",
 	"rabbitmq_management_agent", "rabbitmq_prometheus",
 	"rabbitmq_random_exchange",
 }
 
-// ownRow is what this node says of itself.
+// ownRow returns this node's row in the listing of nodes.
 func (c *Cluster) ownRow() api.Node {
 	p := telemetry.ReadProcess(c.cfg.Data)
 	alarms := c.o.Alarms.Metrics()
@@ -113,7 +114,8 @@ func (c *Cluster) ownRow() api.Node {
 	}
 }
 
-// LoginAttempts are those at a node, by its name. Errors: api.NotFound, api.Unavailable.
+// LoginAttempts returns the login counters of the named node. Errors: api.NotFound,
+// api.Unavailable.
 func (c *Cluster) LoginAttempts(ctx context.Context, name string) ([]api.LoginAttempts, error) {
 	for _, m := range c.Cluster().Members {
 		if api.NodeName(m.ID) != name {

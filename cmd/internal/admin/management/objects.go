@@ -16,9 +16,9 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// DeclareQueue declares a queue; created says that it was not there before.
+// DeclareQueue declares a queue, and reports whether it is new.
 func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q api.NewQueue) (created bool, err error) {
-	name = session.CleanName(name) // for the lookup
+	name = session.CleanName(name) // look up the name as the session will store it
 	cmd := &entry.QueueDeclare{
 		Ref:        adminRef(),
 		Name:       name,
@@ -37,7 +37,7 @@ func (c *Cluster) DeclareQueue(ctx context.Context, user, vhost, name string, q 
 
 // DeleteQueue deletes a queue.
 func (c *Cluster) DeleteQueue(ctx context.Context, user, vhost, name string, ifUnused, ifEmpty bool) error {
-	name = session.CleanName(name) // for the lookup
+	name = session.CleanName(name) // look up the name as it is stored
 	cmd := &entry.QueueDelete{Ref: adminRef(), Name: name, IfUnused: ifUnused, IfEmpty: ifEmpty}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
@@ -48,8 +48,8 @@ func (c *Cluster) PurgeQueue(ctx context.Context, user, vhost, name string) erro
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) { return cmd, c.needQueue(vhost, name) })
 }
 
-// needQueue: to the machine the deletion of a queue that is not there is done; to RabbitMQ's API it
-// is 404.
+// needQueue returns api.NotFound if a queue does not exist. The state machine accepts the deletion
+// of a missing queue, but RabbitMQ's HTTP API returns 404.
 func (c *Cluster) needQueue(vhost, name string) error {
 	if c.hasQueue(vhost, name) {
 		return nil
@@ -77,9 +77,9 @@ func (c *Cluster) hasExchange(vhost, name string) bool {
 	return ok || name == "" && c.HasVhost(vhost)
 }
 
-// DeclareExchange declares an exchange; created says that it was not there before.
+// DeclareExchange declares an exchange, and reports whether it is new.
 func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string, x api.NewExchange) (created bool, err error) {
-	name = session.CleanName(name) // for the lookup
+	name = session.CleanName(name) // look up the name as the session will store it
 	cmd := &entry.ExchangeDeclare{
 		Ref:        adminRef(),
 		Name:       name,
@@ -100,7 +100,7 @@ func (c *Cluster) DeclareExchange(ctx context.Context, user, vhost, name string,
 
 // DeleteExchange deletes an exchange.
 func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, ifUnused bool) error {
-	name = session.CleanName(name) // for the lookup
+	name = session.CleanName(name) // look up the name as it is stored
 	cmd := &entry.ExchangeDelete{Ref: adminRef(), Name: name, IfUnused: ifUnused}
 	return c.run(ctx, user, vhost, func() (entry.Addressed, error) {
 		if c.hasExchange(vhost, name) {
@@ -110,8 +110,8 @@ func (c *Cluster) DeleteExchange(ctx context.Context, user, vhost, name string, 
 	})
 }
 
-// Bind binds a queue or exchange to an exchange; a binding that is there already stays. It answers
-// the properties key that listings show it under.
+// Bind binds a queue or exchange to an exchange, unless that binding exists. It returns the
+// properties key that identifies the binding in listings.
 func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b api.NewBinding) (propertiesKey string, err error) {
 	arguments, err := jsontable.Encode(b.Arguments)
 	if err != nil {
@@ -128,7 +128,7 @@ func (c *Cluster) Bind(ctx context.Context, user string, at api.BindingRef, b ap
 
 // Unbind undoes the binding that listings show under a properties key.
 func (c *Cluster) Unbind(ctx context.Context, user string, at api.BindingRef, propertiesKey string) error {
-	at.Source, at.Destination = session.CleanName(at.Source), session.CleanName(at.Destination) // for the lookup
+	at.Source, at.Destination = session.CleanName(at.Source), session.CleanName(at.Destination) // look up the stored names
 	return c.run(ctx, user, at.Vhost, func() (entry.Addressed, error) {
 		b, ok := c.binding(at, propertiesKey)
 		if !ok {

@@ -30,7 +30,7 @@ func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	rows := []api.GlobalParameter{}
 	c.groups.View(groups.System, func(m *core.Machine) {
 		for _, p := range m.Parameters() {
-			if !strings.HasPrefix(p.Name, "\x00") { // the cluster's own, such as identity.KeysParameter
+			if !strings.HasPrefix(p.Name, "\x00") { // hides internal parameters, such as identity.KeysParameter
 				rows = append(rows, api.GlobalParameter{Name: p.Name, Value: json.RawMessage(p.Value)})
 			}
 		}
@@ -38,7 +38,7 @@ func (c *Cluster) GlobalParameters() []api.GlobalParameter {
 	return rows
 }
 
-// SetGlobalParameter sets a parameter to a JSON value, or with none removes it.
+// SetGlobalParameter sets a global parameter to a JSON value, or removes it if value is nil.
 func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value json.RawMessage) error {
 	text, err := parameterText(name, value)
 	if err == nil {
@@ -54,7 +54,7 @@ func (c *Cluster) SetGlobalParameter(ctx context.Context, by, name string, value
 	return c.accounts.setParameter(ctx, audit.Event{Event: event, By: by, Text: name}, entry.Parameter{Name: name, Value: text})
 }
 
-// parameterText is a parameter's value as it is kept. Errors say what is wrong with it.
+// parameterText validates a parameter, and returns its value as the compact JSON that is stored.
 func parameterText(name string, value json.RawMessage) (string, error) {
 	if err := checkName("parameter name", name); err != nil {
 		return "", err
@@ -64,7 +64,7 @@ func parameterText(name string, value json.RawMessage) (string, error) {
 		if err := json.Compact(&text, value); err != nil {
 			return "", err
 		}
-		// An export has the value three levels down.
+		// An export nests the value three levels deep, and must still be readable.
 		if _, err := jsontext.Read(slices.Concat([]byte("[[["), validJSON(text.Bytes()), []byte("]]]"))); err != nil {
 			return "", fmt.Errorf("parameter '%s' could not be imported from an export: %w", name, err)
 		}
@@ -75,7 +75,7 @@ func parameterText(name string, value json.RawMessage) (string, error) {
 	return text.String(), nil
 }
 
-// ProtectVhost says whether a vhost may be deleted.
+// ProtectVhost turns a vhost's protection from deletion on or off.
 func (c *Cluster) ProtectVhost(ctx context.Context, by, name string, protected bool) error {
 	v, ok := c.accounts.Vhost(name)
 	if !ok {

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// peekBytesMax bounds what one call reads of messages.
+// peekBytesMax limits the message data that one PeekMessages request reads.
 const peekBytesMax = 1 << 20
 
 // enter returns a user's permissions for a call that opens no session. Such a call counts toward no
@@ -40,7 +40,8 @@ func (c *Cluster) enter(ctx context.Context, user, vhost string) (*auth.Access, 
 	return access, nil
 }
 
-// reader is enter for a user who may read a queue, which must not be exclusive to a connection.
+// reader returns a user's permissions, or an error if the user may not read the queue or the queue
+// is exclusive.
 func (c *Cluster) reader(ctx context.Context, user, vhost, queue string) (*auth.Access, error) {
 	access, err := c.enter(ctx, user, vhost)
 	if err != nil {
@@ -119,7 +120,7 @@ var peekAt = groups.NewServedQuery[peekRequest, peeked]("peek")
 type peekRequest struct {
 	Vhost, Queue string
 	api.Peek
-	Barred core.ReportSet // that the user may not read
+	Barred core.ReportSet // the broker's reports that the user may not read
 }
 
 type peeked struct {
@@ -153,14 +154,14 @@ func (c *Cluster) peekQueue(r *groups.Replica, x peekRequest) (found peeked, err
 	return found, nil
 }
 
-// peekReady is PeekMessages for a queue with so many ready messages.
+// peekReady reads the listed messages from the log. total is the queue's number of ready messages.
 func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, total int) api.Peeked {
 	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
 	for i, bytes := 0, 0; i < len(list) && bytes < peekBytesMax; i++ {
 		x := &list[i]
 		row, read, err := c.peek(group, x, min(p.Truncate, peekBytesMax-bytes))
 		if err != nil {
-			continue // it is gone
+			continue // the message was consumed meanwhile
 		}
 		bytes += read
 		row.Redelivered = x.Redelivered
@@ -170,7 +171,7 @@ func (c *Cluster) peekReady(group uint64, list []core.MessageInfo, p api.Peek, t
 	return out
 }
 
-// peekStream is PeekMessages for a stream with so many messages, whose numbers are their offsets.
+// peekStream reads messages from a stream that has total messages. Their numbers are their offsets.
 func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
 	defer r.Close()
 	out := api.Peeked{Messages: []api.PeekedMessage{}, Total: total}
@@ -190,7 +191,8 @@ func peekStream(r *streams.Reader, p api.Peek, total int) (api.Peeked, error) {
 	return out, nil
 }
 
-// peek reads as much of a message as is wanted, and says how much that was.
+// peek reads a message with up to truncate bytes of its body, and also returns the bytes read from
+// the log.
 func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api.Message, read int, err error) {
 	record, err := c.groups.Content(group, x.Loc, x.Size)
 	if err != nil {
@@ -209,12 +211,12 @@ func (c *Cluster) peek(group uint64, x *core.MessageInfo, truncate int) (row api
 	return row, len(record) + read, err
 }
 
-// Unacked lists a queue's deliveries that await their settlement, up to so many, the oldest first.
+// Unacked lists up to limit unacknowledged deliveries of a queue, oldest first.
 func (c *Cluster) Unacked(vhost, queue string, limit int) []api.Delivery {
 	return c.held(vhost, core.Held{Queue: queue}, limit)
 }
 
-// SessionDeliveries lists what a session's client has not settled, as Unacked does.
+// SessionDeliveries lists up to limit unacknowledged deliveries of a session, oldest first.
 func (c *Cluster) SessionDeliveries(s api.Session, limit int) []api.Delivery {
 	x, there := c.session(s)
 	if !there {

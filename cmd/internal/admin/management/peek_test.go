@@ -13,7 +13,7 @@ import (
 func TestMessagesAreSeenWithoutBeingTouched(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	big := strings.Repeat("0123456789", 200_000) // several fragments
+	big := strings.Repeat("0123456789", 200_000) // the body spans several commands
 	const messages = "/api/queues/%2F/q/messages"
 	steps := []exchange{{"PUT", "/api/queues/%2F/q", `{"arguments":{"x-max-priority":5}}`, 201, ""}}
 	for _, body := range []string{

@@ -11,31 +11,31 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// longUnacked is how long a delivery has waited for its settlement that waits for long.
-var longUnacked = time.Minute // but for tests
+// longUnacked is the age from which an unacknowledged delivery matches api.OnlyUnackedLong.
+var longUnacked = time.Minute // changed only by tests
 
-// numbered is a queue with what its numbers are compared with.
+// numbered is a queue with the samples from which its rates are computed.
 type numbered struct {
 	core.QueueInfo
 	rates *meter
 	group uint64
 	now   int64
-	base  int64 // the pass that rates go back to
+	base  int64 // the time of the sample that rates are measured from, in Unix ms
 }
 
-// rate is that of what a queue's sample has at a place.
+// rate returns the rate per second of c, which has the index at in the queue's samples.
 func (q *numbered) rate(at int, c count) float64 {
 	return q.rates.rateOf(q.now, q.base, []subject{{"queue", q.Vhost, q.Name, q.group}}, at, c)
 }
 
-// passed is the rate of a counter of queueCounts.
+// passed returns a function that computes the rate of the named counter of queueCounts.
 func passed(name string) func(*numbered) float64 {
 	counts := queueCounts(&core.QueueCounters{})
 	at := slices.IndexFunc(counts[:], func(c count) bool { return c.name == name })
 	return func(q *numbered) float64 { return q.rate(afterTotals+at, queueCounts(&q.Counters)[at]) }
 }
 
-// queueOrders are the numbers of api.QueueOrders.
+// queueOrders has the function that computes a queue's sort key for each of api.QueueOrders.
 var queueOrders = map[string]func(*numbered) float64{
 	"messages":                func(q *numbered) float64 { return float64(q.Ready + q.Unacknowledged + q.Waiting) },
 	"messages_ready":          func(q *numbered) float64 { return float64(q.Ready) },
@@ -51,8 +51,8 @@ var queueOrders = map[string]func(*numbered) float64{
 	"message_stats.ack_details.rate":         passed("ack"),
 }
 
-// queueFilters are those of api.QueueFilters. A stream keeps what is read: it may grow, and have no
-// reader.
+// queueFilters implements api.QueueFilters. Streams never count as unconsumed or growing, because
+// they keep messages that were read.
 var queueFilters = map[string]func(*numbered) bool{
 	api.OnlyUnconsumed:  func(q *numbered) bool { return q.Ready > 0 && q.Consumers == 0 && q.Stream == nil },
 	api.OnlyDeadLetters: func(q *numbered) bool { return q.LetterNext },
@@ -62,14 +62,14 @@ var queueFilters = map[string]func(*numbered) bool{
 	},
 }
 
-// pickedQueue is a queue with what it is sorted by.
+// pickedQueue is a queue with its sort key.
 type pickedQueue struct {
 	api.QueueRef
 	number float64
 }
 
-// PickQueues answers the first queues of those that p keeps, in its order, and counts those that it
-// keeps and all. It reads numbers, and names alone where these will do; rows are another matter.
+// PickQueues returns the first queues that match p, in p's order, with the numbers of matching and
+// of all queues. It reads only names and sort keys; QueuesAt builds the rows.
 func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all int) {
 	first := best[pickedQueue]{limit: p.Max, compare: queueOrder(p)}
 	take := func(vhost string, q numberedQueue) {
@@ -89,7 +89,7 @@ func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all in
 		}
 		c.numbers(pace, vhost, p, func(q numberedQueue) { take(vhost, q) })
 	}
-	seen := map[api.QueueRef]bool{} // a queue may have gone and come back meanwhile
+	seen := map[api.QueueRef]bool{} // a queue that was redeclared during the scan appears twice
 	for _, x := range first.sorted() {
 		if !seen[x.QueueRef] {
 			seen[x.QueueRef] = true
@@ -99,9 +99,9 @@ func (c *Cluster) PickQueues(p api.QueuePick) (refs []api.QueueRef, kept, all in
 	return refs, kept, all
 }
 
-// numbers visits a vhost's queues, the oldest first.
+// numbers visits the sort key and filter result of each queue of a vhost, oldest queue first.
 func (c *Cluster) numbers(pace *pace, vhost string, p api.QueuePick, visit func(numberedQueue)) {
-	var late map[string]bool // queues with deliveries that wait for long
+	var late map[string]bool // queues with deliveries older than longUnacked
 	if slices.Contains(p.Only, api.OnlyUnackedLong) {
 		late = map[string]bool{}
 		c.deliveries(pace, vhost, core.Held{Before: time.Now().Add(-longUnacked).UnixMilli()}, func(x core.DeliveryInfo) {
@@ -131,8 +131,8 @@ type numbersRequest struct {
 
 type numberedQueue struct {
 	Name   string
-	Kept   bool    // by the filters
-	Number float64 // that it is sorted by
+	Kept   bool    // the queue passes the filters
+	Number float64 // the sort key
 }
 
 func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core.Place, limit int) ([]numberedQueue, error) {
@@ -152,7 +152,7 @@ func (c *Cluster) readQueueNumbers(r *groups.Replica, x numbersRequest, at *core
 	return rows, err
 }
 
-// queueOrder is the order that p asks for; equal ones come by vhost and name.
+// queueOrder returns the comparison for p's sort order. Ties are ordered by vhost and name.
 func queueOrder(p api.QueuePick) func(a, b pickedQueue) int {
 	turn := 1
 	if p.Reverse {

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// queuesOf asks for queues and answers their names.
+// queuesOf lists queues with a query string, and returns their names.
 func queuesOf(t *testing.T, n *running, query string) []string {
 	t.Helper()
 	status, text := ask(t, n, "/api/queues?columns=name&"+query)
@@ -26,7 +26,7 @@ func queuesOf(t *testing.T, n *running, query string) []string {
 	return names(rows, func(q api.QueueBasics) string { return q.Name })
 }
 
-// What is picked by numbers alone has the same order as the rows.
+// Sorting queues by their sort keys alone must give the same order as sorting their full rows.
 func TestQueuesAreSortedByTheirNumbersAsByTheirRows(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
@@ -60,7 +60,7 @@ func TestQueuesAreSortedByTheirNumbersAsByTheirRows(t *testing.T) {
 		t.Fatalf("%v %s", err, text)
 	}
 	for _, field := range api.QueueOrders {
-		if strings.HasSuffix(field, ".rate") { // it falls while one looks
+		if strings.HasSuffix(field, ".rate") { // rates decay between the requests
 			queuesOf(t, n, "sort="+field)
 			continue
 		}

@@ -30,7 +30,7 @@ type Placement struct {
 // Placement returns the moves in progress and the plan.
 func (p *Placement) Placement(ctx context.Context) api.Placement { return p.mover.Placement(ctx) }
 
-// Drain returns everything that a node still has. Errors: api.NotFound.
+// Drain returns the progress of a node's drain. Errors: api.NotFound.
 func (p *Placement) Drain(ctx context.Context, id uint64) (api.Drain, error) {
 	d, err := p.mover.Drain(ctx, id)
 	if err != nil {
@@ -103,8 +103,8 @@ func (p *Placement) PromoteMember(ctx context.Context, by string, id uint64) err
 	})
 }
 
-// RemoveMember takes a node out of the cluster, with force also one that alone has messages of a
-// stream.
+// RemoveMember removes a node from the cluster. Without force it refuses to remove a node that may
+// have the only copy of some messages of a stream.
 func (p *Placement) RemoveMember(ctx context.Context, by string, id uint64, force bool) error {
 	if !force && p.mayHaveOnlyCopy(ctx, id) {
 		return api.Conflict{Err: fmt.Errorf("node %d may be the only one that has all messages of a stream: the others are fetching them, so try again later;"+
@@ -122,8 +122,8 @@ func (p *Placement) TransferLeader(ctx context.Context, by string, group, id uin
 	})
 }
 
-// change runs a change of members or placement, and audits it if it succeeds. Errors: api.Unavailable
-// if a retry may succeed, and otherwise api.Conflict.
+// change runs a change of members or placement, and audits it if it succeeds. Errors:
+// api.Unavailable if a retry may succeed, and otherwise api.Conflict.
 func (p *Placement) change(ctx context.Context, by, event, text string, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()

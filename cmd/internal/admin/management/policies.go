@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Policies lists policies, or with operator operator policies.
+// Policies lists the policies, or the operator policies if operator is set.
 func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
 	return gather(c, vhost, func(p *pace, vhost string) []core.PolicyInfo {
 		return slices.DeleteFunc(c.policies(p, vhost), func(x core.PolicyInfo) bool { return x.Operator != operator })
@@ -32,8 +32,8 @@ func (c *Cluster) Policies(vhost string, operator bool) []api.Policy {
 	})
 }
 
-// effectivePolicies answers what tells a queue's policies as one definition. A vhost's policies are
-// read for its first queue that has one.
+// effectivePolicies returns a function that merges a queue's policy and operator policy into one
+// definition. The function reads each vhost's policies once, when it first needs them.
 func (c *Cluster) effectivePolicies() func(*core.QueueInfo) map[string]any {
 	type key struct {
 		vhost, name string
@@ -85,7 +85,7 @@ func (c *Cluster) setPolicy(ctx context.Context, by string, cmd *entry.PolicySet
 	}, author...)
 }
 
-// DeletePolicy removes one; one that is not there is no error.
+// DeletePolicy deletes a policy. It is not an error if the policy does not exist.
 func (c *Cluster) DeletePolicy(ctx context.Context, by string, operator bool, vhost, name string) error {
 	cmd := &entry.PolicyDelete{Vhost: vhost, Name: name, Operator: operator}
 	what := audit.Event{Event: policyEvent("policy_deleted", operator), By: by, Vhost: vhost, Text: name}
@@ -102,7 +102,7 @@ func policyEvent(event string, operator bool) string {
 	return event
 }
 
-// recorded is control with a line in the audit record once the change has come.
+// recorded applies a command with control, and then audits it and publishes its event.
 func (c *Cluster) recorded(
 	ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
 ) error {
@@ -154,9 +154,8 @@ func (c *Cluster) VhostLimits(vhost string) []api.VhostLimits {
 	})
 }
 
-// SetVhostLimit sets one limit of a vhost and leaves the other. Two changes at the same moment,
-// through different nodes, may lose one of them: the caller of that one is told that it did not
-// come.
+// SetVhostLimit sets one limit of a vhost and keeps the other. One of two concurrent changes
+// through different nodes may be lost; its caller then gets an error.
 func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, value int64) error {
 	cmd, there := c.limitsOf(vhost)
 	value = max(value, -1)
@@ -180,7 +179,7 @@ func (c *Cluster) SetVhostLimit(ctx context.Context, by, vhost, limit string, va
 	})
 }
 
-// limitsOf are a vhost's limits as the command that would set them.
+// limitsOf returns a vhost's current limits, as the command that would set them.
 func (c *Cluster) limitsOf(vhost string) (cmd *entry.VhostLimit, ok bool) {
 	if _, ok := c.o.Node.VhostHome(vhost); !ok {
 		return nil, false

@@ -128,8 +128,7 @@ func TestVhostLimitsAreSetOneByOneAndCount(t *testing.T) {
 	send(t, dial(t, n), "q", "x")
 }
 
-// The second node is a learner, which never leads: what it is asked to change has to reach the
-// leader.
+// The second node is a learner and never leads, so it must forward changes to the leader.
 func TestANodeThatDoesNotLeadChangesPoliciesToo(t *testing.T) {
 	first := start(t, settings(t, 1))
 	ready(t, first)

@@ -10,21 +10,22 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// Whoever looks into a group's state keeps the group from applying, and with it everybody who waits
-// for a confirm. So what may be much is read in portions, and every listing reads it here.
+// Reading a group's state blocks the group from applying entries, which delays confirms. So
+// listings read in portions, with the functions of this file. They also pause, or a long listing
+// would occupy a processor for seconds.
 const (
-	rowsAtOnce       = 256                    // are read in one look
-	deliveriesAtOnce = 1024                   // likewise; most are looked at only
-	stretch          = time.Millisecond       // that a listing works without a pause:
-	pause            = 500 * time.Microsecond // it has no hurry, and would keep a processor busy for seconds
+	rowsAtOnce       = 256                    // rows per portion
+	deliveriesAtOnce = 1024                   // deliveries per portion; most are examined but not copied
+	stretch          = time.Millisecond       // how long a listing works between pauses
+	pause            = 500 * time.Microsecond // the length of a listing's pause
 )
 
-// pace has a listing pause now and then.
+// pace tracks how long a listing has worked since its last pause.
 type pace struct{ since time.Time }
 
 func newPace() *pace { return &pace{time.Now()} }
 
-// look is ask for a part of a listing.
+// askPaced queries a vhost's group as part of a listing, after a pause if one is due.
 func askPaced[A, R any](c *Cluster, p *pace, vhost string, q *groups.Query[A, R], args A) R {
 	c.beforePortion(p)
 	return ask(c, vhost, q, args)
@@ -36,7 +37,7 @@ func (c *Cluster) beforePortion(p *pace) {
 	}
 }
 
-// breathe pauses if the listing has worked for a stretch.
+// pauseIfDue sleeps briefly if the listing has worked for longer than stretch.
 func (p *pace) pauseIfDue() {
 	if time.Since(p.since) > stretch {
 		time.Sleep(pause)
@@ -56,23 +57,24 @@ func each[A, T any](c *Cluster, p *pace, vhost string, list groups.Listing[A, T]
 	}
 }
 
-// all lists something of one vhost.
+// all returns all rows of a listing for one vhost.
 func all[T any](c *Cluster, p *pace, vhost string, list groups.Listing[string, T]) []T {
 	return slices.Concat(portions(c, p, vhost, list)...)
 }
 
-// portions is all without joining the portions.
+// portions returns the rows of a listing for one vhost, as one slice per portion.
 func portions[T any](c *Cluster, p *pace, vhost string, list groups.Listing[string, T]) (parts [][]T) {
 	each(c, p, vhost, list, vhost, rowsAtOnce, func(part []T) { parts = append(parts, part) })
 	return parts
 }
 
-// What a vhost has, in the order of listings; nothing for a vhost that is not there.
+// The following methods list a vhost's objects in the API's order. They return nil for an unknown
+// vhost.
 
 func (c *Cluster) queueNames(p *pace, vhost string) []string {
 	names := all(c, p, vhost, listQueueNames)
 	slices.Sort(names)
-	return slices.Compact(names) // a queue may have gone and come back meanwhile
+	return slices.Compact(names) // a queue that was redeclared during the scan appears twice
 }
 
 func (c *Cluster) queues(p *pace, vhost string) []*core.QueueInfo {
@@ -137,12 +139,13 @@ func (c *Cluster) deliveries(p *pace, vhost string, of core.Held, visit func(cor
 	}
 }
 
-// policies are few: they are read at once.
+// policies returns a vhost's policies. They are few, so it reads them in one portion.
 func (c *Cluster) policies(p *pace, vhost string) []core.PolicyInfo {
 	return askPaced(c, p, vhost, policiesOf, vhost)
 }
 
-// gather makes rows of what one vhost has, or with "" all. The groups wait only while items reads.
+// gather reads the items of a vhost, or of all vhosts if vhost is "", and converts them to rows.
+// The conversion does not block any group.
 func gather[T, R any](c *Cluster, vhost string, items func(p *pace, vhost string) []T, row func(item T) R) []R {
 	var lists [][]T
 	n, p := 0, newPace()

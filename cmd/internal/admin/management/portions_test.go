@@ -23,7 +23,7 @@ func objects(from, to int) string {
 		strings.Join(queues, ","), strings.Join(exchanges, ","), strings.Join(bindings, ","))
 }
 
-// names are what rows are called.
+// names returns the name of each row.
 func names[T any](rows []T, name func(T) string) (list []string) {
 	for _, row := range rows {
 		list = append(list, name(row))
@@ -31,8 +31,8 @@ func names[T any](rows []T, name func(T) string) (list []string) {
 	return list
 }
 
-// A group waits while one looks into its state: so more objects take more looks, not longer ones.
-// What comes and goes between two of them neither hides others nor shows them twice.
+// A read blocks its group, so more objects must take more reads, not longer ones. Objects that are
+// created or deleted between two reads must not hide or duplicate others.
 func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
@@ -75,7 +75,7 @@ func TestAListingIsReadInPortionsAndHasEachObjectOnce(t *testing.T) {
 	}
 	eventually(t, "all consume", func() bool { return len(n.Management().Consumers("")) == many })
 
-	comes := 0 // the number of a queue that was there, went, and came back
+	comes := 0 // the number of a queue that is deleted and declared again
 	for what, list := range listings {
 		looks, between = 0, func() {}
 		all := list()

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// PreviewDefinitions says what an import would do. It judges the files as the import does, and
-// changes nothing.
+// PreviewDefinitions validates an import, and returns the changes that it would make without making
+// them.
 func (c *Cluster) PreviewDefinitions(vhost string, skip bool, sources ...definitions.Source) (api.ImportPreview, error) {
 	p := preview{Cluster: c, out: api.ImportPreview{Made: []api.Defined{}, Changed: []api.Defined{}, LeftOut: []string{}}}
 	d, err := definitions.Read(vhost, sources...)
@@ -38,7 +38,7 @@ type preview struct {
 	out api.ImportPreview
 }
 
-// note puts down what would become of a thing.
+// note records an object in the preview as created, changed or unchanged.
 func (p *preview) note(kind, vhost, name string, there, same bool) {
 	x := api.Defined{Kind: kind, Vhost: vhost, Name: name}
 	switch {
@@ -79,8 +79,8 @@ func (p *preview) ofCluster(plan *definitions.Plan) {
 	}
 }
 
-// sameUser says whether a user stays as it is. Of a password in clear nobody can tell: it counts as
-// another.
+// sameUser reports whether an import leaves a user unchanged. A plaintext password always counts as
+// a change.
 func sameUser(old *api.User, u *api.DefinedUser) bool {
 	var tags api.Tags
 	if u.Tags != nil {
@@ -95,7 +95,7 @@ func sameUser(old *api.User, u *api.DefinedUser) bool {
 		slices.Equal(slices.Sorted(slices.Values(tags)), slices.Sorted(slices.Values(old.Tags)))
 }
 
-// sameVhost says whether a vhost stays as it is: what is not said stays.
+// sameVhost reports whether an import leaves a vhost unchanged. Omitted fields keep their values.
 func sameVhost(old *api.Vhost, v api.NewVhost) bool {
 	return (v.Description == nil || *v.Description == old.Description) &&
 		(v.DefaultQueueType == nil || *v.DefaultQueueType == old.DefaultQueueType) &&
@@ -179,7 +179,7 @@ func samePolicy(old *core.PolicyInfo, x *entry.PolicySet) bool {
 		reflect.DeepEqual(jsontable.Decode(old.Definition), jsontable.Decode(x.Definition))
 }
 
-// objectOf names what a command of a plan declares.
+// objectOf returns the kind and name of the object that a command declares.
 func objectOf(cmd entry.Addressed) (kind, name string) {
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
@@ -217,7 +217,7 @@ func bindingText(b *core.BindingInfo) string {
 		text += " by " + b.Key
 	}
 	if len(b.Arguments) > 0 {
-		arguments, _ := json.Marshal(jsontable.Decode(b.Arguments)) // they were read from JSON
+		arguments, _ := json.Marshal(jsontable.Decode(b.Arguments)) // cannot fail: the arguments came from JSON
 		text += " with " + string(arguments)
 	}
 	return text

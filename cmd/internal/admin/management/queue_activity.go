@@ -44,7 +44,7 @@ const (
 	headBytesMin = 4 << 10
 )
 
-// sampledAtOnce is rowsAtOnce for queues with their samples.
+// sampledAtOnce is the number of queues per portion when a listing includes their samples.
 const sampledAtOnce = 16
 
 var queueDetails = groups.NewServedQuery[detailsRequest, []detailedQueue]("queue-details")
@@ -53,7 +53,7 @@ type detailsRequest struct {
 	Vhost     string
 	Names     []string
 	Spans     api.Ranges
-	HeadBytes int // that the listing may still read
+	HeadBytes int // the bytes of first messages that the listing may still read
 }
 
 // detailedQueue is a queue with its samples and its first message's timestamp property. A queue
@@ -61,10 +61,10 @@ type detailsRequest struct {
 type detailedQueue struct {
 	Fragments []api.QueueFragment // set by add
 	core.QueueInfo
-	Depths, Passed []trend // of totalCounts and queueCounts
+	Depths, Passed []trend // the trends of totalCounts and of queueCounts
 	IdleSince      string
 	Head           groups.Found[int64]
-	HeadBytes      int // that were read for Head
+	HeadBytes      int // the bytes that were read to find Head
 }
 
 func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detailedQueue, error) {
@@ -93,7 +93,8 @@ func (c *Cluster) readQueueDetails(r *groups.Replica, x detailsRequest) ([]detai
 	return rows, nil
 }
 
-// readHead finds no timestamp if the group is busy, or the message is consumed meanwhile.
+// readHead sets q.Head to the timestamp of the queue's first message, unless the group is busy or
+// the message is consumed meanwhile.
 func (c *Cluster) readHead(group uint64, q *detailedQueue) {
 	var head []core.MessageInfo
 	c.groups.TryView(group, func(m *core.Machine) { head, _, _ = m.Messages(q.Vhost, q.Name, 0, 1) })

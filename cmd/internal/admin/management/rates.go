@@ -16,37 +16,38 @@ import (
 const (
 	sampleEvery = 5 * time.Second
 	readyPoll   = 100 * time.Millisecond
-	sampleShare = 20      // of the time at most one part in so many goes into samples
-	samplesMax  = 121     // of one thing: ten minutes
-	samplesAll  = 500_000 // that all things share, some 100 bytes each
+	sampleShare = 20      // after a sampling pass, wait at least this many times its duration
+	samplesMax  = 121     // samples per subject: ten minutes
+	samplesAll  = 500_000 // samples of all subjects together, about 100 bytes each
 )
 
-// meter keeps samples of what things have counted, so that rates are there before somebody looks. A
-// sample is kept where something has changed; what has never counted anything has none.
+// meter keeps periodic samples of counters, so that the first request already gets rates. A pass
+// samples all subjects, but stores a sample only if a value has changed. A subject whose values
+// have always been 0 has no samples.
 type meter struct {
 	mu     sync.Mutex
 	passes []int64 // when samples were taken, Unix ms, the oldest first
-	done   int64   // the last pass that is complete
+	done   int64   // the time of the last complete pass
 	series map[subject]*series
 }
 
-// subject is what counts: a vhost, or a queue or exchange of it, in one group.
+// subject identifies a sampled vhost, queue or exchange in one group.
 type subject struct {
 	kind, vhost, name string
 	group             uint64
 }
 
 type series struct {
-	at     []int64  // passes
-	values []uint64 // of the first of them, then of the next
-	seen   int64    // the last pass that found it
+	at     []int64  // the times of the samples, in Unix ms
+	values []uint64 // the values of all samples, concatenated in the order of at
+	seen   int64    // the time of the last pass in which the subject existed
 	cut    bool     // older samples were dropped, so values before at[0] are unknown rather than 0
 }
 
-// width is how many values a sample has.
+// width returns the number of values in one sample.
 func (s *series) width() int { return len(s.values) / len(s.at) }
 
-// by are the values at a time; nil where there were none yet.
+// by returns the values of the last sample at or before a time, or nil if there is none.
 func (s *series) by(at int64) []uint64 {
 	i, there := slices.BinarySearch(s.at, at)
 	if !there {
@@ -58,14 +59,14 @@ func (s *series) by(at int64) []uint64 {
 	return s.values[i*s.width() : (i+1)*s.width()]
 }
 
-// count is a counter, or with gauge a number that goes up and down.
+// count is the current value of a named counter or gauge.
 type count struct {
 	name  string
 	value uint64
 	gauge bool
 }
 
-// begin begins a pass; end ends it, and forgets what it has not found.
+// begin starts a sampling pass. end finishes it, and drops the subjects that the pass did not see.
 func (m *meter) begin(now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,7 +80,7 @@ func (m *meter) end(now int64) {
 	maps.DeleteFunc(m.series, func(_ subject, s *series) bool { return s.seen < now })
 }
 
-// note takes a sample.
+// note stores a sample of a subject, unless its values are unchanged.
 func (m *meter) note(now int64, whose subject, counts []count) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,7 +108,7 @@ func (m *meter) note(now int64, whose subject, counts []count) {
 	}
 }
 
-// sum adds up the values at a time of what counts together.
+// sum adds up the subjects' samples at a time. value is an index into a sample.
 func (m *meter) sum(whose []subject, at int64, value int) (sum uint64) {
 	for _, x := range whose {
 		if s := m.series[x]; s != nil {
@@ -119,7 +120,7 @@ func (m *meter) sum(whose []subject, at int64, value int) (sum uint64) {
 	return sum
 }
 
-// rate is that of a counter since the pass that base answers.
+// rate returns the change of c per second since the pass at base. The caller holds the lock.
 func (m *meter) rate(now, base int64, whose []subject, value int, c count) float64 {
 	then := m.sum(whose, base, value)
 	if base == 0 || !c.gauge && c.value < then {
@@ -128,7 +129,7 @@ func (m *meter) rate(now, base int64, whose []subject, value int, c count) float
 	return (float64(c.value) - float64(then)) * 1000 / float64(now-base)
 }
 
-// rateOf is rate for those who do not hold the lock, as baseAt is base.
+// rateOf locks the meter and calls rate.
 func (m *meter) rateOf(now, base int64, whose []subject, value int, c count) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -141,10 +142,10 @@ func (m *meter) baseAt(now int64) int64 {
 	return m.base(now)
 }
 
-// growthMillis are how long ago a queue had fewer messages that grows, and fewer still.
+// growthMillis are the ages of the two samples with which grows compares a queue's length.
 var growthMillis = [2]int64{15_000, 30_000}
 
-// grows says whether a thing's first number has risen over the last half minute, and still does.
+// grows reports whether a queue's length has risen in both halves of the last 30 seconds.
 func (m *meter) grows(now int64, whose subject, value uint64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -154,7 +155,7 @@ func (m *meter) grows(now int64, whose subject, value uint64) bool {
 	}
 	for _, ago := range growthMillis {
 		then := s.by(now - ago)
-		if then == nil { // it has counted for less than that
+		if then == nil { // no sample is that old, so use the oldest
 			then = s.values
 		}
 		if then[0] >= value {
@@ -165,7 +166,8 @@ func (m *meter) grows(now int64, whose subject, value uint64) bool {
 	return true
 }
 
-// base is the pass that a rate goes back to: the last but those of a moment ago. 0 is none.
+// base returns the time from which rates are measured: the latest pass that is at least sampleEvery
+// old, or 0 if there is none.
 func (m *meter) base(now int64) int64 {
 	for _, at := range slices.Backward(m.passes) {
 		if now-at >= sampleEvery.Milliseconds() {
@@ -179,7 +181,7 @@ func (m *meter) base(now int64) int64 {
 // the last one before each time would count one interval as empty and the next one twice.
 func (m *meter) interpolate(whose []subject, at int64, value int) uint64 {
 	i, exact := slices.BinarySearch(m.passes, at)
-	if exact || i == 0 || i == len(m.passes) { // the ends only if the clock was set back
+	if exact || i == 0 || i == len(m.passes) { // at is outside the passes only if the clock was set back
 		return m.sum(whose, at, value)
 	}
 	from, to := m.passes[i-1], m.passes[i]
@@ -269,7 +271,7 @@ func exchangeCounts(c *core.ExchangeCounters) []count {
 	return []count{{name: "publish_in", value: c.In}, {name: "publish_out", value: c.Out}}
 }
 
-func queueCounts(c *core.QueueCounters) [9]count { // no slice: it is asked for of each of 100,000 queues
+func queueCounts(c *core.QueueCounters) [9]count { // an array avoids an allocation for each queue
 	return [...]count{
 		{name: "publish", value: c.Published}, {name: "deliver", value: c.Delivered}, {name: "deliver_no_ack", value: c.DeliveredNoAck},
 		{name: "get", value: c.Got}, {name: "get_no_ack", value: c.GotNoAck}, {name: "get_empty", value: c.GotEmpty},
@@ -304,7 +306,7 @@ func churnCounts(c *core.Counters) []count {
 	}
 }
 
-// Where in a vhost's and a queue's sample something begins: behind totalCounts, and behind
+// Indexes into a sample: the first value after those of totalCounts, and the first after those of
 // vhostCounts.
 const (
 	afterTotals = 3

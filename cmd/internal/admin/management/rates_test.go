@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// published samples a queue that counts ten a second, every five seconds from 1,000 s to 1,060 s.
+// published records samples of ten publishes per second, every five seconds from 1,000 s to 1,060
+// s.
 func published(m *meter, whose ...subject) {
 	for at := uint64(0); at <= 60; at += 5 {
 		now := int64(1000+at) * 1000
@@ -66,7 +67,7 @@ func TestTheFirstRequestHasRatesAndSamples(t *testing.T) {
 func TestAQueueGrowsThatHasRisenForHalfAMinute(t *testing.T) {
 	q := subject{"queue", "/", "q", 0}
 	for name, c := range map[string]struct {
-		depths []uint64 // each five seconds, up to now
+		depths []uint64 // the queue's length at intervals of five seconds, ending now
 		want   bool
 	}{
 		"steadily":         {[]uint64{1, 2, 3, 4, 5, 6, 7, 8}, true},
@@ -138,8 +139,8 @@ func TestSamplesOfManyQueuesAreFewEach(t *testing.T) {
 	}
 }
 
-// Passes come late, are skipped, and are forgotten early where there are many queues. None of that
-// may show as a dip or a spike in a steady rate.
+// Sampling passes may be late or skipped, and samples are dropped early if there are many queues.
+// None of that may show as a dip or a spike in a steady rate.
 func TestASteadyRateHasSteadySamplesHoweverThePassesFall(t *testing.T) {
 	q := subject{"queue", "/", "q", 0}
 	for seed := range uint64(20) {

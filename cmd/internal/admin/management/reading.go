@@ -20,7 +20,7 @@ type reading struct {
 	mu     sync.Mutex
 	err    error
 	down   map[uint64]error // remote groups that have not answered; they are not asked again
-	vhosts map[string]bool  // that are missing from the results
+	vhosts map[string]bool  // the vhosts that are missing from the results
 }
 
 // For returns the cluster as one request reads it: reads end with ctx, and Err reports their
@@ -32,7 +32,7 @@ func (c *Cluster) For(ctx context.Context) *Cluster {
 	return &scoped
 }
 
-// scoped is For, unless c belongs to a request already.
+// scoped returns c if it already belongs to a request, and otherwise c.For(ctx).
 func (c *Cluster) scoped(ctx context.Context) *Cluster {
 	if c.reading != nil {
 		return c

@@ -64,7 +64,7 @@ func TestGrowthCase12ManagementAnswersAsHTTPDoes(t *testing.T) {
 		}
 	}
 
-	// A user's tags count as they are at each request.
+	// A change of the user's tags applies to the next request on an open connection.
 	adminCall(t, n, "PUT", "/api/users/app", `{"password":"secret","tags":""}`, 201)
 	adminCall(t, n, "PUT", "/api/permissions/%2F/app", `{"configure":".*","write":".*","read":".*"}`, 201)
 	app := dial10(t, n, "app", "secret", "/")

@@ -77,7 +77,7 @@ func Attached(ctx context.Context, peers *peer.Router, node uint64, sessions []S
 	return attachedMethod.Call(ctx, peers, node, attachedRequest{Sessions: sessions})
 }
 
-// attachedHere says of each of the sessions whether it is attached to this node.
+// attachedHere reports for each session whether it is attached to this node.
 func (c *Cluster) attachedHere(sessions []SessionRef) []bool {
 	here := make([]bool, len(sessions))
 	for i, s := range sessions {

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// The words of nodetest, short.
+// Short aliases for the helpers of package nodetest.
 const timeout = nodetest.Timeout
 
 type exchange = nodetest.Exchange
@@ -66,7 +66,7 @@ func start(t *testing.T, c config.Config) *running {
 	return startOn(t, c, alarm.Reading{MemoryTotal: 16 << 30, DiskFree: 500 << 30, DiskTotal: 1 << 40})
 }
 
-// startOn is start on a machine with so much memory and disk.
+// startOn starts a node whose memory and disk gauges return the given reading.
 func startOn(t *testing.T, c config.Config, machine alarm.Reading) *running {
 	t.Helper()
 	n, err := node.Start(context.Background(), node.Options{

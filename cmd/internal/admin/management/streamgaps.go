@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/peer"
 )
 
-// unsupportedUse is a run of a stream's messages that a node has not.
+// streamGap is a range of a stream's offsets that is missing on a node.
 type streamGap struct {
 	Group  uint64 `json:"group"`
 	Stream uint64 `json:"stream"`
@@ -25,7 +25,7 @@ func (c *Cluster) ownStreamGaps() []streamGap {
 	return list
 }
 
-// common is what all of the lists have.
+// common returns the intersection of several nodes' gaps: the ranges that all of them lack.
 func common(all [][]streamGap) (left []streamGap) {
 	for i, list := range all {
 		if i == 0 {
@@ -46,8 +46,8 @@ func common(all [][]streamGap) (left []streamGap) {
 	return left
 }
 
-// alone reports whether a node may be the only one with some messages of a stream: all other
-// replicas that answer lack them, or none answers.
+// mayHaveOnlyCopy reports whether a node may be the only one with some messages of a stream: all
+// other replicas that respond lack them, or none responds.
 func (p *Placement) mayHaveOnlyCopy(ctx context.Context, id uint64) bool {
 	var ids []uint64
 	for _, s := range p.groups.Statuses()[1:] {

@@ -7,19 +7,19 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// tally adds up what the machines count, so that no total falls while this process lives: whoever
-// reads a total takes a fall for a restart, and all that is left for new. The machines' own counts
-// go with a deleted vhost, begin anew with a state that was installed, and are this node's to tell
-// only while it leads. What a vhost has counted since the last look when it is deleted is not told.
+// tally accumulates the increases of the state machines' counters, so that no metric decreases
+// while the process runs; Prometheus would treat a decrease as a restart. The machines' own
+// counters vanish with a deleted vhost and restart after a snapshot, and this node reports some
+// only while it leads. Increases between the last reading and a vhost's deletion are lost.
 type tally struct {
 	sync.Mutex
-	seen     map[source]counted // at the last look
+	seen     map[source]counted // the message counters at the last reading
 	sum      telemetry.Messages
-	groups   map[uint64]core.SessionCounts // at the last look
+	groups   map[uint64]core.SessionCounts // each group's session counters at the last reading
 	sessions telemetry.Sessions
 }
 
-// source is who counts: a vhost, by group and id, for a node's clients.
+// source identifies the counters of one node's clients in one vhost of one group.
 type source struct {
 	group uint64
 	vhost string
@@ -31,8 +31,8 @@ type counted struct {
 	deadLettered core.Buried
 }
 
-// vhost takes the increases of a vhost's counters since the last look. This node reports those of
-// the nodes that reports accepts, and as the leader the dead letters.
+// vhost adds the increases of a vhost's counters since the last reading, for the nodes that reports
+// accepts. It adds dead letters only if this node leads the group.
 func (t *tally) vhost(
 	seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried,
 ) {
@@ -50,7 +50,7 @@ func (t *tally) vhost(
 	}
 }
 
-// group takes what a group has counted of sessions since the last look.
+// group adds the increases of a group's session counters since the last reading.
 func (t *tally) group(id uint64, now core.SessionCounts) {
 	if t.groups == nil {
 		t.groups = map[uint64]core.SessionCounts{}

@@ -6,14 +6,14 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// tallied is one look at a vhost that has counted so many publishes and dead letters.
+// tallied is one reading of a vhost's counters, with the totals that are expected after it.
 type tallied struct {
 	name         string
-	there        bool // the vhost
+	there        bool // the vhost exists
 	leads        bool
 	published    uint64
 	deadLettered uint64
-	total        uint64 // publishes told from then on
+	total        uint64 // the expected total of publishes
 	dead         uint64
 }
 

@@ -17,17 +17,17 @@ import (
 var vhostTotals = groups.NewServedQuery[totalsRequest, []totals]("vhost-totals")
 
 type totalsRequest struct {
-	IDs   map[string]bool // of the vhosts
+	IDs   map[string]bool // the ids of the vhosts to include
 	Spans api.Ranges
 	Each  bool // a row for each vhost, instead of their sum
 }
 
 // totals are the numbers of one vhost, or the sum of several.
 type totals struct {
-	ID                           string // of the one vhost
+	ID                           string // the vhost's id; meaningless in a sum
 	Queues, Exchanges, Consumers int
-	Depths, Passed, Churn        []trend // of totalCounts, vhostCounts and churnCounts
-	Waiting                      string  // see api.Vhost; of the one vhost
+	Depths, Passed, Churn        []trend // the trends of totalCounts, vhostCounts and churnCounts
+	Waiting                      string  // see api.Vhost.Waiting
 }
 
 var errStalled = errors.New("the replica is stalled")
@@ -57,7 +57,7 @@ func (c *Cluster) readVhostTotals(r *groups.Replica, x totalsRequest) (rows []to
 		var ready, unacknowledged uint64
 		var sum core.Counters
 		for _, v := range part {
-			if v.Fragment > 0 { // the first fragment counts them
+			if v.Fragment > 0 { // queues and exchanges are counted only in the first fragment
 				v.Queues = 0
 				v.Exchanges = 0
 			}
@@ -86,7 +86,8 @@ func countersOf(m *core.Machine, vhost string) (sum core.Counters) {
 	return sum
 }
 
-// totalsOf asks each node once. A vhost whose group does not answer is left out: see Unread.
+// totalsOf returns the totals of vhosts, with one request per node. A vhost whose group does not
+// respond is omitted; see Unread.
 func (c *Cluster) totalsOf(vhosts []string, x totalsRequest) []totals {
 	c = c.scoped(context.Background())
 	x.IDs = make(map[string]bool, len(vhosts))

@@ -14,8 +14,8 @@ type trend struct {
 	Samples []api.Sample
 }
 
-// trends returns those of counts, which are the values of the subjects' samples from the given one
-// on.
+// trends returns the trend of each count, summed over the subjects. from is the index of the first
+// count within a sample.
 func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,7 +89,7 @@ func (t trend) details() api.Rate {
 	return rate
 }
 
-// rateOf is the rate of a counter among stats.
+// rateOf returns the rate of the named counter from a result of statsOf.
 func rateOf(stats map[string]any, name string) api.Rate {
 	rate, _ := stats[name+"_details"].(api.Rate)
 	return rate

@@ -18,14 +18,14 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Bounds of what a user has.
+// Limits of a user's name, password and tags.
 const (
 	nameBytesMax     = 255
 	passwordBytesMax = 1024
 	tagsMax          = 32
 )
 
-// checkName refuses names that people could not read or write.
+// checkName refuses a name that is empty, too long, not UTF-8, or has control characters.
 func checkName(what, name string) error {
 	switch {
 	case name == "":
@@ -47,7 +47,7 @@ func checkTopicExchange(name string) error {
 	return checkName("exchange name", name)
 }
 
-// MayUse are the permissions that a user has for a queue.
+// MayUse returns the names of the permissions that a user has for a queue.
 func (a *Accounts) MayUse(ctx context.Context, user, vhost, queue string) []string {
 	may := []string{}
 	access, enters := a.enter(ctx, user, vhost, nil)
@@ -59,10 +59,10 @@ func (a *Accounts) MayUse(ctx context.Context, user, vhost, queue string) []stri
 	return may
 }
 
-// MayEnter says whether a user has permissions in a vhost.
+// MayEnter reports whether a user has permissions in a vhost.
 func (a *Accounts) MayEnter(user, vhost string) bool { return a.registry.MayEnter(user, vhost) }
 
-// Users lists the users, with their hashes: for administrators.
+// Users lists the users with their password hashes, which only administrators may see.
 func (a *Accounts) Users() []api.User {
 	rows := []api.User{}
 	a.o.View(func(m *core.Machine) {
@@ -79,7 +79,7 @@ func (a *Accounts) Users() []api.User {
 	return rows
 }
 
-// Permissions lists what users may do.
+// Permissions lists the permissions of all users.
 func (a *Accounts) Permissions() []api.Permission {
 	rows := []api.Permission{}
 	a.o.View(func(m *core.Machine) {
@@ -126,7 +126,7 @@ func (a *Accounts) has(user string) bool {
 	return slices.ContainsFunc(a.Users(), func(u api.User) bool { return u.Name == user })
 }
 
-// userPut makes the command; the error lists all that is wrong with what is asked.
+// userPut returns the command that creates or updates a user. The error lists every invalid field.
 func userPut(name string, u api.NewUser) (entry.UserPut, error) {
 	cmd := entry.UserPut{Name: name}
 	err := errors.Join(checkName("user name", name), setPassword(&cmd, u), setTags(&cmd, u.Tags))
@@ -190,7 +190,7 @@ func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, val
 	if value >= math.MaxUint32 {
 		return fmt.Errorf("limit %d is too high", value)
 	}
-	a.limiting.Lock() // both limits are one command
+	a.limiting.Lock() // one command sets both limits, so concurrent changes would overwrite each other
 	defer a.limiting.Unlock()
 	limits := a.registry.Limits(user)
 	switch limit {
@@ -208,7 +208,7 @@ func (a *Accounts) SetUserLimit(ctx context.Context, by, user, limit string, val
 		})
 }
 
-// SetPermission says what a user may do in a vhost.
+// SetPermission sets a user's permissions in a vhost.
 func (a *Accounts) SetPermission(ctx context.Context, by string, p api.Permission) error {
 	if err := a.checkPatterns(p.Configure, p.Write, p.Read); err != nil {
 		return err
@@ -227,7 +227,8 @@ func (a *Accounts) SetPermission(ctx context.Context, by string, p api.Permissio
 		})
 }
 
-// checkPatterns judges patterns, and whether all nodes know such.
+// checkPatterns validates permission patterns, and checks that the feature level supports their
+// syntax.
 func (a *Accounts) checkPatterns(patterns ...string) (err error) {
 	level := uint64(0)
 	for _, p := range patterns {
@@ -240,7 +241,8 @@ func (a *Accounts) checkPatterns(patterns ...string) (err error) {
 	return err
 }
 
-// ClearPermission takes a user out of a vhost; its connections there are closed.
+// ClearPermission revokes a user's permissions in a vhost, which closes the user's connections to
+// it.
 func (a *Accounts) ClearPermission(ctx context.Context, by, user, vhost string) error {
 	return a.change(ctx, audit.Event{Event: "permission_cleared", User: user, Vhost: vhost, By: by},
 		func(request uint64) entry.Command {

@@ -98,13 +98,13 @@ func TestUsersOutliveARestart(t *testing.T) {
 func TestAnImportedHashLogsInAndBadOnesAreRefused(t *testing.T) {
 	n := start(t, settings(t, 1))
 	ready(t, n)
-	const vector = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR" // test12
+	const vector = "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR" // the hash of the password test12
 	adminCall(t, n, "PUT", "/api/users/old", `{"password_hash":"`+vector+`","tags":"management"}`, 201)
 	permit(t, n, "old", ".*", ".*", ".*", 201)
 	if _, err := dialAs(n, "old", "test12"); err != nil {
 		t.Error(err)
 	}
-	adminCall(t, n, "PUT", "/api/users/old", `{"tags":"monitoring"}`, 204) // keeps it
+	adminCall(t, n, "PUT", "/api/users/old", `{"tags":"monitoring"}`, 204) // keeps the password
 	if _, err := dialAs(n, "old", "test12"); err != nil {
 		t.Error(err)
 	}
@@ -119,15 +119,15 @@ func TestAnImportedHashLogsInAndBadOnesAreRefused(t *testing.T) {
 	adminCall(t, n, "DELETE", "/api/users/none", "", 404)
 }
 
-// revocations are the ways to take a queue from a consumer.
+// revocations are the ways to revoke a consumer's access to its queue.
 var revocations = map[string]func(*testing.T, *running){
 	"read":  func(t *testing.T, n *running) { permit(t, n, "app", "", "", "^other$", 204) },
 	"vhost": func(t *testing.T, n *running) { adminCall(t, n, "DELETE", "/api/permissions/%2F/app", "", 204) },
 	"user":  func(t *testing.T, n *running) { adminCall(t, n, "DELETE", "/api/users/app", "", 204) },
 }
 
-// A publisher keeps a queue busy while its consumer's right goes: nothing is delivered later than 5
-// s after the answer, and the connection is closed by then.
+// A consumer's permission is revoked while a publisher keeps its queue busy. Within 5 s of the
+// API's response, deliveries must stop and the connection must close.
 func TestARevokedConsumerHearsNothingMore(t *testing.T) {
 	for name, revoke := range revocations {
 		t.Run(name, func(t *testing.T) {
@@ -197,7 +197,7 @@ func TestARevocationReachesTheOtherNodes(t *testing.T) {
 	c.Join = "http://" + address(first, "http")
 	second := start(t, c)
 	ready(t, second)
-	newUser(t, second, "app", ".*", ".*", ".*") // by a node that does not lead
+	newUser(t, second, "app", ".*", ".*", ".*") // through a node that is not the leader
 	eventually(t, "the user is known to node 1", func() bool {
 		status, _ := ask(t, first, "/api/permissions/%2F/app")
 		return status == 200

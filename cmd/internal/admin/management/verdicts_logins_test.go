@@ -105,7 +105,7 @@ func TestEveryLoginMethodGetsItsUsersPermissionsAndNoOthers(t *testing.T) {
 			{operation{verb: "get", name: "mine"}, true},
 			{operation{verb: "get", name: "secretq"}, false},
 		} {
-			// A shovel only gives a reason.
+			// A shovel's status does not distinguish a missing permission from other refusals.
 			if got := do(c.operation); (got == accepted) != c.allowed || got == refused && method != "bridge" {
 				t.Errorf("%s, %v: %s", method, c.operation, got)
 			}

@@ -67,7 +67,7 @@ func tableOperations() (list []operation) {
 // expressible reports whether an entrance has a way to ask for the operation.
 func expressible(entrance string, o operation) bool {
 	switch entrance {
-	case "091": // short strings, and one frame of properties
+	case "091": // AMQP 0-9-1 limits names to 255 bytes and properties to one frame
 		return len(o.name) <= 255 && len(o.key) <= 255 && o.arguments["big"] == nil
 	case "definitions": // an import may restore queues that the broker has named
 		return slices.Contains([]string{"queue", "exchange", "bind"}, o.verb) && utf8.ValidString(o.name) && o.name != "amq.mine"
@@ -130,7 +130,7 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 		user, entrances := u[0], allEntrances(t, n, u[0], func(vhost string) { furnishVhost(t, n, vhost, u[0], u[1]) })
 		reference := entrances["http"]
 		delete(entrances, "http")
-		if u[1] != ".*" { // an import is an administrator's
+		if u[1] != ".*" { // only administrators may import
 			delete(entrances, "definitions")
 		}
 		for _, o := range tableOperations() {

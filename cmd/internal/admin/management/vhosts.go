@@ -21,8 +21,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// homes is where each vhost is, as this node knows it: an immutable map that is replaced as a
-// whole.
+// homes is this node's copy of the registered vhosts and their groups. The map is immutable, and is
+// replaced as a whole.
 type homes struct{ current atomic.Pointer[homesAt] }
 
 type homesAt struct {
@@ -31,7 +31,8 @@ type homesAt struct {
 	fragmented []core.RegisteredVhost
 }
 
-// refresh takes what the system group says; true if that was news. One at a time.
+// refresh copies the vhosts from the system group, and reports whether they have changed. Calls
+// must not overlap.
 func (h *homes) refresh(m *core.Machine) bool {
 	version := m.VhostsVersion()
 	if now := h.current.Load(); now != nil && now.version == version {
@@ -67,7 +68,7 @@ func (a *Accounts) FragmentedVhosts() []core.RegisteredVhost {
 	return nil
 }
 
-// VhostNames are the names of all vhosts, in order.
+// VhostNames returns the sorted names of all vhosts.
 func (c *Cluster) VhostNames() []string {
 	now := c.accounts.homes.current.Load()
 	if now == nil {
@@ -76,7 +77,7 @@ func (c *Cluster) VhostNames() []string {
 	return slices.Sorted(maps.Keys(now.byName))
 }
 
-// HasVhost says whether there is a vhost of that name.
+// HasVhost reports whether a vhost exists.
 func (c *Cluster) HasVhost(name string) bool {
 	_, ok := c.accounts.Vhost(name)
 	return ok
@@ -138,17 +139,17 @@ func (c *Cluster) vhostRow(v core.RegisteredVhost, held totals, serves bool) api
 	}
 }
 
-// descriptionBytesMax bounds what is said of a vhost.
+// descriptionBytesMax limits a vhost's description.
 const descriptionBytesMax = 1024
 
-// PutVhost makes a vhost, or changes what is said of one. It answers once both groups have it;
-// created says that it was not there before.
+// PutVhost creates a vhost or updates its metadata, and reports whether it is new. It returns once
+// the system group and the vhost's data groups have applied the change.
 func (c *Cluster) PutVhost(ctx context.Context, by, name string, v api.NewVhost) (created bool, err error) {
 	return c.putVhost(ctx, by, localCaller(ctx, by), name, v, false)
 }
 
-// putVhost is PutVhost with the user who may do everything in a new vhost; "" for nobody. With
-// grow it adds the groups that the vhost's fragments need.
+// putVhost implements PutVhost. owner, unless it is "", gets all permissions in a new vhost. If
+// grow is set, it adds the groups that the vhost's fragments need.
 func (c *Cluster) putVhost(ctx context.Context, by, owner, name string, v api.NewVhost, grow bool) (created bool, err error) {
 	cmd := entry.VhostPut{ID: uuid.NewString(), Name: name, Groups: uint64(len(c.groups.Data())), Owner: owner}
 	now, exists := c.accounts.Vhost(name)
@@ -213,8 +214,8 @@ func (c *Cluster) placeVhost(ctx context.Context, cmd *entry.VhostPut, v api.New
 	return cmd, err
 }
 
-// reportVhost reports a vhost as it is now, and the permissions that the owner of a new one has
-// got.
+// reportVhost publishes the events for a created or changed vhost, and for the permissions of a new
+// vhost's owner.
 func (c *Cluster) reportVhost(by, owner, name string, created bool) {
 	events := c.accounts.o.Events
 	if v, ok := c.accounts.Vhost(name); ok {
@@ -225,13 +226,14 @@ func (c *Cluster) reportVhost(by, owner, name string, created bool) {
 	}
 }
 
-// stillRegistered says whether a vhost is what it was when it was read.
+// stillRegistered reports whether the vhost v still exists unchanged.
 func (c *Cluster) stillRegistered(v core.RegisteredVhost) bool {
 	now, ok := c.accounts.Vhost(v.Name)
 	return ok && vhosts.Held(now) == vhosts.Held(v)
 }
 
-// describe fills in what is said of a vhost; what v leaves out stays as it is now.
+// describe validates the metadata in v and copies it to cmd. Omitted fields keep their values from
+// now.
 func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) error {
 	cmd.Description = now.Description
 	cmd.Tags = strings.Join(now.Tags, ",")
@@ -244,7 +246,7 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 	}
 	switch cmd.QueueType {
 	case "", "classic", "quorum", "stream":
-	case "undefined": // as RabbitMQ's own exports may have it
+	case "undefined": // occurs in RabbitMQ's exports
 		cmd.QueueType = ""
 	default:
 		return fmt.Errorf("default queue type '%s' is not supported: use classic, quorum or stream", cmd.QueueType)
@@ -265,8 +267,8 @@ func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) err
 	return err
 }
 
-// DeleteVhost deletes a vhost with all that is in it. It answers once nobody can use it; what it
-// held goes in pieces after that.
+// DeleteVhost deletes a vhost and its contents. It returns once the vhost is unusable; the contents
+// are removed gradually afterwards.
 func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	v, ok := c.accounts.Vhost(name)
 	if !ok {

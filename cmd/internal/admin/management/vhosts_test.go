@@ -119,7 +119,7 @@ func TestVhostsSpreadOverTheGroups(t *testing.T) {
 }
 
 func TestEveryNodeKnowsOfAVhostAndAnyNodeDeletesIt(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	both := []config.Config{settings(t, 1), settings(t, 2)}
 	var nodes []*running
 	for _, c := range both {

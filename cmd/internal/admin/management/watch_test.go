@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// problemsAt are what a node says is wrong: id and node.
+// problemsAt returns the id and node of each problem that n reports.
 func problemsAt(t *testing.T, n *running) []string {
 	t.Helper()
 	status, text := ask(t, n, "/api/problems")
@@ -46,7 +46,7 @@ func TestTheUserGuestIsAProblemOnceThereAreOthers(t *testing.T) {
 
 func TestANodeThatIsShortOfEverythingSaysSo(t *testing.T) {
 	c := settings(t, 1)
-	files, _ := certstest.New(t).Issue("server") // it does not last for a month
+	files, _ := certstest.New(t).Issue("server") // the certificate expires within a month
 	c.AMQPS, c.TLSCert, c.TLSKey, c.DiskFreeMin = "127.0.0.1:0", files.Cert, files.Key, config.Default().DiskFreeMin
 	n := startOn(t, c, alarm.Reading{MemoryUsed: 15 << 30, MemoryTotal: 16 << 30, DiskFree: 1 << 20, DiskTotal: 1 << 40})
 	ready(t, n)
@@ -58,7 +58,7 @@ func TestANodeThatIsShortOfEverythingSaysSo(t *testing.T) {
 }
 
 func TestEveryNodeSaysWhichOneIsSilentAndWhenThereIsNoMajority(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	var nodes []*running
 	for _, c := range nodetest.Together(t, 3) {
 		nodes = append(nodes, start(t, c))
@@ -75,7 +75,7 @@ func TestEveryNodeSaysWhichOneIsSilentAndWhenThereIsNoMajority(t *testing.T) {
 }
 
 func TestTheHistoryHasWhatWasPublished(t *testing.T) {
-	t.Parallel() // it waits for the most part
+	t.Parallel()
 	n := start(t, settings(t, 1))
 	ready(t, n)
 	client := dial(t, n)

@@ -22,11 +22,11 @@ import (
 )
 
 const (
-	clientTimeout = time.Minute // for one client's conversation
-	listedAtOnce  = 1024        // sessions
+	clientTimeout = time.Minute // limits each check that acts as a client
+	listedAtOnce  = 1024        // sessions per portion of a listing
 )
 
-// eachVhost calls visit for each vhost of the copy, while its group waits.
+// eachVhost calls visit for each vhost of the copy. The vhost's group applies no entries meanwhile.
 func (r *rehearsal) eachVhost(visit func(*core.Machine, core.VhostInfo)) {
 	set := r.node.Groups()
 	for _, id := range set.Data() {
@@ -55,7 +55,7 @@ func (r *rehearsal) count() {
 }
 
 // resume resumes the replicated session that expires last. Its user's password is not known, so it
-// is attached behind the login.
+// attaches directly to the broker, without a login.
 func (r *rehearsal) resume(ctx context.Context) (string, error) {
 	var best core.SessionInfo
 	r.eachVhost(func(m *core.Machine, v core.VhostInfo) {
@@ -172,7 +172,7 @@ func roundTrip(ctx context.Context, address string, c amqp.Config, fragmented bo
 		return err
 	}
 	name := ""
-	if fragmented { // it has no exclusive queues; the declare reaches every fragment
+	if fragmented { // a fragmented vhost has no exclusive queues, so use a named one
 		name = "drill-" + rand.Text()
 	}
 	q, err := ch.QueueDeclare(name, false, !fragmented, !fragmented, false, amqp.Table{"x-queue-type": "classic"})

@@ -42,7 +42,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, o node.Options) error
 	if json.NewDecoder(in).Decode(&r.plan) != nil || r.plan.Dir == "" {
 		return errors.New("standard input has no plan: only a node starts this process")
 	}
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // Linux then ends the copy before the standby
+	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // the OOM killer then picks the copy, not the standby
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
 		defer panics.Recover(o.Logger, panics.Task, nil)
@@ -120,7 +120,7 @@ func (r *rehearsal) start(ctx context.Context) (_ string, err error) {
 	return "the promoted copy accepts clients", nil
 }
 
-// snapshots are a backup without a log.
+// snapshots presents a drill's snapshots to node.Restore as a backup without log entries.
 type snapshots struct{ plan drill.Plan }
 
 func (s snapshots) Seed() wire.Seed { return s.plan.Seed }
