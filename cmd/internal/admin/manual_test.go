@@ -94,11 +94,11 @@ var purposes = map[string]string{
 	"/api/health/checks/metadata-store/initialized":                       "200 while this node is ready, like `/health/ready`",
 	"/api/health/checks/metadata-store/initialized/with-data":             "200 while this node is ready, like `/health/ready`",
 	"/api/health/checks/node-is-mirror-sync-critical":                     "200 while the other nodes are a quorum without this one",
-	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "200 while this node is ready and the Raft groups of every vhost have a leader",
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts": "200 while this node is ready, and all Raft groups of every vhost have a leader and respond",
 
-	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "200 while this node is ready and the Raft groups of every vhost have a leader; the pattern is ignored",
-	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "200 while this node is ready and the vhost's Raft groups have a leader",
-	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "200 while this node is ready and the vhost's Raft groups have a leader; the pattern is ignored",
+	"/api/health/checks/quorum-queues-without-elected-leaders/all-vhosts/pattern/{pattern}":    "200 while this node is ready, and all Raft groups of every vhost have a leader and respond; the pattern is ignored",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}":                   "200 while this node is ready, and all Raft groups of the vhost have a leader and respond",
+	"/api/health/checks/quorum-queues-without-elected-leaders/vhost/{vhost}/pattern/{pattern}": "200 while this node is ready, and all Raft groups of the vhost have a leader and respond; the pattern is ignored",
 }
 
 // callers maps a route's refusal of an unprivileged user to the tag that the route requires.

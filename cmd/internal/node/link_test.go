@@ -269,7 +269,7 @@ func TestAFormerSourceIsFencedOnceItCanBeReached(t *testing.T) {
 		}
 		stop(t, source)
 		stop(t, standby)
-		standby = start(t, to) // the state must survive a restart without the other cluster
+		standby = start(t, to) // the fence's confirmation must survive a restart
 		ready(t, standby)
 		eventually(t, "the promoted cluster has tried to tell its source", func() bool {
 			return standby.site.Link().Sources[0].Error != ""

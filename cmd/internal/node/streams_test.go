@@ -205,7 +205,7 @@ func TestStreamCase10ANewMembersReadersGetWhatItsSnapshotDidNotBring(t *testing.
 		fillStream(t, client, "s", 1000, 1010)
 		readStream(t, dial(t, second), "s", "first", 0, 1010)
 
-		stop(t, second) // the node then loses its data
+		stop(t, second) // the node then loses its stream files
 		if err := os.RemoveAll(filepath.Join(c.Data, datadir.StreamsDir)); err != nil {
 			t.Fatal(err)
 		}
