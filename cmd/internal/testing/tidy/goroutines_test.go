@@ -42,7 +42,7 @@ var unguarded = map[string]string{
 }
 
 // harmless are calls that run none of our logic.
-var harmless = []string{"Close", "SetDeadline", "Wait", "Now", "close", "cancel", "stop"}
+var harmless = []string{"Close", "CloseDeadline", "SetDeadline", "Wait", "Now", "close", "cancel", "stop"}
 
 func TestEveryGoroutineAndTimerIsGuardedAgainstPanics(t *testing.T) {
 	byDir := map[string][]*ast.File{}
