@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -50,7 +51,7 @@ func TestEveryNameOfAReleaseIsStillRecorded(t *testing.T) {
 			t.Errorf("the archive of %s has no records of names: see interop/README.md, Upgrades", r.Version)
 		}
 		for path, text := range records {
-			now, err := os.ReadFile("../../" + path)
+			now, err := os.ReadFile("../../cmd/internal/testing/tidy/testdata/" + filepath.Base(path))
 			must(t, err)
 			recorded := map[string]bool{}
 			for line := range strings.Lines(string(now)) {

@@ -26,12 +26,17 @@ type reconciler struct {
 	log    *slog.Logger
 	formed func() bool
 	seen   map[string]bool // the commands that were missing at the previous check
+	seenAt time.Time
 }
 
 // step proposes the commands that were also missing at the previous check, since a request may be
 // working on newer ones. Only the system group's leader does so. The data groups are read first, so
 // that the system group's state is not older.
-func (r *reconciler) step(context.Context) error {
+func (r *reconciler) step(ctx context.Context) error {
+	if len(r.seen) > 0 { // the previous check may have been a moment ago
+		task.Sleep(ctx, time.Until(r.seenAt.Add(reconcileInterval)))
+	}
+	r.seenAt = time.Now()
 	before := r.seen
 	r.seen = nil
 	if !r.formed() || r.groups.IsStandby() || r.groups.Fenced() || !r.groups.Leads(groups.System) || !r.groups.Registered(groups.System) {

@@ -9,10 +9,14 @@ import (
 	"testing"
 )
 
+// outsideTheNode run in a command's own process, or handle the signals and memory of a whole
+// process.
+var outsideTheNode = []string{"cmd/internal/site/backup", "cmd/internal/host/process"}
+
 // isGuarded reports whether a directory's code runs in a serving node.
 func isGuarded(dir string) bool {
 	if area := areaOf(dir); area != "" {
-		return area != "tools" && area != "testing"
+		return area != "tools" && area != "testing" && !slices.Contains(outsideTheNode, dir)
 	}
 	return slices.Contains([]string{
 		"amqp", "amqp/endpoint", "amqp/listener", "amqp/v091", "amqp/v10", "session", "session/auth", "session/gate", "link", "link/source",
@@ -42,7 +46,7 @@ var unguarded = map[string]string{
 }
 
 // harmless are calls that run none of our logic.
-var harmless = []string{"Close", "CloseDeadline", "SetDeadline", "Wait", "Now", "close", "cancel", "stop"}
+var harmless = []string{"Close", "CloseDeadline", "SetDeadline", "Kill", "Wait", "Now", "close", "cancel", "stop"}
 
 func TestEveryGoroutineAndTimerIsGuardedAgainstPanics(t *testing.T) {
 	byDir := map[string][]*ast.File{}

@@ -80,8 +80,8 @@ var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"core/doc.go", "the dispatch of commands", "machine", "a file name, in the index of files"},
 	{"link/source/doc.go", "Package source", "source", "a released package name"},
 	{"link/source", "the source is the standby itself", "source", "released standbys compare this text"},
-	{"cmd/internal/tools/losttail", "publishes that only the former source ", "source", "stored in a vhost's description, which identifies it"},
-	{"cmd/internal/tools/losttail", "all publishes of the lost tail of ", "lost tail", "stored in a vhost's description, which identifies it"},
+	{"cmd/internal/tools/losttail", "publishes that only the former source ", "source", "stored in a description that identifies a vhost"},
+	{"cmd/internal/tools/losttail", "all publishes of the lost tail of ", "lost tail", "stored in a description that identifies a vhost"},
 }
 
 // names matches text that keeps its spelling: code spans of one word, subcommands, URLs, link
