@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 
 	"github.com/understudy-mq/understudy/internal/platform"
-	"github.com/understudy-mq/understudy/link/wire"
 )
 
 // Caller sends JSON requests to link ports, for routes that other packages add.
@@ -23,12 +22,7 @@ func NewCallerOn(host platform.Host, tokenFile string, secure *tls.Config) *Call
 
 // Call posts request to a path, and decodes a successful response. Errors name the remedy.
 func (x *Caller) Call(ctx context.Context, address, path string, request, response any) error {
-	answer, err := x.c.post(ctx, address, path, request, nil)
-	if err != nil {
-		return err
-	}
-	defer answer.Body.Close()
-	return wire.ReadJSON(answer.Body, response)
+	return x.c.call(ctx, address, path, request, response)
 }
 
 // Close closes the idle connections.

@@ -2,12 +2,14 @@ package link
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"strings"
@@ -114,9 +116,7 @@ func (c *client) do(ctx context.Context, method, address, path string, body io.R
 	if err != nil {
 		return nil, fmt.Errorf("link request: %w", err)
 	}
-	for k, v := range header {
-		r.Header[k] = v
-	}
+	maps.Copy(r.Header, header)
 	r.Header.Set("Content-Type", "application/json")
 	token, err := c.bearer()
 	if err != nil {
@@ -156,13 +156,7 @@ func remedy(err error) string {
 }
 
 // bare unwraps an HTTP client's error to remove the URL. The caller names the address itself.
-func bare(err error) error {
-	type wrapper interface{ Unwrap() error }
-	if w, ok := err.(wrapper); ok && w.Unwrap() != nil {
-		return w.Unwrap()
-	}
-	return err
-}
+func bare(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
 // call sends a request and decodes the answer into v.
 func (c *client) call(ctx context.Context, address, path string, body, v any) error {
@@ -191,9 +185,4 @@ func decoded(r *http.Response) (io.Reader, error) {
 }
 
 // caused returns the cause of the context's cancellation if there is one, and otherwise err.
-func caused(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
-	}
-	return err
-}
+func caused(ctx context.Context, err error) error { return cmp.Or(context.Cause(ctx), err) }

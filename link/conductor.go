@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -517,8 +518,6 @@ func (c *Conductor) Fences() map[string]Delivery {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m := make(map[string]Delivery, len(c.fenced))
-	for a, d := range c.fenced {
-		m[a] = d
-	}
+	maps.Copy(m, c.fenced)
 	return m
 }

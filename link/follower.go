@@ -298,8 +298,7 @@ func (f *follower) take(ctx context.Context, a *answer, p *pipeline, asked time.
 
 // classed wraps a permanent error in halt.
 func (f *follower) classed(err error) error {
-	var r *refusal
-	if errors.As(err, &r) && r.reason == source.ReasonSelf {
+	if r, ok := errors.AsType[*refusal](err); ok && r.reason == source.ReasonSelf {
 		return halt{errors.New("the primary is this standby itself: point --link-source at the other cluster")}
 	}
 	return err

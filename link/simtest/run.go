@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -104,12 +105,7 @@ func (w *World) cancelled() error {
 	}
 	w.Met["cancelled switches"]++
 	err = w.await("the source is open again", func() bool {
-		for _, g := range w.source {
-			if g.fence != "" {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(w.source, func(g *sourceGroup) bool { return g.fence != "" })
 	})
 	return errors.Join(err, w.follows())
 }

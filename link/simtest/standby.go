@@ -3,6 +3,7 @@ package simtest
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -177,12 +178,7 @@ func (m member) Propose(group uint64, cmd entry.Command) error {
 
 // Waits implements link.Cluster.
 func (m member) Waits() bool {
-	for _, g := range m.Groups() {
-		if m.Standing(g).Role == link.Primary {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(m.Groups(), func(g uint64) bool { return m.Standing(g).Role == link.Primary })
 }
 
 func (m member) Serves() error { return nil }

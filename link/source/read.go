@@ -43,11 +43,7 @@ func (b *buffer) to(w io.Writer) *bufio.Writer {
 // read returns the entries after a position, as soon as there are any.
 func (s *Server) read(w http.ResponseWriter, r *http.Request) {
 	var q wire.ReadRequest
-	if !s.decode(w, r, &q) {
-		return
-	}
-	if reason := s.admits(q.Reader, q.Standby); reason != "" {
-		s.refuse(w, r, http.StatusConflict, reason)
+	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	log := s.o.CurrentLogs()[q.After.Group]
@@ -203,11 +199,7 @@ func writeEntries(
 // beat records a standby's position in every group, and returns this node's applied indexes.
 func (s *Server) beat(w http.ResponseWriter, r *http.Request) {
 	var q wire.Beat
-	if !s.decode(w, r, &q) {
-		return
-	}
-	if reason := s.admits(q.Reader, q.Standby); reason != "" {
-		s.refuse(w, r, http.StatusConflict, reason)
+	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	id, now := s.o.Identity(), s.now().UnixMilli()

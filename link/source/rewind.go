@@ -10,11 +10,7 @@ import (
 // log retention for it from the promotion on.
 func (s *Server) rewind(w http.ResponseWriter, r *http.Request) {
 	var q wire.RewindRequest
-	if !s.decode(w, r, &q) {
-		return
-	}
-	if reason := s.admits(q.Reader, q.Standby); reason != "" {
-		s.refuse(w, r, http.StatusConflict, reason)
+	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	if s.o.Cuts == nil {

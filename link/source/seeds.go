@@ -192,11 +192,7 @@ func (s *Seeds) open(id, group string) (vfs.File, error) {
 // time, and otherwise with 202 Accepted.
 func (s *Server) seed(w http.ResponseWriter, r *http.Request) {
 	var q wire.SeedRequest
-	if !s.decode(w, r, &q) {
-		return
-	}
-	if reason := s.admits(q.Reader, q.Standby); reason != "" {
-		s.refuse(w, r, http.StatusConflict, reason)
+	if !s.decode(w, r, &q) || !s.checkReader(w, r, q.Reader, q.Standby) {
 		return
 	}
 	if s.o.Seeds == nil {

@@ -227,6 +227,15 @@ func (s *Server) decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return true
 }
 
+// checkReader reports whether a reader may be served. If not, it responds with 409 Conflict.
+func (s *Server) checkReader(w http.ResponseWriter, r *http.Request, reader, standby string) bool {
+	reason := s.admits(reader, standby)
+	if reason != "" {
+		s.refuse(w, r, http.StatusConflict, reason)
+	}
+	return reason == ""
+}
+
 // admits returns the reason to refuse a reader, or "" if it may be served.
 func (s *Server) admits(reader, standby string) string {
 	id := s.o.Identity()
