@@ -174,8 +174,7 @@ func (w *walk) publish(s *step) {
 		p.Headers = w.headers()
 	}
 	if w.chance(15) {
-		v := byte(w.IntN(8))
-		p.Priority = &v
+		p.Priority = new(byte(w.IntN(8)))
 	}
 	if w.chance(10) {
 		p.ContentType = "text/plain"

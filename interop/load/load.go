@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,18 +89,11 @@ func Start(ctx context.Context, o Options) (*Load, error) {
 }
 
 func (o Options) withDefaults() Options {
-	set := func(v *int, otherwise int) {
-		if *v == 0 {
-			*v = otherwise
-		}
-	}
-	set(&o.Window, 200)
-	set(&o.Prefetch, 100)
-	set(&o.Bytes, 512)
-	set(&o.BacklogMax, behindMax)
-	if o.Heartbeat == 0 {
-		o.Heartbeat = time.Second
-	}
+	o.Window = cmp.Or(o.Window, 200)
+	o.Prefetch = cmp.Or(o.Prefetch, 100)
+	o.Bytes = cmp.Or(o.Bytes, 512)
+	o.BacklogMax = cmp.Or(o.BacklogMax, behindMax)
+	o.Heartbeat = cmp.Or(o.Heartbeat, time.Second)
 	if o.Dial == nil {
 		o.Dial = new(net.Dialer).DialContext
 	}

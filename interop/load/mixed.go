@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"maps"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -52,9 +53,7 @@ func Mixture(suffix string) ([]Queue, *checker.Rules) {
 	dead := name("dead")
 	letters := func(more amqp.Table) amqp.Table {
 		t := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
-		for k, v := range more {
-			t[k] = v
-		}
+		maps.Copy(t, more)
 		return t
 	}
 	slow := Manner{Slow: 100 * time.Millisecond}

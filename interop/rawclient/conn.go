@@ -2,6 +2,7 @@ package rawclient
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -67,10 +68,7 @@ func Dial(amqpURL string) (*Conn, error) {
 
 func (c *Conn) shakeHands(u *url.URL) error {
 	pass, _ := u.User.Password()
-	vhost := strings.TrimPrefix(u.Path, "/")
-	if vhost == "" {
-		vhost = "/"
-	}
+	vhost := cmp.Or(strings.TrimPrefix(u.Path, "/"), "/")
 	if _, err := c.w.WriteString("AMQP\x00\x00\x09\x01"); err != nil {
 		return err
 	}

@@ -74,8 +74,7 @@ func (p *Properties) parse(c *cursor) {
 		p.DeliveryMode = c.u8()
 	}
 	if has(11) {
-		v := c.u8()
-		p.Priority = &v
+		p.Priority = new(c.u8())
 	}
 	text(10, &p.CorrelationID)
 	text(9, &p.ReplyTo)
@@ -83,8 +82,7 @@ func (p *Properties) parse(c *cursor) {
 	text(8, &p.Expiration)
 	text(7, &p.MessageID)
 	if has(6) {
-		v := c.u64()
-		p.Timestamp = &v
+		p.Timestamp = new(c.u64())
 	}
 	text(5, &p.Type)
 	text(4, &p.UserID)

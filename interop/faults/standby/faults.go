@@ -70,24 +70,14 @@ func (r *round) one(c *harness.Cluster) *harness.Node { return c.Node(1 + r.rng.
 func (r *round) killOne(c *harness.Cluster) error {
 	n := r.one(c)
 	n.Kill9()
-	r.last()
-	if err := n.Start(); err != nil {
-		return err
-	}
-	return c.WaitReady(harness.Patience)
+	return r.restartLater(c, n)
 }
 
 // fell kills all nodes of a cluster at once, and restarts them. Unlike in a power cut, their
 // unsynced writes survive in the kernel.
 func (r *round) fell(c *harness.Cluster) error {
 	c.KillAll()
-	r.last()
-	for _, n := range c.Members() {
-		if err := n.Start(); err != nil {
-			return err
-		}
-	}
-	return c.WaitReady(harness.Patience)
+	return r.restartLater(c, c.Members()...)
 }
 
 // dark cuts the power of nodes at the same moment.
@@ -95,6 +85,11 @@ func (r *round) dark(c *harness.Cluster, nodes []*harness.Node) error {
 	if err := r.cutPower(nodes); err != nil {
 		return err
 	}
+	return r.restartLater(c, nodes...)
+}
+
+// restartLater waits for the fault's duration, starts the nodes, and waits until c is ready.
+func (r *round) restartLater(c *harness.Cluster, nodes ...*harness.Node) error {
 	r.last()
 	for _, n := range nodes {
 		if err := n.Start(); err != nil {

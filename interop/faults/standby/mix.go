@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -28,9 +29,7 @@ const (
 func furnish(ch *amqp.Channel) error {
 	dead := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}
 	expires := amqp.Table{"x-message-ttl": ageLimit.Milliseconds()}
-	for k, v := range dead {
-		expires[k] = v
-	}
+	maps.Copy(expires, dead)
 	for queue, arguments := range map[string]amqp.Table{
 		"work": nil, "aged": expires, "picky": dead, "dead": nil, "late": nil, "tx-a": nil, "tx-b": nil, "calls": nil,
 	} {

@@ -206,12 +206,7 @@ func (r *round) bringBack() error {
 // pin starts additional publishers that connect only to the primary if source is set, and otherwise
 // only to the standby.
 func (r *round) pin(source bool) {
-	var places []place
-	for _, p := range r.places {
-		if p.source == source {
-			places = append(places, p)
-		}
-	}
+	places := slices.DeleteFunc(slices.Clone(r.places), func(p place) bool { return p.source != source })
 	for i := range vhosts {
 		c := client{places: places, vhost: vhostName(i), session: fmt.Sprintf("pinned-%v-%d", source, i), at: i}
 		p := &publisher{client: c, h: r.h, number: i, rate: r.rate / 10, write: writeWork}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
@@ -137,9 +138,7 @@ func (p *Provider) Key() Key { return *p.key.Load() }
 // Sign returns a token with the provider's issuer and signature, without asking the provider.
 func (p *Provider) Sign(claims Claims) string {
 	all := Claims{"iss": p.Issuer}
-	for name, value := range claims {
-		all[name] = value
-	}
+	maps.Copy(all, claims)
 	return p.Key().Sign(all)
 }
 
