@@ -62,11 +62,9 @@ func printStatus(c *client, cluster *api.Cluster, s *api.Status) {
 }
 
 func groupTable(c *client, groups []api.Group) error {
-	rows := make([][]any, len(groups))
-	for i, g := range groups {
-		rows[i] = []any{g.Group, g.Role, g.Leader, g.Term, g.Applied, g.Fingerprint, g.Error}
-	}
-	return table(c.out, []string{"GROUP", "ROLE", "LEADER", "TERM", "APPLIED", "FINGERPRINT", "ERROR"}, rows)
+	return tableOf(c.out, []string{"GROUP", "ROLE", "LEADER", "TERM", "APPLIED", "FINGERPRINT", "ERROR"}, groups, func(g api.Group) []any {
+		return []any{g.Group, g.Role, g.Leader, g.Term, g.Applied, g.Fingerprint, g.Error}
+	})
 }
 
 func memberTable(c *client, members []api.Member) error {

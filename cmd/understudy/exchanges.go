@@ -24,8 +24,7 @@ func exchangePath(vhost, name string) string {
 func addExchange() *cobra.Command {
 	const example = `'{"alternate-exchange":"unrouted"}'`
 	var arguments string
-	durable := api.Bool(true)
-	x := api.NewExchange{Durable: &durable}
+	x := api.NewExchange{Durable: new(api.Bool(true))}
 	cmd := vhostVerb("add NAME", "Declare a durable exchange; succeeds if an identical one exists", cobra.ExactArgs(1),
 		func(c *client, vhost string, args []string) error {
 			if err := parseObject("--arguments", arguments, example, &x.Arguments); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/understudy-mq/understudy/cmd/internal/config"
 	"github.com/understudy-mq/understudy/cmd/internal/host/process"
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 	"github.com/understudy-mq/understudy/cmd/internal/text/units"
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
@@ -50,13 +51,7 @@ func parseObject[V any](name, text, example string, object *map[string]V) error 
 }
 
 // compact returns a value that came from JSON as JSON on one line.
-func compact(v any) string {
-	var text strings.Builder
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // strings and decoded values always encode
-	return strings.TrimSpace(text.String())
-}
+func compact(v any) string { return string(jsontext.Marshal(v)) }
 
 // objectCell returns a table cell for a JSON object.
 func objectCell[V any](object map[string]V) string {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -57,10 +58,8 @@ func (c *client) confirmPromotion(in io.Reader) error {
 // primaryRuns reports whether an unfenced primary has just answered, if only to refuse this
 // standby.
 func primaryRuns(p *api.LinkPlan, l *api.Link) bool {
-	for _, s := range l.Sources {
-		if s.Fenced {
-			return false
-		}
+	if slices.ContainsFunc(l.Sources, func(s api.LinkSource) bool { return s.Fenced }) {
+		return false
 	}
 	return p.Refused || p.Silent != nil && *p.Silent < liveSeconds
 }

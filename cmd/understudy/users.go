@@ -138,8 +138,7 @@ func addUser(c *client, args []string) error {
 	if err != nil {
 		return err
 	}
-	tags := api.Tags(args[2:])
-	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: &tags})
+	return c.Put(userPath(args[0]), api.NewUser{Password: password, Tags: new(api.Tags(args[2:]))})
 }
 
 func deleteUser(c *client, args []string) error { return c.Delete(userPath(args[0])) }
@@ -162,6 +161,5 @@ func setTags(c *client, args []string) error {
 	if _, err := c.Get(userPath(args[0])); err != nil {
 		return err
 	}
-	tags := api.Tags(args[1:])
-	return c.Put(userPath(args[0]), api.NewUser{Tags: &tags})
+	return c.Put(userPath(args[0]), api.NewUser{Tags: new(api.Tags(args[1:]))})
 }

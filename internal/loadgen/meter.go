@@ -5,6 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 // Meter collects the counts and latencies of producers and consumers, and can pause the producers.
@@ -79,9 +81,4 @@ func (m *Meter) Samples() (confirms, deliveries []time.Duration) {
 }
 
 // Wait waits for d or the end of ctx.
-func Wait(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
+func Wait(ctx context.Context, d time.Duration) { task.Sleep(ctx, d) }

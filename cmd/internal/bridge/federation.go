@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -426,9 +427,7 @@ func (b *binder) passed(x Binding) (Binding, bool) {
 		return x, false
 	}
 	arguments := amqp.Table{}
-	for key, v := range x.Arguments {
-		arguments[key] = v
-	}
+	maps.Copy(arguments, x.Arguments)
 	by := amqp.Table{"cluster-name": b.cluster, "vhost": b.vhost, "exchange": b.vhost + ":" + b.here, "hops": int16(hops)}
 	arguments[headerBound] = append([]any{by}, before...)
 	return Binding{Key: x.Key, Arguments: arguments}, true

@@ -132,10 +132,7 @@ func (f *Follower) note(queue, text string) {
 }
 
 // Missing reports whether err means that the other broker has no such queue.
-func Missing(err error) bool {
-	refused := (*amqp.Error)(nil)
-	return errors.As(err, &refused) && refused.Code == amqp.NotFound
-}
+func Missing(err error) bool { return refusedWith(err, amqp.NotFound) }
 
 // Left returns the numbers of a queue's ready messages and consumers at the source broker. Both are
 // 0 if the queue does not exist.

@@ -1,8 +1,6 @@
 package bridge
 
 import (
-	"errors"
-
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
@@ -28,8 +26,7 @@ func (f *Follower) Close() {
 
 // Refused reports whether a broker has denied access to a vhost or a queue.
 func Refused(err error) bool {
-	refusal := (*amqp.Error)(nil)
-	return errors.As(err, &refusal) && (refusal.Code == amqp.AccessRefused || refusal.Code == amqp.NotAllowed)
+	return refusedWith(err, amqp.AccessRefused) || refusedWith(err, amqp.NotAllowed)
 }
 
 // FollowTitle is the name of the connections that a Follower opens.

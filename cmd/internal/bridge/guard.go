@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 )
@@ -55,12 +56,10 @@ func (g *Guard) open() bool { return len(g.names)+len(g.networks) == 0 }
 
 func (g *Guard) knows(host string) bool {
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
-	for _, name := range g.names {
-		if domain, wild := strings.CutPrefix(name, "*"); name == host || wild && strings.HasSuffix(host, domain) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(g.names, func(name string) bool {
+		domain, wild := strings.CutPrefix(name, "*")
+		return name == host || wild && strings.HasSuffix(host, domain)
+	})
 }
 
 // translated is the NAT64 prefix, whose IPv6 addresses embed IPv4 addresses (RFC 6052).

@@ -200,8 +200,7 @@ func (x *definition) optional(name string) *string {
 	if !x.has(name) {
 		return nil
 	}
-	s := x.text(name)
-	return &s
+	return new(x.text(name))
 }
 
 func (x *definition) prefetch(names ...string) int {

@@ -2,6 +2,7 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -88,12 +89,8 @@ func Open(dir string, o Options) (*Log, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
-	if o.FileBytesMax == 0 {
-		o.FileBytesMax = 8 << 20
-	}
-	if o.Files == 0 {
-		o.Files = 4
-	}
+	o.FileBytesMax = cmp.Or(o.FileBytesMax, 8<<20)
+	o.Files = cmp.Or(o.Files, 4)
 	if o.Now == nil {
 		o.Now = time.Now
 	}

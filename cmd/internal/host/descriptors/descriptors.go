@@ -1,5 +1,7 @@
 package descriptors
 
+import "cmp"
+
 const (
 	storeMax = 1000 // Pebble's default for open files
 	storeMin = 74   // Pebble uses at least this many, whatever its setting
@@ -18,9 +20,7 @@ type Shares struct {
 
 // Of divides a limit on open files. 0 means that the limit is unknown, and is treated as unlimited.
 func Of(limit int) Shares {
-	if limit == 0 {
-		limit = 1 << 30
-	}
+	limit = cmp.Or(limit, 1<<30)
 	s := Shares{
 		Store: max(storeMin, min(storeMax, limit/8)),
 		Admin: max(1, min(adminMax, limit/16)),

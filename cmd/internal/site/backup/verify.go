@@ -20,8 +20,7 @@ type Fault struct {
 // storage cannot be read.
 func Verify(ctx context.Context, b *Backup, progress func(done, total int64)) (faults []Fault, err error) {
 	note := func(err error) error {
-		var d damaged
-		if errors.As(err, &d) {
+		if d, ok := errors.AsType[damaged](err); ok {
 			faults = append(faults, Fault{b.ID, d.Name, d.What})
 			return nil
 		}

@@ -13,6 +13,8 @@ import (
 	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/understudy-mq/understudy/internal/task"
 )
 
 const (
@@ -81,12 +83,7 @@ func (s *settings) sayf(format string, args ...any) {
 
 // periodically calls report at every progressInterval, until ctx ends.
 func periodically(ctx context.Context, report func()) {
-	for {
-		select {
-		case <-time.After(progressInterval):
-			report()
-		case <-ctx.Done():
-			return
-		}
+	for task.Sleep(ctx, progressInterval) {
+		report()
 	}
 }

@@ -8,19 +8,15 @@ import (
 	"slices"
 	"strings"
 	"text/tabwriter"
+
+	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
 // object is a JSON object.
 type object = map[string]any
 
 // jsonText returns compact JSON with sorted keys, as RabbitMQ prints it.
-func jsonText(v any) string {
-	var text strings.Builder
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	_ = e.Encode(v) // every value here is decoded JSON, or built from strings and numbers
-	return strings.TrimSuffix(text.String(), "\n")
-}
+func jsonText(v any) string { return string(jsontext.Marshal(v)) }
 
 func (c *call) println(line string) {
 	_, err := fmt.Fprintln(c.Stdout, line)

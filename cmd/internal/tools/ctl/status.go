@@ -140,7 +140,7 @@ func status(c *call) error {
 	system := cmp.Or(when(runtime.GOOS == "darwin" && c.remote() == "", "macOS"), "Linux")
 	c.report(strings.Join([]string{
 		section("Runtime", "OS PID: "+n.OSPid, "OS: "+system, fmt.Sprint("Uptime (seconds): ", n.Uptime/1000),
-			fmt.Sprint("Is under maintenance?: ", n.BeingDrained), "Product name: Understudy", "Product version: "+productVersion(n),
+			fmt.Sprint("Is under maintenance?: ", n.BeingDrained), "Product name: Understudy", "Product version: "+n.Version(),
 			"RabbitMQ version: "+n.RabbitMQVersion, "Node name: "+n.Name, "Readiness: "+cmp.Or(n.NotReady, "ready")),
 		section("Plugins", "Enabled plugins:\n", join(api.BuiltInPlugins, "\n", func(name string) string { return " * " + name })),
 		section("Data directory", "Node data directory: "+n.DBDir),
@@ -154,7 +154,7 @@ func status(c *call) error {
 		section("Listeners", listenerLines(listeners)...),
 	}, "\n\n"), object{
 		"pid": process, "os": system, "uptime": n.Uptime / 1000, "is_under_maintenance": n.BeingDrained,
-		"product_name": "Understudy", "product_version": productVersion(n), "rabbitmq_version": n.RabbitMQVersion,
+		"product_name": "Understudy", "product_version": n.Version(), "rabbitmq_version": n.RabbitMQVersion,
 		"active_plugins": api.BuiltInPlugins, "data_directory": n.DBDir, "alarms": convert(alarmsOf(n), alarmValue),
 		"memory": object{"total": object{"rss": n.MemUsed}}, "vm_memory_high_watermark_limit": n.MemLimit,
 		"processes": object{"used": n.ProcUsed, "limit": n.ProcTotal}, "run_queue": n.RunQueue,
@@ -168,15 +168,6 @@ func status(c *call) error {
 		"totals": object{"virtual_host_count": len(vhosts), "connection_count": len(clients), "queue_count": totals.Queues},
 	})
 	return nil
-}
-
-func productVersion(n api.Node) string {
-	for _, a := range n.Applications {
-		if a.Name == api.Product {
-			return a.Version
-		}
-	}
-	return ""
 }
 
 func clusterStatus(c *call) error {
@@ -196,7 +187,7 @@ func clusterStatus(c *call) error {
 		versions[n.Name] = object{
 			"rabbitmq_name":    "Understudy",
 			"rabbitmq_version": n.RabbitMQVersion,
-			"product_version":  productVersion(n),
+			"product_version":  n.Version(),
 		}
 		cores[n.Name], maintenance[n.Name] = n.Processors, when(!n.BeingDrained, "not ")+"under maintenance"
 		listeners[n.Name], ports = s.listeners(n.Name), append(ports, s.listeners(n.Name)...)
@@ -209,7 +200,7 @@ func clusterStatus(c *call) error {
 		section("Disk Nodes", convert(s.nodes, name)...),
 		section("Running Nodes", convert(running, name)...),
 		section("Versions", each("%s: RabbitMQ %s", func(n api.Node) any {
-			return n.RabbitMQVersion + " on Understudy " + productVersion(n)
+			return n.RabbitMQVersion + " on Understudy " + n.Version()
 		})...),
 		section("CPU Cores", each("Node: %s, available CPU cores: %d", func(n api.Node) any { return n.Processors })...),
 		section("Maintenance status", each("Node: %s, status: %s", func(n api.Node) any { return maintenance[n.Name] })...),

@@ -221,7 +221,7 @@ func (d *Directory) Run(ctx context.Context) {
 	context.AfterFunc(ctx, d.stop)
 	var notifier sync.WaitGroup
 	defer notifier.Wait()
-	changed := make(chan struct{}, 1)
+	changed := task.NewSignal()
 	notifier.Go(func() { // in its own goroutine, so that a slow refresh delays no revocation
 		task.Restart(ctx, d.host.Logger, panics.Task, func(ctx context.Context) { d.notify(ctx, changed) })
 	})
@@ -242,7 +242,7 @@ func (d *Directory) Run(ctx context.Context) {
 }
 
 // notify passes each change of rules or rights on to the sessions, and then to the channel.
-func (d *Directory) notify(ctx context.Context, changed chan<- struct{}) {
+func (d *Directory) notify(ctx context.Context, changed task.Signal) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -250,10 +250,7 @@ func (d *Directory) notify(ctx context.Context, changed chan<- struct{}) {
 		case <-d.wake:
 		}
 		d.host.Changed()
-		select {
-		case changed <- struct{}{}:
-		default:
-		}
+		changed.Wake()
 	}
 }
 
