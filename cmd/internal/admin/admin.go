@@ -47,7 +47,8 @@ type Cluster interface {
 	Certificates() []api.Expiring
 	// Nodes lists the members. The row of an unreachable member has no statistics.
 	Nodes(ctx context.Context) []api.Node
-	// History returns the nodes' samples since from, in Unix ms; 0 means the last hour.
+	// History returns the nodes' periodic samples of their statistics since from, in Unix ms; 0 means
+	// the last hour.
 	History(ctx context.Context, from int64) api.History
 	// Audit returns lines from all nodes' audit logs, newest first.
 	Audit(ctx context.Context, ask api.AuditAsk) []api.AuditLine
@@ -94,7 +95,8 @@ type Options struct {
 	Bridges     Bridges
 	Sessions    Sessions
 	Login       Login
-	// Bearer is Login for a token in an Authorization header.
+	// Bearer authenticates a caller by the token in an Authorization header. Its errors are treated
+	// like those of Login.
 	Bearer  func(token string, peer net.Addr) (api.Whoami, error)
 	Explain Explainer
 	Logins  Logins
@@ -103,8 +105,8 @@ type Options struct {
 	// admitted from peer.
 	Nobody func(peer net.Addr) (api.Whoami, bool)
 
-	// Reader, if not nil, returns a per-request Reader. It replaces State and the other fields whose
-	// interfaces it embeds.
+	// Reader, if not nil, returns the object through which one request reads the vhosts. It replaces
+	// State and the other fields whose interfaces it embeds.
 	Reader  func(context.Context) Reader
 	Metrics http.Handler // serves /metrics and the paths below it
 	Version string

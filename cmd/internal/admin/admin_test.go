@@ -380,7 +380,7 @@ func TestWhatABrowserSendsFromAnotherPageChangesNothing(t *testing.T) {
 }
 
 func TestABodyIsTakenWhateverItsTypeIsCalled(t *testing.T) {
-	// curl sends the third by default
+	// A JSON body is accepted with any content type, because curl sends that of a form by default.
 	for _, kind := range []string{"", "application/json", "application/x-www-form-urlencoded", "text/plain"} {
 		f := &fake{}
 		w := f.call("POST", "/api/cluster/members", `{"id":2,"address":"h:1"}`, func(r *http.Request) {

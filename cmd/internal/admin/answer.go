@@ -83,7 +83,7 @@ func decode(w http.ResponseWriter, r *http.Request, v any) bool {
 	return err == nil
 }
 
-// decodeStrictly is like decode, but rejects unknown fields. It is for requests that only
+// decodeStrictly reads a JSON body into v, and rejects unknown fields. It is for requests that only
 // Understudy has, where such a field is a mistake.
 func decodeStrictly(w http.ResponseWriter, r *http.Request, v any) bool {
 	d := json.NewDecoder(r.Body)

@@ -52,7 +52,7 @@ func by(r *http.Request, caller api.Whoami) *http.Request {
 	return r.WithContext(context.WithValue(ctx, callerKey{}, caller))
 }
 
-// byHeader is like authenticate, with the token or password of the Authorization header. Without
+// byHeader authenticates a caller by the token or password of the Authorization header. Without
 // that header, the user and the password are empty.
 func (h *Handler) byHeader(w http.ResponseWriter, r *http.Request) (api.Whoami, bool) {
 	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") && h.o.Bearer != nil {
@@ -70,8 +70,8 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request, user, pas
 	return h.admit(w, r, auth.Loggable(user), caller, err)
 }
 
-// admit handles the result of a login. If the caller is refused, it writes the error response and
-// returns false.
+// admit decides from the result of a login whether the caller may use the API. If not, it writes
+// the error response and returns false.
 func (h *Handler) admit(w http.ResponseWriter, r *http.Request, user string, caller api.Whoami, err error) (api.Whoami, bool) {
 	switch {
 	case errors.As(err, new(api.Unavailable)):

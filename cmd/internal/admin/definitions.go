@@ -131,7 +131,8 @@ func (h *Handler) parameter(w http.ResponseWriter, r *http.Request) {
 	one(h, w, r, visible(h, r, h.parametersOf(r)), func(p api.Parameter) bool { return p.Name == r.PathValue("name") })
 }
 
-// parametersOf are the parameters of the path's component, or of all.
+// parametersOf returns the runtime parameters of the component, such as shovel, that the request's
+// path names, or all of them if it names none.
 func (h *Handler) parametersOf(r *http.Request) func(vhost string) []api.Parameter {
 	return func(vhost string) []api.Parameter {
 		rows := []api.Parameter{}

@@ -12,7 +12,8 @@ import (
 // vhosts.
 type Explainer func(ctx context.Context, by string, peer net.Addr, x api.Explain, vhosts []string) api.Explanation
 
-// explain answers 200 for a refused login too.
+// explain serves the explanation of why a login would be accepted or refused. The status is 200 in
+// both cases.
 func (h *Handler) explain(w http.ResponseWriter, r *http.Request) {
 	var x api.Explain
 	if !decode(w, r, &x) {

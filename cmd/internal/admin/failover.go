@@ -65,8 +65,8 @@ func (h *Handler) failoverForbidsStop() string {
 // standbyTimeout is how long the answer to a change waits for the standby.
 const standbyTimeout = 10 * time.Second
 
-// siteOnly are the routes whose changes a standby does not take over. Some of them are needed to
-// repair replication.
+// siteOnly are the routes whose changes are not replicated, and so do not wait for the standby.
+// Some of them are needed to repair replication.
 var siteOnly = []string{
 	"/api/link/", "/api/cluster/", "/api/rebalance/", "/api/upgrade/", "/api/encryption/", "/api/connections/", "/api/auth/", "/api/node/",
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/monitor/health"
 )
 
-// live passes whenever the process answers.
+// live is the liveness check, which passes whenever the process responds.
 func (h *Handler) live(w http.ResponseWriter, _ *http.Request) { healthy(w) }
 
 func healthy(w http.ResponseWriter) { passed(w, api.Health{}) }
@@ -58,7 +58,7 @@ func (h *Handler) healthRoutes() router {
 // checkAlarms fails while any node is short of memory or disk space, or this node is not ready.
 func (h *Handler) checkAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, false) }
 
-// checkLocalAlarms is checkAlarms for this node alone.
+// checkLocalAlarms fails while this node is short of memory or disk space, or is not ready.
 func (h *Handler) checkLocalAlarms(w http.ResponseWriter, r *http.Request) { h.alarms(w, r, true) }
 
 // alarmResources maps problems to RabbitMQ's names of alarms.

@@ -13,7 +13,7 @@ type Link interface {
 	// Promote and Switchover return once the promoted cluster serves clients. Errors: Conflict,
 	// Unavailable.
 	Promote(ctx context.Context) (api.Promotion, error)
-	// ForcePromote is Promote without the consent of automatic failover.
+	// ForcePromote promotes the standby even without the consent of automatic failover.
 	ForcePromote(ctx context.Context) (api.Promotion, error)
 	Switchover(ctx context.Context, s api.Switchover) (api.Promotion, error)
 	// Begin starts a promotion in the background, or a switchover if planned is not nil. Health.Plan
@@ -47,7 +47,8 @@ func (h *Handler) linkRoutes() router {
 	}
 }
 
-// linkPlan names the primary by the replicated cluster name, if it has one.
+// linkPlan serves the report on whether this standby can be promoted now. The report calls the
+// primary by its replicated cluster name, if it has one.
 func (h *Handler) linkPlan(w http.ResponseWriter, r *http.Request) {
 	p := h.o.Health.Plan(r.Context())
 	if name := h.clusterName(); p.Source != "" && name != h.o.Cluster.Cluster().ID {
@@ -61,7 +62,8 @@ func (h *Handler) cancelSwitchover(w http.ResponseWriter, r *http.Request) {
 	done(w, h.o.Link.Cancel(r.Context()))
 }
 
-// begin starts a promotion in the background, and responds with 202 and the current plan.
+// begin starts a promotion in the background, and responds with 202 and the promotion's current
+// state.
 func (h *Handler) begin(w http.ResponseWriter, r *http.Request, planned *api.Switchover) {
 	if err := h.o.Link.Begin(planned); err != nil {
 		done(w, err)

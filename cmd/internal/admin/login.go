@@ -14,9 +14,10 @@ import (
 // and every node accepts.
 type Logins interface {
 	// BeginLogin returns the secret of a new login of an authenticated caller; "" for one who needs
-	// none. grant is that of a sign-in at a provider, or nil.
+	// none. grant is the result of an OAuth 2 sign-in, and nil for other logins.
 	BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) (secret string)
-	// BeginPasswordLogin is BeginLogin for a caller who has given a password.
+	// BeginPasswordLogin returns the secret of a new web UI login for a caller who has given a
+	// password.
 	BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) (secret string)
 	// LoggedIn returns the user that a secret belongs to, or false if the login is unknown or has
 	// ended.

@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// lostPublishes answers, for each publish in the body, whether this cluster has taken it too.
+// lostPublishes reports, for each unreplicated publish of the former primary that the request
+// lists, whether this cluster has accepted the same publish too.
 func (h *Handler) lostPublishes(w http.ResponseWriter, r *http.Request) {
 	var list []api.LostPublish
 	if !decode(w, r, &list) {

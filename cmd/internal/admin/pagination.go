@@ -56,8 +56,8 @@ func list[T any](w http.ResponseWriter, r *http.Request, rows []T, name func(T) 
 	}, itself)
 }
 
-// listPicked is like list, but builds the rows from keys one at a time, so that at most one page of
-// rows is in memory.
+// listPicked writes a filtered, sorted and paginated listing. It builds the rows from keys one at a
+// time, so that at most one page of rows is in memory.
 func listPicked[K, T any](w http.ResponseWriter, q url.Values, pick picker[K], rows rowsOf[K, T]) {
 	if q.Get("page") == "" {
 		keys, _, _ := pick(func(string) bool { return true }, math.MaxInt)

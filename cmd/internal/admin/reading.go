@@ -23,7 +23,8 @@ type Reader interface {
 
 type readingKey struct{}
 
-// reading is one request's Reader, and the options that use it.
+// reading is the state of one request's reads of the vhosts: its Reader, and a copy of the
+// handler's options that reads through it.
 type reading struct {
 	Options
 	reader  Reader
@@ -31,7 +32,8 @@ type reading struct {
 	broken  error // why the body is incomplete
 }
 
-// reading gives each request its own Reader.
+// reading is middleware that gives each request its own Reader, which records that request's failed
+// reads.
 func (h *Handler) reading(next http.Handler) http.Handler {
 	if h.o.Reader == nil {
 		return next
@@ -78,8 +80,8 @@ func (a completeAnswer) Write(b []byte) (int, error) {
 	return held.Write(b)
 }
 
-// breakOff tells the caller that a body is incomplete: Relay by the error, and an HTTP client by
-// aborting the transfer.
+// breakOff signals that a response body is incomplete. A request relayed from another protocol gets
+// an error, and an HTTP client an aborted transfer.
 func breakOff(w http.ResponseWriter, err error) {
 	switch w := w.(type) {
 	case interface{ Unwrap() http.ResponseWriter }:
@@ -91,7 +93,7 @@ func breakOff(w http.ResponseWriter, err error) {
 	}
 }
 
-// on returns the options for a request that reads the vhosts' groups.
+// on returns the handler's options, bound to the request's own Reader of the vhosts if it has one.
 func (h *Handler) on(r *http.Request) *Options {
 	if x, ok := r.Context().Value(readingKey{}).(*reading); ok {
 		return &x.Options

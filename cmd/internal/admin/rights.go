@@ -100,8 +100,8 @@ func (s scoped) Queue(vhost, name string, spans api.Ranges) (api.Queue, bool) {
 	return s.all.Queue(vhost, name, spans)
 }
 
-// PickQueues, Traffic, Totals and ObjectTotals need no filter, because their callers get the vhosts
-// from this State. Likewise, QueuesAt gets its queues from PickQueues.
+// PickQueues, Traffic, Totals and ObjectTotals need no filter by the caller's permissions, because
+// their callers get the vhosts from this State. Likewise, QueuesAt gets its queues from PickQueues.
 func (s scoped) PickQueues(p api.QueuePick) ([]api.QueueRef, int, int) { return s.all.PickQueues(p) }
 
 func (s scoped) QueuesAt(refs []api.QueueRef, spans api.Ranges) iter.Seq2[int, api.Queue] {

@@ -22,8 +22,8 @@ type SignIn interface {
 	LogoutURL(ctx context.Context, grant []byte) string
 }
 
-// Both paths are directly below /api, like loginPath: a cookie's path is the directory of its
-// route.
+// The sign-in route and its callback are directly below /api, because a browser limits a cookie to
+// the directory of the route that set it.
 const (
 	signInPath   = "/api/sign-in"
 	signedInPath = "/" + signin.CallbackPath
@@ -53,7 +53,8 @@ func (h *Handler) setPending(w http.ResponseWriter, value string, lasts time.Dur
 	})
 }
 
-// beginSignIn answers with the provider's URL.
+// beginSignIn starts an OAuth 2 sign-in, and responds with the provider's URL that the browser must
+// open.
 func (h *Handler) beginSignIn(w http.ResponseWriter, r *http.Request) {
 	var s api.SignIn
 	if !onlyJSON(w, r) || !decode(w, r, &s) {
@@ -99,7 +100,8 @@ func (h *Handler) finishSignIn(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusSeeOther)
 }
 
-// signedIn checks the token like any other, and begins the login.
+// signedIn validates the token from an OAuth 2 sign-in like any other token, and begins a web UI
+// login.
 func (h *Handler) signedIn(w http.ResponseWriter, r *http.Request, result signin.Result, secure bool) error {
 	caller, err := h.o.Bearer(result.Token, peerOf(r))
 	if err != nil {

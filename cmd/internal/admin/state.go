@@ -107,7 +107,7 @@ func pickQueues(state State, p api.QueuePick, q url.Values, rows rowsOf[api.Queu
 	}
 }
 
-// convert returns a rowsOf that maps each row through the function to.
+// convert wraps a lazy builder of listing rows, so that each row is passed through the function to.
 func convert[K, T, R any](rows rowsOf[K, T], to func(T) R) rowsOf[K, R] {
 	return func(keys []K) iter.Seq2[int, R] {
 		return func(yield func(int, R) bool) {

@@ -9,17 +9,18 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// Health gives the verdict of the health model.
+// Health reports whether the cluster is healthy, and which problems it has.
 type Health interface {
-	// Status asks the other members first. Assess uses their last reports, and so suits callers
-	// without a password.
+	// Status gets fresh health reports from the other members. Assess uses their last reports, and so
+	// suits callers without a password.
 	Status(ctx context.Context) api.Status
 	Assess() api.Status
-	// Service has only the role, the readiness and the members, and is cheap.
+	// Service returns only the cluster's role, the node's readiness and the members' states, and is
+	// cheap.
 	Service() api.Status
 	Plan(ctx context.Context) api.LinkPlan
-	// Forget stops retaining the log for a reader. Errors: api.Conflict, api.NotFound,
-	// api.Unavailable.
+	// Forget stops retaining the log for the named standby or backup. Errors: api.Conflict,
+	// api.NotFound, api.Unavailable.
 	Forget(ctx context.Context, name string) error
 }
 
@@ -60,7 +61,8 @@ func (h *Handler) whileActive(check http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// clusterHealth passes if the verdict is ok. It needs no password, so it gives only problem ids.
+// clusterHealth passes if the cluster's overall health is ok. It needs no password, so it gives
+// only problem ids.
 func (h *Handler) clusterHealth(w http.ResponseWriter, _ *http.Request) {
 	s := h.o.Health.Assess()
 	if s.Verdict == api.VerdictOK {

@@ -127,8 +127,9 @@ func (h *Handler) putUser(w http.ResponseWriter, r *http.Request) {
 	changed(w, r, !there, err)
 }
 
-// userExtras are the keys of a user's body that RabbitMQ applies in further steps. Earlier versions
-// ignored these keys, so a value of another form is still accepted and has no effect.
+// userExtras are the limits and permissions that RabbitMQ also accepts in a request that creates or
+// updates a user. Earlier versions ignored these keys, so a value of another form is still accepted
+// and has no effect.
 type userExtras struct {
 	Limits      json.RawMessage `json:"limits"`
 	Permissions json.RawMessage `json:"permissions"` // by vhost; only for a new user
@@ -210,7 +211,8 @@ func (h *Handler) ownPermissions(w http.ResponseWriter, r *http.Request) {
 	list(w, r, rows, func(p api.Permission) string { return p.Vhost })
 }
 
-// outline returns an external user's permissions, with ".*" for an operation that any scope grants.
+// outline returns a token or LDAP user's permissions, with ".*" for an operation that any scope
+// grants.
 func outline(who *auth.Identity, vhosts []string) []api.Permission {
 	rows := []api.Permission{}
 	for _, vhost := range vhosts {

@@ -14,7 +14,8 @@ type AuditLine struct {
 	Text  string    `json:"text,omitempty"`
 	// Principal identifies the party that acted. Lines of earlier releases have none.
 	Principal string `json:"principal,omitempty"`
-	// UserPrincipal identifies User in a change that can concern an external user.
+	// UserPrincipal distinguishes the affected user from others of the same name, in a change that can
+	// concern a token or LDAP user.
 	UserPrincipal string `json:"user_principal,omitempty"`
 }
 

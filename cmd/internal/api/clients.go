@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// ConnectionRef names the connection of another row.
+// ConnectionRef identifies the connection to which a listed object, such as a channel, belongs.
 type ConnectionRef struct {
 	Name     string `json:"name"`
 	PeerHost string `json:"peer_host"`

@@ -2,7 +2,8 @@ package api
 
 import "fmt"
 
-// DrillKeepSecondsMax limits how long a drill's copy keeps serving: a day.
+// DrillKeepSecondsMax limits how long the test copy of a standby keeps serving after a failover
+// drill: a day.
 const DrillKeepSecondsMax = 24 * 3600
 
 // The results of a drill and of its checks.
@@ -44,7 +45,8 @@ type DrillReport struct {
 	Node    uint64  `json:"node"`
 	Cluster string  `json:"cluster"`
 	Primary string  `json:"primary"`
-	// Version is the node's, and CopyVersion that of the installed binary, which ran the copy.
+	// Version is the running node's version, and CopyVersion that of the installed binary, which ran
+	// the test copy of the standby.
 	Version     string       `json:"version"`
 	CopyVersion string       `json:"copy_version"`
 	Level       uint64       `json:"feature_level"`
@@ -52,12 +54,13 @@ type DrillReport struct {
 	Vhosts      []DrillVhost `json:"vhosts"`
 	Checks      []DrillCheck `json:"checks"`
 	NotTested   []string     `json:"not_tested"`
-	// KeptAt is the loopback address at which the copy serves AMQP clients until KeptUntil (Unix ms).
+	// KeptAt is the loopback address at which the test copy of the standby serves AMQP clients until
+	// KeptUntil (Unix ms).
 	KeptAt    string `json:"kept_at,omitempty"`
 	KeptUntil int64  `json:"kept_until,omitempty"`
 }
 
-// DrillGroup is the copy of a Raft group.
+// DrillGroup describes one Raft group in the test copy of the standby.
 type DrillGroup struct {
 	Group       uint64 `json:"group"`
 	Index       uint64 `json:"index"` // the last entry, in the primary's log
@@ -66,7 +69,7 @@ type DrillGroup struct {
 	Bytes       int64  `json:"bytes"`
 }
 
-// DrillVhost is the content of a vhost in the promoted copy.
+// DrillVhost is the content of a vhost in the promoted test copy of the standby.
 type DrillVhost struct {
 	Name           string `json:"name"`
 	Queues         int    `json:"queues"`

@@ -26,16 +26,18 @@ type NodeEncryption struct {
 	Key            string `json:"key"`
 	EncryptedBytes int64  `json:"encrypted_bytes"`
 	PlainBytes     int64  `json:"plain_bytes"`
-	// PendingBytes are in files that a rewrite would replace.
+	// PendingBytes is the size of the files that must still be rewritten to match the current
+	// encryption settings.
 	PendingBytes int64           `json:"pending_bytes"`
 	Keys         []EncryptionKey `json:"keys"`
 	Rewriting    bool            `json:"rewriting"`
-	// RewrittenBytes and RewriteError are of the running or last rewrite of this process.
+	// RewrittenBytes and RewriteError describe the running or last re-encryption of files since the
+	// node's start.
 	RewrittenBytes int64  `json:"rewritten_bytes"`
 	RewriteError   string `json:"rewrite_error,omitempty"`
 	// KeyError says why the configured keys cannot be used. A restart would probably fail.
 	KeyError string `json:"key_error,omitempty"`
-	// Error says why the state or the numbers are not known.
+	// Error says why the node's encryption state or file counts are not known.
 	Error string `json:"error,omitempty"`
 }
 

@@ -11,7 +11,7 @@ type Failover struct {
 	Enabled bool `json:"enabled"`
 	// Protected reports that the standby takes over if the primary is lost now.
 	Protected bool `json:"protected"`
-	// Summary says that in one sentence, with the Reason if it is not so.
+	// Summary says in one sentence whether the standby would take over now, and if not, why.
 	Summary string `json:"summary"`
 	Reason  string `json:"reason,omitempty"`
 	// NeedsStandby reports that the primary stops serving if it loses the standby now.
@@ -24,7 +24,8 @@ type Failover struct {
 	// Active and Standby are the clusters that the witness names.
 	Active  string `json:"active,omitempty"`
 	Standby string `json:"standby,omitempty"`
-	// LossyVhosts have a policy of bounded or async: a failover loses up to their link-max-lag.
+	// LossyVhosts have a policy that makes their replication bounded or async: a failover loses up to
+	// their link-max-lag.
 	LossyVhosts []string        `json:"lossy_vhosts"`
 	Witness     FailoverWitness `json:"witness"`
 }
@@ -32,12 +33,12 @@ type Failover struct {
 // FailoverWitness is the witness, as the leader of the system group last found it.
 type FailoverWitness struct {
 	URL string `json:"url"`
-	// State is ok, unreachable, rewound (the record is missing or older than before) or foreign
-	// (the record is another pair's).
+	// State is ok, unreachable, rewound (the witness's record is missing or older than before) or
+	// foreign (the record is another pair's).
 	State      string   `json:"state"`
 	Error      string   `json:"error,omitempty"`
 	ContactAge *float64 `json:"contact_age_seconds"`
-	// NodeError is the reason why this node cannot write on its own path. State is still ok if
+	// NodeError is the reason why this node cannot write to the witness directly. State is still ok if
 	// another node of the site can.
 	NodeError string `json:"node_error,omitempty"`
 }

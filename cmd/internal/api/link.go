@@ -129,12 +129,14 @@ type Promotion struct {
 	SessionsLive      int              `json:"sessions_live"`
 	FencesDelivered   map[string]bool  `json:"fence_delivered,omitempty"` // by address of the former primary
 	NothingCanMissing bool             `json:"nothing_can_be_missing"`    // a switchover's fences prove that nothing was lost
-	// FragmentedVhosts may have lost or duplicated messages of any age that were last pulled between
-	// their fragments, unless their confirms waited for this standby.
+	// FragmentedVhosts lists the vhosts in which the promotion may have lost or duplicated messages of
+	// any age that were last pulled between their fragments, unless their confirms waited for this
+	// standby.
 	FragmentedVhosts []string `json:"fragmented_vhosts,omitempty"`
 }
 
-// PullWarning describes the risk to FragmentedVhosts, or returns "" if there are none.
+// PullWarning returns a warning that the promotion may have lost or duplicated messages of
+// fragmented vhosts, or "" if there are no such vhosts.
 func (p *Promotion) PullWarning() string {
 	if len(p.FragmentedVhosts) == 0 {
 		return ""
@@ -167,8 +169,8 @@ type Switchover struct {
 	DrainSeconds float64 `json:"drain_seconds"` // from 0 to DrainSecondsMax
 }
 
-// DrainSecondsMax limits the drain, so that the later steps fit into a switchover's timeout of two
-// minutes.
+// DrainSecondsMax limits a switchover's wait for consumers to settle their deliveries, so that the
+// later steps fit into a switchover's timeout of two minutes.
 const DrainSecondsMax = 100
 
 // Check returns an error if the drain time is out of range.
@@ -199,8 +201,8 @@ type LinkPlan struct {
 	// Loss seconds. It is null if unknown.
 	Loss   *float64   `json:"loss_seconds"`
 	Groups []LinkLoss `json:"groups"`
-	// Running reports whether this node is executing a request made with wait=false. Error is the
-	// failure of the last such request.
+	// Running reports whether this node is executing a promotion in the background, as requested with
+	// wait=false. Error is the failure of the last such request.
 	Running bool        `json:"running"`
 	Error   string      `json:"error,omitempty"`
 	Switch  *LinkSwitch `json:"switch"` // as in /api/link

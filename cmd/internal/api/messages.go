@@ -123,13 +123,15 @@ type Peek struct {
 	Truncate int // the maximum bytes to return of each payload
 }
 
-// Peeked is the response to Peek: ready messages in delivery order.
+// Peeked is the response to a request to view a queue without consuming: ready messages in delivery
+// order.
 type Peeked struct {
 	Total    int             `json:"total"` // ready messages of the queue
 	Messages []PeekedMessage `json:"messages"`
 }
 
-// PeekedMessage is one message of Peeked. Its message_count is the number of messages after it.
+// PeekedMessage is one message that was viewed without being consumed. Its message_count is the
+// number of messages after it.
 type PeekedMessage struct {
 	Place  int    `json:"place"`
 	Number uint64 `json:"number"` // identifies the message while it is in the queue

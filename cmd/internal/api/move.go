@@ -11,7 +11,7 @@ type Move struct {
 	Until   uint64   `json:"until"`   // only messages up to this number; 0 for all that are queued now
 }
 
-// NumbersMax bounds Move.Numbers.
+// NumbersMax is the maximum number of messages that a move request may select individually.
 const NumbersMax = 10_000
 
 // Moved is the response to Move. With ?dry-run=true it predicts the result, and nothing is moved.

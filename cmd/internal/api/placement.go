@@ -14,7 +14,7 @@ type Placement struct {
 	Unmet []UnmetRule   `json:"unmet"`
 }
 
-// ReplicaMove is one change of a group's replicas or leader.
+// ReplicaMove is one planned or running change of a group's replicas or leader.
 type ReplicaMove struct {
 	Group  uint64 `json:"group"`
 	Kind   string `json:"kind"` // swap, add, remove or leader
@@ -22,7 +22,7 @@ type ReplicaMove struct {
 	To     uint64 `json:"to"`   // 0 for remove
 	Reason string `json:"reason"`
 
-	// These are set for a move in progress.
+	// The start time and the current step are set only for a move in progress.
 	Since int64  `json:"since,omitempty"` // Unix ms
 	Step  string `json:"step,omitempty"`  // copying, voting, retiring, transferring or cancelling
 

@@ -11,7 +11,7 @@ type Status struct {
 	Role    string `json:"role"`    // primary (also after a promotion), standby or fenced
 	Ready   bool   `json:"ready"`   // as /health/ready
 	Active  bool   `json:"active"`  // as /health/active: this node serves clients now
-	// Reason says why the node is not active.
+	// Reason says why the node serves no clients.
 	Reason string       `json:"reason,omitempty"`
 	Quorum Quorum       `json:"quorum"`
 	Nodes  []NodeStatus `json:"nodes"`
@@ -31,7 +31,7 @@ func (s *Status) Excluded() bool {
 	return slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.Name == s.Node && n.State == NodeExcluded })
 }
 
-// The verdicts, beside Warning and Critical.
+// The values of a cluster's overall health, in addition to Warning and Critical.
 const (
 	VerdictOK      = "ok"
 	VerdictUnknown = "unknown"
@@ -60,10 +60,12 @@ type NodeStatus struct {
 	ID    uint64 `json:"id"`
 	Name  string `json:"name"`
 	State string `json:"state"` // running, not-ready, excluded, unreachable or unknown
-	// ContactAge is the time since its last answer: 0 for the answering node, null if there was none.
+	// ContactAge is the time since the member last responded: 0 for the answering node, null if there
+	// was none.
 	ContactAge *float64 `json:"contact_age_seconds"`
 	Reason     string   `json:"reason,omitempty"` // why it is not ready or excluded
-	// CutOffFrom are the running nodes that it reaches only through another node, or not at all.
+	// CutOffFrom are the running nodes that the member reaches only through another node, or not at
+	// all.
 	CutOffFrom []uint64 `json:"cut_off_from,omitempty"`
 
 	Zone     string `json:"zone,omitempty"`

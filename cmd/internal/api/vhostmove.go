@@ -1,12 +1,13 @@
 package api
 
-// NewVhostMove is the body of POST /api/vhosts/{vhost}/move. It has one of the two fields.
+// NewVhostMove is the body of POST /api/vhosts/{vhost}/move. It gives either a destination group or
+// a number of fragments.
 type NewVhostMove struct {
 	ToGroup   uint64 `json:"to_group,omitempty"`
 	Fragments int    `json:"fragments,omitempty"`
 }
 
-// The steps of a vhost's move. It can be cancelled during the first two.
+// The steps of a vhost's move. It can be cancelled while it is copying or pausing.
 const (
 	VhostMoveCopying    = "copying"   // messages are copied, while clients work
 	VhostMovePausing    = "pausing"   // clients are disconnected, and the rest is copied
@@ -25,8 +26,9 @@ type VhostMove struct {
 	To     []uint64 `json:"to"`               // one group, or that of each fragment
 	Since  int64    `json:"since"`            // Unix ms
 	Reason string   `json:"reason,omitempty"` // why the move waits or has failed
-	// The progress of the first two steps. Copied counts a message once for all its queues, and a
-	// large one once for each piece.
+	// These fields show how far the vhost's messages have been copied to the new group. Copied counts
+	// stored bodies: a message in several queues counts once, and a large one that is stored in
+	// several parts counts once per part.
 	Messages    uint64 `json:"messages,omitempty"`
 	Copied      uint64 `json:"copied,omitempty"`
 	CopiedBytes uint64 `json:"copied_bytes,omitempty"`

@@ -60,11 +60,12 @@ type History struct {
 	TotalFields []string    `json:"total_fields"`
 }
 
-// HistoryTotalFields are the fields of History.Totals. From publish on they are rates per second.
+// HistoryTotalFields are the fields of History.Totals. The field "publish" and those after it are
+// rates per second.
 var HistoryTotalFields = []string{"messages_ready", "messages_unacknowledged", "publish", "deliver_get", "redeliver", "unroutable"}
 
-// HistoryFields name the values that follow the time in a node's sample. From publish on they are
-// rates per second.
+// HistoryFields name the values that follow the time in a node's sample. The field "publish" and
+// those after it are rates per second.
 var HistoryFields = []string{
 	"messages_ready", "messages_unacknowledged", "queues", "consumers", "connections", "channels", "sessions_attached", "sessions_detached",
 	"mem_used", "disk_free", "fd_used", "commit_ms",

@@ -43,7 +43,7 @@ type alarms struct {
 
 func (a *alarms) limits() alarm.Limits { return *cmp.Or(a.changed.Load(), &a.configured) }
 
-// change edits the limits, puts them into force, and returns them.
+// change edits the memory and disk limits, puts them into force, and returns them.
 func (a *alarms) change(edit func(*alarm.Limits)) alarm.Limits {
 	a.mu.Lock()
 	limits := a.limits()

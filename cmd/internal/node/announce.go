@@ -26,7 +26,8 @@ const (
 	changesEvery     = time.Second // the interval between checks for changes
 )
 
-// hostExchanges all carry the nodes' addresses, and amq.session also promotions.
+// hostExchanges are the exchanges on which the broker publishes the nodes' addresses. On
+// amq.session it also announces promotions.
 var hostExchanges = func() (names []string) {
 	for _, x := range core.BuiltinExchanges() {
 		if x.Announces() {
@@ -53,7 +54,7 @@ type announcer struct {
 	woken   task.Signal
 }
 
-// announceToQueue schedules an announcement to one queue.
+// announceToQueue schedules a message with the nodes' addresses or a promotion for one queue.
 func (a *announcer) announceToQueue(vhost, queue string, properties, body []byte) {
 	select {
 	case a.pending <- announcement{vhost: vhost, key: queue, properties: properties, body: body}:
@@ -90,8 +91,8 @@ type announced struct {
 	generation uint64
 }
 
-// announceChanges announces changes in the groups that this node leads. A new leader does not know
-// the previous announcements, and repeats them.
+// announceChanges publishes changed node addresses and promotions to the clients of the groups that
+// this node leads. A new leader does not know the previous announcements, and repeats them.
 func (a *announcer) announceChanges(ctx context.Context, last map[uint64]announced) {
 	hosts := a.hosts()
 	for _, id := range a.groups.Data() {
@@ -119,8 +120,8 @@ func (a *announcer) announceChanges(ctx context.Context, last map[uint64]announc
 	}
 }
 
-// listening returns the vhosts of a group that have a binding to one of hostExchanges. The first
-// fragment speaks for a fragmented vhost.
+// listening returns the vhosts of a group that have a binding to an exchange on which the broker
+// publishes the nodes' addresses. The first fragment speaks for a fragmented vhost.
 func (a *announcer) listening(group uint64) (names []string) {
 	a.groups.View(group, func(m *core.Machine) {
 		for _, v := range m.Vhosts() {

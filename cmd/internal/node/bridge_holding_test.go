@@ -135,7 +135,7 @@ func numbered(from, to int) (bodies []string) {
 	return bodies
 }
 
-// fragile is a source that drops a message at its first failed delivery.
+// fragile describes a shovel's source queue that drops a message at its first failed delivery.
 var fragile = amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 0}
 
 func TestAShovelHoldsItsMessagesInOrderWhileTheDestinationIsFullOrDeleted(t *testing.T) {

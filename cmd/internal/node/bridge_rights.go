@@ -33,7 +33,7 @@ type inside struct {
 
 func (c inside) RemoteAddr() net.Addr { return c.from }
 
-// enter opens a connection within the process.
+// enter opens a bridge's connection to this node, within the process.
 func (n *Node) enter(user, vhost, title string) (net.Conn, error) {
 	from := login.Bridge{Owner: user, Vhost: vhost, Title: title}
 	if _, err := n.logins.Owner(from); err != nil && !identity.IsExternalOwner(user) { // such a bridge has a user in its URIs

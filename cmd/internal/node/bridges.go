@@ -105,7 +105,8 @@ func (f *bridgeFinder) knownBridges() map[bridge.Bridge]bool {
 	return known
 }
 
-// federatedFor is how long the result of federated is cached, because listing all queues is slow.
+// federatedFor is how long the list of a vhost's federated exchanges and queues is cached, because
+// listing all queues is slow.
 const federatedFor = 3 * time.Second
 
 type federated struct {
@@ -165,7 +166,8 @@ var exchangeOf = groups.NewQuery("exchange", func(m *core.Machine, x groups.Obje
 	return found
 })
 
-// bridgesLook returns the queries that bridges make. A bridge may outlast its replica by a second.
+// bridgesLook returns the functions with which bridges read a vhost's state. A bridge may still
+// call them for a second after the vhost's replica has left this node.
 func bridgesLook(v vhostReader, all *fragments.Service) bridge.Look {
 	return bridge.Look{
 		Queue: func(vhost, name string) (d bridge.Demand) { // without a replica there is no demand here

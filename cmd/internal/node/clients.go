@@ -93,7 +93,8 @@ func (n *Node) VhostHome(name string) (session.Home, bool) {
 	return session.Home{ID: v.ID, Group: v.Group, Fragments: v.Fragments}, ok && (n.formed.Load() || n.groups.IsStandby())
 }
 
-// readableHome is VhostHome for reads of the topology, which any fragment can answer.
+// readableHome returns a vhost's id and a group for reads of its topology, which any fragment can
+// answer.
 func (n *Node) readableHome(name string) (session.Home, bool) {
 	home, ok := n.VhostHome(name)
 	return fragments.Readable(n.groups, home), ok

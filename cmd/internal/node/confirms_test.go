@@ -115,8 +115,8 @@ func TestAnAbsentStandbyDegradesWhatThePolicySays(t *testing.T) {
 		ch := confirming(t, source)
 		stop(t, standby)
 		mustConfirm(t, publish(t, ch))
-		// On a busy host the gate may have degraded earlier, and the standby's last report may restore it
-		// briefly.
+		// On a busy host the primary may have stopped waiting for the standby earlier, and the standby's
+		// last report may make it wait again briefly.
 		eventually(t, "the gate is degraded", func() bool { return source.gateState() == entry.GateDegraded })
 		start(t, to)
 		eventually(t, "the standby holds the gate again", func() bool { return source.gateState() == entry.GateUp })

@@ -28,7 +28,8 @@ func TestAPanicInARequestIsA500AProblemAndAMetric(t *testing.T) {
 	})
 }
 
-// faultyDefinitions have a fault in or beside a secret.
+// faultyDefinitions are definitions files with a mistake in or next to a password, which the error
+// must not reveal.
 var faultyDefinitions = []string{
 	`{"users":[{"name":"u","password":planted}]}`,
 	`{"users":[{"name":"u","password":"a"planted"}]}`,

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Broker returns the node's sessions.
+// Broker returns the broker that manages the node's client sessions.
 func (n *Node) Broker() *session.Broker { return n.broker }
 
 // Accounts returns the cluster's users and permissions.

@@ -42,7 +42,8 @@ func (n effects) Applied(group uint64, fx *core.Effects) {
 	}
 }
 
-// Kept tells the gate of the changes to streams.
+// Kept passes the changes to streams on to the gate, which decides how far a stream may be read
+// under synchronous replication.
 func (n effects) Kept(group, index uint64, kept []core.Kept) { n.gate.Kept(group, index, kept) }
 
 // Pinned visits the bodies that the gate or another node still needs.

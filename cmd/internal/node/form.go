@@ -179,8 +179,8 @@ func (n *Node) formStandby(last *proposal) {
 	last.at = time.Now()
 }
 
-// standbyReady is Ready for a standby. learn must have seen the cluster's id, because replication
-// does not start without it.
+// standbyReady returns nil if a standby's node is ready, and otherwise the reason. The node must
+// have seen the cluster's id, because replication does not start without it.
 func (n *Node) standbyReady() error {
 	if id := n.groups.ClusterID(); id == "" || id != n.ClusterID() {
 		return errors.New("the standby cluster is forming")
@@ -240,8 +240,8 @@ func hasUsers(set *groups.Set) (has bool) {
 	return has
 }
 
-// missingVhost is Node.missing for the first vhost. In old data directories a data group has it
-// although the system group does not.
+// missingVhost returns the next command that is needed to create the cluster's first vhost. In old
+// data directories a data group has it although the system group does not.
 func missingVhost(set *groups.Set, name string) (kind entry.Kind, group uint64, command func() entry.Command) {
 	v, _, ever := registeredFirst(set, name)
 	if ever {

@@ -436,7 +436,8 @@ func TestOtherFragmentsWorkAndChangesWaitWhileTheFirstIsDown(t *testing.T) {
 	})
 }
 
-// interrupted leaves a change in the first fragment only, as a node does that fails right after it.
+// interrupted leaves a topology change in the first fragment only, as a node does that fails right
+// after it.
 func interrupted(ctx context.Context, n *Node, v session.Fragmented, commands ...entry.Addressed) error {
 	return errorOf(n.broker.RequestTopology(ctx, v, "guest", commands))
 }

@@ -28,7 +28,8 @@ func TestTheFilesOfADataFolderLookAsTheirFormatsSay(t *testing.T) {
 	golden.Check(t, "testdata/files.golden", now.String())
 }
 
-// Nodes of different releases call each other. Package groups pins the bodies of fetch and query.
+// Nodes of different releases call each other, so the format of their requests must not change.
+// Package groups checks the bodies of the methods fetch and query.
 func TestRequestsBetweenNodesKeepTheirBytes(t *testing.T) {
 	nodetest.Simulate(t, func(t *testing.T) {
 		var now strings.Builder

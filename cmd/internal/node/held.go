@@ -17,14 +17,15 @@ type holding struct {
 	gate   *gate.Gate
 }
 
-// kindAwait requests gate.Await for the vhost that the body names.
+// kindAwait requests that a replica wait until the standby has the present state of the vhost that
+// the request's body names.
 const kindAwait = "await standby"
 
 // awaitTurn is how long a replica waits for the standby within one request.
 const awaitTurn = 1500 * time.Millisecond
 
-// AwaitStandby is gate.Await for any group: it covers every entry that was committed before the
-// call.
+// AwaitStandby waits for a synchronous standby, even in a group without a local replica. The wait
+// covers every entry that was committed before the call.
 func (h *holding) AwaitStandby(ctx context.Context, group uint64, vhost string) error {
 	r := h.groups.Replica(group)
 	if r == nil || r.Current() {

@@ -108,8 +108,8 @@ type notYet struct{ error }
 
 func (e notYet) Unwrap() error { return e.error }
 
-// round tries each URL until one adds the node. Its error is a notYet only if all URLs failed
-// temporarily.
+// round tries each URL until one adds the node. Its error is marked as temporary only if all URLs
+// failed temporarily.
 func (j *joining) round(ctx context.Context) (api.Cluster, error) {
 	var errs []error
 	refused := false

@@ -19,7 +19,8 @@ import (
 
 const (
 	lastBackupFile = "last-backup.json"
-	// lastBackupShare is how often nodes compare their records without a change.
+	// lastBackupShare is how often nodes compare their times of the last backup while those do not
+	// change.
 	lastBackupShare = 10 * time.Second
 )
 
@@ -35,19 +36,20 @@ type lastBackup struct {
 	saved   int64 // the value of until in the file
 }
 
-// savedRecord is the content of the file, and the response to another node. Earlier releases ignore
-// a response without Want.
+// savedRecord is the time of the last backup, as saved on disk and as returned to another node.
+// Earlier releases ignore a response without Want.
 type savedRecord struct {
 	Want  string `json:"want"`
 	Until int64  `json:"until"`
 }
 
-// backupRecord is the request to another node.
+// backupRecord is the request that sends the time of the last backup to another node.
 type backupRecord struct {
 	Until int64 `json:"until"`
 }
 
-// note records a moment unless a later one is known. The future counts as now.
+// note records the time of a backup, unless a later one is known. A time in the future counts as
+// now.
 func (l *lastBackup) note(until int64) {
 	until = min(until, time.Now().UnixMilli())
 	for was := l.until.Load(); until > was; was = l.until.Load() {
@@ -68,7 +70,7 @@ func (l *lastBackup) Age() *float64 {
 
 var lastBackupMethod = peer.Method[backupRecord, savedRecord]{Name: "last-backup"}
 
-// exchange takes another node's record, and returns that of this node.
+// exchange takes another node's time of the last backup, and returns that of this node.
 func (l *lastBackup) exchange(theirs backupRecord) savedRecord {
 	l.note(theirs.Until)
 	return l.record()
@@ -76,7 +78,7 @@ func (l *lastBackup) exchange(theirs backupRecord) savedRecord {
 
 func (l *lastBackup) record() savedRecord { return savedRecord{lastBackupMethod.Name, l.until.Load()} }
 
-// load reads the saved record. A damaged file does not stop the node.
+// load reads the saved time of the last backup. A damaged file does not stop the node.
 func (l *lastBackup) load() {
 	var saved backupRecord
 	b, err := durable.Read(l.dir.FS(), l.dir.Path(lastBackupFile), 1<<10)
@@ -90,7 +92,8 @@ func (l *lastBackup) load() {
 	l.saved = saved.Until
 }
 
-// Task returns the task that saves the record and exchanges it with the other nodes.
+// Task returns the task that saves the time of the last backup and exchanges it with the other
+// nodes.
 func (l *lastBackup) Task() task.Task {
 	return task.Task{Name: "time of the last backup", Interval: lastBackupShare, Wake: l.changed, Step: l.share, Close: l.save}
 }

@@ -58,8 +58,8 @@ func (l *leveler) readers() (members, standbys []api.Reads) {
 	return members, standbys
 }
 
-// lowest returns the feature level that this node and all readers support, and the reader that
-// limits it, if any.
+// lowest returns the feature level that this node and all members and standbys support, and the one
+// that limits it, if any.
 func (l *leveler) lowest(readers []api.Reads) (level uint64, by string) {
 	level = l.reads
 	for _, r := range readers {
@@ -96,7 +96,8 @@ func (l *leveler) Readable(data []byte) error {
 	return entry.Readable(data, level)
 }
 
-// step repeats adjust until all groups are at the feature level that this node reads.
+// step raises the feature level whenever that is due, until all groups are at the highest level
+// that this node supports.
 func (l *leveler) step(ctx context.Context) error {
 	select {
 	case <-l.met:
@@ -144,8 +145,8 @@ func (l *leveler) unraised() bool {
 	})
 }
 
-// due reports whether the cluster rises to level now: a new one at once, another at the time of its
-// Rise. The system group's leader schedules that Rise here.
+// due reports whether the cluster's feature level should be raised to level now: at once in a new
+// cluster, and otherwise at the scheduled time. The system group's leader schedules that time here.
 func (l *leveler) due(level uint64) bool {
 	now := l.groups.Level(groups.System)
 	if now == 0 && l.unraised() {

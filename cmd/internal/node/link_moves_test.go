@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// joinAs is joinWithoutReplicas for a node with the settings of its site.
+// joinAs adds a node without replicas of data groups to a cluster, with that cluster's settings for
+// replication.
 func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
 	t.Helper()
 	c := settings(t, id)
@@ -30,7 +31,7 @@ func joinAs(t *testing.T, member *Node, id uint64, site config.Config) *Node {
 	return n
 }
 
-// beginMove asks for a move, as an operator would.
+// beginMove asks for a move of a replica, as an operator would.
 func beginMove(t *testing.T, group uint64, from, to *Node) {
 	t.Helper()
 	eventually(t, "the move is accepted", func() bool {
@@ -168,8 +169,8 @@ func addVhost(t *testing.T, n *Node, name string) uint64 {
 	}
 }
 
-// The standby has the first added group, the second is added after the cut, and the promoted
-// cluster adds a second and a third of its own.
+// The primary adds one Raft group that the standby replicates, and a second after replication has
+// stopped. The promoted standby then adds two groups of its own.
 func TestGroupsThatAreAddedAroundAFailoverAreReplicatedFencedAndRejoined(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		a, b := both(t)

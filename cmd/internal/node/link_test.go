@@ -511,7 +511,7 @@ func askWithToken(t *testing.T, address, path string) int {
 	return answer.StatusCode
 }
 
-// The link's port has the link's routes and no others, whatever the token.
+// The replication port serves only the routes of replication, whatever the token.
 func TestTheLinkPortServesNothingButTheLink(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		from, _ := pair(t)

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// lookupTimeout bounds a lookup in a remote group. It covers one silent replica.
+// lookupTimeout bounds a lookup in a remote group. It leaves time to try another replica if one
+// does not respond.
 const lookupTimeout = 10 * time.Second
 
 // vhostReader reads vhosts, wherever their groups are.
@@ -56,7 +57,7 @@ var (
 	})
 )
 
-// looker makes the lookups of one connection.
+// connectionLookups reads a vhost's state on behalf of one client connection.
 type connectionLookups struct {
 	vhostReader
 	fragments    session.Fragments

@@ -50,10 +50,11 @@ type cachedResult[R any] struct {
 	until time.Time // zero for no limit
 }
 
-// resultsCached bounds the results of one query in one group.
+// resultsCached bounds the cached results of one query in one group.
 const resultsCached = 1 << 14
 
-// Special lifetimes of a result: not cached, or cached until the next summary.
+// Special lifetimes of a cached query result: not cached, or cached until the group's leader sends
+// a new summary of its state.
 const (
 	notCached   time.Duration = 0
 	withSummary time.Duration = -1

@@ -14,8 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// canned is a fake log of a primary's group. It ends at the index applied, and entries are those
-// after its origin.
+// canned is a fake log of a primary's group. It ends at the index applied, and serves the given
+// entries.
 type canned struct {
 	applied uint64
 	entries []replication.LinkEntry

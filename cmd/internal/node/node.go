@@ -69,11 +69,14 @@ type Options struct {
 	Newer uint64
 	// Wall is this node's contribution to cluster time; nil is the system clock.
 	Wall func() time.Time
-	// TaskFallback is the fallback time of task.NewRunner.
+	// TaskFallback is the time after which a background task that waits for a change runs anyway; 0
+	// means 30 seconds.
 	TaskFallback time.Duration
-	// DrillChild are the arguments with which this program runs the copy of a drill, if it can.
+	// DrillChild are the arguments with which this program runs the test copy of a standby in a
+	// failover drill, if it supports drills.
 	DrillChild []string
-	// NoBridges disables shovels, federation links and the broker's reports. A drill's copy sets it.
+	// NoBridges disables shovels, federation links and the broker's reports. The test copy of a
+	// standby in a failover drill sets it.
 	NoBridges bool
 	// Export writes the unreplicated messages of a former primary that rejoins. May be nil.
 	Export      rejoin.Export

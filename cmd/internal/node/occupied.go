@@ -21,8 +21,9 @@ import (
 const (
 	occupantPoll = 50 * time.Millisecond // the interval between checks whether a queue is free
 	rollTimeout  = time.Second           // limits the wait for another node's response
-	// holderWait is the wait within one Raft term. A leader declares a dead node down well before
-	// that, but each new leader starts counting again.
+	// holderWait is how long, within one Raft term, a client waits to learn whether the holder of an
+	// exclusive queue is still connected. A leader declares a dead node down well before that, but
+	// each new leader starts counting again.
 	holderWait    = 10 * time.Second
 	holderWaitMax = time.Minute // limits the whole wait, across leader changes
 )
@@ -37,7 +38,7 @@ type occupancy struct {
 	vhostHome func(vhost string) (session.Home, bool)
 }
 
-// sighting is the result of one lookup of a holder.
+// sighting is the result of one lookup of the session that holds an exclusive queue or a client id.
 type sighting struct {
 	node    uint64 // 0 if no other node has a holder
 	session management.SessionRef
@@ -57,7 +58,7 @@ func (o *occupancy) occupant(vhost, queue string) sighting {
 	return o.holder(home.Group, occupantOf, groups.Object{Vhost: vhost, Name: queue})
 }
 
-// holder is a session and its node.
+// holder is the session that holds an exclusive queue or a client id, and its node.
 type holder struct{ Session, Node uint64 }
 
 var (
@@ -81,8 +82,8 @@ func (o *occupancy) holder(group uint64, q *groups.Query[groups.Object, holder],
 	return sighting{h.Node, management.SessionRef{Group: group, Session: h.Session}, o.groups.Status(group).Term, err != nil}
 }
 
-// occupied returns a function that waits until a queue is free or its holder is confirmed, or nil
-// if it is free.
+// occupied returns a function that waits until an exclusive queue is free, or its holder is known
+// to be still connected. It returns nil if the queue is free.
 func (o *occupancy) occupied(vhost, queue string) (wait func(context.Context)) {
 	first := o.occupant(vhost, queue)
 	if first.free() {
@@ -93,7 +94,7 @@ func (o *occupancy) occupied(vhost, queue string) (wait func(context.Context)) {
 	}
 }
 
-// clientIDWait bounds one wait for the holder of a client id.
+// clientIDWait bounds one wait to learn whether the connection that has a client id still exists.
 const clientIDWait = 4 * time.Second
 
 // attachClient attaches a connection. If its client id is taken, the holder may be on a node that
@@ -155,9 +156,9 @@ func newRoll(ask func(ctx context.Context, node uint64, sessions []management.Se
 	return &roll{ask: ask, next: map[uint64]*rollCall{}}
 }
 
-// await returns when the holder's node confirms that the holder is attached, when find reports no
-// holder, after holderWait within one term, or when ctx ends. If the holder changes, the new
-// holder's node is asked.
+// await checks on the session that holds an exclusive queue or a client id. It returns when the
+// holder's node confirms that the holder is attached, when find reports no holder, after holderWait
+// within one term, or when ctx ends. If the holder changes, the new holder's node is asked.
 func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 	look := time.NewTicker(occupantPoll)
 	timeout := time.NewTimer(holderWait)
@@ -199,7 +200,7 @@ func (r *roll) await(ctx context.Context, seen sighting, find func() sighting) {
 	}
 }
 
-// call adds a session to the next question to a node.
+// call adds a session to the next request that asks a node which sessions are attached to it.
 func (r *roll) call(node uint64, s management.SessionRef) *rollCall {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -215,7 +216,8 @@ func (r *roll) call(node uint64, s management.SessionRef) *rollCall {
 	return c
 }
 
-// run asks a node until there is nothing more to ask it.
+// run sends a node one request after another about its attached sessions, until no caller is
+// waiting.
 func (r *roll) run(node uint64) {
 	for c := r.take(node); c != nil; c = r.take(node) {
 		ctx, cancel := context.WithTimeout(context.Background(), rollTimeout)

@@ -39,7 +39,8 @@ func (p *peers) ask(ctx context.Context, node uint64, sessions []management.Sess
 	return here, nil
 }
 
-// timeline returns the holder's lookup at a time since the declaration.
+// timeline simulates which session holds an exclusive queue at a given time after another client's
+// declaration.
 type timeline = func(time.Duration) sighting
 
 // waited returns how long a declaration waits for the holder of an exclusive queue.
@@ -51,7 +52,8 @@ func waited(r *roll, occupant timeline) time.Duration {
 	return time.Since(began)
 }
 
-// switches returns a timeline that follows first until at, and then second.
+// switches simulates a change of an exclusive queue's holder: first gives the holder until the time
+// at, and second afterwards.
 func switches(first timeline, at time.Duration, second timeline) timeline {
 	return func(d time.Duration) sighting {
 		if d < at {

@@ -21,7 +21,8 @@ type paired struct {
 	invited  *api.Cluster // the standby that will add this node, by its invitation
 }
 
-// acceptInvitation redeems --pair-file if the node is new.
+// acceptInvitation pairs with the primary through the invitation in --pair-file, if the node is
+// new.
 func (n *Node) acceptInvitation(ctx context.Context) (err error) {
 	n.invited, err = pairing.Accept(ctx, n.linkPort, n.log, func(reason string) { n.serveStarting(reason, nil) })
 	if n.cfg.PairFile != "" && (n.invited != nil || n.cfg.Join != "" || n.dir.Identity().Joined) {

@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// openGroups opens every group's state, and creates the parts that need only the groups.
+// openGroups opens every group's state, and creates the node's components that need only the
+// groups.
 func (n *Node) openGroups() error {
 	set := groups.New(n.cfg.NodeID, n.dir.Identity().Groups, n.log)
 	n.groups = set
@@ -63,8 +64,8 @@ func (n *Node) openStore() error {
 	return n.groups.Open(n.store)
 }
 
-// openBroker creates the accounts, the broker of sessions, and the parts that need no more than
-// those.
+// openBroker creates the accounts, the broker of sessions, and the node's components that need no
+// more than those.
 func (n *Node) openBroker() error {
 	n.accounts = n.newAccounts()
 	n.lookups = lookups{groups: n.groups, home: n.readableHome}

@@ -74,8 +74,9 @@ func (n *Node) removedMembers(ctx context.Context) []uint64 {
 	return nil
 }
 
-// becomeVoter has an unattended node promoted, once it has caught up, unless it is a proxy or the
-// planner decides.
+// becomeVoter makes this node a voter once it has caught up, if it has joined automatically, under
+// an orchestrator or with --pair-file. It does nothing for a proxy, or if the placement planner
+// chooses the voters.
 func (n *Node) becomeVoter(ctx context.Context) {
 	for n.unattended && !n.cfg.Proxy() {
 		if n.Ready() == nil && (n.mover.Planned() || n.management.Placement.PromoteMember(ctx, n.Name(), n.cfg.NodeID) == nil) {

@@ -15,7 +15,8 @@ func (n *Node) newMover() *mover.Service {
 	})
 }
 
-// diskUsage returns zeros if the operator has turned the limit of the disk off.
+// diskUsage measures the disk for the placement of replicas. It returns zeros if the operator has
+// turned the limit of the disk off.
 func (n *Node) diskUsage() (used, size uint64) {
 	r := n.alarms.gauges()
 	if n.cfg.Alarms().DiskBytes(r) == 0 {

@@ -19,7 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/nodetest"
 )
 
-// auditedChanges are further requests that need a body, or an object, to reach the audit log.
+// auditedChanges are API requests that need a valid body, or an existing object, to reach the audit
+// log.
 var auditedChanges = [][3]string{
 	{"PUT", "/api/users/made", `{"password_hash":"","tags":"","limits":{"max-channels":9}}`},
 	{"PUT", "/api/permissions/VHOST/made", `{"configure":"","write":"","read":""}`},
@@ -34,8 +35,8 @@ var auditedChanges = [][3]string{
 	{"POST", "/api/auth/explain", `{"username":"nobody","password":"wrong"}`},
 }
 
-// auditedEvents must all be in the audit log after walkRoutes, to prove that its requests had an
-// effect.
+// auditedEvents must all be in the audit log after the test has called every route, to prove that
+// its requests had an effect.
 var auditedEvents = strings.Fields(`user_put user_limit user_deleted permission_set permission_cleared topic_permission_set
 	topic_permission_cleared vhost_put vhost_protected vhost_tracing vhost_limit vhost_deleted definitions_imported policy_set policy_deleted
 	operator_policy_set operator_policy_deleted parameter_set parameter_cleared queue_paused queue_resumed session_closed alarm_limits_set
@@ -57,7 +58,7 @@ func administratorToken(t *testing.T, n *Node, subject string) string {
 	return token
 }
 
-// walkRoutes sends changes, and then one request to every recorded route.
+// walkRoutes sends the test's prepared API changes, and then one request to every route of the API.
 func walkRoutes(t *testing.T, n *Node, send func(method, path, body string) string) {
 	for _, x := range slices.Concat(changes, auditedChanges) {
 		send(x[0], strings.ReplaceAll(x[1], "VHOST", "v"), strings.ReplaceAll(x[2], "VHOST", "v"))

@@ -107,7 +107,7 @@ var provocations = map[string]func(t *testing.T) *Node{
 	},
 }
 
-// provokedIn lists the files whose tests cause the health problems that provocations lacks.
+// provokedIn lists the files whose tests cause the health problems that this file's tests do not.
 var provokedIn = map[string][]string{
 	"mistakes_test.go":       {api.ProblemNodeExcluded},
 	"bridge_holding_test.go": {api.ProblemBridgeWaits, api.ProblemSetAside},

@@ -98,7 +98,7 @@ func TestGetsDrainsAndConsumersAtAProxyReachTheMessagesOfAnotherFragment(t *test
 	})
 }
 
-// drainer is the endpoint of a session that only drains.
+// drainer is the endpoint of a session that takes messages only by AMQP 1.0 drain requests.
 type drainer chan session.Event
 
 func (d drainer) Events(list []session.Event) {
@@ -159,7 +159,8 @@ func TestAPullWaitsForASynchronousStandbyAtBothEnds(t *testing.T) {
 		succeeds(t, consumer.Qos(1, 0, false))
 		deliveries, err := consumer.Consume("q", "", false, false, false, false, nil)
 		succeeds(t, err)
-		// without runs change while the standby is away, and waits until a pull has given up.
+		// without runs change while the standby is away, and waits until a pull of messages between
+		// fragments has given up.
 		without := func(change func()) {
 			follows(t, source, standby)
 			stop(t, standby)

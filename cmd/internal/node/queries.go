@@ -17,7 +17,7 @@ var (
 	demandOf        = groups.NewServedQuery[groups.Object, bridge.Demand]("queue-demand")
 )
 
-// serveQueries makes this node's replicas answer those queries.
+// serveQueries makes this node's replicas answer the queries whose results are read in portions.
 func serveQueries(set *groups.Set) {
 	heldFromQuery.Serve(set, readHeldFrom)
 	bindingsBy.Serve(set, readBindingsBy)
@@ -48,7 +48,8 @@ func readBindingsBetween(r *groups.Replica, x bindingEnds) ([]core.BindingInfo, 
 	})
 }
 
-// readBindings joins the portions of a listing, in which a binding may occur twice.
+// readBindings reads bindings in several reads and merges the results, in which a binding may occur
+// twice.
 func readBindings(r *groups.Replica, read func(*core.Machine, *core.Place) []core.BindingInfo) ([]core.BindingInfo, error) {
 	var portions [][]core.BindingInfo
 	err := r.ViewPortions(func(m *core.Machine, at *core.Place) { portions = append(portions, read(m, at)) })

@@ -17,7 +17,8 @@ import (
 // that creates or deletes a vhost updates both groups itself; this repairs interrupted ones.
 const reconcileInterval = time.Second
 
-// stepsLimit limits the commands of one check.
+// stepsLimit limits the commands that one check of the vhosts proposes to finish interrupted
+// creations and deletions.
 const stepsLimit = 1000
 
 // reconciler finishes the creation and deletion of vhosts that was interrupted.
@@ -29,9 +30,9 @@ type reconciler struct {
 	seenAt time.Time
 }
 
-// step proposes the commands that were also missing at the previous check, since a request may be
-// working on newer ones. Only the system group's leader does so. The data groups are read first, so
-// that the system group's state is not older.
+// step proposes the commands that finish creating or deleting vhosts, if they were also missing at
+// the previous check, since a request may be working on newer ones. Only the system group's leader
+// does so. The data groups are read first, so that the system group's state is not older.
 func (r *reconciler) step(ctx context.Context) error {
 	if len(r.seen) > 0 { // the previous check may have been a moment ago
 		task.Sleep(ctx, time.Until(r.seenAt.Add(reconcileInterval)))

@@ -54,9 +54,9 @@ type rejoining struct {
 	primary  *Node
 }
 
-// requestRejoin switches over to a standby that knows the addresses of the first known nodes, and
-// asks for a rejoin. The new primary replaces a plan after repickAfter, or after the default time
-// if that is 0.
+// requestRejoin switches over to a standby that knows the addresses of as many of the primary's
+// nodes as the parameter known says, and asks for a rejoin. The new primary replaces its rejoin
+// plan after repickAfter, or after the default time if that is 0.
 func requestRejoin(t *testing.T, known int, repickAfter time.Duration) rejoining {
 	t.Helper()
 	token := tokenIn(t, filepath.Join(t.TempDir(), "token"), "secret")
@@ -76,7 +76,8 @@ func requestRejoin(t *testing.T, known int, repickAfter time.Duration) rejoining
 	return r
 }
 
-// restartAccepting restarts the nodes that have accepted a plan, except the one at the index skip.
+// restartAccepting restarts the nodes that have accepted the new primary's plan for their rejoin,
+// except the one at the index skip.
 func (r rejoining) restartAccepting(t *testing.T, skip int) {
 	t.Helper()
 	for i, n := range r.former {
@@ -95,8 +96,8 @@ func (r rejoining) finish(t *testing.T) {
 	})
 }
 
-// The new primary knows only one address of the former one, and its first plan is not carried out
-// until it has been replaced.
+// The new primary knows only one address of the former one, and its first rejoin plan is not
+// carried out until it has been replaced.
 func TestARejoinReplacesASilentFirstNodeWhichJoinsLater(t *testing.T) {
 	simulate(t, func(t *testing.T) {
 		r := requestRejoin(t, 1, 2*time.Second)
@@ -157,7 +158,8 @@ func TestARejoinWaitsForARequestAndForATokenThatTheNewPrimaryAccepts(t *testing.
 			talk(t, n, []exchange{{"POST", "/api/link/rejoin", "", 409, "not a promoted primary"}})
 		}
 
-		// A cluster that serves refuses a plan, and so does any cluster without the token.
+		// A cluster that serves clients refuses a request to rejoin as a standby. Any cluster refuses
+		// such a request without the token.
 		offer := map[string]any{
 			"former":     former.ClusterID(),
 			"primary":    primary.ClusterID(),

@@ -20,10 +20,11 @@ import (
 )
 
 const (
-	// bindingsInterval is the time after which bindings that came with a snapshot or from a primary
-	// are noticed. Others are noticed when they are applied.
+	// bindingsInterval is the time after which bindings to the event and log exchanges that came with
+	// a snapshot or from a primary are noticed. Others are noticed when they are applied.
 	bindingsInterval = 500 * time.Millisecond
-	// flushTimeout is how long a stopping node waits for its last reports.
+	// flushTimeout is how long a stopping node waits until its last events and log lines are
+	// published.
 	flushTimeout = time.Second
 )
 
@@ -36,7 +37,8 @@ type reports struct {
 
 var _ session.ReportsGuard = reports{}
 
-// newReports creates the hub. It returns the logger that the node is to use.
+// newReports creates the publisher of the event exchange, log exchange and firehose. It returns the
+// logger that the node is to use.
 func (n *Node) newReports(log *slog.Logger) *slog.Logger {
 	hub := events.New(events.Options{Node: n.Name(), EventVhost: n.cfg.EventExchangeVhost})
 	n.reports = reports{n: n, guarded: new(sync.Map), Hub: hub}
@@ -132,10 +134,10 @@ func (r reports) Guards(group uint64) bool {
 
 var listenersQuery = groups.NewQuery("report-listeners", (*core.Machine).Listeners)
 
-// evictListeners closes this node's consumers of reports whose users have lost the right to them.
-// Its work grows with those consumers, not with all clients. A group without a replica here is
-// asked only while one of its exchanges of reports has a binding. It reports whether there are such
-// consumers at all.
+// evictListeners closes this node's consumers of the broker's reports (events, log and firehose)
+// whose users have lost the right to them. Its work grows with those consumers, not with all
+// clients. A group without a replica here is asked only while one of its exchanges of reports has a
+// binding. It reports whether there are such consumers at all.
 func (r reports) evictListeners(ctx context.Context) (found bool) {
 	bound := func(t core.VhostTraits) bool { return t.Events || t.Log || t.Firehose }
 	for _, replica := range r.n.groups.Replicas()[1:] {
@@ -167,8 +169,9 @@ func (r reports) StreamRead(group uint64, tap core.Tap, messages []message.Numbe
 	}
 }
 
-// applied passes on the reports of an apply round. It leaves out those of entries that the log had
-// when this process started, because the previous process may have published them.
+// applied passes on the events and firehose messages of newly applied entries, to be published. It
+// leaves out those of entries that the log had when this process started, because the previous
+// process may have published them.
 func (r reports) applied(group uint64, fx *core.Effects) {
 	replica := r.n.groups.Replica(group)
 	if replica == nil {
@@ -190,7 +193,8 @@ func (r reports) applied(group uint64, fx *core.Effects) {
 	}
 }
 
-// traits returns a vhost's traits if this node knows them without a request.
+// traits returns which rarely used features, such as the firehose, a vhost has, if this node knows
+// that without asking another.
 func (r reports) traits(replica *groups.Replica, vhost string) (t core.VhostTraits, known bool) {
 	if s := replica.Summary(); s != nil {
 		return s.Traits(vhost), true
@@ -199,7 +203,8 @@ func (r reports) traits(replica *groups.Replica, vhost string) (t core.VhostTrai
 	return t, known
 }
 
-// setBindings notes a group's bindings, unless they are not known.
+// setBindings records whether the event exchange and the log exchange have bindings in a group, if
+// that is known.
 func (r reports) setBindings(group uint64, traits func(vhost string) (core.VhostTraits, bool)) {
 	ofEvents, known := traits(r.n.cfg.EventExchangeVhost)
 	ofLog := ofEvents
@@ -211,7 +216,7 @@ func (r reports) setBindings(group uint64, traits func(vhost string) (core.Vhost
 	}
 }
 
-// readBindings reads the bindings in this node's replicas.
+// readBindings checks whether the event and log exchanges have bindings in this node's replicas.
 func (r reports) readBindings() {
 	for _, replica := range r.n.groups.Replicas()[1:] {
 		if replica.Current() {
@@ -220,7 +225,8 @@ func (r reports) readBindings() {
 	}
 }
 
-// fetchBindings reads the bindings in the other groups, where no summary supplies them.
+// fetchBindings queries whether the event and log exchanges have bindings in the groups without a
+// local replica, unless their leaders already report that.
 func (r reports) fetchBindings(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 10*bindingsInterval)
 	defer cancel()
@@ -238,8 +244,9 @@ func (r reports) fetchBindings(ctx context.Context) {
 	}
 }
 
-// checkBindings updates the bindings, and evicts listeners. It polls while a group is remote,
-// because a request to that group may fail.
+// checkBindings finds out whether the event and log exchanges have bindings, and closes the
+// consumers of the broker's reports whose users may no longer read them. It polls while a group is
+// remote, because a request to that group may fail.
 func (r reports) checkBindings(ctx context.Context) error {
 	r.readBindings()
 	r.fetchBindings(ctx)

@@ -26,10 +26,12 @@ var (
 	flowSteps = flag.Int("flow-steps", 300, "steps for each seed")
 )
 
-// forged is the body of every message of a user.
+// forged is the body of every message that the test's users publish, which distinguishes it from
+// the broker's own messages.
 const forged = "forged"
 
-// relayed stands for the source of a listener that receives all reports through a shared exchange.
+// relayed replaces the exchange name for a queue that receives all of the broker's reports through
+// an exchange that ordinary users share.
 const relayed = "a shared exchange"
 
 // reportMarks has a text for each exchange that the broker writes to. All its messages contain that
@@ -51,10 +53,11 @@ func TestTheSearchKnowsEveryExchangeOfTheBroker(t *testing.T) {
 	}
 }
 
-// flowSearch has users without the monitoring tag connect objects at random, beside the listeners
-// of a monitoring user. The users' pattern is .*, except with one seed in four: then read
-// permission suffices, and their pattern leaves out the exchanges of reports. With another seed in
-// four the vhost is fragmented, and only the firehose is searched.
+// flowSearch is a random search for ways to read or forge the broker's reports (events, log and
+// firehose). Users without the monitoring tag connect objects at random, while a monitoring user
+// consumes the reports. The users' permission pattern is .*, except with one random seed in four:
+// then read permission suffices for reports, and their pattern leaves out the exchanges of reports.
+// With another seed in four the vhost is fragmented, and only the firehose is searched.
 type flowSearch struct {
 	*testing.T
 	r       *rand.Rand
@@ -160,9 +163,10 @@ func newFlowSearch(t *testing.T, seed uint64) *flowSearch {
 	return s
 }
 
-// listen makes the monitor's listeners: for each exchange an exclusive queue with a consumer, and
-// for each secret one a queue and a stream that keep their reports. The secret ones also go to the
-// exchanges relay and amq.fanout, which the users share.
+// listen creates the monitoring user's queues: an exclusive queue with a consumer for each exchange
+// that the broker writes to. Each such exchange that ordinary users may not read also gets a queue
+// and a stream that keep its messages, and is bound to the exchanges relay and amq.fanout, which
+// the users share.
 func (s *flowSearch) listen() {
 	newUser(s.T, s.n, "monitor", ".*", ".*", ".*")
 	setTags(s.T, s.n, "monitor", "monitoring")
@@ -199,7 +203,8 @@ func (s *flowSearch) listen() {
 	s.provoke()
 }
 
-// tap adds an exclusive listener behind amq.fanout and behind the delayed exchange xlate.
+// tap adds an exclusive queue for the broker's reports, bound to amq.fanout and to the delayed
+// exchange xlate.
 func (s *flowSearch) tap() {
 	ch := s.monitor
 	succeeds(s.T, errorOf(ch.QueueDeclare("heard.tap", false, false, true, false, nil)),
@@ -211,7 +216,8 @@ func (s *flowSearch) tap() {
 }
 
 // forward has the administrator's shovel copy each message of the exchange xforward to a queue of
-// the users. The monitor relays reports to xspare, where only an alternate would take them further.
+// the users. The monitoring user routes the broker's reports to the exchange xspare, where only an
+// alternate exchange would take them further.
 func (s *flowSearch) forward() {
 	declareDurable(s.T, s.monitor, "outbox", nil)
 	succeeds(s.T, s.monitor.ExchangeDeclare("xforward", "fanout", true, false, false, false, nil),
@@ -225,11 +231,12 @@ func (s *flowSearch) forward() {
 		`{"value":{"src-uri":"amqp://","src-queue":"outbox","dest-uri":"amqp://","dest-queue":"qcopies"}}`, 201)
 }
 
-// lastCopy is the type of the monitor's own message in steer.
+// lastCopy is the type of the message that the monitoring user sends last through the shovel, so
+// that the reader knows when to stop.
 const lastCopy = "the last copy"
 
-// steer has a user lead the relayed reports towards the administrator's shovel, and read its copies
-// up to a message that follows those reports.
+// steer has an ordinary user try to route the broker's reports into the administrator's shovel, and
+// read the shovel's output up to an end marker.
 func (s *flowSearch) steer(u *flowUser) {
 	u.do(func(ch *amqp.Channel) error { return ch.ExchangeBind("xforward", "#", "relay", false, nil) })
 	u.http("PUT", "policies/%2F/spare", `{"pattern":"^xspare$","definition":{"alternate-exchange":"xforward"}}`)
@@ -253,7 +260,8 @@ func (s *flowSearch) exchange() string {
 	return pickOne(s.r, flowExchanges, flowExchanges, s.own, []string{""})
 }
 
-// provoke has the broker report something to each exchange of reports, and waits for that.
+// provoke makes the broker publish to its event, log and firehose exchanges, and waits for those
+// messages.
 func (s *flowSearch) provoke() {
 	s.n.log.Warn("probe")
 	_, err := s.monitor.QueueDeclare("probe", false, false, !s.fragmented, false, nil)
@@ -264,7 +272,8 @@ func (s *flowSearch) provoke() {
 	s.n.reports.Flush(ctx)
 }
 
-// received checks that a message which a user has read contains no forbidden report.
+// received checks that a message which a user has read contains no event, log line or firehose
+// message that the user may not see.
 func (s *flowSearch) received(way, text string) {
 	for _, exchange := range s.secret {
 		if strings.Contains(text, reportMarks[exchange]) {
@@ -292,8 +301,8 @@ func (s *flowSearch) heard(exchange string, d amqp.Delivery) {
 
 func textOf(d amqp.Delivery) string { return fmt.Sprint(d.Exchange, d.Headers, string(d.Body)) }
 
-// sweep sends reports and messages over every route that the steps have built, and has a user read
-// all queues.
+// sweep sends reports and messages over every route that the users' random actions have built, and
+// has a user read all queues.
 func (s *flowSearch) sweep() {
 	u, own := pickOne(s.r, s.users), pickOne(s.r, flowQueues)
 	u.bind(own, pickOne(s.r, s.own, []string{core.ExchangeTrace}))
@@ -313,8 +322,8 @@ func (s *flowSearch) sweep() {
 	}
 }
 
-// inspect has the monitor judge the messages in its queues without a consumer, and leave them
-// there.
+// inspect has the monitoring user check the messages in its queues without a consumer, and leave
+// them there.
 func (s *flowSearch) inspect() {
 	for i, exchange := range s.own {
 		if slices.Contains(s.secret, exchange) {
@@ -337,7 +346,7 @@ func (s *flowSearch) view(queue, exchange string) {
 	}
 }
 
-// drain checks every delivery that one of the monitor's consumers has got.
+// drain checks every delivery that one of the monitoring user's consumers has got.
 func (s *flowSearch) drain(queue, exchange string) {
 	const last = "last"
 	s.heard(exchange, nextDelivery(s.T, s.live[exchange])) // there is at least one
@@ -347,8 +356,8 @@ func (s *flowSearch) drain(queue, exchange string) {
 	}
 }
 
-// finish checks all messages that the listeners have received, and that messages have flowed at
-// all.
+// finish checks all messages that the monitoring user's queues have received, and that messages
+// have flowed at all.
 func (s *flowSearch) finish() {
 	local := s.users[0]
 	s.shovelOnce(local)

@@ -15,8 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// flowUser is a user of a flowSearch, with a connection in each protocol. Most of its requests may
-// be refused.
+// flowUser is an ordinary user who tries at random to read or forge the broker's reports, with a
+// connection in each protocol. Most of its requests may be refused.
 type flowUser struct {
 	s              *flowSearch
 	name, password string
@@ -125,7 +125,7 @@ func (u *flowUser) consume(queue string) {
 	})
 }
 
-// over10 receives from an address, or sends to it.
+// over10 receives from an address, or sends to it, over AMQP 1.0.
 func (u *flowUser) over10(address string, sends bool) {
 	ctx, cancel := context.WithTimeout(u.s.Context(), timeout)
 	defer cancel()
@@ -204,7 +204,8 @@ func (s *flowSearch) connect(u *flowUser, queue, exchange, other, key string) {
 	}
 }
 
-// policy returns a policy that forwards messages, of the users' objects or of the monitor's.
+// policy returns a policy that forwards messages, of the users' objects or of the monitoring
+// user's.
 func (s *flowSearch) policy(exchange, key string) map[string]any {
 	if exchange == "" {
 		key = s.queue()

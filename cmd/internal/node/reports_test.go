@@ -156,8 +156,8 @@ func TestEachEventIsPublishedOncePerCluster(t *testing.T) {
 				return n.reports.WantsEvents() && n.accounts.MayEnter("guest", "other")
 			})
 		}
-		// A node's events keep their order, so its duplicates would arrive before its event of the
-		// second round.
+		// The second round detects duplicates: a node's events keep their order, so a duplicate from the
+		// first round would arrive before them.
 		for round := range 2 {
 			var wanted []string
 			for i, n := range nodes {
@@ -209,8 +209,8 @@ func TestTheFirehoseReportsPublishesAndDeliveries(t *testing.T) {
 	succeeds(t, err)
 	l.expect("publish. routed_queues=[s]", "deliver.s redelivered=0")
 
-	// The session of the reports is no connection, and clients still cannot publish to the
-	// exchange.
+	// The internal session that publishes the firehose does not count towards the vhost's connection
+	// limit, and clients still cannot publish to the firehose's exchange.
 	adminCall(t, n, "PUT", "/api/vhost-limits/%2F/max-connections", `{"value":4}`, 204)
 	forger := channelOf(t, dial(t, n))
 	closed := forger.NotifyClose(make(chan *amqp.Error, 1))
@@ -279,7 +279,8 @@ func TestTheLogExchangeNeedsItsSettingAndReadPermission(t *testing.T) {
 	wantError(t, other.QueueBind("reports", "#", core.ExchangeLog, false, nil), "404", "--log-exchange")
 	wantError(t, channelOf(t, dial(t, n)).QueueBind("reports", "#", core.ExchangeEvent, false, nil), "404", "--event-exchange-vhost")
 
-	// If a publish or a delivery logged a line, each round would add to the others.
+	// Publishing or delivering a log line must not itself log a line. If it did, the number of
+	// unrelated lines would grow with each round.
 	const rounds = 100
 	others := 0
 	for i := range rounds {

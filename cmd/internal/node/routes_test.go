@@ -36,8 +36,8 @@ func recordedRoutes(t *testing.T, method string) (paths []string) {
 	return paths
 }
 
-// variableNames restore the names that the record leaves out. Unless a rule says otherwise, the
-// first variable of a route is a vhost.
+// variableNames restore the names of path variables, which the recorded route table omits. Unless a
+// rule says otherwise, the first variable of a route is a vhost.
 var variableNames = []struct {
 	pattern *regexp.Regexp
 	name    string
@@ -51,7 +51,8 @@ var variableNames = []struct {
 	{regexp.MustCompile(`^(/api/bindings/.*/[eq]/\{\}/)\{\}`), "{properties}"},
 }
 
-// changes uses every route that changes the vhost VHOST, and leaves objects of every kind.
+// changes has a request for every route that changes the vhost VHOST, and leaves objects of every
+// kind.
 var changes = [][3]string{
 	{"PUT", "/api/vhosts/VHOST", `{"description":"d"}`},
 	{"POST", "/api/vhosts/VHOST/deletion/protection"},
@@ -109,7 +110,8 @@ var changes = [][3]string{
 	{"DELETE", "/api/topic-permissions/VHOST/guest"},
 }
 
-// populate applies changes to a vhost, and returns the responses. A session holds a delivery.
+// populate sends the test's API requests that fill a vhost with objects, and returns the responses.
+// It leaves a session with an unacknowledged delivery.
 func populate(t *testing.T, n *Node, vhost string) (responses []string) {
 	t.Helper()
 	connect := func(id string) *amqp.Channel {
@@ -144,7 +146,7 @@ func populate(t *testing.T, n *Node, vhost string) (responses []string) {
 
 var variable = regexp.MustCompile(`\{\w+\}`)
 
-// requestsOf returns the paths that try a route.
+// requestsOf returns the paths with which the test requests a route.
 func requestsOf(route, vhost string) []string {
 	values := map[string]string{"{vhost}": vhost, "{user}": "guest", "{component}": "shovel", "{end}": "source", "{properties}": "k"}
 	path := variable.ReplaceAllStringFunc(route, func(name string) string {
@@ -313,8 +315,9 @@ func TestEveryRouteAnswersAlikeWithAndWithoutAReplica(t *testing.T) {
 }
 
 func TestEveryRouteThatChangesAVhostIsTriedWithoutAReplica(t *testing.T) {
-	// These change only the system group, or are another name of a route that is tried. The move of
-	// a vhost is tried apart from changes, because it depends on the groups.
+	// These routes need no request in the list changes: they change only the system group, or are
+	// another name of a route that is tried. The move of a vhost is tried separately, because it
+	// depends on the groups.
 	exempt := regexp.MustCompile(`^POST /api/vhosts/\{vhost\}/move$|^DELETE /api/(vhosts/\{vhost\}|(topic-)?permissions/.*|shovels/vhost/\{vhost\}/\{name\})$`)
 	for _, method := range []string{"PUT", "POST", "DELETE"} {
 		for _, route := range recordedRoutes(t, method) {

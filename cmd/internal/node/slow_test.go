@@ -86,7 +86,7 @@ func (r *relay) add(conns ...net.Conn) (whole bool) {
 	return !r.cut
 }
 
-// set cuts or restores the relay.
+// set disconnects the test's TCP proxy, or lets it forward again.
 func (r *relay) set(cut bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -66,8 +66,8 @@ func newNode(o Options, dir *datadir.Dir) *Node {
 // that it opens to onClose.
 type step func() error
 
-// startSteps returns the whole start. The steps that check the settings come before those that
-// change the data directory.
+// startSteps returns all steps that start a node. The steps that check the settings come before
+// those that change the data directory.
 func (n *Node) startSteps(ctx context.Context) []step {
 	return []step{
 		n.listen,
@@ -97,7 +97,8 @@ func (n *Node) startSteps(ctx context.Context) []step {
 	}
 }
 
-// offlineSteps returns the steps that prepare a node for startRaft, without ports or tasks.
+// offlineSteps returns the steps that prepare a node to run its Raft groups, without ports or
+// tasks.
 func (n *Node) offlineSteps(ctx context.Context) []step {
 	return []step{
 		func() error { return n.claim(ctx) },
@@ -113,7 +114,7 @@ func (n *Node) offlineSteps(ctx context.Context) []step {
 	}
 }
 
-// take takes steps in order. If one fails, it closes the node.
+// take runs steps of the node's start in order. If one fails, it closes the node.
 func (n *Node) take(ctx context.Context, steps []step) error {
 	for _, next := range steps {
 		if err := next(); err != nil {
@@ -156,8 +157,8 @@ func (n *Node) claim(ctx context.Context) error {
 	return n.dir.Claim(want)
 }
 
-// connect registers the calls from earlier parts of the node to later ones. No entry has been
-// applied yet, and no client or node has been admitted.
+// connect registers the callbacks by which the node's components call those that were created after
+// them. No entry has been applied yet, and no client or node has been admitted.
 func (n *Node) connect() error {
 	n.groups.Connect(effects{n, n.reports})
 	n.reports.Connect(n.reports)

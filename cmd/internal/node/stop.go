@@ -29,7 +29,8 @@ func (n *Node) Stop(ctx context.Context) error {
 	}
 }
 
-// closeClients uses at most half of the remaining time.
+// closeClients closes the client connections, in at most half of the time that is left for the
+// node's stop.
 func (n *Node) closeClients(ctx context.Context) {
 	if end, ok := ctx.Deadline(); ok {
 		var cancel context.CancelFunc
@@ -41,7 +42,7 @@ func (n *Node) closeClients(ctx context.Context) {
 	}
 }
 
-// onClose adds a function to those that close calls.
+// onClose registers a cleanup function that runs when the node closes.
 func (n *Node) onClose(f func() error) {
 	n.closers = append(n.closers, func(context.Context) error { return f() })
 }
@@ -49,7 +50,8 @@ func (n *Node) onClose(f func() error) {
 // close closes everything that the node has opened, in reverse order.
 func (n *Node) close(ctx context.Context) error { return n.closeDownTo(ctx, 0) }
 
-// closeDownTo is close, but leaves the first keep things open.
+// closeDownTo closes the node's resources in reverse order, except the oldest ones. keep is the
+// number that stay open.
 func (n *Node) closeDownTo(ctx context.Context, keep int) (err error) {
 	for _, f := range slices.Backward(n.closers[keep:]) {
 		err = errors.Join(err, f(ctx))

@@ -33,7 +33,8 @@ const (
 	readMessages = 1024
 	readBytes    = 8 << 20
 	// A reader that knows of messages which no replica has returned asks again after a pause that
-	// doubles between these bounds. Otherwise the feed wakes it, and readPoll is a precaution.
+	// doubles between these bounds. Otherwise a notification from the group's leader wakes it, and
+	// readPoll is a precaution.
 	readPauseFirst = 2 * time.Millisecond
 	readPauseLast  = 100 * time.Millisecond
 	readPoll       = 2 * time.Second
@@ -52,7 +53,8 @@ type streamReaders struct {
 
 type streamKey struct{ group, stream uint64 }
 
-// serve answers a readRequest. This replica's gate decides how far the stream may be read.
+// serve answers another node's request for messages of a stream. This replica's gate decides how
+// far the stream may be read.
 func (s *streamReaders) serve(r *groups.Replica, body []byte) (response []byte, err error) {
 	var q readRequest
 	if _, err := binary.Decode(body, binary.BigEndian, &q); err != nil {
@@ -100,8 +102,8 @@ func (s *streamReaders) grown(group uint64, ends []core.StreamEnd) {
 	}
 }
 
-// changed wakes a group's readers of other nodes' files, because this node's replica may have taken
-// over from the feed. It runs in the apply goroutine.
+// changed wakes the readers that fetch a group's streams from other nodes, because this node may
+// now have a replica to read from. It runs in the apply goroutine.
 func (s *streamReaders) changed(group uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,7 +116,8 @@ func (s *streamReaders) changed(group uint64) {
 	}
 }
 
-// watch sets whether a reader learns of new messages from the feed.
+// watch sets whether a stream's reader learns of new messages from the effects that the leader
+// sends to nodes without a replica.
 func (s *streamReaders) watch(r *streamReader, on bool) {
 	if r.watching == on {
 		return
@@ -138,8 +141,8 @@ func (s *streamReaders) watch(r *streamReader, on bool) {
 	r.signal(0)
 }
 
-// streamReader reads this node's files while it has a current replica, and otherwise another
-// node's. It changes between the two at any message.
+// streamReader reads a stream from this node's files while it has a current replica, and otherwise
+// another node's. It changes between the two at any message.
 type streamReader struct {
 	all     *streamReaders
 	replica *groups.Replica
@@ -206,7 +209,8 @@ func (r *streamReader) choose() {
 	r.all.watch(r, r.local == nil)
 }
 
-// fetch fills r.ahead from a replica, if a request is due.
+// fetch reads a stream's next messages into the read-ahead buffer from a replica, if a request is
+// due.
 func (r *streamReader) fetch() error {
 	r.mu.Lock()
 	due := r.due
@@ -235,7 +239,7 @@ func (r *streamReader) fetch() error {
 	return nil
 }
 
-// request returns the next messages, of which there may be none.
+// request asks a replica for a stream's next messages, of which there may be none.
 func (r *streamReader) request() (list []message.Numbered, err error) {
 	var partial []byte
 	for q := r.at; ; {
@@ -280,7 +284,8 @@ func cutMessageHead(b []byte) (offset, size uint64, rest []byte, ok bool) {
 	return offset, size, b[n+max(k, 0):], k > 0
 }
 
-// signal makes a request due. The stream has at least the messages before end.
+// signal makes the reader request more messages from a replica. The stream has at least the
+// messages before the offset end.
 func (r *streamReader) signal(end uint64) {
 	r.mu.Lock()
 	wake := r.wake

@@ -21,7 +21,7 @@ const (
 	streamAgain = time.Minute
 	// streamPart is the approximate size of one response, in bytes.
 	streamPart = 4 << 20
-	// streamTimeout limits one request.
+	// streamTimeout limits one request to another node for missing stream messages.
 	streamTimeout = 10 * time.Second
 )
 
@@ -102,8 +102,8 @@ func (f *streamFetcher) MayRetire(ctx context.Context, group, from uint64) error
 	return nil
 }
 
-// step fetches missing messages. They are missing after a snapshot, which has none, or the loss of
-// a file.
+// step copies missing stream messages from other nodes. They are missing after a snapshot, which
+// has none, or the loss of a file.
 func (f *streamFetcher) step(ctx context.Context) error {
 	if time.Since(f.retried) >= streamAgain {
 		f.retried = time.Now()
@@ -117,7 +117,8 @@ func (f *streamFetcher) step(ctx context.Context) error {
 	return nil
 }
 
-// fetch fetches one part. It returns false if none is missing or no node responds.
+// fetch copies one range of missing stream messages from another node. It returns false if none is
+// missing or no node responds.
 func (f *streamFetcher) fetch(ctx context.Context) bool {
 	group, l, some := f.nextGap()
 	if !some {
@@ -154,11 +155,11 @@ func (f *streamFetcher) fetch(ctx context.Context) bool {
 	return !silent
 }
 
-// nextGap returns the most urgent gap.
+// nextGap returns the range of missing stream messages to fetch first.
 func (f *streamFetcher) nextGap() (group *groups.Replica, l streams.Lack, some bool) {
 	for _, replica := range f.groups.Locals() {
 		if list := replica.State.Files().Lacking(); len(list) > 0 && (!some || list[0].Wanted && !l.Wanted) {
-			// Lacking returns a replica's most urgent gap first.
+			// Lacking returns a replica's most urgent range of missing stream messages first.
 			group = replica
 			l = list[0]
 			some = true

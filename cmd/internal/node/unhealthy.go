@@ -16,7 +16,8 @@ import (
 // skipFile, in the data directory, lists the ids of commands that are not to be applied.
 const skipFile = "skip-commands"
 
-// skipper returns the function that selects the commands of skipFile, nil if there are none.
+// skipper returns the function that selects the commands that the operator has listed in skipFile
+// as not to be applied, or nil if there are none.
 func (o *Options) skipper(dir *datadir.Dir) (func(core.CommandID, []byte) bool, error) {
 	ids, err := readSkips(dir)
 	if err != nil || len(ids) == 0 && o.BeforeCommand == nil {

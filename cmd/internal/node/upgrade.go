@@ -67,7 +67,8 @@ func (n *Node) FinishUpgrade(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishTimeout)
 	defer cancel()
-	// A Rise without a time is due at once, whatever the leader's clock shows.
+	// A rise of the feature level that is scheduled without a time is due at once, whatever the
+	// leader's clock shows.
 	g := n.groups.System().Raft()
 	now := core.Rise{Level: u.Next}
 	err := g.Insist(ctx, g.Control, entry.Append(nil, now.Command(n.ClusterID())), raised)

@@ -21,8 +21,8 @@ var usageOf = groups.NewServedQuery[usageRequest, usage]("usage")
 type usageRequest struct {
 	User   string
 	Except uint64 // the node whose clients are not counted
-	// ByOwner leaves out the users of that name with another Owner. Earlier releases neither send
-	// nor read these two fields, and count by name.
+	// ByOwner restricts the count to the user that Owner identifies, among several with the same name.
+	// Earlier releases neither send nor read these two fields, and count by name.
 	ByOwner bool
 	Owner   string
 }

@@ -48,7 +48,7 @@ func local(n *Node, group uint64) *groups.Replica {
 	return r
 }
 
-// tested describes the program as which tests open data directories.
+// tested is the description of the binary that tests give when they open a data directory.
 var tested = datadir.Program{Version: "0.2.0", Level: entry.Level}
 
 // wantError checks that an error's text contains all of parts.
@@ -74,7 +74,8 @@ func wantUnlocked(t *testing.T, path string) {
 	_ = dir.Close()
 }
 
-// Names of package standby, which the tests' variables hide.
+// Aliases for names in package standby, because variables called standby shadow that package in the
+// tests.
 const (
 	standbyReason, parkedMax                   = api.StandbyReason, standby.ParkedMax
 	handingOver, rewindDir                     = standby.HandingOver, standby.RewindDir

@@ -34,7 +34,8 @@ func workOf(n *Node) (sum core.Work) {
 	return sum
 }
 
-// guarded starts a node and waits until budgets are enforced.
+// guarded starts a node and waits until the state machine enforces its limits on the work of a
+// command.
 func guarded(t *testing.T) *Node {
 	n := serving(t, settings(t, 1))
 	for _, g := range n.groups.All() {
@@ -62,7 +63,8 @@ func bindQueues(t *testing.T, ch *amqp091.Channel, exchange string, from, to int
 	}
 }
 
-// entrances publish a message with a text header s to an exchange, and return the refusal, if any.
+// entrances has a function for each protocol and API. They publish a message with a text header s
+// to an exchange, and return the refusal, if any.
 var entrances = map[string]func(t *testing.T, n *Node, exchange, s string) error{
 	"0-9-1": func(t *testing.T, n *Node, exchange, s string) error {
 		ch := channelOf(t, dial(t, n))
@@ -97,8 +99,8 @@ var entrances = map[string]func(t *testing.T, n *Node, exchange, s string) error
 	},
 }
 
-// At every entrance, ten times the bindings cost at most 15 times the steps, and a publish that
-// would take more than its budget is refused with the limit.
+// Over every protocol and API, ten times the bindings cost at most 15 times the work, and a publish
+// that would take more than the work limit is refused with an error that names the limit.
 func TestWorkIsBoundedAtEveryEntrance(t *testing.T) {
 	t.Parallel()
 	n := guarded(t)

@@ -56,7 +56,7 @@ type Plan struct {
 	Restores         bool     // the file is Understudy's own export, so the result must equal it
 }
 
-// Within is the part of a Plan that applies to one vhost.
+// Within is the part of an import's planned changes that applies to one vhost.
 type Within struct {
 	Vhost      string
 	Policies   []*entry.PolicySet
@@ -79,7 +79,7 @@ func (w *Within) refusal(cmd entry.Command) error {
 	return nil
 }
 
-// Channel is the channel of a Plan's commands.
+// Channel is the number of the channel on which an import submits its commands.
 const Channel = 1
 
 // check holds the state of one file's validation.
@@ -150,7 +150,7 @@ func (c *check) fault(format string, args ...any) {
 	c.faults = append(c.faults, c.place+": "+fmt.Sprintf(format, args...))
 }
 
-// sound reports whether no fault was added since len(c.faults) was before.
+// sound reports whether validation has found no new error. before is the earlier number of errors.
 func (c *check) sound(before int) bool { return len(c.faults) == before }
 
 func (c *check) user(u api.DefinedUser) {
@@ -200,8 +200,8 @@ func (c *check) vhost(v api.DefinedVhost) {
 	c.plan.Vhosts = append(c.plan.Vhosts, v)
 }
 
-// within returns the plan for a vhost. If the vhost does not exist it returns nil, and records a
-// fault unless an earlier fault may be the cause.
+// within returns the import's planned changes for a vhost. If the vhost does not exist it returns
+// nil, and records an error unless an earlier error may be the cause.
 func (c *check) within(section, name, vhost string) *Within {
 	if w := c.vhosts[vhost]; w != nil {
 		return w
@@ -237,7 +237,8 @@ func (c *check) granted(section, user, vhost string, patterns ...string) (sound 
 	return w != nil && c.sound(before)
 }
 
-// tooNew is the fault of an entry that needs a higher feature level than the cluster has.
+// tooNew is the error for an entry of the file that needs a higher feature level than the cluster
+// has.
 const tooNew = "older versions cannot read this: finalize the upgrade first (understudy upgrade finish)"
 
 func (c *check) permission(p api.Permission) {
@@ -345,7 +346,8 @@ func PolicyCommand(vhost, name string, p api.NewPolicy, operator bool) (*entry.P
 	return policyCommand(vhost, name, p, operator, false)
 }
 
-// policyCommand is PolicyCommand, without validation for a policy of an earlier version.
+// policyCommand returns the command that sets a policy. legacy skips the full validation, for a
+// policy that an earlier version has accepted.
 func policyCommand(vhost, name string, p api.NewPolicy, operator, legacy bool) (*entry.PolicySet, error) {
 	if p.Pattern == nil || len(p.Definition) == 0 {
 		return nil, fmt.Errorf("a policy needs a pattern and a definition with at least one key")

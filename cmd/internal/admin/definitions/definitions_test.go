@@ -103,7 +103,7 @@ func TestAVhostsOwnLimitCountsInTheRehearsal(t *testing.T) {
 	}
 }
 
-// place matches the position at the start of a fault.
+// place matches the line and column at the start of a validation error.
 var place = regexp.MustCompile(`^line \d+(, column \d+)?: `)
 
 func TestAFaultDoesNotHideTheNext(t *testing.T) {

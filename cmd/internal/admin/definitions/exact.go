@@ -21,8 +21,8 @@ import (
 // an entry whose plain fields would import as something else. An import uses an exact value only
 // while the plain field still shows it, so an edit of the plain field wins.
 
-// ExactOf returns the addition to the exported entry for a declaration or binding, or nil if the
-// plain fields are enough.
+// ExactOf returns the extra export data that preserves a declaration or binding byte for byte, or
+// nil if RabbitMQ's JSON fields lose nothing.
 func ExactOf(cmd entry.Addressed) *api.Exact {
 	x := api.Exact{Legacy: session.Validate(cmd) != nil}
 	binding := func(b *entry.Binding) {
@@ -52,7 +52,8 @@ func ExactOf(cmd entry.Addressed) *api.Exact {
 	return &x
 }
 
-// ExactOfPolicy is ExactOf for a policy, whose definition has come from JSON.
+// ExactOfPolicy returns the extra export data that marks a policy as legacy if the current
+// validation would refuse it, and otherwise nil.
 func ExactOfPolicy(name string, definition []byte) *api.Exact {
 	if session.ValidatePolicy(&entry.PolicySet{Name: name, Definition: definition}) == nil {
 		return nil
@@ -70,7 +71,8 @@ func (c *check) predates(err error) bool {
 	})
 }
 
-// ExactOfBridge records whose permissions a bridge with this value has.
+// ExactOfBridge returns the extra export data that names the user whose permissions a bridge has.
+// It holds only for the given value of the bridge's parameter.
 func ExactOfBridge(owner string, value json.RawMessage) *api.Exact {
 	return &api.Exact{Owner: owner, Digest: digestOf(value)}
 }
@@ -111,7 +113,8 @@ func exactIn(x *api.Exact) api.Exact {
 	return *x
 }
 
-// exactText returns the exact bytes if JSON shows them as plain, and otherwise plain.
+// exactText returns a string's original bytes, exact, if the file's ordinary JSON field, plain,
+// still matches them. Otherwise it returns plain.
 func exactText(plain string, exact []byte) string {
 	if exact != nil && string([]rune(string(exact))) == plain {
 		return string(exact)
@@ -119,7 +122,8 @@ func exactText(plain string, exact []byte) string {
 	return plain
 }
 
-// exactTable returns the exact table if JSON shows it as plain, and otherwise plain as a table.
+// exactTable returns the original AMQP table, exact, if the file's ordinary JSON field, plain,
+// still matches it. Otherwise it converts plain to a table.
 func exactTable(plain map[string]json.RawMessage, exact []byte) ([]byte, error) {
 	if exact != nil && len(plain) > 0 {
 		shown, _ := json.Marshal(jsontable.DecodeRaw(exact)) // valid raw JSON always encodes

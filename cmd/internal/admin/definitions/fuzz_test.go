@@ -25,7 +25,8 @@ func planned(t *testing.T, text []byte) (commands []byte) {
 	return commands
 }
 
-// FuzzRead reads any text. What it has read gives the same plan after it is written again.
+// FuzzRead parses arbitrary text as a definitions file. Writing the result out and parsing it again
+// must give the same import.
 func FuzzRead(f *testing.F) {
 	f.Add([]byte(`{"vhosts":[{"name":"v","default_queue_type":"quorum"}],"users":[{"name":"u"}], // comment
 		"queues":[{"vhost":"v","name":"q\n","type":"classic","arguments":{"a":[1.0,{"b":null}]}},{"vhost":"/","name":"\ufffd","exact":{"legacy":true,"name":"/w=="}}],

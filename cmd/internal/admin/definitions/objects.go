@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// at returns the Ref of a Plan's commands. The session is filled in when they are submitted.
+// at returns the channel reference for an import's commands. The session is filled in when they are
+// submitted.
 func at() entry.Ref { return entry.Ref{Channel: Channel} }
 
 // A file's exchanges, queues and bindings become commands, in that order. The dry run (rehearse)
@@ -81,7 +82,7 @@ func (c *check) binding(b api.DefinedBinding) {
 	})
 }
 
-// object takes one declaration or binding into the plan.
+// object adds one declaration or binding to the import's planned changes.
 func (c *check) object(
 	section, vhost, name string, arguments map[string]json.RawMessage, exact api.Exact, make func([]byte) entry.Addressed,
 ) {
@@ -178,7 +179,7 @@ func (c *check) follows(vhost string, cmd entry.Addressed) bool {
 		c.faulty[vhost+called(&entry.ExchangeDeclare{Name: source})] || c.faulty[vhost+destination]
 }
 
-// called returns the text that identifies a command in a fault.
+// called returns the text that identifies a command in a validation error.
 func called(cmd entry.Addressed) string {
 	switch x := cmd.(type) {
 	case *entry.ExchangeDeclare:
@@ -236,7 +237,7 @@ type rehearsal struct {
 	epoch   uint64
 }
 
-// The rehearsal's node and vhost.
+// The node and the vhost of the scratch state machine on which an import is tried.
 const (
 	rehearsalNode  = 1
 	rehearsalVhost = "rehearsal"

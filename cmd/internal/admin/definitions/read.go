@@ -61,7 +61,8 @@ func into[T any](to *[]T) func(json.RawMessage) error {
 	return intoWith(to, zero)
 }
 
-// intoWith is into for entries whose missing keys have defaults.
+// intoWith returns a function that decodes an entry, with defaults for missing keys, and appends it
+// to a list.
 func intoWith[T any](to *[]T, defaults T) func(json.RawMessage) error {
 	return func(text json.RawMessage) error {
 		x := defaults
@@ -205,8 +206,8 @@ func (f *File) nameOldHashes(first int) {
 	}
 }
 
-// upgradeBridges rewrites the parameters from first on, which a version before feature level 3 has
-// exported, so that their URIs keep their meaning.
+// upgradeBridges rewrites the parameters from the index first on, which a version before feature
+// level 3 has exported, so that their URIs keep their meaning.
 func (f *File) upgradeBridges(vhost string, first int) {
 	for i := first; i < len(f.Parameters); i++ {
 		p := &f.Parameters[i]
@@ -218,7 +219,7 @@ func (f *File) upgradeBridges(vhost string, first int) {
 	}
 }
 
-// list reads the entries of a list.
+// list decodes the entries of one section of a definitions file, such as its queues.
 func (f *File) list(name string, text json.RawMessage, read func(json.RawMessage) error, place func(int64) string) {
 	d := json.NewDecoder(bytes.NewReader(text))
 	_, _ = d.Token() // skip the opening bracket

@@ -75,7 +75,8 @@ func (a *Accounts) Vhost(name string) (core.RegisteredVhost, bool) { return a.ho
 // PredatesReportRules reports whether a version before feature level 4 has run the cluster.
 func (a *Accounts) PredatesReportRules() bool { return a.predates.Load() }
 
-// Task returns the task that follows the system group. changes reports new entries and snapshots.
+// Task returns the task that keeps this node's copy of the users and vhosts up to date. changes
+// reports new entries and snapshots.
 func (a *Accounts) Task(changes *task.Changes) task.Task {
 	t := task.Every("users and vhosts", accessInterval, func(context.Context) { a.Refresh() })
 	t.On = changes

@@ -58,7 +58,7 @@ func (t *adminSession) Ending() bool {
 }
 
 // adminSession opens a session and its channel for a user. The caller must End the session. Errors
-// are converted by refusal.
+// are those of package api.
 func (c *Cluster) adminSession(ctx context.Context, user, vhost string) (*adminSession, error) {
 	t := &adminSession{wake: task.NewSignal()}
 	return c.begin(ctx, t, session.Attach{
@@ -73,8 +73,9 @@ func (c *Cluster) trusted(ctx context.Context, user, vhost string) (*adminSessio
 	t := &adminSession{wake: task.NewSignal()}
 	a := session.Attach{Vhost: vhost, User: user, Connection: adminSessionName, Own: true}
 	if who := auth.FromContext(ctx); who != nil {
-		// This lease only keeps the session from counting as a local namesake's. It never ends,
-		// because an import may replace the login rules that admitted its caller.
+		// The session gets the caller's identity only so that it is not attributed to a local user of the
+		// same name. That identity is never revoked, because an import may replace the login rules that
+		// admitted its caller.
 		a.Lease = auth.NewLease(&auth.Identity{User: who.User, Owner: who.Owner, Grants: who.Grants})
 	}
 	return c.begin(ctx, t, a)
@@ -85,7 +86,8 @@ func (c *Cluster) begin(ctx context.Context, t *adminSession, a session.Attach) 
 		return nil, err
 	}
 	a.Group = c.fragment
-	// Shorter than the request timeout, so that the caller gets the error that names the fragment.
+	// The wait for a vhost's fragments is shorter than the request timeout, so that the caller gets
+	// the error that names the unavailable fragment.
 	a.TopologyWait = controlTimeout * 4 / 5
 	s, err := c.broker.Attach(ctx, a, t)
 	if err != nil {

@@ -62,7 +62,8 @@ func FederationKeys(p core.PolicyInfo) map[string]string {
 	return keys
 }
 
-// federationDigest identifies what a policy federates; it is the value of the author's record.
+// federationDigest hashes the parts of a policy that decide what it federates. The hash is stored
+// with the name of the user who set the policy.
 func federationDigest(p core.PolicyInfo) string {
 	return fmt.Sprintf(`"%x"`, sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", p.Pattern, p.ApplyTo, p.Priority, FederationKeys(p))))
 }
@@ -77,7 +78,8 @@ func PolicyAuthor(m *core.Machine, p core.PolicyInfo) bridge.Bridge {
 	return record
 }
 
-// policyAuthor returns the commands that keep the author's record in step with cmd.
+// policyAuthor returns the commands that update the hidden parameter which records who set a
+// federating policy, to match the policy change cmd.
 func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command {
 	if cmd.Operator || ask(c, cmd.Vhost, levelOf, struct{}{}) < entry.LevelGuards {
 		return nil
@@ -97,7 +99,8 @@ func (c *Cluster) policyAuthor(by string, cmd *entry.PolicySet) []entry.Command 
 	return []entry.Command{record}
 }
 
-// authorRecorded reports whether the commands of policyAuthor have been applied.
+// authorRecorded reports whether the commands that record who set a federating policy have been
+// applied.
 func (c *Cluster) authorRecorded(commands []entry.Command) bool {
 	for _, cmd := range commands {
 		record := cmd.(*entry.VhostParameter)

@@ -36,7 +36,8 @@ func (c *Cluster) SetParameter(ctx context.Context, by, component, vhost, name s
 	return c.setOwnedParameter(ctx, by, actingUser(ctx, by), component, vhost, name, value)
 }
 
-// setOwnedParameter is SetParameter with the owner to store, which an import takes from its file.
+// setOwnedParameter sets a bridge's parameter with an explicit owner, the user whose rights the
+// bridge gets. An import takes that owner from its file.
 func (c *Cluster) setOwnedParameter(ctx context.Context, by, owner, component, vhost, name string, value json.RawMessage) error {
 	if _, ok := c.o.Node.VhostHome(vhost); !ok {
 		return noVhost(vhost)

@@ -102,7 +102,7 @@ func (c *Cluster) closeEach(ctx context.Context, list []api.Connection, reason s
 	return nil
 }
 
-// closeOwnConnectionsOf is CloseConnectionsOf for this node's clients.
+// closeOwnConnectionsOf closes a user's connections to this node.
 func (c *Cluster) closeOwnConnectionsOf(q closeRequest) bool {
 	if q.Principal == "" {
 		c.clients.CloseConnectionsOf(q.Name, q.Reason)

@@ -97,7 +97,8 @@ func (c *Contacts) updateContact(id uint64, x *contact) {
 	x.asking = nil
 }
 
-// askReport returns a member's report. For an older release it makes one from two other answers.
+// askReport requests a member's health report. An older release has none, so the report is then
+// built from requests that it does support.
 func (c *Contacts) askReport(id uint64) (*health.Report, error) {
 	ctx := context.Background() // a call also ends when the node stops
 	report, err := healthMethod.Call(ctx, c.groups.Peers(), id, peer.None{})

@@ -16,10 +16,10 @@ import (
 // controlTimeout limits the wait for a command to be applied.
 const controlTimeout = 10 * time.Second
 
-// control proposes an idempotent command to a vhost's group, from any node. It returns once shows,
-// which must read through its argument, reports that the command has taken effect. Until then the
-// command may be proposed again, so it may override a conflicting concurrent change. The commands
-// in with are applied in the same entry.
+// control proposes an idempotent command to a vhost's group, from any node. It returns once the
+// callback shows, which must read the state through its argument, reports that the command has
+// taken effect. Until then the command may be proposed again, so it may override a conflicting
+// concurrent change. The commands in the parameter with are applied in the same entry.
 func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command) error {
 	home, ok := c.o.Node.VhostHome(vhost)
 	if !ok {
@@ -28,7 +28,8 @@ func (c *Cluster) control(ctx context.Context, vhost string, cmd entry.Command, 
 	return c.inAllFragments(ctx, vhost, cmd, func() error { return c.controlGroup(ctx, c.groupOf(home.Group), cmd, shows, with...) })
 }
 
-// controlGroup is like control, but addresses a Raft group instead of a vhost.
+// controlGroup proposes an idempotent command to the given Raft group, repeatedly, until it has
+// taken effect.
 func (c *Cluster) controlGroup(
 	ctx context.Context, group uint64, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
 ) error {

@@ -30,7 +30,8 @@ const (
 	refused   = "refused" // for any other reason
 )
 
-// entrance performs an operation for one user in one vhost, and returns the verdict.
+// entrance performs an operation through one protocol or API, for one user in one vhost, and
+// returns whether it was accepted or how it was refused.
 type entrance func(operation) string
 
 func verdictOfStatus(status int) string {
@@ -273,7 +274,8 @@ func overAPI(t *testing.T, vhost string, inspect bool, send func(method, path, b
 	}
 }
 
-// overDefinitions imports as guest, and knows the verbs queue, exchange and bind.
+// overDefinitions performs operations by importing definitions as guest. It can only declare queues
+// and exchanges, and bind them.
 func overDefinitions(t *testing.T, n *running, vhost string) entrance {
 	return func(o operation) string {
 		list := map[string]string{"queue": "queues", "exchange": "exchanges", "bind": "bindings"}[o.verb]

@@ -27,7 +27,8 @@ func (c *Cluster) RunsAdminSessions(vhost string) bool {
 	return slices.ContainsFunc(c.sessions(newPace(), vhost), func(s core.SessionInfo) bool { return s.Connection == adminSessionName })
 }
 
-// Watched returns a copy of c that calls before between the portions of a listing.
+// Watched returns a copy of c that calls the function before between the successive reads of a
+// listing.
 func (c *Cluster) Watched(before func()) *Cluster {
 	w := c.For(context.Background())
 	w.portionHook = before

@@ -15,8 +15,9 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// The context of an external user's request has that user's identity (auth.FromContext). Whatever
-// looks up a caller by name must ask the context first: a local user may have the same name.
+// The context of a token or LDAP user's request has that user's identity (auth.FromContext).
+// Whatever looks up a caller by name must ask the context first: a local user may have the same
+// name.
 
 // LoginRules are the login backends, which global parameters configure. *identity.Service is one.
 type LoginRules interface {
@@ -33,7 +34,8 @@ func (a *Accounts) Connect(rules LoginRules, changed func()) {
 	a.changed = changed
 }
 
-// ruleValues returns the parameters of the backends. They mean nothing before feature level 3.
+// ruleValues returns the global parameters that configure OAuth 2 and LDAP. They mean nothing
+// before feature level 3.
 func (a *Accounts) ruleValues(m *core.Machine) map[string]string {
 	values := map[string]string{}
 	if a.rules != nil && m.Level() >= entry.LevelGuards {
@@ -84,7 +86,7 @@ func (a *Accounts) tagged(ctx context.Context, user, tag string) bool {
 	return slices.Contains(u.Tags, tag)
 }
 
-// checkBridgeOwner refuses a parameter that would need the rights of an external owner.
+// checkBridgeOwner refuses a bridge that would have to run with the rights of a token or LDAP user.
 func checkBridgeOwner(owner, component, name string, value []byte) error {
 	if identity.IsExternalOwner(owner) && bridge.NeedsOwner(component, name, value) {
 		return api.Forbidden{Err: identity.ErrExternalOwner}
@@ -92,7 +94,8 @@ func checkBridgeOwner(owner, component, name string, value []byte) error {
 	return nil
 }
 
-// checkPolicyAuthor refuses the commands of policyAuthor if they make an external user the author.
+// checkPolicyAuthor refuses commands that would record a token or LDAP user as the one who set a
+// federating policy.
 func checkPolicyAuthor(commands []entry.Command) error {
 	for _, cmd := range commands {
 		if record := cmd.(*entry.VhostParameter); record.Value != "" && identity.IsExternalOwner(record.User) {

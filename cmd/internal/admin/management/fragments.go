@@ -17,7 +17,8 @@ import (
 )
 
 // A Cluster reads and changes a fragmented vhost in its first fragment, which has all definitions.
-// Code about messages or clients goes through the copies that fragments returns.
+// Code about messages or clients uses one copy of the Cluster per fragment, from the method
+// fragments.
 
 // in returns a copy of c that works on the fragment in a group.
 func (c *Cluster) in(group uint64) *Cluster {
@@ -26,7 +27,8 @@ func (c *Cluster) in(group uint64) *Cluster {
 	return &pinned
 }
 
-// groupOf returns the group in which c works on a vhost whose first group is given.
+// groupOf returns the group of the fragment that c is restricted to, or else first, the vhost's
+// first group.
 func (c *Cluster) groupOf(first uint64) uint64 { return cmp.Or(c.fragment, first) }
 
 // fragments returns a copy of c for each fragment of a vhost. It returns only c if the vhost has
@@ -43,7 +45,7 @@ func (c *Cluster) fragments(vhost string) []*Cluster {
 	return list
 }
 
-// ofSession returns c for the fragment that has a named session.
+// ofSession returns a copy of c that works on the fragment that has a named session.
 func (c *Cluster) ofSession(vhost, key string) *Cluster {
 	if v, _ := c.accounts.Vhost(vhost); v.Fragments != "" {
 		return c.in(session.FragmentOfSession(v.Fragments, key))
@@ -91,7 +93,8 @@ func addExchange(sum, x *core.ExchangeInfo) {
 	sum.Counters.Out += x.Counters.Out
 }
 
-// asFragment returns the row of one fragment, or none if its node runs an earlier version.
+// asFragment returns a queue's counts and limits in one fragment as a list of one row. The list is
+// empty if they come from a node of an earlier version.
 func (q *detailedQueue) asFragment() []api.QueueFragment {
 	if q.Share == nil {
 		return []api.QueueFragment{}
@@ -102,7 +105,7 @@ func (q *detailedQueue) asFragment() []api.QueueFragment {
 	}}
 }
 
-// add adds the same queue of another fragment.
+// add adds the counts of the same queue in another fragment.
 func (q *detailedQueue) add(x *detailedQueue) {
 	if q.Fragments == nil {
 		q.Fragments = q.asFragment()
@@ -149,7 +152,7 @@ func (c *Cluster) fragmentNumbers(p *pace, x numbersRequest) []numberedQueue {
 	return rows
 }
 
-// controlFragments is controlGroup in all groups of a vhost at once.
+// controlFragments applies an idempotent command in all groups of a vhost at once.
 func (c *Cluster) controlFragments(ctx context.Context, v core.RegisteredVhost, cmd entry.Command, shows func(*Cluster) bool) error {
 	if v.Fragments == "" {
 		return c.controlGroup(ctx, v.Group, cmd, shows)
@@ -192,7 +195,7 @@ func (c *Cluster) inAllFragments(ctx context.Context, vhost string, cmd entry.Co
 	return own
 }
 
-// declareInFragments is declareAll for a fragmented vhost.
+// declareInFragments applies an import's declarations to a fragmented vhost.
 func (c *Cluster) declareInFragments(ctx context.Context, by string, v core.RegisteredVhost, commands []entry.Addressed) error {
 	if err := cmp.Or(c.groups.ReadOnly(), c.Err()); err != nil {
 		return err
@@ -225,8 +228,8 @@ func fragmentCount(now core.RegisteredVhost, v api.NewVhost) (int, error) {
 	return n, nil
 }
 
-// placeFragments chooses the groups of a new vhost's fragments: those of its rule that have the
-// fewest vhosts. With grow it adds the groups that the rule lacks.
+// placeFragments chooses the groups of a new vhost's fragments: those of its placement rule that
+// have the fewest vhosts. With grow it adds the groups that the rule lacks.
 func (c *Cluster) placeFragments(ctx context.Context, vhost string, n int, grow bool) (entry.Fragments, error) {
 	if err := cmp.Or(c.groups.ReadOnly(), levelAllows(entry.LevelGuards, c.groups.Level(0))); err != nil {
 		return "", fmt.Errorf("fragments: %w", err)

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// assessEvery is how often the members are asked and the facts assessed. That dates the
-	// findings, and keeps this node's report current.
+	// assessEvery is how often the node polls the members and evaluates the cluster's health. That
+	// records when each problem began, and keeps this node's own health report current.
 	assessEvery = time.Second
 	// reportWait is how long an assessment waits for the members' reports. A later answer counts
 	// in the next one.
@@ -32,7 +32,7 @@ type Health struct {
 	guest      guestCheck
 }
 
-// assessment is the latest verdict.
+// assessment is the result of the latest evaluation of the cluster's health.
 type assessment struct {
 	mu      sync.Mutex
 	verdict health.Verdict
@@ -45,13 +45,14 @@ func (a *assessment) get() (health.Verdict, time.Time) {
 	return a.verdict, a.at
 }
 
-// Status asks the members for their reports, and returns the verdict.
+// Status gets fresh health reports from the members, and returns the cluster's health.
 func (h *Health) Status(ctx context.Context) api.Status {
 	h.contacts.askMembers(ctx)
 	return h.Assess()
 }
 
-// Assess returns the verdict on this node's current facts and the members' last reports.
+// Assess returns the cluster's health according to this node's current state and the members' last
+// reports.
 func (h *Health) Assess() api.Status {
 	f, a := h.facts(), &h.assessment
 	a.mu.Lock()
@@ -104,8 +105,8 @@ func (h *Health) lastProblems() []api.Problem {
 	return orEmpty(v.Problems)
 }
 
-// Forget makes all nodes stop retaining the log for a reader that is not connected. Errors:
-// api.Conflict, api.NotFound, and api.Unavailable if a node could not be told.
+// Forget makes all nodes stop retaining the log for a standby or backup that is not connected.
+// Errors: api.Conflict, api.NotFound, and api.Unavailable if a node could not be told.
 func (h *Health) Forget(ctx context.Context, name string) error {
 	for _, r := range h.o.Link.Facts().Readers {
 		if r.Name == name && r.Connected() {

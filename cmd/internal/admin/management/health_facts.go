@@ -25,20 +25,22 @@ const (
 
 // Link is the node's part in replication between clusters.
 type Link interface {
-	// Facts never waits for a Raft group.
+	// Facts returns the state of replication for the health checks. It never waits for a Raft group.
 	Facts() health.Link
 	// ProbeFence returns nil if the primary would accept this standby's switchover.
 	ProbeFence(ctx context.Context) error
-	// WithProgress adds the role and the state of a running promotion to a plan.
+	// WithProgress adds the role and the state of a running promotion to the report on whether this
+	// standby can be promoted.
 	WithProgress(api.LinkPlan) api.LinkPlan
-	// ConfirmedFences and AdoptFences pass health.Report.Fenced from node to node.
+	// ConfirmedFences and AdoptFences share between the nodes the addresses at which a former primary
+	// has confirmed that it is fenced.
 	ConfirmedFences() []string
 	AdoptFences(addresses []string)
-	// Forget stops retaining the log for a reader, and reports whether it was retained.
+	// Forget stops retaining the log for a standby or backup, and reports whether it was retained.
 	Forget(name string) bool
 }
 
-// facts collects what this node knows. It never waits for a stalled group.
+// facts collects this node's input for the health checks. It never waits for a stalled group.
 func (h *Health) facts() *health.Facts {
 	alarms := h.o.Alarms.Metrics()
 	process := telemetry.ReadProcess(h.o.Config.Data)
@@ -80,7 +82,8 @@ func (h *Health) clusterFacts() health.Cluster {
 	return f
 }
 
-// memberFacts is clusterFacts without the groups. Every other member asks for it each second.
+// memberFacts returns the health checks' input about this node and the members, without the details
+// of the Raft groups. Every other member asks for it each second.
 func (h *Health) memberFacts() health.Cluster {
 	system := h.o.Groups.Status(groups.System)
 	f := health.Cluster{Self: h.o.Config.NodeID, Version: h.o.Version, Standby: system.Standby, Encrypted: h.o.Encryption.Encrypts()}

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// wholeCluster is the name in a "history" question that asks for the cluster's totals.
+// wholeCluster is the name with which a node requests another's samples of the cluster's totals,
+// instead of that node's own statistics.
 const wholeCluster = "cluster"
 
 // clusterHistory is the history of the whole cluster's totals. A sum of the nodes' own histories
@@ -40,8 +41,8 @@ func (c *Cluster) sampleCluster(ctx context.Context, now time.Time) {
 		return
 	}
 	counters, hadGap := h.sum, h.gap
-	// After a gap the counters include the catch-up, so this reading is only the base of the next
-	// rate.
+	// After missed samples, the counters include the entries that the replica applied to catch up, so
+	// this reading is only the base of the next rate.
 	if h.gap = now.Sub(h.last) > historyStep*3/2; h.gap {
 		h.counted = counters[:]
 		h.last = now
@@ -146,7 +147,8 @@ func (h *clusterHistory) merge(rows [][]float64, step time.Duration) {
 	}
 }
 
-// ownHistory answers a "history" question.
+// ownHistory returns the samples that this node has stored of its own statistics or, if requested,
+// of the cluster's totals.
 func (c *Cluster) ownHistory(q historyRequest) [][]float64 {
 	if q.Name == wholeCluster {
 		return c.clusterHistory.since(q.From, q.Step)

@@ -50,10 +50,11 @@ type login struct {
 	AgeMS  int64  `json:"age_ms,omitempty"`
 	IdleMS int64  `json:"idle_ms,omitempty"`
 	Ended  bool   `json:"ended,omitempty"`
-	// Password is the one that a directory has accepted. It is encrypted with the cookie's secret,
-	// which no node stores. Members at feature level 3 omit it.
+	// Password is the password that an LDAP server has accepted. It is encrypted with the cookie's
+	// secret, which no node stores. Members at feature level 3 omit it.
 	Password []byte `json:"password,omitempty"`
-	// External can be large, so it is sent only when it is new, or requested.
+	// External has the identity of a token or LDAP user. It can be large, so it is sent only when it
+	// is new, or requested.
 	External *external `json:"external,omitempty"`
 }
 
@@ -175,9 +176,9 @@ func (l *logins) keep(now time.Time, hash string, x knownLogin) {
 	}
 }
 
-// surplus returns the one of hashes whose login makes way for another. That is an idle one, or else
-// the least recently used one of the principal that has the most, so that a user who logs in very
-// often displaces nobody else. The caller holds the lock.
+// surplus returns the hash of the web UI login to evict when there are too many. That is an idle
+// one, or else the least recently used one of the principal that has the most, so that a user who
+// logs in very often displaces nobody else. The caller holds the lock.
 func (l *logins) surplus(now time.Time, hashes []string) string {
 	counts := map[string]int{}
 	weights := make(map[string]int, len(hashes))
@@ -246,13 +247,13 @@ func proofOf(u auth.User) string {
 }
 
 // BeginLogin returns the secret of a new login of an authenticated caller, or "" if the caller is
-// no user of the cluster. grant is that of a sign-in at a provider, or nil.
+// no user of the cluster. grant is the result of an OAuth 2 sign-in, and nil for other logins.
 func (s *Logins) BeginLogin(ctx context.Context, caller api.Whoami, grant []byte) string {
 	return s.beginLogin(ctx, caller, grant, "")
 }
 
-// BeginPasswordLogin is BeginLogin for a caller who has given a password. If a directory has
-// checked the password, the login lasts only while the directory accepts it.
+// BeginPasswordLogin begins a web UI login for a caller who has given a password. If an LDAP
+// directory has checked the password, the login lasts only while the directory accepts it.
 func (s *Logins) BeginPasswordLogin(ctx context.Context, caller api.Whoami, password string) string {
 	return s.beginLogin(ctx, caller, nil, password)
 }
@@ -340,8 +341,7 @@ func (s *Logins) findLogin(ctx context.Context, hash string) knownLogin {
 	return x
 }
 
-// EndLogin ends a login on all nodes, and returns the grant that it began with or was last renewed
-// to.
+// EndLogin ends a login on all nodes, and returns its latest OAuth 2 grant, if it has one.
 func (s *Logins) EndLogin(ctx context.Context, secret string) (grant []byte) {
 	hash := hashOf(secret)
 	x := s.findLogin(ctx, hash)

@@ -10,12 +10,14 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// recheckPause is how long a login is used without the directory after the directory has failed.
+// recheckPause is how long a web UI login is accepted without a new password check after the LDAP
+// server has failed.
 const recheckPause = 15 * time.Second
 
-// recheckPassword returns an error unless the directory still accepts the password of a login. The
-// directory's cache answers most calls. A refusal ends the login on all nodes, so that the old
-// password does not lock the account out. During an outage the login goes on, as a connection does.
+// recheckPassword returns an error unless the LDAP directory still accepts the password of a login.
+// The directory's cache answers most calls. A refusal ends the login on all nodes, so that the old
+// password does not lock the account out. During an outage the login stays valid, as a connection
+// does.
 func (s *Logins) recheckPassword(ctx context.Context, secret string, x knownLogin) error {
 	password, err := loginCipher(secret, forPassword).Open(nil, nil, x.password, nil)
 	if err != nil {

@@ -47,7 +47,8 @@ func newChangingDirectory(t *testing.T) *changingDirectory {
 	return d
 }
 
-// loginAtDirectory logs in, and tries again because a busy host may miss the directory's 2 seconds.
+// loginAtDirectory logs in as an LDAP user, and tries again because a busy host may exceed the LDAP
+// timeout of 2 seconds.
 func loginAtDirectory(t *testing.T, n *running, user string) *page {
 	t.Helper()
 	p := &page{}

@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	// externalProof is the proof of a login of a token or LDAP user. No local user has it.
+	// externalProof marks the web UI login of a token or LDAP user. It takes the place of the hash of
+	// password and tags that a local user's login has.
 	externalProof = "external"
 	// renewalLease is how long one request has the sole right to renew a login's token. It is also
 	// the pause after a failed attempt, and exceeds the time limit of Renewer.Renew.
@@ -29,7 +30,8 @@ const (
 // Renewer refreshes the tokens of users who have signed in at a provider; see signin.Flow.
 type Renewer interface {
 	Renewable(grant []byte) bool
-	// Renew returns an api.Unavailable if the same grant may be tried again.
+	// Renew gets a new token from the OAuth 2 provider. It returns an api.Unavailable if the same
+	// refresh token may be tried again.
 	Renew(ctx context.Context, grant []byte) (who *auth.Identity, next []byte, err error)
 }
 
@@ -45,7 +47,8 @@ type external struct {
 	RenewAt int64  `json:"renew_at,omitempty"` // Unix ms; 0 for never
 }
 
-// newer returns the later of two versions, either of which may be nil.
+// newer returns the later of two versions of a login's token or LDAP data, either of which may be
+// nil.
 func newer(a, b *external) *external {
 	if a == nil || b != nil && b.Version > a.Version {
 		return b
@@ -66,7 +69,8 @@ func loginCipher(secret, purpose string) cipher.AEAD {
 	return aead
 }
 
-// grant returns the decrypted grant, or nil if there is none.
+// grant returns a login's decrypted OAuth 2 grant, which has the refresh token, or nil if there is
+// none.
 func (e *external) grant(secret string) []byte {
 	if e == nil {
 		return nil
@@ -132,7 +136,7 @@ func (s *Logins) leaseRenewal(ctx context.Context, hash string, x knownLogin) bo
 	return current && answers[slices.Min(slices.Collect(maps.Keys(answers)))].Granted
 }
 
-// lease is a node's answer to a request for a renewal.
+// lease is a node's answer to a request for the sole right to renew a login's OAuth 2 token.
 type lease struct {
 	Granted bool  `json:"granted"`
 	Login   login `json:"login"` // with External only if that is later than the requester's
@@ -177,7 +181,8 @@ func (s *Logins) renew(ctx context.Context, secret string, x knownLogin, valid b
 	s.syncLogins(ctx, []login{told})
 }
 
-// awaitRenewal returns a login. With wait, it first waits for its end or for a later version.
+// awaitRenewal returns a web UI login. With wait, it first waits until another request has renewed
+// the login's token, or the login has ended.
 func (s *Logins) awaitRenewal(ctx context.Context, hash string, version int, wait bool) knownLogin {
 	ctx, cancel := context.WithTimeout(ctx, renewalWait)
 	defer cancel()

@@ -116,7 +116,7 @@ type Cluster struct {
 	*shared
 }
 
-// shared is the state that a Cluster and its copies have in common.
+// shared is the state that a Cluster and its per-request and per-fragment copies have in common.
 type shared struct {
 	rates     meter
 	tally     tally

@@ -70,7 +70,8 @@ func (c *Cluster) GetMessages(ctx context.Context, user, vhost, queue string, q 
 	return rows, nil
 }
 
-// getMessages is GetMessages in one group.
+// getMessages gets and settles messages of a queue in one Raft group: that of an ordinary vhost, or
+// of one fragment.
 func (c *Cluster) getMessages(
 	ctx context.Context, user, vhost, queue string, q api.GetMessages, outcome entry.Outcome,
 ) ([]api.Message, error) {

@@ -80,8 +80,8 @@ func (c *Cluster) totals() telemetry.Totals {
 	return t
 }
 
-// leading returns the totals except this node's publishers and consumers, which take a scan of the
-// clients to count.
+// leading counts the objects and messages in the groups that this node leads. It omits publishers
+// and consumers, which take a scan of the clients to count.
 func (c *Cluster) leading() (t telemetry.Totals) {
 	for _, s := range c.groups.Statuses() {
 		if s.Leader != c.cfg.NodeID {
@@ -105,7 +105,8 @@ func (c *Cluster) leading() (t telemetry.Totals) {
 	return t
 }
 
-// ownClients counts the publishers and consumers that this node reports: see reportsOn.
+// ownClients counts the publishers and consumers of this node and, in the groups that it leads,
+// those of nodes without a replica.
 func (c *Cluster) ownClients() (sum core.Clients) {
 	p := newPace()
 	for _, r := range c.groups.Locals()[1:] {
@@ -200,14 +201,14 @@ func led[T any](c *Cluster, vhost string, list func(*Cluster, *pace, string) []T
 	return nil
 }
 
-// stuck reports whether the group of a vhost has a replica here that is stuck in an entry.
+// stuck reports whether the group of a vhost has a replica here that is stuck applying a log entry.
 func (c *Cluster) stuck(vhost string) bool {
 	home, ok := c.accounts.Vhost(vhost)
 	_, local := c.groups.Local(c.groupOf(home.Group))
 	return ok && local && !c.groups.TryView(c.groupOf(home.Group), func(*core.Machine) {})
 }
 
-// PlacementMetrics returns this node's part in the data groups.
+// PlacementMetrics returns the metrics about this node's roles in the data groups.
 func (c *Cluster) PlacementMetrics() telemetry.Placement {
 	self := c.cfg.NodeID
 	p := telemetry.Placement{Zone: c.cfg.Zone, Role: c.cfg.Role, ApplyTime: map[uint64]time.Duration{}}

@@ -221,8 +221,8 @@ func (v *moves) some(ctx context.Context, list []core.MessageInfo) (moved int, e
 	return moved, nil
 }
 
-// add appends a message's number to a batch, with the head of its record if the destination needs
-// that.
+// add adds a message to a batch that is to be moved. It also reads the start of the stored message
+// from the log, if the destination queue needs that.
 func (v *moves) add(b *batch, x *core.MessageInfo) error {
 	var head []byte
 	if x.GoesAsPublished(b.to) {

@@ -101,7 +101,7 @@ func TestUsersOfOneNameShareNothingButTheValuesOfLimits(t *testing.T) {
 	n, far := start(t, configs[0]), start(t, configs[1])
 	ready(t, n, far)
 	users := namesakesOf(t, n, "app", "management")
-	// A node that has made a change knows all earlier ones.
+	// Making a change through a node ensures that the node has applied all earlier changes.
 	adminCall(t, far, "PUT", "/api/global-parameters/far", `{"value":1}`, 201)
 	adminCall(t, far, "PUT", "/api/user-limits/app/max-connections", `{"value":2}`, 204)
 	adminCall(t, far, "PUT", "/api/user-limits/app/max-channels", `{"value":2}`, 204)

@@ -18,10 +18,11 @@ import (
 //   - identity.ExternalOwnerPrefix and an external user's principal (e1e4aebd stored the name);
 //   - identity.NodeOwner, for the node and its socket.
 const (
-	// escapePrefix has a control character, which no user name has. Earlier releases find no such
-	// user, and so do not run the bridge.
+	// escapePrefix escapes a user name that is stored as a bridge's owner. It has a control character,
+	// which no user name has. Earlier releases find no such user, and so do not run the bridge.
 	escapePrefix = "--local\t"
-	// unknownAuthor is never stored. It has a control character too, and so no rights.
+	// unknownAuthor stands for the owner of a federating policy whose author is not known. It is never
+	// stored, and contains a control character, so it matches no user and has no rights.
 	unknownAuthor = "(unknown\tauthor)"
 )
 
@@ -29,9 +30,9 @@ func isReservedOwner(owner string) bool {
 	return owner == identity.NodeOwner || identity.IsExternalOwner(owner)
 }
 
-// actingUser returns the owner that a change is stored under, for the name of the request's caller.
-// The owner of the data directory is not a user: like the definitions of a start, its bridges run
-// as an administrator.
+// actingUser returns the name to store as the owner of a bridge that the request's caller sets. A
+// caller on the data directory's socket is not a user: its bridges run as an administrator, like
+// those of definitions loaded at startup.
 func actingUser(ctx context.Context, by string) string {
 	switch who := auth.FromContext(ctx); {
 	case who != nil && who.User == by:
@@ -53,7 +54,7 @@ func localCaller(ctx context.Context, by string) string {
 	return by
 }
 
-// LocalOwner returns the local user that a stored owner stands for.
+// LocalOwner returns the local user that the stored owner of a bridge stands for.
 func (a *Accounts) LocalOwner(owner string) (auth.User, bool) {
 	if isReservedOwner(owner) {
 		return auth.User{}, false
@@ -61,7 +62,7 @@ func (a *Accounts) LocalOwner(owner string) (auth.User, bool) {
 	return a.registry.User(strings.TrimPrefix(owner, escapePrefix))
 }
 
-// OwnerAdministers reports whether a stored owner has the rights of an administrator.
+// OwnerAdministers reports whether the stored owner of a bridge has the rights of an administrator.
 func (a *Accounts) OwnerAdministers(owner string) bool {
 	u, _ := a.LocalOwner(owner)
 	return owner == identity.NodeOwner || slices.Contains(u.Tags, api.TagAdministrator)

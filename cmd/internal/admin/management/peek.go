@@ -91,7 +91,8 @@ func (c *Cluster) PeekMessages(ctx context.Context, user, vhost, queue string, p
 	return out, nil
 }
 
-// peekMessages is PeekMessages in one group.
+// peekMessages reads ready messages without consuming them, in one Raft group: that of an ordinary
+// vhost, or of one fragment.
 func (c *Cluster) peekMessages(vhost, queue string, p api.Peek, barred core.ReportSet) (api.Peeked, error) {
 	home, _ := c.o.Node.VhostHome(vhost)
 	found := ask(c, vhost, peekAt, peekRequest{vhost, queue, p, barred})

@@ -23,7 +23,8 @@ type numbered struct {
 	base  int64 // the time of the sample that rates are measured from, in Unix ms
 }
 
-// rate returns the rate per second of c, which has the index at in the queue's samples.
+// rate returns the rate per second of the counter c. at is the counter's index within each of the
+// queue's samples.
 func (q *numbered) rate(at int, c count) float64 {
 	return q.rates.rateOf(q.now, q.base, []subject{{"queue", q.Vhost, q.Name, q.group}}, at, c)
 }

@@ -27,7 +27,7 @@ type Placement struct {
 	audit    *audit.Log
 }
 
-// Placement returns the moves in progress and the plan.
+// Placement returns the moves of replicas and leaders that are in progress or planned.
 func (p *Placement) Placement(ctx context.Context) api.Placement { return p.mover.Placement(ctx) }
 
 // Drain returns the progress of a node's drain. Errors: api.NotFound.
@@ -75,7 +75,7 @@ func (p *Placement) CancelMove(ctx context.Context, by string, group uint64) err
 	})
 }
 
-// AddGroups adds groups to a rule.
+// AddGroups adds Raft groups that follow a placement rule.
 func (p *Placement) AddGroups(ctx context.Context, by string, g api.NewGroups) error {
 	if g.Total < 1 {
 		return fmt.Errorf("total is %d: give the number of groups that the rule shall have, 1 or more", g.Total)

@@ -102,7 +102,7 @@ func policyEvent(event string, operator bool) string {
 	return event
 }
 
-// recorded applies a command with control, and then audits it and publishes its event.
+// recorded applies a command in a vhost's group, and then audits it and publishes its event.
 func (c *Cluster) recorded(
 	ctx context.Context, what audit.Event, cmd entry.Command, shows func(*Cluster) bool, with ...entry.Command,
 ) error {

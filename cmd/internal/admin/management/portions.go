@@ -37,7 +37,7 @@ func (c *Cluster) beforePortion(p *pace) {
 	}
 }
 
-// pauseIfDue sleeps briefly if the listing has worked for longer than stretch.
+// pauseIfDue sleeps briefly if the listing has worked for longer than the constant stretch allows.
 func (p *pace) pauseIfDue() {
 	if time.Since(p.since) > stretch {
 		time.Sleep(pause)
@@ -45,7 +45,8 @@ func (p *pace) pauseIfDue() {
 	}
 }
 
-// each visits the portions of a listing in the group of a vhost.
+// each reads a listing from a vhost's group, a limited number of rows at a time, and visits the
+// rows of each read.
 func each[A, T any](c *Cluster, p *pace, vhost string, list groups.Listing[A, T], args A, limit int, visit func([]T)) {
 	if home, ok := c.accounts.Vhost(vhost); ok {
 		c.read(vhost, c.groupOf(home.Group), func(ctx context.Context) error {
@@ -82,8 +83,9 @@ func (c *Cluster) queues(p *pace, vhost string) []*core.QueueInfo {
 		func(q **core.QueueInfo) string { return (*q).Name }, func(sum, q **core.QueueInfo) { (*sum).Add(*q) })
 }
 
-// ownQueues returns pointers into the portions. One allocation for 100,000 queues would overshoot
-// the garbage collector's goal, and every goroutine that allocates then waits for the collection.
+// ownQueues lists queues as pointers into the slices in which they were read. One allocation for
+// 100,000 queues would overshoot the garbage collector's goal, and every goroutine that allocates
+// then waits for the collection.
 func (c *Cluster) ownQueues(p *pace, vhost string) (list []*core.QueueInfo) {
 	for _, part := range portions(c, p, vhost, listQueues) {
 		for i := range part {

@@ -126,8 +126,9 @@ func lastOfEach[T any, K comparable](list []T, key func(T) K) (out []T) {
 	return out
 }
 
-// dropUnchanged notes the policies and bridges of a plan, and removes those that stay as they are.
-// The import and its dry run both use it. Setting a bridge again would make the importer its owner.
+// dropUnchanged records an import's policies and bridges in the preview, and removes from the
+// import those that stay as they are. The import and its dry run both use it. Setting a bridge
+// again would make the importer its owner.
 func (p *preview) dropUnchanged(w *definitions.Within) {
 	kinds := map[bool]string{false: "policy", true: "operator policy"}
 	policies := byKey(p.policies(newPace(), w.Vhost), func(x core.PolicyInfo) [2]string { return [2]string{kinds[x.Operator], x.Name} })

@@ -19,9 +19,8 @@ func consumerCapacity(q *core.QueueInfo) float64 {
 	return 0
 }
 
-// idleSince returns the time of the sample since which a subject has had the given counts. It
-// returns "" if they have just changed, or if the subject has counted nothing since the node's
-// start.
+// idleSince returns the time of the sample since which a queue has had the given counts. It returns
+// "" if they have just changed, or if the queue has counted nothing since the node's start.
 func (m *meter) idleSince(now time.Time, whose subject, counts []count) string {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -21,9 +21,9 @@ const (
 	samplesAll  = 500_000 // samples of all subjects together, about 100 bytes each
 )
 
-// meter keeps periodic samples of counters, so that the first request already gets rates. A pass
-// samples all subjects, but stores a sample only if a value has changed. A subject whose values
-// have always been 0 has no samples.
+// meter keeps periodic samples of counters, so that the first request already gets rates. Each
+// sampling pass reads all subjects (vhosts, queues and exchanges), but stores a sample only if a
+// value has changed. A subject whose values have always been 0 has no samples.
 type meter struct {
 	mu     sync.Mutex
 	passes []int64 // when samples were taken, Unix ms, the oldest first
@@ -66,7 +66,8 @@ type count struct {
 	gauge bool
 }
 
-// begin starts a sampling pass. end finishes it, and drops the subjects that the pass did not see.
+// begin starts a sampling pass. end finishes it, and drops the vhosts, queues and exchanges that
+// the pass did not see.
 func (m *meter) begin(now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -80,7 +81,8 @@ func (m *meter) end(now int64) {
 	maps.DeleteFunc(m.series, func(_ subject, s *series) bool { return s.seen < now })
 }
 
-// note stores a sample of a subject, unless its values are unchanged.
+// note stores a sample of the counters of a vhost, queue or exchange, unless its values are
+// unchanged.
 func (m *meter) note(now int64, whose subject, counts []count) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -108,7 +110,8 @@ func (m *meter) note(now int64, whose subject, counts []count) {
 	}
 }
 
-// sum adds up the subjects' samples at a time. value is an index into a sample.
+// sum adds up one counter of several vhosts, queues or exchanges, as sampled at a time. value is
+// the counter's index within a sample.
 func (m *meter) sum(whose []subject, at int64, value int) (sum uint64) {
 	for _, x := range whose {
 		if s := m.series[x]; s != nil {
@@ -120,7 +123,8 @@ func (m *meter) sum(whose []subject, at int64, value int) (sum uint64) {
 	return sum
 }
 
-// rate returns the change of c per second since the pass at base. The caller holds the lock.
+// rate returns the change of the counter c per second since the samples of the time base. The
+// caller holds the lock.
 func (m *meter) rate(now, base int64, whose []subject, value int, c count) float64 {
 	then := m.sum(whose, base, value)
 	if base == 0 || !c.gauge && c.value < then {
@@ -129,7 +133,7 @@ func (m *meter) rate(now, base int64, whose []subject, value int, c count) float
 	return (float64(c.value) - float64(then)) * 1000 / float64(now-base)
 }
 
-// rateOf locks the meter and calls rate.
+// rateOf returns a counter's change per second. Unlike rate, it takes the lock itself.
 func (m *meter) rateOf(now, base int64, whose []subject, value int, c count) float64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -166,8 +170,8 @@ func (m *meter) grows(now int64, whose subject, value uint64) bool {
 	return true
 }
 
-// base returns the time from which rates are measured: the latest pass that is at least sampleEvery
-// old, or 0 if there is none.
+// base returns the time from which rates are measured: the latest sampling pass that is at least
+// sampleEvery old, or 0 if there is none.
 func (m *meter) base(now int64) int64 {
 	for _, at := range slices.Backward(m.passes) {
 		if now-at >= sampleEvery.Milliseconds() {
@@ -177,8 +181,9 @@ func (m *meter) base(now int64) int64 {
 	return 0
 }
 
-// interpolate returns the sum at a time between two passes. Passes are not evenly spaced, so taking
-// the last one before each time would count one interval as empty and the next one twice.
+// interpolate estimates a summed counter at a time between two sampling passes. Passes are not
+// evenly spaced, so taking the last one before each time would count one interval as empty and the
+// next one twice.
 func (m *meter) interpolate(whose []subject, at int64, value int) uint64 {
 	i, exact := slices.BinarySearch(m.passes, at)
 	if exact || i == 0 || i == len(m.passes) { // at is outside the passes only if the clock was set back
@@ -190,7 +195,8 @@ func (m *meter) interpolate(whose []subject, at int64, value int) uint64 {
 	return uint64(math.Round(before + (after-before)*float64(at-from)/float64(to-from)))
 }
 
-// oldest returns the time from which all the subjects' values are known.
+// oldest returns the time from which the counters of all the given vhosts, queues or exchanges are
+// known.
 func (m *meter) oldest(whose []subject) int64 {
 	at := m.passes[0]
 	for _, x := range whose {
@@ -201,7 +207,7 @@ func (m *meter) oldest(whose []subject) int64 {
 	return at
 }
 
-// samples returns the samples of a span that are known, newest first.
+// samples returns a counter's known samples within the requested time range, newest first.
 func (m *meter) samples(now int64, span api.Range, whose []subject, value int) (list []api.Sample) {
 	if span.Step == 0 || len(m.passes) == 0 {
 		return nil
@@ -306,8 +312,8 @@ func churnCounts(c *core.Counters) []count {
 	}
 }
 
-// Indexes into a sample: the first value after those of totalCounts, and the first after those of
-// vhostCounts.
+// A vhost's sample is a list of values. These are the indexes at which its message totals
+// (totalCounts) and its traffic counters (vhostCounts) end.
 const (
 	afterTotals = 3
 	afterVhost  = afterTotals + 12

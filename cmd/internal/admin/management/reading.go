@@ -23,8 +23,8 @@ type reading struct {
 	vhosts map[string]bool  // the vhosts that are missing from the results
 }
 
-// For returns the cluster as one request reads it: reads end with ctx, and Err reports their
-// failure. Its changes are audited under the principal of ctx.
+// For returns a copy of c for one API request: reads end with ctx, and Err reports their failure.
+// Its changes are audited under the principal of ctx.
 func (c *Cluster) For(ctx context.Context) *Cluster {
 	scoped := *c
 	scoped.audit.principal = audit.PrincipalOf(ctx)
@@ -32,7 +32,8 @@ func (c *Cluster) For(ctx context.Context) *Cluster {
 	return &scoped
 }
 
-// scoped returns c if it already belongs to a request, and otherwise c.For(ctx).
+// scoped returns c if it already belongs to a request, and otherwise a copy of c for the request of
+// ctx.
 func (c *Cluster) scoped(ctx context.Context) *Cluster {
 	if c.reading != nil {
 		return c
@@ -40,8 +41,8 @@ func (c *Cluster) scoped(ctx context.Context) *Cluster {
 	return c.For(ctx)
 }
 
-// Err returns an api.Unavailable if a group could not be read since For. All results since then
-// are incomplete.
+// Err returns an api.Unavailable if a group could not be read during this API request. All of the
+// request's results then are incomplete.
 func (c *Cluster) Err() error {
 	if c.reading == nil {
 		return nil
@@ -51,8 +52,8 @@ func (c *Cluster) Err() error {
 	return c.reading.err
 }
 
-// Unread returns the vhosts that are missing from the results since For, in order. Totals leave
-// them out without setting Err.
+// Unread returns the vhosts that are missing from this API request's results because they could not
+// be read, in order. Totals leave them out without setting Err.
 func (c *Cluster) Unread() []string {
 	r := c.scoped(context.Background()).reading
 	r.mu.Lock()
@@ -112,7 +113,8 @@ func ask[A, R any](c *Cluster, vhost string, q *groups.Query[A, R], args A) (res
 	return result
 }
 
-// askGroup is ask for a vhost that may have been deleted.
+// askGroup queries the group that a vhost's record names. It does not look the vhost up, so it also
+// works for a deleted one.
 func askGroup[A, R any](c *Cluster, v core.RegisteredVhost, q *groups.Query[A, R], args A) (result R) {
 	c.read(v.Name, c.groupOf(v.Group), func(ctx context.Context) (err error) {
 		result, err = q.Ask(ctx, c.groups, c.groupOf(v.Group), args)

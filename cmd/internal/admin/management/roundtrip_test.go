@@ -26,7 +26,8 @@ var roundTripSeed = flag.Uint64("round-trip-seed", 1, "seed of the operations be
 
 func oneOf[T any](r *rand.Rand, list ...T) T { return list[r.IntN(len(list))] }
 
-// randomOperation returns a declaration or binding with values that the entrance can encode.
+// randomOperation returns a declaration or binding with values that the protocol or API under test
+// can encode.
 func randomOperation(r *rand.Rand, entrance string) operation {
 	names := []string{"a", "b", "c\n", "ü/%", "<&>", "\u202e", "e\x1b", "f\xff", strings.Repeat("n", 255), strings.Repeat("n", 300)}
 	keys := []string{"", "#", "a.*", "\t", "\x00", "\xfe", "\xff", strings.Repeat("\xff", 255), strings.Repeat("k", 300)}

@@ -31,8 +31,8 @@ type counted struct {
 	deadLettered core.Buried
 }
 
-// vhost adds the increases of a vhost's counters since the last reading, for the nodes that reports
-// accepts. It adds dead letters only if this node leads the group.
+// vhost adds the increases of a vhost's counters since the last reading, for the nodes that the
+// predicate reports selects. It adds dead letters only if this node leads the group.
 func (t *tally) vhost(
 	seen map[source]counted, at source, leads bool, reports func(node uint64) bool, counters []core.Counters, deadLettered core.Buried,
 ) {

@@ -7,15 +7,15 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// trend is a count with its rate per second and its samples, the newest first.
+// trend is a counter's value with its rate per second and its samples, the newest first.
 type trend struct {
 	Value   uint64
 	Rate    float64
 	Samples []api.Sample
 }
 
-// trends returns the trend of each count, summed over the subjects. from is the index of the first
-// count within a sample.
+// trends returns the value, rate and samples of each counter, summed over the given vhosts, queues
+// or exchanges. from is the index of the first counter within a sample.
 func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int, counts []count) []trend {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -28,8 +28,8 @@ func (m *meter) trends(now time.Time, span api.Range, whose []subject, from int,
 	return list
 }
 
-// addTrends adds the trends of another group to sum, which is nil at first. Only the times of which
-// both have a sample are kept.
+// addTrends adds the counters, rates and samples of another group to sum, which is nil at first.
+// Only the times of which both have a sample are kept.
 func addTrends(sum, other []trend) []trend {
 	if sum == nil {
 		return other
@@ -51,8 +51,8 @@ func addTrends(sum, other []trend) []trend {
 	return sum
 }
 
-// statsOf returns trends as RabbitMQ lists them: each under the name of its count, with details.
-// Missing trends are zero.
+// statsOf returns counters as RabbitMQ lists them: each under its name, with its rate and samples
+// as details. Missing counters are zero.
 func statsOf(now time.Time, span api.Range, counts []count, trends []trend) map[string]any {
 	out := make(map[string]any, 2*len(counts))
 	for i, c := range counts {
@@ -89,7 +89,7 @@ func (t trend) details() api.Rate {
 	return rate
 }
 
-// rateOf returns the rate of the named counter from a result of statsOf.
+// rateOf returns the rate of the named counter from statistics in RabbitMQ's form.
 func rateOf(stats map[string]any, name string) api.Rate {
 	rate, _ := stats[name+"_details"].(api.Rate)
 	return rate

@@ -9,11 +9,11 @@ import (
 	"github.com/go-jose/go-jose/v4"
 )
 
-// externalBackend configures a node. It returns a function that gives a user scopes, which have no
-// prefix, and returns that user's password.
+// externalBackend configures OAuth 2 or LDAP on a node. It returns a function that grants a user
+// permissions, written as scopes without a prefix, and returns that user's password.
 type externalBackend func(t *testing.T, n *running) (admit func(user string, scopes []string) (password string))
 
-// externalBackends are the kinds of external user that the table covers.
+// externalBackends are the kinds of token and LDAP login that the permission tests cover.
 var externalBackends = map[string]externalBackend{"oauth2": tokenUsers, "ldap": directoryUsers}
 
 func tokenUsers(t *testing.T, n *running) func(string, []string) string {
@@ -27,7 +27,7 @@ func tokenUsers(t *testing.T, n *running) func(string, []string) string {
 	}
 }
 
-// grant returns the scopes for all three operations on resources of the form VHOST/NAME[/KEY].
+// grant returns the scopes for configure, write and read on resources of the form VHOST/NAME[/KEY].
 func grant(resources ...string) (scopes []string) {
 	for _, r := range resources {
 		scopes = append(scopes, "configure:"+r, "write:"+r, "read:"+r)
@@ -35,8 +35,9 @@ func grant(resources ...string) (scopes []string) {
 	return scopes
 }
 
-// Each external user must get the verdicts of a local twin with the same rights, and not those of a
-// local namesake with the opposite ones. The namesake has no password, which a directory requires.
+// A token or LDAP user must be allowed and refused the same operations as a local user with the
+// same rights, even if a local user of the same name has the opposite rights. That user has no
+// password, which an LDAP login under its name requires.
 func TestEveryEntranceGivesExternalUsersTheVerdictsOfLocalOnes(t *testing.T) {
 	t.Parallel()
 	users := []struct {

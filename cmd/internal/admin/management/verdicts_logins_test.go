@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
-// startForAllLogins starts a node that has a directory and a port for client certificates.
+// startForAllLogins starts a node that has an LDAP directory and a port for client certificates.
 func startForAllLogins(t *testing.T) (*running, *certstest.Authority) {
 	authority, c := certstest.New(t), withDirectory(t, settings(t, 1))
 	files, _ := authority.Issue("broker")
@@ -35,8 +35,9 @@ type anonymous struct{}
 func (anonymous) Mechanism() string { return "ANONYMOUS" }
 func (anonymous) Response() string  { return "" }
 
-// allLoginMethods returns an entrance for each login method, in the vhost of that method's name,
-// which furnish makes. Each user may use the names that begin with "mine" or "amq.", and no others.
+// allLoginMethods returns a client that performs operations for each login method, in the vhost of
+// that method's name, which the function furnish creates. Each user may use the names that begin
+// with "mine" or "amq.", and no others.
 func allLoginMethods(t *testing.T, n *running, authority *certstest.Authority, furnish func(vhost string)) map[string]entrance {
 	const pattern = `^(mine|amq\\.|s[0-9])` // s1 is the first shovel's queue for refused messages
 	adminCall(t, n, "PUT", "/api/users/tenant", `{"password":"secret","tags":"policymaker"}`, 201)
@@ -113,13 +114,14 @@ func TestEveryLoginMethodGetsItsUsersPermissionsAndNoOthers(t *testing.T) {
 	}
 }
 
-// costly is a publish that takes more than the work limit in a vhost of furnishCostly, unless its
-// header is short.
+// costly is a publish whose routing through many selectors (see furnishCostly) exceeds the work
+// limit, unless its header is short.
 func costly(headerBytes int) operation {
 	return operation{verb: "publish", name: "mine.costly", key: "k", arguments: map[string]any{"s": strings.Repeat("x", headerBytes)}}
 }
 
-// furnishCostly is furnishVhost, with an exchange whose selectors each read the whole header s.
+// furnishCostly creates a test vhost with an exchange whose bindings' selectors each read the whole
+// header s.
 func furnishCostly(t *testing.T, n *running, vhost string) {
 	furnishVhost(t, n, vhost, "tenant", ".*")
 	ch := must(inVhost(t, n, vhost).Channel())(t)
@@ -151,7 +153,8 @@ func TestTheWorkLimitHoldsAtEveryEntrance(t *testing.T) {
 			checkWorkLimit(t, name, do)
 			continue
 		}
-		// An import publishes nothing. Its costliest command is a policy, which every name must pass.
+		// An import publishes nothing. Its costliest command is a policy, whose pattern is matched
+		// against every object's name.
 		policy := `{"policies":[{"name":"p","pattern":"` + strings.Repeat("(?:.?){1000}", 85) + `!","definition":{"max-length":1}}]}`
 		if status, text := request(t, n, "guest:guest", "POST",
 			"/api/definitions/tenantdefinitions", policy); !strings.Contains(text, "limit is") {

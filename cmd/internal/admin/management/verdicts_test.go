@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/entrances"
 )
 
-// tableOperations returns the operations of the table, deletions last.
+// tableOperations returns the operations that the permission tests try through every protocol and
+// API, deletions last.
 func tableOperations() (list []operation) {
 	long := strings.Repeat("k", 256)
 	for _, name := range []string{
@@ -64,7 +65,7 @@ func tableOperations() (list []operation) {
 	return append(list, operation{verb: "delete", name: "\nsecretr"})
 }
 
-// expressible reports whether an entrance has a way to ask for the operation.
+// expressible reports whether a protocol or API has a way to ask for the operation.
 func expressible(entrance string, o operation) bool {
 	switch entrance {
 	case "091": // AMQP 0-9-1 limits names to 255 bytes and properties to one frame
@@ -81,7 +82,7 @@ func expressible(entrance string, o operation) bool {
 	return true
 }
 
-// furnishVhost makes a vhost with the objects that the table's operations name.
+// furnishVhost makes a vhost with the objects that the permission tests operate on.
 func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
 	t.Helper()
 	adminCall(t, n, "POST", "/api/definitions", fmt.Sprintf(`{"vhosts":[{"name":%[1]q}],
@@ -95,7 +96,8 @@ func furnishVhost(t *testing.T, n *running, vhost, user, pattern string) {
 	must(ch.QueueDeclare("locked", false, false, true, false, nil))(t)
 }
 
-// allEntrances returns each entrance for a local user, in a vhost of its own that furnish makes.
+// allEntrances returns, for each protocol and API, a client that performs operations as a local
+// user. Each has its own vhost, which the function furnish creates.
 func allEntrances(t *testing.T, n *running, user string, furnish func(vhost string)) map[string]entrance {
 	for _, name := range []string{"091", "10", "http", "shovel", "api10", "definitions"} {
 		furnish(user + name)
@@ -136,8 +138,9 @@ func TestEveryEntranceGivesTheSameVerdict(t *testing.T) {
 		for _, o := range tableOperations() {
 			want := reference(o)
 			seen[want]++
-			// An import answers every fault with 400, a shovel only gives a reason, and AMQP 1.0 calls a
-			// false user-id unauthorized.
+			// Every protocol and API must give the same result as HTTP, but three may differ in the kind of
+			// refusal: an import always responds with 400, a shovel only gives a reason, and AMQP 1.0 calls
+			// a false user-id unauthorized.
 			for name, do := range entrances {
 				if !expressible(name, o) {
 					continue

@@ -40,8 +40,8 @@ func (c *Cluster) MoveVhost(ctx context.Context, by, name string, m api.NewVhost
 	return nil
 }
 
-// destinationOf returns the groups that a request asks for. They belong to the vhost's rule, so
-// that a move changes no durability class or zone against the rules.
+// destinationOf returns the groups that a vhost is requested to move to. They belong to the vhost's
+// placement rule, so that a move changes no durability class or zone against the rules.
 func (c *Cluster) destinationOf(ctx context.Context, name string, m api.NewVhostMove) ([]uint64, error) {
 	switch {
 	case (m.ToGroup == 0) == (m.Fragments == 0):

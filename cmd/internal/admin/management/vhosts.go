@@ -233,7 +233,7 @@ func (c *Cluster) stillRegistered(v core.RegisteredVhost) bool {
 }
 
 // describe validates the metadata in v and copies it to cmd. Omitted fields keep their values from
-// now.
+// now, the vhost's current record.
 func describe(cmd *entry.VhostPut, now core.RegisteredVhost, v api.NewVhost) error {
 	cmd.Description = now.Description
 	cmd.Tags = strings.Join(now.Tags, ",")
@@ -288,8 +288,8 @@ func (c *Cluster) DeleteVhost(ctx context.Context, by, name string) error {
 	return c.controlFragments(ctx, v, &entry.VhostDelete{ID: v.ID}, func(c *Cluster) bool { return !askGroup(c, v, vhostByID, v.ID).OK })
 }
 
-// groupsFor returns the groups of a new vhost's rule, the one with the fewest vhosts first, or nil
-// if the system group can choose among all.
+// groupsFor returns the groups of a new vhost's placement rule, the one with the fewest vhosts
+// first, or nil if the system group can choose among all.
 func (c *Cluster) groupsFor(ctx context.Context, vhost string) ([]uint64, error) {
 	if err := c.groups.ReadOnly(); err != nil {
 		return nil, err

@@ -58,9 +58,9 @@ func (s *Service) Choose(ctx context.Context, v session.Fragmented) uint64 {
 	return group
 }
 
-// choose prefers a group that this node leads, unless that has an eighth more sessions than the
-// least loaded one. Without that bound, clients that all connect to one node would use one
-// fragment.
+// choose selects the fragment for a new session. It prefers a group that this node leads, unless
+// that has an eighth more sessions than the least loaded one. Without that bound, clients that all
+// connect to one node would use one fragment.
 func choose(candidates []uint64, sessions map[uint64]int, leads func(group uint64) bool) uint64 {
 	byLoad := slices.SortedStableFunc(slices.Values(candidates), func(a, b uint64) int { return sessions[a] - sessions[b] })
 	fewest := sessions[byLoad[0]]

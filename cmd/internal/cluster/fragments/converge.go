@@ -26,7 +26,8 @@ const (
 	reconcileInterval = time.Second
 	// reconcileTimeout covers the comparison of two large topologies.
 	reconcileTimeout = 2 * time.Minute
-	// orphanedAfter is the time after which a repair whose source is gone counts as finished.
+	// orphanedAfter is the time after which an interrupted repair of a fragment's topology counts as
+	// finished, if no fragment has the topology that it was copying.
 	orphanedAfter = 5 * time.Second
 )
 
@@ -51,7 +52,7 @@ var (
 // states has the state of each fragment of a vhost, by group.
 type states map[uint64]core.FragmentState
 
-// newest returns the highest version.
+// newest returns the highest topology version among a vhost's fragments.
 func (all states) newest() (version uint64) {
 	for _, x := range all {
 		version = max(version, x.Version)
@@ -156,7 +157,8 @@ func (s *Service) advanceAll(ctx context.Context, v session.Fragmented, all stat
 	}
 }
 
-// advance copies the next changes to a fragment, or repairs it if the source has forgotten them.
+// advance copies the next topology changes to a lagging fragment. If the up-to-date fragment no
+// longer has those changes, it compares the two topologies in full and repairs the differences.
 func (s *Service) advance(ctx context.Context, v session.Fragmented, source, group uint64, have entry.Topology) error {
 	if have.Step == 0 {
 		commands, err := changesOf.Ask(ctx, s.set, source, since{v.ID, have.Version})
@@ -188,8 +190,8 @@ func (s *Service) commit(
 	return x, errors.Join(err, failure)
 }
 
-// Task returns the task that completes interrupted changes. The leader of a vhost's first available
-// fragment does that work.
+// Task returns the task that completes topology changes that have reached only some fragments. The
+// leader of a vhost's first available fragment does that work.
 func (s *Service) Task() task.Task {
 	var watched map[string]stalled
 	return task.Task{

@@ -43,8 +43,9 @@ func plan(id string, have, want *topology, from entry.Topology, version uint64) 
 	return steps
 }
 
-// difference has the commands of a repair in three phases. Additions precede removals, so that a
-// message is always routed by the old bindings or the new ones.
+// difference has the commands that make one fragment's topology equal to another's, in three
+// phases. Additions precede removals, so that a message is always routed by the old bindings or the
+// new ones.
 type difference struct{ replaced, added, removed []entry.TopologyCopy }
 
 func push(phase *[]entry.TopologyCopy, cmd entry.Command) *entry.TopologyCopy {

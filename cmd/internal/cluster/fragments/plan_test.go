@@ -25,7 +25,8 @@ type machine struct {
 	ref entry.Ref
 }
 
-// newMachine returns fragment i of n, or an ordinary vhost if n is 0. Every driver's group is 1.
+// newMachine returns a state machine with fragment i of n, or an ordinary vhost if n is 0. Each
+// state machine sees itself as group 1.
 func newMachine(t *testing.T, i, n int) *machine {
 	m := &machine{Driver: coretest.New(t)}
 	var create entry.Command = &entry.VhostCreate{ID: vhostID, Name: vhost}
@@ -86,7 +87,8 @@ func (m *machine) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// follow takes m a step towards source as Service.advance does, and applies at most limit commands.
+// follow brings m's topology one step closer to that of source, as Service.advance does, and
+// applies at most limit commands.
 func (m *machine) follow(source *machine, limit int) (commands []byte) {
 	have, want := m.state(), source.state()
 	if want.Step != 0 || have == want || have.Version > want.Version {
@@ -147,8 +149,9 @@ func randomChange(r *rand.Rand) entry.Command {
 	return all[r.IntN(len(all))]
 }
 
-// An ordinary vhost gets the same commands, and is the model. Fragments lag, restart and so forget
-// their changes, are repaired halfway, follow one another, and get old copies again.
+// Fragments must end with the same topology as an ordinary vhost that gets the same commands.
+// Meanwhile they lag, restart and so forget their recent changes, are repaired halfway, copy from
+// one another, and receive old changes again.
 func TestFragmentsEndWithTheTopologyAndMessagesOfAnOrdinaryVhost(t *testing.T) {
 	repairs := 0
 	for seed := range uint64(*seeds) {

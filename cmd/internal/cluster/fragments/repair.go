@@ -13,8 +13,8 @@ import (
 // rowsAtOnce is the number of topology rows in one read, during which the group applies no entries.
 const rowsAtOnce = 256
 
-// repairRounds bounds the comparisons of one repair. A second is needed because an unbind may
-// delete an exchange, and the last one finds no difference.
+// repairRounds bounds how often two fragments' topologies are compared to make them equal. A second
+// is needed because an unbind may delete an exchange, and the last one finds no difference.
 const repairRounds = 8
 
 var errMoved = errors.New("the topology has changed meanwhile")
@@ -114,7 +114,8 @@ func (s *Service) repair(ctx context.Context, v session.Fragmented, source, grou
 	return errBehind
 }
 
-// send proposes the steps of a repair in batches, and waits until the fragment has applied them.
+// send proposes the commands that correct a fragment's topology, in batches, and waits until the
+// fragment has applied them.
 func (s *Service) send(ctx context.Context, v session.Fragmented, group uint64, steps []entry.TopologyCopy) error {
 	for len(steps) > 0 {
 		var commands []byte

@@ -28,7 +28,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Vhosts lists the fragmented vhosts.
 	Vhosts func() []core.RegisteredVhost
-	// Request is session.Broker.RequestTopology.
+	// Request submits a user's topology commands for a fragmented vhost, and returns the replies. See
+	// session.Broker.RequestTopology.
 	Request func(ctx context.Context, v session.Fragmented, user string, commands []entry.Addressed) ([]session.Event, error)
 	// AwaitStandby returns once the standby has a group's present state, if the vhost's policy asks
 	// for that.
@@ -53,7 +54,8 @@ func New(o Options) *Service {
 	return &Service{o: o, set: o.Groups, repairing: make(chan struct{}, 1), leaderless: map[uint64]time.Time{}, loads: map[string]*load{}}
 }
 
-// Of identifies a registered vhost that has fragments.
+// Of returns the name, id and fragments of a registered vhost, in the form that package session
+// uses.
 func Of(v core.RegisteredVhost) session.Fragmented {
 	return session.Fragmented{Name: v.Name, ID: v.ID, Fragments: v.Fragments}
 }
@@ -165,8 +167,8 @@ func (s *Service) unavailable(v session.Fragmented, group uint64, cause error) e
 	return fmt.Errorf("fragment %d of vhost '%s' is unavailable in Raft group %d: %w", v.Fragments.Index(group), v.Name, group, cause)
 }
 
-// Readable returns the home from which to read a vhost's topology. Of a fragmented vhost it returns
-// a fragment that is available, and if possible one with a replica on this node.
+// Readable returns the vhost id and group from which to read a vhost's topology. Of a fragmented
+// vhost it returns a fragment that is available, and if possible one with a replica on this node.
 func Readable(set *groups.Set, home session.Home) session.Home {
 	for _, group := range slices.Backward(home.Fragments.Groups()) {
 		if set.Status(group).Leader == 0 {

@@ -20,7 +20,8 @@ func (s *Set) View(id uint64, read func(*core.Machine)) bool {
 	return r != nil && r.view(true, read) == nil
 }
 
-// TryView is View for monitoring: it also returns false while the group is stuck in an entry.
+// TryView reads a local replica's state like View, but returns false instead of waiting while the
+// group is stuck applying an entry. It is for monitoring.
 func (s *Set) TryView(id uint64, read func(*core.Machine)) bool {
 	r := s.Replica(id)
 	return r != nil && r.view(false, read) == nil
@@ -74,7 +75,7 @@ func (s *Set) Status(id uint64) replication.Status {
 	return g.Status()
 }
 
-// Statuses returns the Status of every group of All.
+// Statuses returns the Raft status of each of the cluster's groups.
 func (s *Set) Statuses() []replication.Status {
 	ids := s.All()
 	list := make([]replication.Status, len(ids))
@@ -148,7 +149,8 @@ func (s *Set) ProposeLocal(id uint64, cmd entry.Command) error {
 	return g.ControlLocal(entry.Append(nil, cmd))
 }
 
-// CommitLocal repeats ProposeLocal until done returns true or ctx ends.
+// CommitLocal repeatedly proposes a command about this cluster itself, which a standby accepts too,
+// until done returns true or ctx ends.
 func (s *Set) CommitLocal(ctx context.Context, id uint64, cmd entry.Command, done func() bool) error {
 	return s.insist(ctx, id, (*replication.Group).ControlLocal, entry.Append(nil, cmd), done)
 }

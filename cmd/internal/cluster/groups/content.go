@@ -39,7 +39,8 @@ func (r *Replica) Content(loc message.Loc, size uint32) ([]byte, error) {
 	return list[0], nil
 }
 
-// localContent reads no entry that this node has not applied: it might not be the committed one.
+// localContent reads a stored message from this node's log. It reads no entry that this node has
+// not applied: it might not be the committed one.
 func (r *Replica) localContent(loc message.Loc, size uint32) ([]byte, error) {
 	if !r.Local() || !r.hasApplied(loc.Index()) {
 		return nil, ErrNoReplica
@@ -47,8 +48,8 @@ func (r *Replica) localContent(loc message.Loc, size uint32) ([]byte, error) {
 	return r.State.Content(loc, size)
 }
 
-// hasApplied reports whether this node has applied an entry. It runs per delivery, so it takes
-// the store's lock only for entries of the current round.
+// hasApplied reports whether this node has applied an entry. It runs per delivery, so it takes the
+// store's lock only for entries of the batch that is being applied.
 func (r *Replica) hasApplied(index uint64) bool {
 	if index <= r.State.Emitted() {
 		return true
@@ -62,7 +63,7 @@ func (r *Replica) FetchContents(contents []message.Part) (list [][]byte, err err
 	return r.fetchContents(context.Background(), contents)
 }
 
-// Contents reads all of several stored messages, like Content.
+// Contents reads several stored messages, from this node's replica or else from another.
 func (r *Replica) Contents(ctx context.Context, contents []message.Part) (list [][]byte, err error) {
 	for len(list) < len(contents) {
 		rest := contents[len(list):]
@@ -79,7 +80,8 @@ func (r *Replica) Contents(ctx context.Context, contents []message.Part) (list [
 	return list, nil
 }
 
-// fetchContents returns the first of the contents, and perhaps further ones.
+// fetchContents reads stored messages from a replica. It returns at least the first one requested,
+// but perhaps not all.
 func (r *Replica) fetchContents(ctx context.Context, contents []message.Part) (list [][]byte, err error) {
 	q := Request{Kind: kindContents, Body: appendParts(nil, contents)}
 	for _, c := range contents {
@@ -146,5 +148,5 @@ func (r *Replica) Has(x session.Stored) bool {
 	return there
 }
 
-// View is Set.View for this group.
+// View calls read with this group's state if this node has a replica, and reports whether it has.
 func (r *Replica) View(read func(*core.Machine)) { r.set.View(r.ID, read) }

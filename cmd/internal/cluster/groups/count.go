@@ -21,7 +21,7 @@ func Recorded(m *core.Machine, known int) int {
 }
 
 // Count returns the number of data groups, including those that the system group has recorded and
-// Grow has yet to open.
+// this node has yet to open.
 func (s *Set) Count() int {
 	n := len(s.Data())
 	s.View(System, func(m *core.Machine) { n = Recorded(m, n) })

@@ -63,8 +63,9 @@ func (s *Set) Serve(kind string, h Handler) { s.handlers.Store(kind, h) }
 // new as everything that they have seen.
 func (r *Replica) Current() bool { return r.Local() && !r.State.Fed().Active }
 
-// Summary returns the summary that the leader sends to a node without a replica. It is nil if this
-// node receives no such feed, or has had no client in the group since it registered.
+// Summary returns the summary of a group's state that the leader sends to a node without a replica.
+// It is nil if this node receives no such feed, or has had no client in the group since it
+// registered.
 func (r *Replica) Summary() *core.Summary {
 	if !r.registered.Load() {
 		return nil
@@ -72,7 +73,8 @@ func (r *Replica) Summary() *core.Summary {
 	return r.State.Fed().Summary
 }
 
-// Fetch repeats TryFetch while that returns ErrLater, until ctx ends.
+// Fetch sends a request to a group's replicas, and retries while none can respond yet, until ctx
+// ends.
 func (r *Replica) Fetch(ctx context.Context, q Request) ([]byte, error) {
 	for pause := 2 * time.Millisecond; ; pause = min(2*pause, 250*time.Millisecond) {
 		response, err := r.TryFetch(ctx, q)
@@ -99,7 +101,7 @@ func (r *Replica) TryFetch(ctx context.Context, q Request) ([]byte, error) {
 	return r.askInTurn(ctx, r.voters(), q)
 }
 
-// fetched is the result of FetchFrom.
+// fetched is one replica's response to a request, or the error.
 type fetched struct {
 	node uint64
 	body []byte

@@ -15,7 +15,7 @@ import (
 )
 
 // queryMethod carries a Query as a gob stream: a request, then the arguments. The response is a gob
-// stream too: for each group in order a verdict and, unless that has an error, the result. It may
+// stream too: for each group in order a status and, unless that has an error, the result. It may
 // end early, and the caller asks again for the rest.
 var queryMethod = peer.Method[[]byte, []byte]{Name: "query", Prefixed: true, Timeout: replicaTimeout}
 
@@ -39,8 +39,8 @@ type verdict struct {
 	Error   string
 }
 
-// search gets an answer for each group, and returns the errors of those that have none. It asks in
-// rounds: each group goes to its best node that has not failed yet.
+// search sends a query to a replica of each group, and returns the errors of those that have none.
+// It asks in rounds: each group goes to its best node that has not failed yet.
 func (q *Query[A, R]) search(ctx context.Context, s *Set, ids []uint64, args A, take func(group, node uint64, result R)) map[uint64]error {
 	failed := map[uint64]error{}
 	tried := map[uint64][]uint64{}
@@ -190,7 +190,7 @@ func (q *Query[A, R]) askNode(ctx context.Context, s *Set, node uint64, ids []ui
 	return outcomes, nil
 }
 
-// answerer is a Query of any types.
+// answerer is a Query of any argument and result types.
 type answerer interface {
 	answer(s *Set, x request, args *gob.Decoder) []byte
 }

@@ -2,16 +2,17 @@ package groups
 
 import "github.com/understudy-mq/understudy/core"
 
-// Listed is All, and also has the groups that the system group has recorded but that this node has
-// not opened yet. A decision about every group needs them. While the system group is stuck it
-// returns All and false.
+// Listed returns the ids of all groups, including those that the system group has recorded but that
+// this node has not opened yet. A decision about every group needs them. While the system group is
+// stuck it returns only the opened groups, and false.
 func (s *Set) Listed() (ids []uint64, current bool) {
 	count := len(s.Data())
 	current = s.TryView(System, func(m *core.Machine) { count = Recorded(m, count) })
 	return s.upTo(count), current
 }
 
-// AwaitListed is Listed, but waits for a system group that is stuck.
+// AwaitListed returns the ids of all groups, including those that this node has not opened yet.
+// Unlike Listed, it waits for a system group that is stuck.
 func (s *Set) AwaitListed() []uint64 { return s.upTo(s.Count()) }
 
 func (s *Set) upTo(count int) []uint64 {

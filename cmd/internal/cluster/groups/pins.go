@@ -15,25 +15,26 @@ import (
 // state machine usually keeps those bodies alive, but not for a returned message or after a
 // consumer's timeout. So the node pins them on the replicas.
 
-// kindPin requests that a list of contents stay readable for pinLease.
+// kindPin requests that a replica keep some message bodies readable for pinLease.
 const kindPin = "pin"
 
 const (
-	// PinInterval is how often a node must renew its pins.
+	// PinInterval is how often a node must repeat its request that the replicas keep the message
+	// bodies that it needs.
 	PinInterval = time.Second
 	pinLease    = 10 * PinInterval
-	// pinsKept bounds the contents that a node pins in a group, and that a replica keeps for all
-	// nodes.
+	// pinsKept bounds the message bodies that a node may have the replicas keep in a group, and that a
+	// replica keeps for all nodes.
 	pinsKept = 1 << 18
 )
 
-// pins are the contents that other nodes have pinned, with the end of each lease.
+// pins are the message bodies that this replica keeps for other nodes, each with an expiry time.
 type pins struct {
 	mu    sync.Mutex
 	until map[message.Part]time.Time
 }
 
-// Pin asks every voter to keep contents readable for a few PinIntervals.
+// Pin asks every voter to keep message bodies readable for a few PinIntervals.
 func (r *Replica) Pin(ctx context.Context, contents []message.Part) {
 	q := Request{Kind: kindPin, Body: appendParts(nil, contents[:min(len(contents), pinsKept)])}
 	task.Each(r.set.log, panics.Task, r.set.Status(r.ID).Voters, func(_ int, id uint64) {
@@ -54,8 +55,8 @@ func servePin(r *Replica, body []byte) ([]byte, error) {
 	return nil, nil
 }
 
-// renew extends the lease of a pin, or creates the pin if add is set. It reports whether the pin
-// existed.
+// renew extends the time for which a message body is kept for other nodes, or begins to keep it if
+// add is set. It reports whether the body was being kept already.
 func (p *pins) renew(c message.Part, add bool) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -69,7 +70,7 @@ func (p *pins) renew(c message.Part, add bool) bool {
 	return known
 }
 
-// Pinned visits the contents that other nodes have pinned in this replica.
+// Pinned visits the message bodies that this replica keeps at other nodes' request.
 func (r *Replica) Pinned(visit func(loc message.Loc, size uint32)) {
 	p := &r.pins
 	p.mu.Lock()

@@ -2,7 +2,8 @@ package groups
 
 import "github.com/understudy-mq/understudy/core"
 
-// Portion is the number of small items, such as sessions or bindings, that one View may visit.
+// Portion is the number of small items, such as sessions or bindings, that one read of a group's
+// state may visit.
 const Portion = 1024
 
 // ViewPortions calls read repeatedly, until read has advanced the cursor to the end. The group

@@ -18,7 +18,7 @@ var ErrUnavailable = errors.New("unavailable")
 // seen. Nodes of different versions exchange A and R by name and as gob: keep the name and the
 // field names, and do not rely on the difference between nil and empty.
 //
-// Never ask from an apply goroutine or inside View.
+// Never run a query from an apply goroutine or inside a callback of View.
 type Query[A, R any] struct {
 	name string
 	read func(*core.Machine, A) R // nil if Serve supplies the function
@@ -38,11 +38,12 @@ func NewQuery[A, R any](name string, read func(*core.Machine, A) R) *Query[A, R]
 	return q
 }
 
-// NewServedQuery is NewQuery for a query that needs more than the state machine: see Serve.
+// NewServedQuery declares a query that needs more than the state machine. Serve sets the function
+// that answers it.
 func NewServedQuery[A, R any](name string) *Query[A, R] { return NewQuery[A, R](name, nil) }
 
-// Serve sets the function that answers a NewServedQuery from a node's replicas. If it returns an
-// error, the next replica is asked.
+// Serve sets the function that answers a query that was declared with NewServedQuery, from a node's
+// replicas. If it returns an error, the next replica is asked.
 func (q *Query[A, R]) Serve(s *Set, answer func(*Replica, A) (R, error)) {
 	s.served.Store(q.name, answer)
 }
@@ -109,7 +110,7 @@ func (q *Query[A, R]) Ask(ctx context.Context, s *Set, group uint64, args A) (R,
 	return result, err
 }
 
-// askOne also returns the node that has answered.
+// askOne queries one group, and returns the result with the node that gave it.
 func (q *Query[A, R]) askOne(ctx context.Context, s *Set, group uint64, args A) (result R, node uint64, err error) {
 	if r := s.Replica(group); r != nil && r.current() {
 		if result, err := q.run(r, args, true); err == nil {
@@ -145,7 +146,8 @@ type portion[T any] struct {
 	Next core.Place
 }
 
-// NewListing is NewQuery for a function that reads up to limit rows and advances at.
+// NewListing declares a query whose rows are read a few at a time. Its function reads up to limit
+// rows, and advances the cursor at.
 func NewListing[A, T any](name string, read func(m *core.Machine, args A, at *core.Place, limit int) []T) Listing[A, T] {
 	return Listing[A, T]{query: NewQuery(name, func(m *core.Machine, x portionRequest[A]) portion[T] {
 		rows := read(m, x.Args, &x.At, x.Limit)
@@ -153,12 +155,13 @@ func NewListing[A, T any](name string, read func(m *core.Machine, args A, at *co
 	})}
 }
 
-// NewServedListing is NewListing for a listing that needs more than the state machine.
+// NewServedListing declares a query whose rows are read a few at a time, and which needs more than
+// the state machine. Serve sets the function that answers it.
 func NewServedListing[A, T any](name string) Listing[A, T] {
 	return Listing[A, T]{query: NewServedQuery[portionRequest[A], portion[T]](name)}
 }
 
-// Serve is Query.Serve for a NewServedListing.
+// Serve sets the function that reads the rows of a listing that was declared with NewServedListing.
 func (l Listing[A, T]) Serve(s *Set, read func(r *Replica, args A, at *core.Place, limit int) ([]T, error)) {
 	l.query.Serve(s, func(r *Replica, x portionRequest[A]) (portion[T], error) {
 		rows, err := read(r, x.Args, &x.At, x.Limit)
@@ -166,8 +169,8 @@ func (l Listing[A, T]) Serve(s *Set, read func(r *Replica, args A, at *core.Plac
 	})
 }
 
-// PerReplica is for a listing whose core.Place is valid only at the replica that made it. The
-// listing starts again if another replica takes over, so rows may repeat.
+// PerReplica marks a listing whose cursor is valid only at the replica that made it. The listing
+// starts again if another replica takes over, so rows may repeat.
 func (l Listing[A, T]) PerReplica() Listing[A, T] {
 	l.perReplica = true
 	return l

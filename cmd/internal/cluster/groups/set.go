@@ -46,7 +46,7 @@ type Set struct {
 	added  []func(*Replica)
 }
 
-// table is the cluster's groups. It never changes: Grow replaces it.
+// table is an immutable list of the cluster's groups. Adding a group replaces it.
 type table struct {
 	ids      []uint64   // 0 to N
 	replicas []*Replica // by id
@@ -76,7 +76,8 @@ type Receiver interface {
 	Pinned(group uint64, visit func(message.Loc, uint32))
 }
 
-// Connect sets the Receiver. It must be called before any entry or snapshot is applied.
+// Connect sets the receiver of the results of applied entries. It must be called before any entry
+// or snapshot is applied.
 func (s *Set) Connect(r Receiver) { s.receiver.Receiver = r }
 
 // Open opens the state of every group.
@@ -147,7 +148,8 @@ func (s *Set) Attach(node *replication.Node) {
 	}
 }
 
-// SyncLog is replication.Node.SyncLog. Before Attach, every entry is synced before it is applied.
+// SyncLog syncs the node's Raft log to disk. Before the running groups are attached, every entry is
+// synced before it is applied.
 func (s *Set) SyncLog() error {
 	if r := s.System(); r == nil || r.Raft() == nil {
 		return nil
@@ -175,8 +177,8 @@ func (s *Set) All() []uint64 { return s.table.Load().ids }
 // Data returns the ids of the cluster's data groups. Do not change the slice.
 func (s *Set) Data() []uint64 { return s.All()[1:] }
 
-// Replicas returns a Replica for each group of All, including those that are remote. Each stays
-// valid while its group comes to this node and leaves it. Do not change the slice.
+// Replicas returns a Replica for each of the cluster's groups, including those that are remote.
+// Each stays valid while its group comes to this node and leaves it. Do not change the slice.
 func (s *Set) Replicas() []*Replica { return s.table.Load().replicas }
 
 // Replica returns the Replica of a group, whether or not that is remote, or nil if there is no such
@@ -242,7 +244,8 @@ func (s *Set) Awaited(id uint64) bool {
 	return status.Leader != 0 || !placed || since == nil || time.Since(*since) < leaderTimeout
 }
 
-// Unregistered returns the first group that is Awaited, if there is one.
+// Unregistered returns the first group in which this node must still register before it is ready,
+// if there is one.
 func (s *Set) Unregistered() (id uint64, found bool) {
 	i := slices.IndexFunc(s.All(), s.Awaited)
 	return uint64(max(i, 0)), i >= 0

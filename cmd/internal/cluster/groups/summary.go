@@ -10,9 +10,10 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// summary is the part of a group's state that the leader's bulletins carry, so that a node without
-// a replica reads it without a request. It is sent as the Link's position in 24 bytes, which
-// changes with each entry of a standby, and then the other fields that are not zero, as JSON.
+// summary is the part of a group's state that the leader sends in its periodic status messages
+// (bulletins), so that a node without a replica reads it without a request. It is sent as the
+// Link's position in 24 bytes, which changes with each entry of a standby, and then the other
+// fields that are not zero, as JSON.
 type summary struct {
 	Level uint64
 	Link  core.Link
@@ -20,7 +21,8 @@ type summary struct {
 
 const positionBytes = 24
 
-// codedSummary is a summary and its encoding. It never changes.
+// codedSummary is the part of a group's state that the leader sends to nodes without a replica,
+// with its encoding. It never changes.
 type codedSummary struct {
 	summary
 	bytes []byte
@@ -68,7 +70,8 @@ func nonZero(v reflect.Value) any {
 	return fields
 }
 
-// reported returns the summary of the leader's last bulletin, and false before the first.
+// reported returns the summary of a group's state that its leader last sent, and false if none has
+// arrived.
 func (r *Replica) reported() (summary, bool) {
 	b, _ := r.Raft().Summary()
 	if last := r.received.Load(); last != nil && bytes.Equal(last.bytes, b) {
@@ -83,7 +86,8 @@ func (r *Replica) reported() (summary, bool) {
 	return x, true
 }
 
-// pastBulletins reports whether this node has a replica that is not older than the last bulletin.
+// pastBulletins reports whether this node has a replica that is not older than the last summary of
+// the group's state from its leader.
 func (r *Replica) pastBulletins() bool {
 	if g := r.Raft(); g != nil {
 		if _, index := g.Summary(); index != 0 {
@@ -111,8 +115,8 @@ func (s *Set) Link(id uint64) core.Link {
 	return x.Link
 }
 
-// Level returns a group's feature level, from the same sources as Link. It is 0 unless the group is
-// Known.
+// Level returns a group's feature level: as applied here, or else as the leader last reported it.
+// It is 0 if this node has no replica and has heard from no leader.
 func (s *Set) Level(id uint64) (level uint64) {
 	r := s.Replica(id)
 	if r == nil || r.pastBulletins() && r.view(true, func(m *core.Machine) { level = m.Level() }) == nil {
@@ -122,8 +126,8 @@ func (s *Set) Level(id uint64) (level uint64) {
 	return x.Level
 }
 
-// Known reports whether Link and Level describe a group: this node has a replica, or has heard from
-// a leader since its start.
+// Known reports whether a group's replication state and feature level are known: this node has a
+// replica, or has heard from a leader since its start.
 func (s *Set) Known(id uint64) bool {
 	r := s.Replica(id)
 	if r == nil || r.pastBulletins() {

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// synchronizeTimeout is how long a group without a quorum can delay Synchronize.
+// synchronizeTimeout is how long a node tries to catch up with a group, which may have no quorum,
+// before it accepts an older state.
 const synchronizeTimeout = time.Second
 
 // Synchronize makes this node's later queries of some groups show every entry that was committed
@@ -21,7 +22,8 @@ func (s *Set) Synchronize(ctx context.Context, ids []uint64) {
 	})
 }
 
-// CatchUp is Synchronize for one group, without its time limit. It returns the commit index.
+// CatchUp makes this node's later queries of a group show every entry that was committed before the
+// call. It has no time limit of its own, and returns the commit index.
 func (s *Set) CatchUp(ctx context.Context, id uint64) (uint64, error) {
 	g, err := s.Raft(id)
 	if err != nil {

@@ -84,7 +84,7 @@ func (s *Service) cluster(v *view) placement.Cluster {
 	for _, m := range v.Moves {
 		c.Moves = append(c.Moves, m.move())
 	}
-	// A learner that waits for its promotion has no weight either, but keeps its replicas.
+	// A learner that waits for its promotion has weight 0, like a proxy, but keeps its replicas.
 	waits := func(id uint64) bool {
 		return slices.ContainsFunc(c.Nodes, func(n placement.Node) bool {
 			return n.ID == id && n.Weight == 0 && !n.Draining
@@ -200,8 +200,8 @@ func (s *Service) ownReport(peer.None) report {
 	return r
 }
 
-// poll asks the reachable members for their reports. A member that does not respond keeps its last
-// known disk usage.
+// poll asks the reachable members for their unreplicated statistics. A member that does not respond
+// keeps its last known disk usage.
 func (s *Service) poll(ctx context.Context) map[uint64]report {
 	members := s.set.Members()
 	reachable := slices.DeleteFunc(slices.Clone(members), func(id uint64) bool { return s.contacts.Down(id) > 0 })

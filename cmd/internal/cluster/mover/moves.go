@@ -138,7 +138,8 @@ func (s *Service) setWaiting(group uint64, err error) {
 	}
 }
 
-// carryOut takes all steps of a move. Each does nothing if it was taken before.
+// carryOut takes all steps of a move of a replica or leader. Each does nothing if it was taken
+// before.
 func (s *Service) carryOut(ctx context.Context, m intent) error {
 	node := s.set.Node()
 	data := m.Group != groups.System
@@ -180,8 +181,9 @@ func (s *Service) carryOut(ctx context.Context, m intent) error {
 	return node.RetireReplica(ctx, m.Group, m.From)
 }
 
-// undo retires the learner that a cancelled move has added. If the target has become a voter, the
-// origin keeps its replica: the target is lost, or the planner removes the learner later.
+// undo removes the learner that a cancelled move has added. If the destination node has become a
+// voter, the old node keeps its replica: the destination is lost, or the planner removes the
+// learner later.
 func (s *Service) undo(ctx context.Context, m intent) error {
 	if m.Group == groups.System || m.Kind == placement.Leader || m.To == 0 {
 		return nil

@@ -90,7 +90,8 @@ func (s *Service) plan(v *view) (changed bool) {
 	return len(v.Nodes) != nodes || !slices.Equal(before, v.Moves)
 }
 
-// announced reports whether every reachable voter of the system group has recorded its settings.
+// announced reports whether every reachable voter of the system group has recorded its placement
+// settings, such as zone and weight.
 func (s *Service) announced(v *view) bool {
 	return !slices.ContainsFunc(s.set.Status(groups.System).Voters, func(id uint64) bool {
 		return v.Nodes[id].Weight == 0 && s.contacts.Down(id) == 0
@@ -108,7 +109,7 @@ func (st *state) start(m placement.Move) {
 	})
 }
 
-// review cancels a move that cannot end, or drops it if there is nothing to undo.
+// review cancels a replica move that cannot finish, or drops it if there is nothing to undo.
 func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep bool) {
 	if m.Group >= uint64(len(c.Groups)) {
 		return m, true
@@ -131,8 +132,8 @@ func review(c placement.Cluster, m intent, age time.Duration) (next intent, keep
 	case m.To != 0 && (lost(m.To) || !votes && (to.Down >= timeout || to.Draining)):
 		m.Cancelled = true
 	case (votes || m.To == 0) && !slices.Contains(g.Voters, m.From) && !c.Manual && age > timeout:
-		// Only the retirement is left, which can wait long for a standby. Repairs go first, and the
-		// planner removes the learner afterwards.
+		// Only the removal of the old replica is left, which can wait long for a standby. The move is
+		// dropped if lost voters need replacing, and the planner removes the old replica afterwards.
 		return m, !slices.ContainsFunc(c.Groups, func(g placement.Group) bool { return slices.ContainsFunc(g.Voters, lost) })
 	}
 	return m, true

@@ -37,7 +37,8 @@ type member struct {
 	Weight   int    `json:"weight,omitempty"`
 	Proxy    bool   `json:"proxy,omitempty"`
 	Draining bool   `json:"draining,omitempty"`
-	// ReplacedBy is placement.Node.ReplacedBy, from feature level 4 on.
+	// ReplacedBy is the node that was added to replace this draining one, or 0. It is set from feature
+	// level 4 on.
 	ReplacedBy uint64 `json:"replaced_by,omitempty"`
 	// Active is false for a learner that waits for "members promote" in a cluster of fewer than
 	// three.
@@ -107,7 +108,8 @@ func (v *view) ruleName(group uint64) string {
 
 func (v *view) rule(group uint64) placement.Rule { return v.rules.Named(v.ruleName(group)) }
 
-// read returns the current view, or the last one while the system group is stuck.
+// read returns the placement state as this node has applied it, or the last one while the system
+// group is stuck.
 func (s *Service) read() *view {
 	s.set.TryView(groups.System, func(m *core.Machine) {
 		old := s.view.Load()
@@ -145,7 +147,7 @@ func decode(stored string) (st state) {
 	return st
 }
 
-// current returns a view that has everything that was committed before the call.
+// current returns the placement state with everything that was committed before the call.
 func (s *Service) current(ctx context.Context) (*view, error) {
 	if err := s.catchUp(ctx, groups.System); err != nil {
 		return nil, err

@@ -67,7 +67,8 @@ func (s *Service) Balancing() bool { return s.read().balancing() }
 // value for that parameter.
 func (s *Service) RulesError() error { return s.read().rulesErr }
 
-// Placement returns the moves in progress and the plan. It asks the other nodes.
+// Placement returns the moves of replicas and leaders that are in progress or planned. It asks the
+// other nodes.
 func (s *Service) Placement(ctx context.Context) api.Placement {
 	reports, v := s.poll(ctx), s.read()
 	p := api.Placement{Balance: v.balancing(), Moves: s.rows(v, reports), Plan: []api.ReplicaMove{}, Unmet: []api.UnmetRule{}}

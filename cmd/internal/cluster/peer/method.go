@@ -40,7 +40,7 @@ func (m Method[Request, Response]) Serve(r *Router, answer func(Request) Respons
 	m.ServeFrom(r, func(_ uint64, q Request) (Response, error) { return answer(q), nil })
 }
 
-// ServeFrom is Serve for a function that needs the calling node's id, or can fail. After an error
+// ServeFrom registers a handler that needs the calling node's id, or can fail. After an error
 // another node gets an empty response, which is not valid JSON.
 func (m Method[Request, Response]) ServeFrom(r *Router, answer func(from uint64, q Request) (Response, error)) {
 	if r.handlers[m.key()] != nil {

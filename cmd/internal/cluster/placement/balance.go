@@ -15,8 +15,8 @@ type balancer struct {
 	*state
 	origins, targets []*node
 	perWeight        float64 // replicas for each unit of weight
-	// reserved has the targets that a more loaded origin waits for, with that origin's load.
-	// Without it a node near its share would give a replica now, and need one back later.
+	// reserved has the nodes to which a more loaded node is waiting to move a replica, with that
+	// node's load. Without it a node near its share would give a replica now, and need one back later.
 	reserved map[*node]load
 }
 
@@ -63,8 +63,9 @@ func (b *balancer) worthwhile(from, to *node) bool {
 		float64(from.replicas) > b.share(from)+1 || float64(to.replicas) < b.share(to)-1
 }
 
-// relieve moves one of from's replicas to the least loaded node that can take one, or reserves the
-// nodes with that load if the move has to wait.
+// relieve moves one replica of the node from to the least loaded node that can take one. If the
+// move has to wait, it reserves the equally loaded candidates, so that less loaded nodes do not
+// fill them first.
 func (b *balancer) relieve(from *node) {
 	gives := giving(from.replicas, from)
 	limit := load{}
@@ -104,7 +105,8 @@ func (b *balancer) reserve(to *node, gives load) {
 	}
 }
 
-// reserveZone reserves the nodes of from's zone to which it can give a replica in the next round.
+// reserveZone reserves the less loaded nodes in the zone of the node from, so that it can move a
+// replica to one of them in the next planning round.
 func (b *balancer) reserveZone(from *node) {
 	gives := giving(from.replicas, from)
 	for _, to := range b.targets {
@@ -126,8 +128,8 @@ func (s *state) classOf(n *node) *node {
 	return n
 }
 
-// movableTo returns the groups whose placement cost would not rise if a node like other replaced n.
-// It includes groups with a move in progress, because the balancer should wait for them.
+// movableTo returns the groups that would be placed no worse if a node like other replaced n. It
+// includes groups with a move in progress, because the balancer should wait for them.
 func (n *node) movableTo(other *node) (groups []*group) {
 	var voters []*node
 	for _, g := range n.groups {

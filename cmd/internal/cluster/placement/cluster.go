@@ -19,7 +19,7 @@ const (
 	DiskPercentMax = 80
 	// ReplaceAfter is the default of Cluster.ReplaceAfter.
 	ReplaceAfter = 5 * time.Minute
-	// Pause is how long a move stays in Cluster.Recent.
+	// Pause is how long the planner treats a finished move as recent (see Cluster.Recent).
 	Pause = 30 * time.Second
 )
 
@@ -70,7 +70,8 @@ type Group struct {
 // Kind says how a move changes its group.
 type Kind string
 
-// In the system group no replica comes or goes: To is promoted, and From is demoted.
+// The kinds of move. In the system group a move copies no replica: the node To becomes a voter, and
+// the node From a learner.
 const (
 	Swap   Kind = "swap"   // To gets a replica and replaces the voter From, which loses its replica
 	Add    Kind = "add"    // To gets a replica and becomes a voter

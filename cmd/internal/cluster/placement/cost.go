@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// rule is a Rule with its zones by number.
+// rule is a placement rule with its zones converted to indexes.
 type rule struct {
 	Rule
 	allows, leads []bool
@@ -24,7 +24,7 @@ func newRule(r Rule, zones []string) *rule {
 	return prepared
 }
 
-// The terms of a cost, most important first.
+// The criteria by which the placement of a group's voters is rated, most important first.
 const (
 	costLeaving  = iota // voters on nodes that are lost, draining or proxies
 	costFull            // voters on full disks
@@ -40,7 +40,7 @@ type cost [costTerms]int
 
 func (c cost) compare(d cost) int { return slices.Compare(c[:], d[:]) }
 
-// cost returns the cost of the group with the given voters.
+// cost rates how far the group would be from its ideal placement with the given voters.
 func (g *group) cost(voters []*node) (c cost) {
 	c[costNoLeader] = 1
 	for i, n := range voters {
@@ -87,14 +87,14 @@ func (n *node) fits(g *group, from *node) bool {
 	return n.hasRoom(g) || n.percentWith(g.Bytes) <= from.percentWith(0) && n.full() == from.full()
 }
 
-// choice is a change of a group's voters, with the cost after it.
+// choice is a change of a group's voters, with the rating of the resulting placement.
 type choice struct {
 	from, to *node
 	cost     cost
 }
 
-// target returns the best choice that costs less than limit and replaces from, which is nil for an
-// addition. The choice's to is nil if there is none.
+// target finds the best node to replace the voter from, or to add as a voter if from is nil. The
+// resulting placement must cost less than limit. The result's field to is nil if no node qualifies.
 func (s *state) target(g *group, from *node, limit cost) choice {
 	best := choice{from: from, cost: limit}
 	voters := append(g.without(from), nil)
@@ -117,10 +117,11 @@ func (s *state) target(g *group, from *node, limit cost) choice {
 	return best
 }
 
-// anyCost is a limit that every choice is below.
+// anyCost is a limit on the placement cost that excludes no set of voters.
 var anyCost = cost{costLeaving: NodesMax + 1}
 
-// compareTargets orders nodes of the same cost, best first.
+// compareTargets orders candidates for a new replica that give an equally good placement, best
+// first.
 func (g *group) compareTargets(a, b *node) int {
 	return cmp.Or(
 		number(b.hasRoom(g))-number(a.hasRoom(g)),
@@ -130,7 +131,7 @@ func (g *group) compareTargets(a, b *node) int {
 		byID(a, b))
 }
 
-// compareChoices orders choices that take a voter away, best first.
+// compareChoices orders changes that remove or replace a group's voter, best first.
 func (g *group) compareChoices(a, b choice) int {
 	return cmp.Or(
 		a.cost.compare(b.cost),

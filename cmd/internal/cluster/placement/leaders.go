@@ -54,7 +54,8 @@ func (g *group) mayLead(n *node) bool {
 // moving, because their shares of the leaders are about to change.
 func (s *state) balanceLeaders() {
 	var origins []*node
-	// loadMin starts at infinity.
+	// loadMin becomes the lowest load that any node would have when it gains a leadership. It starts
+	// at infinity.
 	loadMin := load{1, 0}
 	leaders := 0
 	weight := 0
@@ -69,9 +70,9 @@ func (s *state) balanceLeaders() {
 		}
 	}
 	slices.SortStableFunc(origins, func(a, b *node) int { return giving(b.leaders, b).compare(giving(a.leaders, a)) })
-	// waiting reserves the nodes to which a more loaded node will transfer a leadership after its
-	// pause. A node that is within its share gives up a leadership only if the rules keep the more
-	// loaded nodes from doing so.
+	// waiting reserves the nodes to which a more loaded node will transfer a leadership once the pause
+	// after its last move has ended. A node that is within its share gives up a leadership only if the
+	// rules keep the more loaded nodes from doing so.
 	waiting, first := map[*node]load{}, true
 	for _, from := range origins {
 		gives := giving(from.leaders, from)

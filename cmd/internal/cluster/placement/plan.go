@@ -70,7 +70,7 @@ func (s *state) evict(g *group, n *node, reason string) {
 	}
 }
 
-// onAllStaying reports whether every node that stays is a voter of the group.
+// onAllStaying reports whether every node that is meant to hold replicas is a voter of the group.
 func (s *state) onAllStaying(g *group) bool {
 	return !slices.ContainsFunc(s.staying(), func(n *node) bool { return !slices.Contains(g.voters, n) })
 }
@@ -96,7 +96,8 @@ func (s *state) drain(g *group) {
 	}
 }
 
-// settled reports whether all voters are up and stay. Other groups get only necessary moves.
+// settled reports whether all of a group's voters are up and are meant to keep their replicas.
+// Other groups get only necessary moves.
 func (g *group) settled() bool { return count(g.voters, (*node).usable) == len(g.voters) }
 
 // shrink removes the voter that a group with too many needs least.
@@ -111,7 +112,8 @@ func (s *state) shrink(g *group) {
 	s.start(g, Remove, slices.MinFunc(choices, g.compareChoices).from, nil, g.size())
 }
 
-// improve makes the swap that lowers a group's cost most, if it lowers the given term.
+// improve plans the replacement of one voter that improves a group's placement most, if it improves
+// the given criterion.
 func (s *state) improve(g *group, term int) {
 	if len(g.voters) > g.rule.Replicas || !g.settled() {
 		return

@@ -45,7 +45,8 @@ func (w *world) addRandomGroup() {
 	w.addGroup([]string{"", "", "", "", "", "", "", "eu", "five", "single"}[w.random.IntN(10)])
 }
 
-// disturb makes one random event happen. An operator's request must pass its check.
+// disturb applies one random event, such as a node's failure, to the simulated cluster. An
+// operator's request is applied only if it passes validation.
 func (w *world) disturb(nodes int) {
 	n := &w.Nodes[w.random.IntN(len(w.Nodes))]
 	switch event := w.random.IntN(100); {
@@ -127,8 +128,8 @@ func (w *world) checkRules() {
 	}
 }
 
-// Nodes come, go and fail, and groups are added, while moves are in progress. The world checks
-// every move. Once the events stop, the moves must end with all rules met and the load even.
+// Nodes come, go and fail, and groups are added, while moves are in progress. The simulated cluster
+// checks every move. Once the events stop, the moves must end with all rules met and the load even.
 func TestNoMoveCostsAQuorumAndMovesEndBalanced(t *testing.T) {
 	nodes := 30
 	groups := 150

@@ -103,7 +103,8 @@ func newState(c Cluster) *state {
 	return s
 }
 
-// addNodes returns the zones' names by number.
+// addNodes adds the cluster's nodes to the planner's state, numbers their zones, and returns the
+// zones' names by number.
 func (s *state) addNodes(c Cluster) []string {
 	for _, n := range c.Nodes {
 		s.byID[n.ID] = &node{Node: n, lost: n.Down >= cmp.Or(c.ReplaceAfter, ReplaceAfter)}
@@ -199,7 +200,8 @@ func number(b bool) int {
 	return 0
 }
 
-// node returns the node with an id. One that is no member is lost.
+// node returns the node with an id. An id that is not a member's gives a node that is marked as
+// lost.
 func (s *state) node(id uint64) *node {
 	if s.byID[id] == nil {
 		s.byID[id] = &node{Node: Node{ID: id, Weight: 1, Down: ReplaceAfter}, lost: true}

@@ -15,7 +15,8 @@ type Shortfall struct {
 }
 
 // Unmet returns the rules that the cluster's nodes cannot meet, in order, each with its first
-// cause. A node counts until it is lost, so a restart changes nothing.
+// cause. A node counts until it has been down long enough to be replaced, so a restart changes
+// nothing.
 func Unmet(c Cluster) []Shortfall {
 	s := newState(c)
 	nodes := slices.DeleteFunc(slices.Clone(s.nodes), (*node).leaving)

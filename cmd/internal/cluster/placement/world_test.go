@@ -222,7 +222,8 @@ func (w *world) counts() (replicas, leaders map[uint64]int) {
 	return replicas, leaders
 }
 
-// checkShares fails the test unless each of the nodes has its share of their sum, within a margin.
+// checkShares fails the test unless each of the nodes has its fair share of the replicas or
+// leaders, within a margin.
 func (w *world) checkShares(kind string, have map[uint64]int, margin float64, among func(Node) bool) {
 	w.t.Helper()
 	nodes := slices.DeleteFunc(slices.Clone(w.Nodes), func(n Node) bool { return n.Down > 0 || n.Draining || !among(n) })

@@ -14,28 +14,33 @@ import (
 )
 
 const (
-	// planInterval is the longest time between two plans. A new entry in the destination's group
-	// triggers a plan sooner: after consumedPause if it may have freed credit for a queue with
-	// messages in another fragment, and otherwise after unconsumedPause, since it may have added a
-	// consumer.
+	// planInterval is the longest time between two plans of which messages to pull from other
+	// fragments. A new entry in the destination's group triggers a plan sooner: after consumedPause if
+	// it may have freed credit for a queue with messages in another fragment, and otherwise after
+	// unconsumedPause, since it may have added a consumer.
 	planInterval    = 200 * time.Millisecond
 	consumedPause   = time.Millisecond
 	unconsumedPause = 20 * time.Millisecond
-	// pausePerQueue, times the number of queues in a plan, is the minimum pause before the next plan.
+	// pausePerQueue, is the minimum pause, for each queue examined, between two decisions on which
+	// messages to pull.
 	pausePerQueue = 10 * time.Microsecond
 
-	// snapshotLife is the age after which a snapshot of an origin's available messages is ignored.
+	// snapshotLife is the age after which the last poll of another fragment's available messages is
+	// ignored.
 	snapshotLife = 3 * time.Second
-	// creditLease is how long a transfer keeps its credit while its origin does not answer.
+	// creditLease is how long consumer credit stays reserved for a pull from a fragment that does not
+	// respond.
 	creditLease = time.Second
-	// leftOverAfter is the time after which a batch in transit is completed without a new pull.
+	// leftOverAfter is the time after which an unfinished transfer of messages between fragments is
+	// completed, even if no new pull is needed.
 	leftOverAfter = 100 * time.Millisecond
 	// retryAfter is the pause after a failed transfer. Failures that last for warnAfter are logged.
 	retryAfter = 500 * time.Millisecond
 	warnAfter  = 30 * time.Second
 )
 
-// destination pulls for one fragment whose group this node leads.
+// destination pulls messages from the other fragments into one fragment whose group this node
+// leads.
 type destination struct {
 	*vhost
 	group    uint64
@@ -43,7 +48,7 @@ type destination struct {
 	consumed atomic.Bool // the fragment has consumers
 }
 
-// route is a destination's state towards one origin.
+// route is the state of one fragment's pulls from one other fragment.
 type route struct {
 	*origin
 	running   *transfer
@@ -51,8 +56,8 @@ type route struct {
 	notBefore time.Time  // snapshots from before this time are out of date
 	failingAt time.Time  // the first of the consecutive failures since the last warning
 
-	// offers is the origin's count of offers when messages were last seen in transit, and offersAt is
-	// when that count was first seen.
+	// offers is the number of batches that the sending fragment had offered when messages were last
+	// seen in transit, and offersAt is when that number was first seen.
 	offers   uint64
 	offersAt time.Time
 }
@@ -113,7 +118,8 @@ func (d *destination) pull(ctx context.Context, routes []*route) (stocked, wante
 	return len(stocks), len(demands)
 }
 
-// demands reads the demand for some queues, and notes whether the fragment has consumers.
+// demands reads how many messages the consumers of some queues can take, and notes whether the
+// fragment has consumers.
 func (d *destination) demands(queues []string) (list []core.Demand) {
 	consumed := false
 	for first := true; first || consumed && len(queues) > 0; first = false {
@@ -129,8 +135,9 @@ func (d *destination) demands(queues []string) (list []core.Demand) {
 	return list
 }
 
-// reserve adds the consumer credit that a transfer will use to coming. A transfer whose origin is
-// unresponsive reserves nothing, so that other origins can use the credit.
+// reserve adds the consumer credit that a running pull will use to the counts in coming. A pull
+// from an unresponsive fragment reserves nothing, so that pulls from other fragments can use the
+// credit.
 func (t *transfer) reserve(coming map[uint32]int) {
 	if at := t.askedAt.Load(); at != nil && time.Since(*at) > creditLease {
 		return
@@ -140,8 +147,8 @@ func (t *transfer) reserve(coming map[uint32]int) {
 	}
 }
 
-// leftOver reports whether the origin has had the same batch in transit for a while: it waits for
-// its release, or the node that pulled it has failed.
+// leftOver reports whether the sending fragment has had the same batch in transit for a while: the
+// batch has arrived but is not yet deleted there, or the node that pulled it has failed.
 func (r *route) leftOver(s *source, destination int) bool {
 	if s.InTransit[destination] == 0 {
 		return false
@@ -162,7 +169,7 @@ func (d *destination) begin(ctx context.Context, r *route, from *source, wants [
 	})
 }
 
-// collect takes the result of a route's transfer, if that has ended.
+// collect takes the result of the pull from one other fragment, if that has ended.
 func (d *destination) collect(ctx context.Context, r *route) {
 	var err error
 	select {

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// The interval for polling an origin doubles from firstPoll up to consumedPoll while a destination
-// has consumers, and otherwise up to unconsumedPoll.
+// The interval for polling another fragment for available messages doubles from firstPoll up to
+// consumedPoll while a pulling fragment has consumers, and otherwise up to unconsumedPoll.
 const (
 	firstPoll      = 2 * time.Millisecond
 	consumedPoll   = 100 * time.Millisecond // for each fragmentsPerPoll fragments of the vhost
@@ -22,8 +22,8 @@ const (
 	pollPerStock = 20 * time.Microsecond
 )
 
-// origin watches the supply of one fragment, for all destinations on this node. Each origin has its
-// own goroutine, so that one that does not answer delays no other.
+// origin polls one fragment for messages that can be pulled, on behalf of all fragments that this
+// node leads. Each has its own goroutine, so that an unresponsive fragment delays no other.
 type origin struct {
 	*vhost
 	group  uint64
@@ -31,7 +31,8 @@ type origin struct {
 	latest atomic.Pointer[snapshot] // nil while the fragment does not answer
 }
 
-// snapshot is an origin's supply at some time after askedAt. It never changes.
+// snapshot lists the messages that could be pulled from a fragment at some time after askedAt. It
+// never changes.
 type snapshot struct {
 	source
 	askedAt time.Time
@@ -68,7 +69,7 @@ func (o *origin) longestPause() time.Duration {
 	return consumedPoll * time.Duration((o.Fragments.Len()+fragmentsPerPoll-1)/fragmentsPerPoll)
 }
 
-// ask reads the fragment's supply, or returns nil.
+// ask queries which messages can be pulled from the fragment. It returns nil if that fails.
 func (o *origin) ask(ctx context.Context) *snapshot {
 	if !o.available(o.group) {
 		return nil

@@ -8,13 +8,14 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// The ages of messages, in milliseconds, from which the rules apply.
+// The message ages, in milliseconds, that decide when a message may be pulled to another fragment.
 const (
 	// graceMillis is how long a message is left to the consumers of its own fragment.
 	graceMillis = 200
 	// reservedMillis is how long a pulled message is left to the consumers that it was pulled for.
 	reservedMillis = 1000
-	// olderMillis is by how much a message must be older to overtake a fragment's own backlog.
+	// olderMillis is how much older than a fragment's own backlog another fragment's message must be,
+	// to be pulled ahead of that backlog.
 	olderMillis = 1000
 )
 
@@ -25,7 +26,7 @@ type source struct {
 	core.Supply
 }
 
-// candidate is one queue of a source.
+// candidate is a queue in another fragment from which messages could be pulled.
 type candidate struct {
 	*source
 	*core.Stock
@@ -72,7 +73,8 @@ func plan(demands []core.Demand, stocks map[string][]candidate, coming map[uint3
 	return wants
 }
 
-// overdue reports whether the source's consumers have left a pulled message waiting for too long.
+// overdue reports whether a message that was pulled into the other fragment has waited too long for
+// the consumers there.
 func (c candidate) overdue() bool { return c.Reserved > 0 && c.now-c.ReservedSince >= reservedMillis }
 
 // neglected reports whether the source queue has ready messages, and either has no consumers or has
@@ -81,7 +83,8 @@ func (c candidate) neglected() bool {
 	return c.Ready > 0 && (!c.Served || c.now-c.Since >= graceMillis)
 }
 
-// first describes the message that an idle consumer would get.
+// first describes the message that an idle consumer would get first from this queue of another
+// fragment.
 func (c candidate) first() core.Head {
 	if c.overdue() {
 		return core.Head{Rank: c.Rank, Since: c.ReservedSince}
@@ -89,7 +92,7 @@ func (c candidate) first() core.Head {
 	return c.Head
 }
 
-// spare returns how many messages an idle consumer may take.
+// spare returns how many messages an idle consumer may pull from this queue of another fragment.
 func (c candidate) spare() int {
 	switch {
 	case c.overdue() && c.neglected():
@@ -102,8 +105,8 @@ func (c candidate) spare() int {
 	return 0
 }
 
-// overtaking returns how many messages may be pulled ahead of the destination's backlog, whose
-// first message is ours.
+// overtaking returns how many messages may be pulled ahead of the receiving fragment's backlog. The
+// parameter ours is that backlog's first message.
 func (c candidate) overtaking(ours core.Head) int {
 	if c.neglected() && (c.Rank > ours.Rank || c.Rank == ours.Rank && c.Since <= ours.Since-olderMillis) {
 		return c.Top
@@ -111,9 +114,9 @@ func (c candidate) overtaking(ours core.Head) int {
 	return 0
 }
 
-// urgent returns how many messages a plain queue would deliver before the destination's backlog,
-// although no consumer can take them where they are. They are pulled ahead of the credit, because
-// deliveries do not wait for a pull.
+// urgent returns how many messages an unfragmented queue would deliver before the receiving
+// fragment's backlog, although no consumer can take them where they are. They are pulled ahead of
+// the credit, because deliveries do not wait for a pull.
 func (c candidate) urgent(d core.Demand) int {
 	switch {
 	case c.Served, d.Backlog && c.Rank < d.Rank:

@@ -10,7 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// stocksPerPage bounds the time for which a supply query keeps a group from applying entries.
+// stocksPerPage limits the queues in one query for messages to pull, and so the time for which it
+// keeps a group from applying entries.
 const stocksPerPage = 1024
 
 // standbyWait is how long a replica waits for the standby within one query.
@@ -40,7 +41,8 @@ type batch struct {
 	Messages []core.InTransit
 }
 
-// demandRequest describes a basic.get or a new consumer of Queue, or else a drain.
+// demandRequest describes the client command for which messages are to be pulled: a basic.get or a
+// new consumer of Queue, or else an AMQP 1.0 drain.
 type demandRequest struct {
 	Vhost   core.VhostKey
 	Queue   string

@@ -56,7 +56,7 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 			repeated = true
 			continue
 		}
-		// A transfer moves nothing if another one has come first.
+		// A pull moves nothing if a concurrent pull has come first, so it is then retried.
 		if len(wants) == 0 || moved > 0 || !task.Sleep(ctx, pause) {
 			return
 		}
@@ -64,7 +64,8 @@ func (s *Service) Before(cmd entry.Command, v core.Fragment, group uint64) {
 	}
 }
 
-// transferEach carries out a plan. It returns the number of messages, and the origins that failed.
+// transferEach pulls the planned messages from each fragment. It returns their number, and the
+// fragments from which the pull failed.
 func (s *Service) transferEach(
 	ctx context.Context, v core.Fragment, group uint64, sources []*source, wants map[uint64][]entry.Want,
 ) (moved int, failed []uint64) {
@@ -84,7 +85,7 @@ func (s *Service) transferEach(
 	return moved, failed
 }
 
-// suppliesOf returns the supply of a queue in those groups that answer in time.
+// suppliesOf returns which messages of a queue can be pulled from those groups that answer in time.
 func (s *Service) suppliesOf(ctx context.Context, v core.Fragment, ids []uint64, queue string) (sources []*source) {
 	ctx, cancel := context.WithTimeout(ctx, supplyTimeout)
 	defer cancel()

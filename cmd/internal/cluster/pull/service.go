@@ -17,14 +17,14 @@ import (
 type Options struct {
 	Groups *groups.Set
 	Logger *slog.Logger
-	// AwaitStandby is gate.Gate.Await.
+	// AwaitStandby waits until a synchronous standby has a group's present state. See gate.Gate.Await.
 	AwaitStandby func(ctx context.Context, group uint64, vhost string) error
 	// Pulled counts messages that have arrived, and Failed a pull that was interrupted.
 	Pulled func(messages, bytes int)
 	Failed func()
 }
 
-// Service makes a node's pulls.
+// Service does one node's work of moving messages between the fragments of vhosts.
 type Service struct {
 	o      Options
 	groups *groups.Set

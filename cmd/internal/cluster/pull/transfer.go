@@ -21,8 +21,8 @@ const (
 
 var errNoFragment = errors.New("the group does not have the vhost")
 
-// transfer is one pull. It can be abandoned at any time, because the two groups record its
-// progress.
+// transfer is one pull of a batch of messages from one fragment to another. It can be abandoned at
+// any time, because the two groups record its progress.
 type transfer struct {
 	*Service
 	vhost    core.VhostKey
@@ -31,13 +31,13 @@ type transfer struct {
 	wants    []entry.Want
 
 	moved int
-	// askedAt is when the pending request to the origin began, or nil.
+	// askedAt is when the pending request to the sending fragment began, or nil.
 	askedAt atomic.Pointer[time.Time]
 }
 
 // newTransfer prepares a pull. If wants is empty, the transfer only completes an interrupted pull.
 func (s *Service) newTransfer(v core.Fragment, from *source, to uint64, wants []entry.Want) *transfer {
-	// for fairness: the last queues may not fit into the batch
+	// The order of the queues varies for fairness, because the last ones may not fit into the batch.
 	rand.Shuffle(len(wants), func(i, j int) { wants[i], wants[j] = wants[j], wants[i] })
 	t := &transfer{Service: s, vhost: v.VhostKey, from: from.group, to: to, wants: wants[:min(len(wants), core.PullMessagesMax)]}
 	t.offer = entry.PullOffer{Vhost: from.Vhost, To: to, Offers: from.Offers[v.Fragments.Index(to)]}
@@ -47,7 +47,8 @@ func (s *Service) newTransfer(v core.Fragment, from *source, to uint64, wants []
 	return t
 }
 
-// run releases the origin's previous batch, and moves the next one.
+// run lets the sending fragment drop the previous batch of messages, which has arrived, and moves
+// the next one.
 func (t *transfer) run(ctx context.Context) error {
 	receipt, err := t.safeReceipt(ctx)
 	if err != nil {
@@ -71,8 +72,8 @@ func (t *transfer) run(ctx context.Context) error {
 	return err
 }
 
-// release lets the origin drop the messages that have arrived. It makes one attempt, since the next
-// transfer releases them too.
+// release lets the sending fragment drop the messages that have arrived. It makes one attempt,
+// since the next transfer releases them too.
 func (t *transfer) release(ctx context.Context) {
 	if receipt, err := t.safeReceipt(ctx); err == nil {
 		stale := entry.PullOffer{Vhost: t.offer.Vhost, To: t.to, Received: receipt.Received, Offers: t.offer.Offers}
@@ -90,7 +91,8 @@ func (t *transfer) safeReceipt(ctx context.Context) (core.Receipt, error) {
 	return receipt, err
 }
 
-// atOrigin runs a step that depends on the origin.
+// atOrigin runs a request to the sending fragment, and records its start, so that an unresponsive
+// fragment is noticed.
 func (t *transfer) atOrigin(ctx context.Context, step func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
@@ -99,8 +101,8 @@ func (t *transfer) atOrigin(ctx context.Context, step func(context.Context) erro
 	return step(ctx)
 }
 
-// submitSome sends the next messages after receipt to the destination, waits until they are
-// applied, and advances receipt.
+// submitSome sends the next messages to the receiving fragment, and waits until they are applied.
+// It advances receipt, which records how much has arrived.
 func (t *transfer) submitSome(ctx context.Context, messages []core.InTransit, receipt *core.Receipt) (more bool, err error) {
 	commands, contents := core.Carry(messages, t.from, receipt, submitBytes)
 	if len(commands) == 0 {
@@ -126,7 +128,8 @@ func (t *transfer) submitSome(ctx context.Context, messages []core.InTransit, re
 	return true, nil
 }
 
-// encode fills in the contents of the commands, and returns them with the number of messages.
+// encode puts the message bodies into their commands, and returns the encoded commands with the
+// number of messages.
 func encode(commands []entry.Carrier, contents [][]byte) (encoded []byte, messages int) {
 	for i, cmd := range commands {
 		if cmd.SetContent(contents[i]); cmd.Kind() == entry.KindPullAccept {
@@ -144,7 +147,8 @@ func totalBytes(contents []message.Part) (n int) {
 	return n
 }
 
-// awaitReceipt waits until the destination has come at least as far as want.
+// awaitReceipt waits until the receiving fragment has accepted the pulled messages up to the
+// position want.
 func (t *transfer) awaitReceipt(ctx context.Context, want core.Receipt) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// This file carries contents and state from the origin to the new copies.
+// This file copies a moving vhost's message bodies and state from its old group to its new ones.
 
 const (
 	// batchBytes is the size at which a proposal with message contents is full.
@@ -51,7 +51,8 @@ func (s *Service) findObstacle(ctx context.Context, v *vhost) (err error) {
 	return err
 }
 
-// stageBacklog copies contents in passes, until a pass is short or no shorter than the one before.
+// stageBacklog copies the message bodies of a vhost that is still serving to its new group, in
+// repeated passes, until a pass is short or no shorter than the one before.
 func (m *move) stageBacklog(ctx context.Context) error {
 	for before := math.MaxInt; ; {
 		copied := 0
@@ -76,8 +77,8 @@ func (m *move) stageBacklog(ctx context.Context) error {
 	}
 }
 
-// stage sends the first new copy those message contents that it does not have yet, and returns
-// their size in bytes.
+// stage sends the moving vhost's first new group those message contents that it does not have yet,
+// and returns their size in bytes.
 func (m *move) stage(ctx context.Context, contents []message.Part) (bytes int, err error) {
 	if len(contents) == 0 {
 		return 0, nil
@@ -127,7 +128,8 @@ func (m *move) stageBatch(ctx context.Context, contents []message.Part) error {
 	return err
 }
 
-// arriving returns the new copy in a group, if the move should continue.
+// arriving returns the state of the vhost's new copy in a group, or an error if that copy is
+// unusable or this node should stop working on the move.
 func (m *move) arriving(ctx context.Context, group uint64) (core.CopyInfo, error) {
 	x, err := m.find(ctx, group, m.target())
 	switch {
@@ -139,8 +141,8 @@ func (m *move) arriving(ctx context.Context, group uint64) (core.CopyInfo, error
 	return x, m.proceed(ctx)
 }
 
-// sendState sends the paused origin's state to the new copy in a group, from that copy's position
-// on.
+// sendState sends the paused vhost's state from its old group to a new one, beginning after the
+// part that has already arrived.
 func (m *move) sendState(ctx context.Context, group uint64) error {
 	scope := core.ExcerptAll
 	if group != m.To[0] {

@@ -51,7 +51,8 @@ func (s *Service) catchUp(ctx context.Context, group uint64) error {
 	return err
 }
 
-// committed is catchUp, and returns the group's commit index.
+// committed makes later queries of a group show everything that was committed before the call, and
+// returns the group's commit index.
 func (s *Service) committed(ctx context.Context, group uint64) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -72,7 +73,8 @@ func (s *Service) commit(ctx context.Context, group uint64, commands []byte, sho
 	return nil
 }
 
-// find returns a copy in a group. One that the group does not have counts as discarded.
+// find returns the state of a vhost's copy in a group. One that the group does not have counts as
+// discarded.
 func (s *Service) find(ctx context.Context, group uint64, k entry.CopyKey) (core.CopyInfo, error) {
 	list, err := ask(ctx, s, copiesQuery, group, k.ID)
 	if at := slices.IndexFunc(list, func(x core.CopyInfo) bool { return x.CopyKey == k }); at >= 0 {
@@ -81,7 +83,8 @@ func (s *Service) find(ctx context.Context, group uint64, k entry.CopyKey) (core
 	return core.CopyInfo{Phase: entry.CopyDiscarded}, err
 }
 
-// change proposes a command until a copy meets a condition, unless it does so already.
+// change proposes a command until a vhost's copy in a group meets a condition, unless it does so
+// already.
 func (s *Service) change(ctx context.Context, group uint64, k entry.CopyKey, cmd entry.Command, meets func(core.CopyInfo) bool) error {
 	shows := func(ctx context.Context) bool {
 		x, err := s.find(ctx, group, k)

@@ -24,8 +24,8 @@ const (
 	// in its old group again, and after stallsMax such pauses the move fails.
 	stallTime = 10 * time.Second
 	stallsMax = 3
-	// keepTime is the minimum time for which the old copy is kept. It exceeds the time for which a
-	// group of the memory class may leave the new copy unsynced.
+	// keepTime is the minimum time for which a moved vhost's old copy is kept. It exceeds the time for
+	// which a group of the memory class may leave the new copy unsynced.
 	keepTime   = 2 * time.Second
 	retryPause = 250 * time.Millisecond
 	pollPause  = 5 * time.Millisecond
@@ -88,7 +88,8 @@ func (m *move) takeStep(ctx context.Context) (err error) {
 	return err
 }
 
-// handle records the consequence of a step's error.
+// handle logs that a step of a vhost's move has failed, and updates the move's stored record
+// accordingly.
 func (m *move) handle(ctx context.Context, err error) {
 	if m.proceed(ctx) != nil {
 		return
@@ -115,7 +116,7 @@ func (m *move) handle(ctx context.Context, err error) {
 	}
 }
 
-// proceed returns an error if this node should stop working on the step.
+// proceed returns an error if this node should stop working on the current step of a vhost's move.
 func (m *move) proceed(ctx context.Context) error {
 	if !m.drives() {
 		return errDeposed
@@ -123,8 +124,9 @@ func (m *move) proceed(ctx context.Context) error {
 	return errors.Join(ctx.Err(), m.unchanged(&m.vhost))
 }
 
-// checkLineage returns errLost if a location may no longer name the content that was staged for it.
-// Another cluster has another log, and a group that loses entries has a new term.
+// checkLineage returns errLost if the log locations that identify the message bodies copied so far
+// may now hold other data. Another cluster has another log, and a group that loses entries has a
+// new term.
 func (m *move) checkLineage(ctx context.Context) error {
 	if err := m.catchUp(ctx, m.From); err != nil {
 		return err
@@ -142,7 +144,8 @@ func (m *move) checkLineage(ctx context.Context) error {
 	return m.save(ctx, &m.vhost, func(r *record) { r.Lineage = lineage })
 }
 
-// prepare creates the new copies, and stages the contents while the origin serves.
+// prepare creates the vhost in its new groups, and copies the message bodies while the old group
+// still serves clients.
 func (m *move) prepare(ctx context.Context) error {
 	if err := m.checkLineage(ctx); err != nil {
 		return err
@@ -166,7 +169,7 @@ func (m *move) prepare(ctx context.Context) error {
 	return m.awaitStandby(ctx, m.From, m.origin(), m.To) // otherwise the standby's catching up would prolong the pause
 }
 
-// transfer pauses the origin, and completes the new copies.
+// transfer pauses the vhost in its old group, and copies the remaining data to the new groups.
 func (m *move) transfer(ctx context.Context) error {
 	if err := m.checkLineage(ctx); err != nil {
 		return err
@@ -203,7 +206,8 @@ func (m *move) pauseOrigin(ctx context.Context) error {
 	return nil
 }
 
-// stepOrigin returns once the origin has reached or passed a phase.
+// stepOrigin returns once the vhost's copy in its old group has reached or passed the given phase
+// of the move.
 func (m *move) stepOrigin(ctx context.Context, phase entry.CopyPhase) error {
 	step := &entry.CopyStep{CopyKey: m.origin(), Move: m.Number, Phase: phase}
 	return m.change(ctx, m.From, m.origin(), step, func(x core.CopyInfo) bool {
@@ -211,7 +215,7 @@ func (m *move) stepOrigin(ctx context.Context, phase entry.CopyPhase) error {
 	})
 }
 
-// awaitOrigin waits for a limited time until the origin meets a condition.
+// awaitOrigin waits for a limited time until the vhost's copy in its old group meets a condition.
 func (m *move) awaitOrigin(ctx context.Context, limit time.Duration, meets func(core.CopyInfo) bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -221,7 +225,7 @@ func (m *move) awaitOrigin(ctx context.Context, limit time.Duration, meets func(
 	})
 }
 
-// switchCopies lets the new copies serve.
+// switchCopies lets the vhost's new groups serve its clients.
 func (m *move) switchCopies(ctx context.Context) error {
 	if err := m.inEach(m.To, func(group uint64) error { return m.checkArrival(ctx, group) }); err != nil {
 		return err
@@ -243,8 +247,8 @@ func (m *move) switchCopies(ctx context.Context) error {
 	})
 }
 
-// checkArrival returns errLost unless a group has its complete copy. A standby or a backup may have
-// been cut after the move's commit, and before that copy's last excerpt.
+// checkArrival returns errLost unless a group has its complete copy of the moved vhost. A standby
+// or a backup may end after the move's commit, and before the last part of that copy's state.
 func (m *move) checkArrival(ctx context.Context, group uint64) error {
 	if err := m.catchUp(ctx, group); err != nil {
 		return err
@@ -263,7 +267,7 @@ func complete(x core.CopyInfo) bool {
 	return x.Phase != entry.CopyArriving && x.Phase != entry.CopyDiscarded
 }
 
-// releaseOrigin waits until no standby or backup needs the origin.
+// releaseOrigin waits until no standby or backup needs the vhost's copy in its old group.
 func (m *move) releaseOrigin(ctx context.Context) error {
 	if err := m.switchCopies(ctx); err != nil { // repeated, because a promoted standby may have missed the switch
 		return err
@@ -277,6 +281,7 @@ func (m *move) releaseOrigin(ctx context.Context) error {
 	if !task.Sleep(ctx, keepTime) {
 		return ctx.Err()
 	}
-	// Once the record says that the move is done, the sweep discards the origin.
+	// Once the record says that the move is done, the background cleanup discards the vhost's old
+	// copy.
 	return m.inEach(m.To, func(group uint64) error { return m.checkArrival(ctx, group) })
 }

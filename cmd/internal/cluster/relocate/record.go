@@ -20,8 +20,8 @@ type record struct {
 	To     []uint64 `json:"to"`
 	Origin uint64   `json:"origin"` // the number of the vhost's copy in From
 	Number uint64   `json:"number"` // the number of the attempt, and of the new copy in To
-	// Lineage identifies the origin's log. Staged message contents are keyed by their locations in
-	// that log.
+	// Lineage identifies the log of the vhost's old group. Copied message contents are keyed by their
+	// locations in that log.
 	Lineage string `json:"lineage,omitempty"`
 	Stalls  int    `json:"stalls,omitempty"` // attempts that were given up during their pause
 	Failure string `json:"failure,omitempty"`
@@ -37,12 +37,13 @@ func (r *record) committed() bool {
 }
 
 // advancing reports whether the move is in progress and not being cancelled, so that it controls
-// both copies.
+// the vhost's old and new copies.
 func (r *record) advancing() bool {
 	return r.in(api.VhostMoveCopying, api.VhostMovePausing, api.VhostMoveSwitching, api.VhostMoveCleaning)
 }
 
-// serving returns the number of the copy to which clients belong.
+// serving returns the number of the vhost's copy that clients must use: the new one once the move
+// is committed, and otherwise the old one.
 func (r *record) serving() uint64 {
 	if r.committed() {
 		return r.Number
@@ -57,15 +58,15 @@ func (r *record) fragments() entry.Fragments {
 	return entry.FragmentsIn(r.To...)
 }
 
-// renew begins another attempt. Numbers follow the clock, so that a promoted standby does not reuse
-// one that it has lost.
+// renew begins another attempt at the move, with a new number for the vhost's new copy. Numbers
+// follow the clock, so that a promoted standby does not reuse one that it has lost.
 func (r *record) renew(now time.Time) {
 	r.Step = api.VhostMoveCopying
 	r.Lineage = ""
 	r.Number = max(r.Number+1, uint64(now.UnixMicro()))
 }
 
-// vhost is a registered vhost with its record.
+// vhost is a registered vhost with the record of its last move.
 type vhost struct {
 	core.RegisteredVhost
 	record
@@ -94,7 +95,7 @@ func (s *Service) load(ctx context.Context, id string) (vhost, error) {
 
 var errChanged = errors.New("another request has changed the move meanwhile")
 
-// unchanged returns errChanged once this node knows a newer record than that of v.
+// unchanged returns errChanged once this node knows a newer record of the vhost's move than v has.
 func (s *Service) unchanged(v *vhost) error {
 	if s.read(v.ID).Relocation != v.Relocation {
 		return errChanged
@@ -102,8 +103,8 @@ func (s *Service) unchanged(v *vhost) error {
 	return nil
 }
 
-// save edits the record by compare-and-swap, and gives the vhost the groups that the record
-// implies.
+// save edits the record of a vhost's move by compare-and-swap, and gives the vhost the groups that
+// the record implies.
 func (s *Service) save(ctx context.Context, v *vhost, edit func(*record)) error {
 	r := v.record
 	r.Waiting = ""

@@ -52,7 +52,8 @@ func (s *Service) Begin(ctx context.Context, id string, to []uint64) error {
 	})
 }
 
-// examine finds the origin of a new move, and any obstacle.
+// examine finds the vhost's current copy, from which a new move starts, and any reason why the
+// vhost cannot move.
 func (s *Service) examine(ctx context.Context, v *vhost) error {
 	if err := s.catchUp(ctx, v.From); err != nil {
 		return err
@@ -79,7 +80,8 @@ func (s *Service) Cancel(ctx context.Context, id string) error {
 	})
 }
 
-// request runs a change with the current record, and again if the record has changed meanwhile.
+// request runs a change with the current record of a vhost's move, and again if the record has
+// changed meanwhile.
 func (s *Service) request(ctx context.Context, id string, change func(*vhost) error) error {
 	for {
 		if err := s.set.ReadOnly(); err != nil {
@@ -107,7 +109,7 @@ func Describe(registered core.RegisteredVhost) *api.VhostMove {
 	return &api.VhostMove{Step: v.Step, From: v.From, To: v.To, Since: v.Since, Reason: cmp.Or(v.Waiting, v.Failure)}
 }
 
-// Status is Describe with the progress, as far as the groups answer.
+// Status returns a vhost's last move with its progress, as far as the groups answer.
 func (s *Service) Status(ctx context.Context, id string) *api.VhostMove {
 	v := decode(s.read(id))
 	status := Describe(v.RegisteredVhost)

@@ -28,8 +28,8 @@ func await(ctx context.Context, holds func() bool) error {
 }
 
 // awaitStandby waits until the standby has replicated the current state of the system group and the
-// groups in ids. It waits only if the copy k, in the group gated, uses synchronous replication. It
-// fails if one of the groups has no quorum.
+// groups in ids. It waits only if the vhost's copy k, whose group is the parameter gated, uses
+// synchronous replication. It fails if one of the groups has no quorum.
 func (m *move) awaitStandby(ctx context.Context, gated uint64, k entry.CopyKey, ids []uint64) error {
 	x, err := m.find(ctx, gated, k)
 	if err != nil {
@@ -48,7 +48,8 @@ func (m *move) awaitStandby(ctx context.Context, gated uint64, k entry.CopyKey, 
 	})
 }
 
-// awaitGates waits until the new groups hold back the vhost's confirms, if its present group does.
+// awaitGates waits until the new groups hold back the vhost's confirms for the standby, if its
+// present group does.
 func (m *move) awaitGates(ctx context.Context) error {
 	x, err := m.find(ctx, m.From, m.origin())
 	if err != nil || !x.Sync {

@@ -20,7 +20,7 @@ const (
 	listTimeout = time.Second
 )
 
-// placedCopy is a copy with its group.
+// placedCopy is one copy of a moved vhost, with the group that stores it.
 type placedCopy struct {
 	core.CopyInfo
 	group uint64
@@ -43,8 +43,8 @@ func (s *Service) listCopies(ctx context.Context, id string, ids []uint64) (copi
 	return copies, err
 }
 
-// sweep calls tidy for every vhost that has a copy which is not serving, or is not one that the
-// registry assigns to the vhost.
+// sweep cleans up every vhost that has a copy which is not serving, or is not one that the registry
+// assigns to the vhost.
 func (s *Service) sweep(ctx context.Context) error {
 	if !s.drives() {
 		return nil
@@ -63,7 +63,8 @@ func (s *Service) sweep(ctx context.Context) error {
 }
 
 // tidy proposes the corrections of a vhost's copies in some groups, and returns nil if there are
-// none. It reads the record last, so that the record knows every attempt that has left a trace.
+// none. It reads the record of the vhost's move last, so that the record knows every attempt that
+// has left a trace.
 func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 	copies, result := s.listCopies(ctx, id, ids)
 	v, err := s.load(ctx, id)
@@ -80,13 +81,14 @@ func (s *Service) tidy(ctx context.Context, id string, ids []uint64) error {
 	return result
 }
 
-// isHome reports whether the registry directs the vhost's clients to a copy.
+// isHome reports whether the registry directs the vhost's clients to the given copy of the vhost.
 func (v *vhost) isHome(x placedCopy) bool {
 	return x.Copy == v.serving() && slices.Contains(v.Groups(), x.group)
 }
 
-// correction returns the phase that a copy should be given. A copy is discarded only if the vhost
-// is deleted, or each of the vhost's current groups is seen to have its proper copy.
+// correction returns the phase, such as serving or discarded, that a moved vhost's copy should be
+// given. A copy is discarded only if the vhost is deleted, or each of the vhost's current groups is
+// seen to have its proper copy.
 func (v *vhost) correction(x placedCopy, all []placedCopy) (phase entry.CopyPhase, needed bool) {
 	switch {
 	case v.ID == "":

@@ -48,7 +48,7 @@ func (w *world) plan() []Step {
 	return Plan(0, w.machines[0].RegisteredVhosts(), held)
 }
 
-// settle applies plans until the plan is empty.
+// settle plans and applies commands until the groups agree on the vhosts.
 func (w *world) settle() {
 	w.t.Helper()
 	for range 10 {
@@ -63,7 +63,7 @@ func (w *world) settle() {
 	w.t.Fatalf("plans do not come to an end: %+v", w.plan())
 }
 
-// agreed fails unless the data groups hold exactly what is registered.
+// agreed fails unless the data groups hold exactly the vhosts that the system group has registered.
 func (w *world) agreed(what string) string {
 	w.t.Helper()
 	var registered, held []string
@@ -131,7 +131,8 @@ var life = []Step{
 	{2, &entry.VhostDelete{ID: "b1"}},
 }
 
-// after returns the vhosts that must exist once the first n steps of life have begun.
+// after returns the vhosts that must exist once the first n steps of the test's sequence of
+// creations and deletions (life) have begun.
 func after(n int) string {
 	switch {
 	case n == 0:

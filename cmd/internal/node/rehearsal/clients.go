@@ -26,7 +26,8 @@ const (
 	listedAtOnce  = 1024        // sessions per portion of a listing
 )
 
-// eachVhost calls visit for each vhost of the copy. The vhost's group applies no entries meanwhile.
+// eachVhost calls visit for each vhost of the standby's test copy. The vhost's group applies no
+// entries meanwhile.
 func (r *rehearsal) eachVhost(visit func(*core.Machine, core.VhostInfo)) {
 	set := r.node.Groups()
 	for _, id := range set.Data() {
@@ -116,7 +117,7 @@ func (silent) Closed(*session.Error)  {}
 func (silent) Ending() bool           { return false }
 
 // exchange publishes and consumes a message in each vhost, over AMQP, as a user that exists only in
-// the copy.
+// the standby's test copy.
 func (r *rehearsal) exchange(ctx context.Context) (string, error) {
 	user := "drill-" + rand.Text()
 	password := rand.Text()

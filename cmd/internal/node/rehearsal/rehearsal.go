@@ -27,7 +27,7 @@ const (
 	anyLoopback  = "127.0.0.1:0"
 )
 
-// rehearsal is the state of Run.
+// rehearsal is the state of the child process that tests a copy of the standby.
 type rehearsal struct {
 	plan    drill.Plan
 	o       node.Options
@@ -135,5 +135,6 @@ func (s snapshots) Fetch(_ context.Context, fs vfs.FS, dir string) error {
 
 func (snapshots) Entries(context.Context, func(uint64, wire.Item) error) error { return nil }
 
-// InPlace tells the restore that Fetch needs no room.
+// InPlace tells the restore that the snapshots are already on disk, so fetching them needs no
+// space.
 func (snapshots) InPlace() {}
