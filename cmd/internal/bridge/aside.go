@@ -134,8 +134,9 @@ func sendOne(ctx context.Context, d destination, m *parcel) error {
 	}
 }
 
-// setAside returns the function with which the bridge's runs set messages aside: in the bridge's
-// own vhost, or else at the source, which has room for a message that is too large here.
+// setAside returns the function that stores the bridge's undeliverable messages in a separate
+// queue. That queue is in the bridge's own vhost or, failing that, at the source broker, which can
+// take a message that is too large for this cluster.
 func (w *worker) setAside(from place) func(context.Context, *parcel, error) error {
 	return func(ctx context.Context, m *parcel, reason error) error {
 		queue := asideQueue(w.bridge.Name)

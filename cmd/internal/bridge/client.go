@@ -25,8 +25,8 @@ const (
 type world struct {
 	guard *Guard
 	here  func(user, vhost, title string) (net.Conn, error)
-	// rights limit a bridge's use of the node's loopback address and private keys. It is nil for a
-	// Follower, which runs in its user's own process.
+	// rights limit a bridge's use of the node's loopback address and private keys. It is nil for
+	// `migrate follow`, which runs in its user's own process.
 	rights *Rights
 }
 

@@ -264,8 +264,8 @@ func (c *client091) aside(ctx context.Context, methods ...wire.Method) (wire.Met
 	return reply, err
 }
 
-// ensure declares a terminus's queue unless it exists or is predeclared, and returns the number of
-// its ready messages.
+// ensure declares the queue of a source or destination, unless it exists or is configured as
+// predeclared. It returns the number of the queue's ready messages.
 func (c *client091) ensure(ctx context.Context, t *terminus) (int, error) {
 	reply, err := c.aside(ctx, &wire.QueueDeclare{Queue: t.queue, Passive: true})
 	if refusedWith(err, amqp.NotFound) && !t.predeclared {

@@ -25,7 +25,8 @@ type client10 struct {
 	*socket
 	frameMax int
 	ours     bool // the broker is an Understudy and the session is named
-	// event receives the link's flows, transfers and dispositions. It runs in the reader.
+	// event receives the link's flows, transfers and dispositions. It runs in the goroutine that reads
+	// the socket.
 	event func(x wire.Composite, payload []byte) error
 	// detached receives the reason why the broker ended a link that was attached.
 	detached func(error)

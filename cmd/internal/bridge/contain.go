@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// containment is shared by the goroutines of one run of a bridge, through their contexts.
+// containment lets a panic in any goroutine of a bridge stop only that bridge. The goroutines share
+// it through their contexts.
 type containment struct {
 	log      *slog.Logger
 	panicked context.Context // done after a panic, which is its cause
@@ -33,8 +34,8 @@ func runContained(ctx context.Context, log *slog.Logger, run func(context.Contex
 	return err
 }
 
-// contain calls f, and ends the run of ctx if f panics. Outside a run, as in a Follower, the panic
-// ends the command.
+// contain calls f. If f panics, it stops the bridge that ctx belongs to. If ctx belongs to no
+// bridge, as in `migrate follow`, the panic ends the process.
 func contain(ctx context.Context, f func()) {
 	c, inRun := ctx.Value(containmentKey{}).(*containment)
 	if !inRun {
@@ -47,8 +48,8 @@ func contain(ctx context.Context, f func()) {
 	}
 }
 
-// failOnPanic ends the connection when the run of ctx panics. The broker then takes back the
-// unacknowledged messages, or keeps them for the next run.
+// failOnPanic closes the connection if the bridge that ctx belongs to panics. The broker then
+// requeues the unacknowledged messages, or keeps them until the bridge reconnects.
 func (s *socket) failOnPanic(ctx context.Context) {
 	if c, inRun := ctx.Value(containmentKey{}).(*containment); inRun {
 		select {

@@ -116,7 +116,7 @@ func (x *definition) choice(name string, choices ...string) string {
 	return s
 }
 
-// places reads one URI or a list of them.
+// places parses a field that holds one broker URI or a list of them.
 func (x *definition) places(name, owner, protocol string) (list []place) {
 	v, there := x.values[name]
 	if !there {
@@ -146,7 +146,7 @@ func (x *definition) places(name, owner, protocol string) (list []place) {
 	return list
 }
 
-// table reads arguments or headers.
+// table parses a field that holds AMQP arguments or headers as a JSON object.
 func (x *definition) table(name string) amqp.Table {
 	v, there := x.values[name]
 	object, ok := v.(map[string]any)

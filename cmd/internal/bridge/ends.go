@@ -33,9 +33,10 @@ type source interface {
 	messages() <-chan *parcel
 	// settle acknowledges a message and all before it.
 	settle(*parcel)
-	// release frees a message's share of heldBytesMax.
+	// release stops counting a message toward the limit on bytes that the bridge keeps in memory.
 	release(*parcel)
-	// countsReturns reports whether leave counts toward the delivery limit of unsettled messages.
+	// countsReturns reports whether closing the connection counts as a failed delivery of the
+	// unsettled messages, toward their delivery limit.
 	countsReturns() bool
 	// ping waits for a round trip to the broker.
 	ping(context.Context) error
@@ -47,7 +48,8 @@ type destination interface {
 	// open opens the channel or link, or reopens it after a refusal. Messages are then numbered from
 	// 1.
 	open(context.Context) error
-	// ready reports whether send may be called. When that changes, a value arrives on answers.
+	// ready reports whether the destination can take a message now. When that changes, the bridge is
+	// woken through the channel from answers.
 	ready() bool
 	// send queues a message. An error means that this destination can never take it. With mustRoute
 	// a message that an exchange routes nowhere is refused.
@@ -66,8 +68,9 @@ type answer struct {
 	refusal     error
 }
 
-// answer sends a to the bridge. A mere wake-up is dropped if other answers are pending. The send
-// does not block for long, because the channel has room for all messages in flight.
+// answer passes a destination's confirm or refusal to the bridge. A zero value, which only wakes
+// the bridge, is dropped if others are pending. The send does not block for long, because the
+// channel has room for all messages in flight.
 func (s *socket) answer(to chan answer, a answer) {
 	if a == (answer{}) && len(to) > 0 {
 		return
@@ -78,8 +81,8 @@ func (s *socket) answer(to chan answer, a answer) {
 	}
 }
 
-// answersRoom returns the capacity of an answer channel: a return and a confirm for each message in
-// flight, a close and a wake-up.
+// answersRoom returns the capacity of the Go channel for a destination's replies: a return and a
+// confirm for each message in flight, a close and a wake-up.
 func answersRoom(prefetch int) int { return 2*prefetch + 4 }
 
 func discard[T any](c chan T) {

@@ -19,7 +19,8 @@ import (
 const (
 	// holdMillis is the consumer timeout that a bridge requests from an Understudy broker: a year.
 	holdMillis = int64(365 * 24 * time.Hour / time.Millisecond)
-	// bufferMillis is how long another broker keeps an unused queue for an exchange source: a week.
+	// bufferMillis is the expiry of the queue that a shovel binds to its source exchange at another
+	// broker: a week without use.
 	bufferMillis = int64(7 * 24 * time.Hour / time.Millisecond)
 	rebindEvery  = 5 * time.Second
 )

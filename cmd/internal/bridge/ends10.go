@@ -137,7 +137,8 @@ func (s *source10) gather(x *wire.Transfer, payload []byte) error {
 	return nil
 }
 
-// register counts a delivery and, unless it was aborted, gives it its tag.
+// register counts a received delivery against the link's credit. Unless the sender aborted it, it
+// gets the number by which the bridge later settles it.
 func (s *source10) register(m *parcel, aborted bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -265,7 +266,7 @@ func (d *destination10) disposed(x *wire.Disposition) {
 	}
 }
 
-// refusalOf returns nil for the outcome accepted.
+// refusalOf converts an AMQP 1.0 delivery outcome to an error, which is nil for accepted.
 func refusalOf(state []byte) error {
 	var rejected wire.Rejected
 	var modified wire.Modified

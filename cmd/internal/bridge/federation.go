@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/task"
 )
 
-// The components of federation's parameters.
+// The component names under which vhost parameters store federation upstreams and upstream sets.
 const (
 	ComponentUpstream    = "federation-upstream"
 	ComponentUpstreamSet = "federation-upstream-set"
@@ -213,7 +213,8 @@ func (l *federation) consume(ctx context.Context, w *worker, at place, from *ter
 	return s, nil
 }
 
-// newRun returns a run that adds the upstream to each message's x-received-from header.
+// newRun returns the loop that moves a federation link's messages. It adds the upstream to each
+// message's x-received-from header.
 func (l *federation) newRun(w *worker, at place, from *source091, to *outlet, exchange string) *run {
 	uri := at.String()
 	vhost := at.vhostOr(w.bridge.Vhost)
@@ -471,7 +472,7 @@ func (b *binder) seen(m *parcel) bool {
 	return len(by) >= b.maxHops || hasCluster(by, b.cluster, b.vhost)
 }
 
-// keep adjusts the upstream's bindings until ctx ends.
+// keep copies changes of the local exchange's bindings to the upstream until ctx ends.
 func (b *binder) keep(ctx context.Context, c *client, stop context.CancelCauseFunc) {
 	ch, err := c.conn.Channel()
 	for err == nil {

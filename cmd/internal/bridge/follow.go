@@ -13,7 +13,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// Mood tells a Follower whether to move a queue's messages, pause or stop.
+// Mood tells `migrate follow` whether to move a queue's messages, pause or stop.
 type Mood int
 
 // The moods. Draw moves messages, and Wait pauses. Leave stops, and requeues the messages that were
@@ -24,7 +24,8 @@ const (
 	Leave
 )
 
-// idleInterval is how often an idle run checks its Mood and the destination's progress.
+// idleInterval is how often an idle bridge checks whether it should pause or stop, and whether the
+// destination makes progress.
 const idleInterval = 200 * time.Millisecond
 
 // Follower implements `migrate follow`: it moves messages from another broker's queues into queues

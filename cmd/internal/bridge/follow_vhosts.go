@@ -7,14 +7,15 @@ import (
 // Vhosts returns the vhosts that the two URIs name, "" for a URI that names none.
 func (f *Follower) Vhosts() (from, to string) { return f.from.vhost, f.to.vhost }
 
-// Between returns a Follower for two other vhosts of the same brokers.
+// Between returns a Follower that moves messages between the same two brokers, but from and to the
+// given vhosts.
 func (f *Follower) Between(from, to string) *Follower {
 	other := &Follower{from: f.from, to: f.to, prefetch: f.prefetch, world: f.world}
 	other.from.vhost, other.to.vhost = from, to
 	return other
 }
 
-// Close ends the connection that Left has opened.
+// Close ends the connection that was opened to count the messages left at the source broker.
 func (f *Follower) Close() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -29,5 +30,5 @@ func Refused(err error) bool {
 	return refusedWith(err, amqp.AccessRefused) || refusedWith(err, amqp.NotAllowed)
 }
 
-// FollowTitle is the name of the connections that a Follower opens.
+// FollowTitle is the name of the connections that `migrate follow` opens.
 const FollowTitle = "understudy migrate follow"

@@ -25,7 +25,7 @@ const ComponentPolicyAuthor = "federation-policy-author"
 
 const keyUpstreamPattern = "federation-upstream-pattern"
 
-// Upstreams are the policy keys that federate.
+// Upstreams holds the keys of a policy that select federation upstreams.
 var Upstreams = []string{ComponentUpstream, ComponentUpstreamSet, keyUpstreamPattern}
 
 // link is the JSON in Bridge.Value of a federation link.
@@ -36,7 +36,7 @@ type link struct {
 	Refusal    string         `json:"refusal,omitempty"` // the reason why the link must not run
 }
 
-// member is an upstream as a policy or a set selects it.
+// member is one federation upstream, as selected by a policy or by an entry of an upstream set.
 type member struct {
 	set       Bridge // zero if the policy selects the upstream directly
 	overrides map[string]any
@@ -156,9 +156,10 @@ func logsInByURI(up *Bridge) bool {
 	return err != nil || slices.ContainsFunc(u.places, func(p place) bool { return !p.here() || p.user != nil })
 }
 
-// owner returns the user whose rights a link has: the author of the last change to its parts. Other
-// users count before administrators, so that an administrator's edit of one part lends no rights to
-// another user's part. Among parts of the same revision the first counts.
+// owner returns the user with whose permissions a federation link runs: the last one to change its
+// policy, upstream or upstream set. Other users take precedence over administrators, so that an
+// administrator's edit of one of these lends no rights to what another user wrote. Of changes with
+// the same revision, the first in parts wins.
 func owner(parts []Bridge, isAdministrator func(string) bool) string {
 	parts = slices.DeleteFunc(parts, func(p Bridge) bool { return p.User == "" })
 	others := slices.DeleteFunc(slices.Clone(parts), func(p Bridge) bool { return isAdministrator(p.User) })

@@ -63,7 +63,8 @@ func (o *outlet) establish(ctx context.Context) error {
 	return err
 }
 
-// reopen tries to open the destination again. It returns an error only if the run must end.
+// reopen tries to open the destination again. It returns an error only if the bridge must
+// disconnect from its source too.
 func (o *outlet) reopen(ctx context.Context) error {
 	if o.destination != nil && o.why() != nil {
 		if o.delay == 0 {
@@ -98,7 +99,7 @@ func (o *outlet) interrupt(reason error) {
 	o.schedule(o.delay, max(o.delay, min(delayMax, 12*o.delay)))
 }
 
-// pause delays the next attempt on the same connection.
+// pause delays the next attempt to send a refused message, without reconnecting.
 func (o *outlet) pause(reason error) {
 	o.waits(reason)
 	o.schedule(pauseMin, pauseMax)
@@ -130,7 +131,8 @@ func (o *outlet) stalled() bool { return o.reason != nil }
 
 func (o *outlet) mustRoute() bool { return o.reason != nil && time.Now().Before(o.graceUntil) }
 
-// answers and ended return nil, which never becomes ready, while the destination is not open.
+// answers returns the Go channel of the destination's confirms and refusals. While the destination
+// is not open it returns nil, which blocks in a select; so does the method ended.
 func (o *outlet) answers() <-chan answer {
 	if !o.isOpen {
 		return nil
@@ -157,7 +159,8 @@ func (o *outlet) leave() {
 	}
 }
 
-// part ends a connection. The named session stays for the next run, unless the bridge was removed.
+// part ends a connection. Its named session is kept for the bridge's next connection, unless the
+// bridge was removed.
 func part(ctx context.Context, e end) {
 	if errors.Is(context.Cause(ctx), errRemoved) {
 		e.leave()

@@ -38,7 +38,7 @@ type parcel struct {
 	sum    uint64 // a hash of the body
 	id     string // for deduplication at the destination
 
-	// The bridge's changes, which apply after any conversion:
+	// The edits that the bridge makes to the message after any conversion, one for each protocol.
 	change091 func(*parcel)
 	change10  func(*sections)
 }
@@ -150,7 +150,8 @@ func (m *parcel) prepend(name string, hop amqp.Table) {
 	m.setHeader(name, append([]any{fields(hop)}, before...))
 }
 
-// keepUser removes the user-id unless it is user's: a broker accepts no other from that user.
+// keepUser removes the message's user-id property unless it equals user. A broker refuses a user-id
+// that differs from the publisher's login.
 func (m *parcel) keepUser(user string) {
 	if message.HasAny(m.properties, message.PropUserID) {
 		m.edit(func(p *message.Properties) {
@@ -220,7 +221,8 @@ func (m *parcel) as10() (*sections, error) {
 	return s, err
 }
 
-// fields returns a table of a definition in the broker's own types, sorted by key.
+// fields converts a table from a bridge's definition to the broker's own field types, sorted by
+// key.
 func fields(t amqp.Table) (out message.Table) {
 	for _, key := range slices.Sorted(maps.Keys(t)) {
 		out = append(out, message.Field{Key: key[:min(len(key), 255)], Value: fieldValue(t[key])})

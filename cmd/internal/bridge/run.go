@@ -11,8 +11,9 @@ import (
 	"time"
 )
 
-// run moves messages from one connection to a source. It outlives any number of connections to the
-// destination, and keeps the source's deliveries meanwhile (DESIGN.md).
+// run is the loop that moves a bridge's messages for as long as one connection to the source lasts.
+// It may reconnect to the destination any number of times, and keeps the source's deliveries
+// meanwhile (DESIGN.md).
 type run struct {
 	from     source
 	to       *outlet
@@ -37,7 +38,7 @@ type run struct {
 	pace
 }
 
-// transit is a message that the bridge holds.
+// transit is a message that the bridge has received from the source and not finished forwarding.
 type transit struct {
 	*parcel
 	done      bool  // confirmed, skipped or set aside
@@ -76,7 +77,8 @@ func (r *run) move(ctx context.Context) error {
 	}
 }
 
-// intake returns the source's messages if one may be taken now, or the reason to end the run.
+// intake returns the channel of the source's messages, or nil if the bridge cannot take one now. An
+// error means that the bridge has finished or has lost its source.
 func (r *run) intake() (<-chan *parcel, error) {
 	mood := Draw
 	if r.mood != nil {
@@ -109,7 +111,8 @@ func (r *run) takeReturned() bool {
 	return m.redelivered
 }
 
-// wait handles the next event.
+// wait blocks until something happens, such as a delivery, a confirm or a lost connection, and
+// updates the bridge's state.
 func (r *run) wait(ctx context.Context, in <-chan *parcel, tick <-chan time.Time) error {
 	var sourceEnded <-chan struct{}
 	if r.lost == nil {
@@ -192,9 +195,10 @@ func (r *run) advance(ctx context.Context) error {
 	}
 }
 
-// abandon drops the unsent messages that a lost source will deliver again. One stays while the
-// destination is stalled: the bridge consumes again only after the destination has taken it, so
-// an outage of any length costs the others one delivery at most.
+// abandon drops the unsent messages after the source connection is lost, because the source will
+// deliver them again. If the destination is stalled, one message is kept, and the bridge consumes
+// again only after the destination has taken it. An outage of any length thus raises the others'
+// delivery counts by one at most.
 func (r *run) abandon() {
 	keep := r.next
 	if r.to.stalled() {
@@ -229,7 +233,8 @@ func (r *run) send() {
 	}
 }
 
-// finish settles and releases the finished messages at the front of held.
+// finish settles the oldest messages at the source and frees their memory, up to the first one that
+// is still being forwarded.
 func (r *run) finish() {
 	for len(r.held) > 0 && r.held[0].done {
 		t := r.held[0]
@@ -263,7 +268,8 @@ func (r *run) acknowledge() {
 	}
 }
 
-// note handles a confirm or a refusal from the destination.
+// note applies a confirm or a refusal from the destination to the messages in flight that it
+// covers.
 func (r *run) note(a answer) {
 	if !r.to.isOpen || a == (answer{}) {
 		return
@@ -324,7 +330,8 @@ func (r *run) interrupt(reason error) {
 	r.refusal = nil
 }
 
-// watch reports a destination that makes no progress, and cuts it off if it gives no reason.
+// watch reports a destination that sends no confirms, and disconnects from it unless it has given a
+// reason, such as a resource alarm.
 func (r *run) watch(now time.Time) {
 	if len(r.held) == 0 || !r.to.isOpen || r.held[0].hopeless != nil {
 		return

@@ -53,7 +53,7 @@ func (s *sections) encode() (head, body []byte) {
 	return head, s.body
 }
 
-// The constructors of lists and maps.
+// The AMQP 1.0 type codes of lists and maps.
 const (
 	list8, map8   = 0xc0, 0xc1
 	list32, map32 = 0xd0, 0xd1
@@ -157,7 +157,7 @@ func (s *sections) setProperty(at int, text string) {
 	s.bare = nil
 }
 
-// keepUser removes the user-id unless it is user's.
+// keepUser removes the message's user-id property unless it equals user.
 func (s *sections) keepUser(user string) {
 	if id, has := s.property(propertyUser).(values.Binary); has && string(id) != user {
 		s.properties = withElement(s.properties, propertyUser, nil)

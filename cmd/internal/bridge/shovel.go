@@ -13,10 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// ComponentShovel is the component of shovels' parameters.
+// ComponentShovel is the component name under which vhost parameters store shovels.
 const ComponentShovel = "shovel"
 
-// checks has the function that validates the parameters of each component.
+// checks maps each kind of bridge parameter, by its component name, to the function that validates
+// it.
 var checks = map[string]func(name string, value []byte) error{
 	ComponentShovel: func(name string, value []byte) error {
 		_, err := readShovel(name, value)
@@ -35,8 +36,8 @@ func Known(component string) bool { return checks[component] != nil }
 // Check validates a parameter and returns all its errors. The component must be Known.
 func Check(component, name string, value []byte) error { return checks[component](name, value) }
 
-// NeedsOwner reports whether a valid parameter uses its owner's permissions in this cluster. Only a
-// shovel whose local ends all name a user does not.
+// NeedsOwner reports whether a valid bridge definition uses the permissions of the user who created
+// it. That is false only for a shovel whose URIs for this cluster all name a user.
 func NeedsOwner(component, name string, value []byte) bool {
 	if component != ComponentShovel {
 		return true

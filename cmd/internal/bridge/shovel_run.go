@@ -84,7 +84,8 @@ func (s *shovel) close(ctx context.Context, src source, done bool) {
 	src.leave()
 }
 
-// keepBuffer keeps the queue of a source exchange bound and in use while the destination is down.
+// keepBuffer keeps the queue that collects a source exchange's messages bound, and stops it from
+// expiring, while the destination is down.
 func (s *shovel) keepBuffer(ctx context.Context, w *worker, at place) {
 	if s.source.exchange == nil || s.source.protocol == amqp10 {
 		return
@@ -147,16 +148,18 @@ func (s *shovel) firstOffset() any {
 	}
 }
 
-// sourceDigest changes with the parts of a definition that make a stored position meaningless.
-// Hosts are left out: the anchor shows whether another host has the same stream.
+// sourceDigest hashes the settings that select a shovel's source stream. If they change, the stored
+// stream position is void. Hosts are left out, because the message recorded with the position shows
+// whether another host has the same stream.
 func (s *shovel) sourceDigest() string {
 	from := &s.source
 	return fmt.Sprintf("%x",
 		digest(fmt.Appendf(nil, "%q %q %q %v", from.places[0].vhost, from.queue, from.address, from.consumerArgs[message.HeaderOffset])))
 }
 
-// readsStream reports whether a stored position is of this source. A deleted stream must not be
-// declared again as a classic queue.
+// readsStream reports whether the shovel has stored a stream position for its current source, which
+// shows that the source is a stream. A deleted stream must not be declared again as a classic
+// queue.
 func (s *shovel) readsStream(stored string) bool {
 	var at position
 	return json.Unmarshal([]byte(stored), &at) == nil && at.Source == s.sourceDigest()

@@ -136,7 +136,7 @@ func (s *socket) writeQueued() {
 	}
 }
 
-// fail ends the connection. The first reason counts.
+// fail ends the connection with an error. Only the error of the first call is kept.
 func (s *socket) fail(reason error) {
 	s.ending.Do(func() {
 		s.reason = reason
@@ -172,7 +172,8 @@ func (s *socket) closeWith(frames []byte) {
 	s.cut()
 }
 
-// stopHolding lets the reader discard messages, so that it reaches the replies behind them.
+// stopHolding makes the reading goroutine discard deliveries instead of waiting for memory, so that
+// it reaches the broker's replies that follow them.
 func (s *socket) stopHolding() {
 	s.mu.Lock()
 	s.parting = true
@@ -180,7 +181,8 @@ func (s *socket) stopHolding() {
 	s.room.Wake()
 }
 
-// hand passes a message on, and then stops the reader while more than heldBytesMax are unreleased.
+// hand passes a received message to the bridge. It then blocks the reading goroutine while the
+// bridge has more than heldBytesMax of messages in memory.
 func (s *socket) hand(m *parcel, to chan<- *parcel) {
 	s.mu.Lock()
 	s.heldBytes += m.size
@@ -211,7 +213,7 @@ func (s *socket) release(m *parcel) {
 	s.room.Wake()
 }
 
-// await returns the next value of c, or the reason why none will come.
+// await returns the next value from c, or an error if the connection or the context ends first.
 func await[T any](ctx context.Context, s *socket, c <-chan T) (x T, err error) {
 	select {
 	case x = <-c:

@@ -45,21 +45,22 @@ type anchor struct {
 
 func anchorOf(m *parcel, passed bool) *anchor { return &anchor{m.offset, m.sum, m.origin, passed} }
 
-// continues reports whether m, the first message from the anchor's offset on, is of the same
-// history as the anchor. A later offset means that retention or a promotion left a gap.
+// continues reports whether the stream is still the one in which the shovel stored its position. m
+// is the first message at or after the stored offset. A later offset is accepted, because retention
+// or a promotion may leave a gap.
 func (a *anchor) continues(m *parcel) bool {
 	sameStream, sameHistory := core.CompareOrigins(a.Origin, m.origin)
 	return sameStream && (m.offset > a.Offset || m.offset == a.Offset && m.sum == a.Sum && sameHistory)
 }
 
-// covers reports whether the shovel had passed m when it stored the anchor.
+// covers reports whether the shovel was already past message m when it stored this stream position.
 func (a *anchor) covers(m *parcel) bool {
 	sameStream, sameHistory := core.CompareOrigins(a.Origin, m.origin)
 	return sameStream && sameHistory && (m.offset < a.Offset || m.offset == a.Offset && a.Passed)
 }
 
-// stream is a source that stores its position before it acknowledges. The prefetch therefore bounds
-// how much is read again after a failure.
+// stream is a shovel's source that reads a stream queue. It stores its offset before it
+// acknowledges, so the prefetch bounds how much is read again after a failure.
 type stream struct {
 	source
 	// subscribe opens a connection that consumes from offset. role is part of its session id.
@@ -114,8 +115,8 @@ func (s *stream) subscribeAt(ctx context.Context, offset any) error {
 	return err
 }
 
-// begin subscribes for the first time and stores where that is. If no message comes, the position
-// is the stream's end, which a second subscription finds.
+// begin subscribes to a stream for the first time, and stores the starting position. If no message
+// arrives, that position is the stream's end, which a second subscription finds.
 func (s *stream) begin(ctx context.Context, start any) (*parcel, error) {
 	if err := s.subscribeAt(ctx, start); err != nil {
 		return nil, err
@@ -150,8 +151,8 @@ func (s *stream) begin(ctx context.Context, start any) (*parcel, error) {
 	return first, s.save(ctx)
 }
 
-// resume subscribes at the anchor. If that message is gone or differs, the stream is read from its
-// first message.
+// resume subscribes at the stored stream position. If the message recorded there is gone or
+// differs, the stream is read from its first message.
 func (s *stream) resume(ctx context.Context) (*parcel, error) {
 	a := s.at.Anchor
 	if a == nil {
@@ -207,7 +208,8 @@ func (s *stream) save(ctx context.Context) error {
 	return nil
 }
 
-// pump passes on the messages that are new, with their dedup ids.
+// pump passes the stream's messages to the shovel, each with a deduplication id. It skips those
+// that were forwarded before.
 func (s *stream) pump(ctx context.Context, m *parcel) {
 	for reading, known := s.at.Reading, s.known; ; {
 		switch {

@@ -87,7 +87,7 @@ func New(o Options) *Supervisor {
 	}
 }
 
-// Connect sets the Store. It must be called before Run.
+// Connect sets the store in which bridges keep their progress. It must be called before Run.
 func (s *Supervisor) Connect(store Store) { s.store = store }
 
 // Run runs the wanted bridges until ctx ends, and waits for them.
@@ -104,8 +104,9 @@ func (s *Supervisor) Look() {
 	s.kick.Wake()
 }
 
-// adjust ends the bridges that should no longer run here, and adds the new ones. A changed or
-// restarted bridge starts again, and keeps its slot if it had one.
+// adjust ends the bridges that should no longer run on this node, and adds the new ones. A running
+// bridge that was changed or restarted starts again at once, even if the node is at its limit of
+// bridges.
 func (s *Supervisor) adjust(ctx context.Context) {
 	known := s.o.Known()
 	keys := map[key]bool{}
@@ -148,13 +149,15 @@ func (s *Supervisor) adjust(ctx context.Context) {
 	}
 }
 
-// enqueue makes a worker wait for a free slot. The caller holds mu.
+// enqueue queues a bridge until the node's limit on running bridges lets it start. The caller holds
+// mu.
 func (s *Supervisor) enqueue(w *worker) {
 	w.setState(Waiting, reasonQueued)
 	s.queue = append(s.queue, w)
 }
 
-// startQueued gives the free slots to the workers that have waited longest. The caller holds mu.
+// startQueued starts waiting bridges, oldest first, up to the node's limit on running bridges. The
+// caller holds mu.
 func (s *Supervisor) startQueued(ctx context.Context) {
 	for len(s.queue) > 0 && len(s.active) < bridgesMax && ctx.Err() == nil {
 		s.start(ctx, s.queue[0])
@@ -163,7 +166,8 @@ func (s *Supervisor) startQueued(ctx context.Context) {
 	}
 }
 
-// start gives a worker a slot and runs it. The caller holds mu.
+// start runs a bridge, and counts it toward the node's limit on running bridges. The caller holds
+// mu.
 func (s *Supervisor) start(ctx context.Context, w *worker) {
 	own, stop := context.WithCancelCause(ctx)
 	w.stop = stop
@@ -174,7 +178,8 @@ func (s *Supervisor) start(ctx context.Context, w *worker) {
 	s.running.Go(func() { task.Restart(own, w.log, panics.Bridge, w.work) })
 }
 
-// vacate frees the slot of a worker that has ended. The worker's status stays listed.
+// vacate stops counting an ended bridge toward the node's limit on running bridges. Its status
+// stays listed.
 func (s *Supervisor) vacate(ctx context.Context, w *worker) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -184,8 +189,8 @@ func (s *Supervisor) vacate(ctx context.Context, w *worker) {
 	}
 }
 
-// Restart restarts a bridge, and reports whether this node has it. A bridge that waits for a slot
-// keeps waiting.
+// Restart restarts a bridge, and reports whether this node has it. A bridge that waits because the
+// node runs too many others keeps waiting.
 func (s *Supervisor) Restart(vhost, component, name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

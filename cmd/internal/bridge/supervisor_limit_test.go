@@ -22,7 +22,8 @@ type crowd struct {
 	known map[Bridge]bool
 }
 
-// withCrowd calls f with a crowd that has bridgesMax shovels of the given settings.
+// withCrowd calls f with a supervisor that has the maximum number of shovels. They have the given
+// settings, and never manage to connect.
 func withCrowd(t *testing.T, settings string, f func(*crowd)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &crowd{t: t, known: map[Bridge]bool{}}

@@ -24,8 +24,8 @@ type place struct {
 // ports has the default port of each URI scheme.
 var ports = map[string]string{"amqp": "5672", "amqps": "5671"}
 
-// parseURI parses a URI for an end that speaks protocol. Its errors quote no value from the URI,
-// which may contain a password.
+// parseURI parses the URI of a source or destination that speaks protocol. Its errors quote no
+// value from the URI, which may contain a password.
 func parseURI(text, protocol string) (place, error) {
 	u, err := url.Parse(text)
 	if err != nil {
@@ -69,7 +69,7 @@ func placeOf(u *url.URL) (place, error) {
 // here reports whether the URI refers to this cluster.
 func (p place) here() bool { return p.host == "" }
 
-// vhostOr returns the place's vhost, or vhost if the URI names none.
+// vhostOr returns the vhost that the URI names, or the argument if it names none.
 func (p place) vhostOr(vhost string) string { return cmp.Or(p.vhost, vhost) }
 
 // openHostname returns the hostname for AMQP 1.0's open frame, which also selects the vhost.

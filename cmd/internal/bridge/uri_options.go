@@ -127,7 +127,8 @@ func (p *place) setOption(name string, values []string, protocol string) error {
 	case name == "password":
 		return errors.New("the option password is not supported: keyfile must name a key that is not encrypted")
 	case !known:
-		// The name is not quoted: after an unescaped ? it is a part of the password.
+		// The error omits the unknown option's name, which may be the rest of a password with an
+		// unescaped "?".
 		return fmt.Errorf("it has an unknown option; the options for this URI are %s", strings.Join(p.optionNames(protocol), ", "))
 	case !p.within(o.scope, protocol):
 		return fmt.Errorf("the option %s applies only to %s; the options for this URI are %s",

@@ -15,8 +15,8 @@ import (
 // pemBytesMax is the size limit for a certificate or key file that a URI names.
 const pemBytesMax = 1 << 20
 
-// tls returns the place's TLS settings, or nil for a plain connection. An error about a file does
-// not reveal whether the file exists, since the bridge's owner has no access to the node's disk.
+// tls returns the URI's TLS settings, or nil for a plain connection. An error about a file does not
+// reveal whether the file exists, since the bridge's owner has no access to the node's disk.
 func (p place) tls() (*tls.Config, error) {
 	if !p.secure {
 		return nil, nil

@@ -60,7 +60,7 @@ type worker struct {
 	counts counts
 	vacate func() // frees the worker's slot; set when the worker starts
 
-	// The supervisor's mu guards these two.
+	// Supervisor.mu guards stop and restarting.
 	stop       context.CancelCauseFunc
 	restarting bool // the worker is stopped, and the supervisor is about to replace it
 
@@ -125,7 +125,7 @@ type job interface {
 	retries() time.Duration
 }
 
-// job parses the bridge's parameter.
+// job parses the bridge's stored definition into a shovel or federation link that can be run.
 func (w *worker) job() (job, error) {
 	if w.bridge.Component != ComponentShovel {
 		return readLink(&w.bridge)
@@ -170,7 +170,8 @@ func (w *worker) workFor(ctx context.Context, j job, lifetime time.Duration) {
 	}
 }
 
-// retry runs a job, and again after a delay that grows while the job keeps failing.
+// retry runs a bridge, and restarts it after each failure, with a delay that grows while it keeps
+// failing.
 func (w *worker) retry(ctx context.Context, j job) {
 	for attempt, delay := 0, j.retries(); ; attempt++ {
 		begun := time.Now()

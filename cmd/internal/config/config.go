@@ -37,7 +37,7 @@ const weightMax = 1000
 // NoLoopbackUsers lets every user connect from any host.
 const NoLoopbackUsers = "none"
 
-// linkDefault is where the link is served when --link is not given.
+// linkDefault is the listen address for replication to a standby when --link is not given.
 const linkDefault = ":7500"
 
 // Config holds the settings of `serve`. Each is a flag, an UNDERSTUDY_ variable and a key of the
@@ -337,7 +337,8 @@ func (c *Config) Files() []*string {
 	}
 }
 
-// Product returns the product that clients are told, "" if ProductName is invalid.
+// Product returns the product name that the broker announces to AMQP clients, or "" if ProductName
+// is invalid.
 func (c Config) Product() string {
 	return map[string]string{"rabbitmq": "RabbitMQ", "understudy": "Understudy"}[strings.ToLower(c.ProductName)]
 }

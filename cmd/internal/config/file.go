@@ -84,7 +84,8 @@ func resolved(n *yaml.Node) *yaml.Node {
 	return n
 }
 
-// entries takes the keys and values of a map. Those of a merge key (<<) give way to the others.
+// entries records each key and value of a YAML map as a setting. The map's own keys override those
+// from a merge key (<<).
 func (l *loader) entries(path string, root *yaml.Node) {
 	lines := map[string]int{}
 	for i := 0; i+1 < len(root.Content); i += 2 {

@@ -2,11 +2,12 @@ package config
 
 import "strings"
 
-// ImageVariable is set in the container image.
+// ImageVariable is an environment variable that the container image sets, so that a node knows that
+// it runs there.
 const ImageVariable = "UNDERSTUDY_IMAGE"
 
-// rabbitMQEnvironment takes the variables of RabbitMQ's image, with their meaning there, for the
-// settings that no other source has given.
+// rabbitMQEnvironment applies the environment variables of RabbitMQ's container image to the
+// corresponding settings, unless those are set in another way.
 func (l *loader) rabbitMQEnvironment(environ []string) {
 	env := map[string]string{}
 	for _, v := range environ {

@@ -30,7 +30,8 @@ type kind struct {
 	example string // empty for the setting's default
 	shape   shape
 
-	// needsItem rejects an empty list, where the empty setting does not mean "none".
+	// needsItem makes an empty list an error. It is for settings whose empty value does not mean
+	// "none".
 	needsItem bool
 
 	// canonical rewrites one value or list item to the form that Config stores. It returns a text

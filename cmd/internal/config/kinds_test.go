@@ -32,8 +32,8 @@ func inEverySource(t *testing.T, key, text string, check func(origin string, s S
 	check("--"+key, s, err)
 }
 
-// forms has, for each kind, what people write with the value that it stands for, and one wrong
-// text. HOST is the host of the setting's default.
+// forms has, for each kind of setting, sample inputs with their parsed values, and one invalid
+// input. HOST stands for the host in the setting's default.
 var forms = map[string]struct {
 	good  map[string]string
 	wrong string
@@ -71,7 +71,7 @@ var forms = map[string]struct {
 	}, "[a:1]"},
 }
 
-// decoderWords come from Go's and YAML's parsers.
+// decoderWords are words from the errors of Go's and YAML's parsers, which users must not be shown.
 var decoderWords = regexp.MustCompile(`strconv|unmarshal|yaml: |!!|invalid syntax|did not find|mapping values|slog`)
 
 func TestEverySettingTakesTheFormsOfItsKindFromEverySource(t *testing.T) {
@@ -117,7 +117,8 @@ func TestEveryWrongValueIsReportedWithItsSettingAndOrigin(t *testing.T) {
 	}
 }
 
-// A new setting that lacks its tag would take only Go's syntax.
+// A new field of Config without the struct tag "as" would accept only Go's syntax, and not forms
+// such as "2 days" or "16MiB".
 func TestASettingsNameAgreesWithItsKind(t *testing.T) {
 	for key, f := range allSettings() {
 		for pattern, want := range map[string]string{

@@ -7,7 +7,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/host/certs"
 )
 
-// LDAP returns this node's settings for its directory.
+// LDAP returns this node's settings for connecting to its LDAP servers.
 func (c Config) LDAP() ldap.Settings {
 	return ldap.Settings{
 		Servers: list(c.LDAPServers), BindDN: c.LDAPBindDN, Password: c.ldapPassword,

@@ -50,7 +50,8 @@ type Settings struct {
 	warnings []string
 }
 
-// given is the text of a setting as it was written: what YAML reads as a number may be a password.
+// given holds a setting's text exactly as it was written. The text is kept because a value that
+// YAML would read as a number may be a password.
 type given struct {
 	text   string
 	origin string // "FILE, line N", a variable's name, or empty for a flag

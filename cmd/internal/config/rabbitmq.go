@@ -98,7 +98,8 @@ func logLevel(theirs string) string {
 // theirLine is a setting of rabbitmq.conf.
 var theirLine = regexp.MustCompile(`(?m)^[ \t]*([a-z][\w.$-]*)[ \t]*=[ \t]*(.*?)[ \t\r]*$`)
 
-// ofRabbitMQ returns what to write instead of a rabbitmq.conf, or "" if the text is not one.
+// ofRabbitMQ detects a text in the format of rabbitmq.conf, and returns advice with the equivalent
+// Understudy settings. It returns "" for any other text.
 func ofRabbitMQ(text string) string {
 	lines := theirLine.FindAllStringSubmatch(text, -1)
 	if len(lines) == 0 {

@@ -39,7 +39,8 @@ func TestRabbitMQsFileIsAnsweredWithTheEquivalents(t *testing.T) {
 	}
 }
 
-// Each row must name an existing setting, and appear in the manual.
+// Each row of the table that translates rabbitmq.conf keys must name an existing setting, and
+// appear in the manual.
 func TestTheManualHasTheTableOfEquivalents(t *testing.T) {
 	var rows [][]string
 	flags := pflag.NewFlagSet("", pflag.ContinueOnError)

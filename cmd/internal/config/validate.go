@@ -37,7 +37,8 @@ func (f Faults) orNil() error {
 	return f
 }
 
-// fault is an error in one setting. origin is as in given.
+// fault is an error in one setting. origin names the file and line, or the environment variable,
+// that the value came from.
 type fault struct{ key, text, origin string }
 
 func (f fault) Error() string {

@@ -17,8 +17,9 @@ var (
 	comment     = regexp.MustCompile(`^#\s|\s#`)
 )
 
-// unexpanded returns a note if a text looks like a variable that was meant to be expanded. Of a
-// secret it quotes nothing but a variable's name that is the whole text.
+// unexpanded returns a warning if a text seems to contain a variable, such as ${NAME}, that was
+// meant to be expanded. If the text is a secret, the warning quotes it only if it is nothing but
+// such a variable.
 func unexpanded(text string, secret bool) string {
 	name := placeholder.FindString(text)
 	if name == "" {
@@ -47,7 +48,7 @@ func doubts(text string, secret bool) (all []string) {
 	return all
 }
 
-// doubtsOf returns the doubts about the text of a setting.
+// doubtsOf returns warnings for a setting whose text is valid but probably a mistake.
 func doubtsOf(f *pflag.Flag, text string) []string {
 	switch {
 	case f.Name == keyCommandKey: // the shell handles its variables, quotes and spaces
@@ -88,7 +89,8 @@ func regular(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// SecretWarnings returns the doubts about a password or token that was read from a line of a file.
+// SecretWarnings returns warnings about likely mistakes in a password or token that was read from a
+// line of a file.
 func SecretWarnings(secret string) []string {
 	all := doubts(secret, true)
 	if comment.MatchString(secret) {
@@ -97,7 +99,7 @@ func SecretWarnings(secret string) []string {
 	return all
 }
 
-// TokenWarnings returns the doubts about the tokens in the file that a flag names.
+// TokenWarnings returns warnings about likely mistakes in the tokens in the file that a flag names.
 func TokenWarnings(flag, path string) (all []string) {
 	if !regular(path) {
 		return nil

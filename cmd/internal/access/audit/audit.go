@@ -31,10 +31,11 @@ type Event struct {
 	Peer  string    `json:"peer,omitempty"`
 	Vhost string    `json:"vhost,omitempty"`
 	Text  string    `json:"text,omitempty"`
-	// Principal identifies the party that acted: By, or else User. Take it from PrincipalOf or
-	// auth.Identity.Principal. Lines of earlier releases have none.
+	// Principal identifies the party that acted: the user in the field By or, if that is empty, in
+	// User. Take it from PrincipalOf or auth.Identity.Principal. Lines of earlier releases have none.
 	Principal string `json:"principal,omitempty"`
-	// UserPrincipal identifies User in a change that can concern an external user.
+	// UserPrincipal is the principal of the user whom a change affects (the field User). It is set for
+	// changes that can affect an OAuth 2 or LDAP user.
 	UserPrincipal string `json:"user_principal,omitempty"`
 }
 
@@ -46,7 +47,7 @@ const (
 	pause = 100 * time.Millisecond
 )
 
-// cutMark ends a text that was longer than textBytesMax.
+// cutMark is appended to a text that was truncated to textBytesMax.
 const cutMark = " [cut at 1024 bytes]"
 
 // Options configure a Log.
@@ -70,7 +71,7 @@ type Log struct {
 	next   *batch
 	closed bool
 
-	// These fields belong to the goroutine of run.
+	// Only the goroutine that writes the file (Log.run) uses these fields.
 	file vfs.File
 	size int64
 }
@@ -249,7 +250,7 @@ func (l *Log) write(lines []byte) error {
 	return nil
 }
 
-// abandon closes the file after an error, so that the next write renews it.
+// abandon closes the file after an error, so that the next write first repairs it by rewriting it.
 func (l *Log) abandon(err error) error {
 	err = errors.Join(err, l.file.Close())
 	l.file = nil

@@ -69,7 +69,7 @@ func users(t *testing.T, disk vfs.FS) (all []string) {
 	return all
 }
 
-// cut is the disk after a power cut that takes whatever was not synced.
+// cut simulates a power cut: it returns a copy of the file system without the unsynced writes.
 func cut(mem *vfs.MemFS) *vfs.MemFS { return mem.CrashClone(vfs.CrashCloneCfg{}) }
 
 func TestLinesAreAppendedOverRestarts(t *testing.T) {
@@ -190,7 +190,7 @@ func TestLinesAfterAFailedSyncOutlastAPowerCut(t *testing.T) {
 	}
 }
 
-// stuckFS has files whose syncs wait.
+// stuckFS is a file system whose syncs block until the test lets them proceed.
 type stuckFS struct {
 	vfs.FS
 	syncs chan struct{} // each value lets one sync proceed

@@ -40,7 +40,8 @@ func (l *Log) Last(limit int, wanted func(*Event) bool) (events []Event, err err
 	return events, nil
 }
 
-// awaitWritten waits for the next batch, which follows the one being written.
+// awaitWritten waits until the audit lines that were added so far are written. For that it waits
+// for the batch after the one that is being written.
 func (l *Log) awaitWritten() {
 	l.mu.Lock()
 	over, closed := l.next.over, l.closed

@@ -35,8 +35,9 @@ func TestEveryLineHasAPrincipalThatNoNameDecides(t *testing.T) {
 	}
 }
 
-// This covers the writers that a test of one node cannot reach, such as drills and rejoins. Package
-// management is left out: it adds the request's principal to each line.
+// This test scans the source code for audit events without a principal, and so covers those that a
+// test of one node cannot cause, such as drills and rejoins. Package management is left out: it
+// adds the request's principal to each line.
 func TestEveryWriterThatNamesAUserGivesAPrincipal(t *testing.T) {
 	files, found := token.NewFileSet(), 0
 	inspect := func(n ast.Node) bool {

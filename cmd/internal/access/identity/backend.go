@@ -16,15 +16,16 @@ import (
 type Backend interface {
 	// Name is also the name of the global parameter that has the backend's rules.
 	Name() string
-	// Check validates a value of that parameter.
+	// Check validates a value of the global parameter that holds the backend's rules.
 	Check(rules []byte) error
-	// Configure takes the parameter's value after each change; nil means that it is not set. It is
-	// also called on a standby, and must not block.
+	// Configure receives the global parameter with the backend's rules after each change; nil means
+	// that it is not set. It is also called on a standby, and must not block.
 	Configure(rules []byte)
 	// Enabled reports whether the backend is configured.
 	Enabled() bool
-	// Login checks a secret, which is never empty. t is nil except for an explanation, which should
-	// bypass caches. Errors: *auth.Refusal, Unavailable.
+	// Login checks a password or token, which is never empty. t is nil unless an administrator has
+	// asked why a login succeeds or fails; such a check should bypass caches. Errors: *auth.Refusal,
+	// Unavailable.
 	Login(ctx context.Context, user, password string, t *Trace) (*auth.Identity, error)
 	// Restore rebuilds an identity from its auth.Origin's Record.
 	Restore(record []byte) (*auth.Identity, error)
@@ -52,8 +53,9 @@ type Unavailable struct{ Err error }
 func (u Unavailable) Error() string { return u.Err.Error() }
 func (u Unavailable) Unwrap() error { return u.Err }
 
-// Owner returns auth.Identity.Owner for the parts that identify a user in a backend. Different
-// parts give different owners. An owner is printable, and a long one is replaced by a digest.
+// Owner builds an external user's principal (auth.Identity.Owner) from the strings that identify
+// the user in a backend. Different strings give different results. The result is printable, and a
+// long one is replaced by a digest.
 func Owner(backend string, parts ...string) string {
 	escape := strings.NewReplacer("%", "%25", "#", "%23")
 	escaped := make([]string, len(parts))

@@ -107,7 +107,8 @@ func (s *server) checkTimes(c claims, t *Trace) (time.Time, error) {
 	return until, nil
 }
 
-// scopesAt returns the scopes at a path of claims. A list on the way stands for each of its items.
+// scopesAt returns the scopes found at a path through a token's nested claims. Where the path meets
+// a list, it is followed into each item.
 func (s *server) scopesAt(value any, path []string) (list []string) {
 	object, isObject := value.(map[string]any)
 	switch items, isList := value.([]any); {

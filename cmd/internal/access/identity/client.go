@@ -38,7 +38,8 @@ func parseURL(text string) (*url.URL, error) {
 	return u, checkURL(u, true)
 }
 
-// checkURL returns an error for a URL that is never requested. plain allows HTTP to loopback.
+// checkURL returns an error for a URL that the node must not request. plain allows unencrypted HTTP
+// to loopback addresses.
 func checkURL(u *url.URL, plain bool) error {
 	ip, _ := netip.ParseAddr(u.Hostname())
 	switch {
@@ -68,7 +69,8 @@ func isLoopbackURL(text string) bool {
 	return err == nil && isLoopbackHost(u.Hostname())
 }
 
-// checkAddress is called with the resolved address, so no name can lead to a forbidden one.
+// checkAddress refuses IP addresses to which the node must not connect. It is called after DNS
+// resolution, so a host name cannot hide such an address.
 func checkAddress(address string, plain bool) error {
 	at, err := netip.ParseAddrPort(address)
 	switch {
@@ -82,7 +84,8 @@ func checkAddress(address string, plain bool) error {
 	return nil
 }
 
-// guarded checks every request, redirects included, and bounds every response.
+// guarded is an HTTP transport that refuses forbidden URLs, also in redirects, and limits the size
+// of every response.
 type guarded struct {
 	secure, plain http.RoundTripper // plain is nil unless the provider is on loopback
 }

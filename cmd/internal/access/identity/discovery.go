@@ -11,7 +11,8 @@ const (
 	// discoveryInterval is the time for which the sign-ins of a node share the result of one request
 	// for a provider's discovery document. Anybody can start a sign-in.
 	discoveryInterval = 10 * time.Second
-	// discoveryTimeout bounds that request. The web UI waits 10 s for an answer.
+	// discoveryTimeout bounds the request for a provider's discovery document. The web UI waits 10 s
+	// for an answer.
 	discoveryTimeout = 8 * time.Second
 )
 
@@ -64,8 +65,9 @@ func (r *documentRequest) current() bool {
 	}
 }
 
-// sharedDocument is document, with at most one request in discoveryInterval. The request does not
-// end with ctx, because a caller that leaves must not fail the others.
+// sharedDocument returns the provider's discovery document, which it requests at most once in
+// discoveryInterval for all callers. The request does not end with ctx, because a caller that
+// leaves must not fail the others.
 func (p *provider) sharedDocument(ctx context.Context) (Discovery, error) {
 	last := p.lastRequest.Load()
 	next := &documentRequest{done: make(chan struct{})}

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// rightsShownMax bounds the permissions in an explanation.
+// rightsShownMax is the largest number of permissions that the explanation of a login lists.
 const rightsShownMax = 1000
 
 // Explain checks a secret as Login does, and returns each check and the rights in the given vhosts.

@@ -18,7 +18,8 @@ var (
 	SignRaw = signRaw
 )
 
-// AnnouncedIssuerAt is AnnouncedIssuer with a transport.
+// AnnouncedIssuerAt reads the issuer from a provider's discovery document, through the given HTTP
+// transport.
 func AnnouncedIssuerAt(ctx context.Context, rules ProviderRules, transport http.RoundTripper) (string, error) {
 	p := must(newProvider("", rules))
 	p.client.Transport = transport

@@ -18,13 +18,13 @@ const (
 	fetchInterval   = 5 * time.Minute  // between the fetches of the system group's leader
 	unknownInterval = 10 * time.Second // between fetches for unknown key ids, and after a failure
 	fetchWait       = 3 * time.Second  // how long logins wait for a fetch
-	// raceInterval is the time after a change of the keys in which the log may still bring older
-	// ones.
+	// raceInterval is how long after a provider's signing keys have changed on this node an older set
+	// of keys may still arrive through the Raft log.
 	raceInterval = time.Minute
 )
 
-// keyring has the keys that were fetched from providers, by provider.source. They come from this
-// node's fetches and from the replicated log; the later of the two holds.
+// keyring has the signing keys that were fetched from OAuth 2 providers, by the URL that they came
+// from. Keys arrive from this node's fetches and from the Raft log; the newer set is used.
 type keyring struct {
 	log     *slog.Logger
 	changed func() // called without locks after a change of the keys
@@ -37,13 +37,13 @@ type keyring struct {
 	versions   map[string]version // the version of each source's key set
 }
 
-// version orders the sets of one source.
+// version has the timestamps that decide which of two key sets from the same provider is newer.
 type version struct {
 	fetched int64     // Unix ms at which the fetch began, by the clock of its node
 	adopted time.Time // when this node began to use the set
 }
 
-// storedSet is one source's part of KeysParameter.
+// storedSet is one provider's signing keys, as the replicated parameter KeysParameter stores them.
 type storedSet struct {
 	jwks
 	Fetched int64 `json:"fetched"`
@@ -60,7 +60,8 @@ type fetchState struct {
 type fetch struct {
 	began time.Time
 	done  chan struct{}
-	// wanted is the unknown key that caused it; zero for a regular fetch.
+	// wanted is the unknown signing key that a token named, and that caused this fetch. It is zero for
+	// a periodic fetch.
 	wanted keyName
 }
 
@@ -84,7 +85,8 @@ func (k *keyring) find(p *provider, id string) []*key {
 	return (*k.sets.Load())[p.source][id]
 }
 
-// missing reports whether a fetch might bring a key. No fetch replaces a key of the rules.
+// missing reports whether a signing key is unknown, so that fetching the provider's keys might
+// help. A fetch never replaces a key that the OAuth 2 rules contain.
 func (k *keyring) missing(p *provider, name keyName) bool {
 	return p.source != "" && p.static[name.id] == nil && !suits(k.find(p, name.id), name.alg)
 }
@@ -97,7 +99,7 @@ func (k *keyring) state(p *provider) *fetchState {
 	return k.sources[p.source]
 }
 
-// put replaces the keys of a source, and reports whether they differ.
+// put replaces the signing keys from one URL, and reports whether they have changed.
 func (k *keyring) put(source string, set keySet, fetched int64) bool {
 	sets := *k.sets.Load()
 	if sets[source].equal(set) {
@@ -110,7 +112,8 @@ func (k *keyring) put(source string, set keySet, fetched int64) bool {
 	return true
 }
 
-// start begins a fetch, unless one is running. It ends by the client's timeout at the latest.
+// start begins to fetch a provider's keys, unless a fetch is running. The fetch ends by the HTTP
+// client's timeout at the latest.
 func (k *keyring) start(p *provider, wanted keyName) *fetch {
 	s := k.state(p)
 	if s.running != nil {
@@ -158,8 +161,8 @@ func (k *keyring) finish(p *provider, f *fetch, set keySet, err error) bool {
 
 var errFetchSlow = errors.New("the provider does not answer in time")
 
-// seek waits for a fetch of a missing key, if one is allowed now. If none is, it returns the
-// error of the last fetch, which may be nil.
+// seek fetches a provider's keys to find an unknown one, and waits for the result. If the rate
+// limit allows no fetch now, it returns the error of the last fetch, which may be nil.
 func (k *keyring) seek(ctx context.Context, p *provider, name keyName) error {
 	for asked := time.Now(); time.Since(asked) <= fetchWait; {
 		f, err := k.join(p, name)
@@ -177,7 +180,8 @@ func (k *keyring) seek(ctx context.Context, p *provider, name keyName) error {
 	return nil
 }
 
-// join returns the fetch to wait for, or nil and the last fetch's error.
+// join returns the request for a provider's keys that the caller should wait for. If no request is
+// allowed now, it returns nil and the last request's error.
 func (k *keyring) join(p *provider, name keyName) (*fetch, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -225,7 +229,8 @@ func (k *keyring) probe(ctx context.Context, p *provider) error {
 	return s.err
 }
 
-// load takes the replicated keys. The caller reports the change.
+// load adopts the providers' signing keys from the replicated parameter. The caller must have the
+// sessions checked against them.
 func (k *keyring) load(value string) {
 	var stored map[string]storedSet
 	_ = json.Unmarshal([]byte(value), &stored) // "" has no keys
@@ -247,8 +252,9 @@ func (k *keyring) load(value string) {
 	}
 }
 
-// unreplicated returns the value to replicate if the log has other keys than this node. It forgets
-// the keys of all other providers, so that they do not return with an old rule.
+// unreplicated returns a new value for KeysParameter if this node's signing keys differ from the
+// replicated ones. It forgets the keys of providers that are no longer configured, so that
+// restoring an old configuration does not revive them.
 func (k *keyring) unreplicated(used func() []*provider) (value string, differs bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -64,7 +64,7 @@ func (k *key) equal(other *key) bool { return k.digest == other.digest && k.decl
 // algorithm. It is immutable.
 type keySet map[string][]*key
 
-// suits reports whether one of some keys is for an algorithm.
+// suits reports whether any of the keys can verify signatures of the given algorithm.
 func suits(keys []*key, alg algorithm) bool {
 	return slices.ContainsFunc(keys, func(k *key) bool { return slices.Contains(k.algorithms, alg) })
 }
@@ -116,7 +116,7 @@ func newKey(material any, declared string) (*key, error) {
 	return k, nil
 }
 
-// readKeys reads signing_keys.
+// readKeys parses the keys that the OAuth 2 rules list under signing_keys.
 func readKeys(values map[string]json.RawMessage) (keySet, error) {
 	set := keySet{}
 	for _, id := range slices.Sorted(maps.Keys(values)) {

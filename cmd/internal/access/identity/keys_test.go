@@ -30,7 +30,8 @@ var rsaKeys = sync.OnceValue(func() (keys []*rsa.PrivateKey) {
 	return keys
 })
 
-// signRaw signs a payload. header has all members but alg.
+// signRaw returns a signed token with the given payload. header has all fields of the token's
+// header except alg.
 func signRaw(private any, alg algorithm, header map[jose.HeaderKey]any, payload []byte) string {
 	signer := must(jose.NewSigner(jose.SigningKey{Algorithm: alg, Key: private}, &jose.SignerOptions{ExtraHeaders: header}))
 	return must(must(signer.Sign(payload)).CompactSerialize())
@@ -105,7 +106,8 @@ func TestANewAlgorithmOfAKnownIDIsFetchedAtTheRateOfUnknownIDs(t *testing.T) {
 	})
 }
 
-// publicJWK returns a public key as JSON, with more members that end in a comma.
+// publicJWK returns a public key as a JSON Web Key. more is the JSON text of additional fields,
+// with a trailing comma.
 func publicJWK(k jose.JSONWebKey, more string) json.RawMessage {
 	return slices.Concat([]byte("{"+more), must(json.Marshal(k.Public()))[1:])
 }

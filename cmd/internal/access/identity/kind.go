@@ -18,7 +18,8 @@ const (
 // common third one.
 var kindClaims = []string{"typ", "token_use", "token_type"}
 
-// otherKinds are the values of kindClaims, in lower case, that no access token has.
+// otherKinds are the claim values, in lower case, that mark a token as something other than an
+// access token.
 var otherKinds = map[string]string{
 	"id": idToken, "id_token": idToken,
 	"refresh": refreshToken, "refresh_token": refreshToken, "offline": refreshToken,
@@ -47,7 +48,8 @@ func (c claims) otherKind() (kind, evidence string) {
 		}
 	}
 	events, _ := c["events"].(map[string]any)
-	// Some access tokens repeat the nonce, but they also have a scope or name their client.
+	// A nonce suggests an ID token. Some access tokens have one too, but they also have a scope or
+	// name their client.
 	grantsAccess := c.hasAny("scope", "scp", "client_id", "azp", "appid")
 	switch {
 	case events["http://schemas.openid.net/event/backchannel-logout"] != nil:

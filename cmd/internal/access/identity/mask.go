@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// masked stands for a secret in a listing.
+// masked is the text that replaces a secret in a listing.
 const masked = "[redacted]"
 
 // Masked returns a global parameter's value without its symmetric keys and client secrets.

@@ -92,7 +92,7 @@ func (o *OAuth) Restore(record []byte) (*auth.Identity, error) {
 	return (&tokenOrigin{verified: v, oauth: o}).identity()
 }
 
-// fetched returns the providers whose keys are fetched.
+// fetched returns the providers whose signing keys the node downloads from a URL.
 func (o *OAuth) fetched() (list []*provider) {
 	if rules := o.Rules(); rules != nil {
 		for _, p := range rules.providers {

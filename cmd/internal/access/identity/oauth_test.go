@@ -54,7 +54,8 @@ func sign(k jose.JSONWebKey, more claims) string {
 	return must(must(signer.Sign(must(json.Marshal(all)))).CompactSerialize())
 }
 
-// site is a Service with a provider and a replicated log in memory.
+// site is a test fixture: a login Service with a fake OAuth 2 provider, and a stand-in for the Raft
+// log in memory.
 type site struct {
 	*Service
 	mu        sync.Mutex
@@ -342,7 +343,7 @@ func TestListingsMaskSecrets(t *testing.T) {
 	}
 }
 
-// No address is dialled here.
+// This test only calls the checks of URLs and addresses, and opens no connection.
 func TestProvidersAreReachedOnlyAtPermittedAddresses(t *testing.T) {
 	for text, want := range map[string]error{
 		"https://id.example.com": nil, "http://localhost:1": nil, "http://[::1]": nil, "http://id.example.com": errPlain,

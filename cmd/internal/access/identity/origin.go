@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// verified is what is kept of a token. It lacks the signature, so it is no credential.
+// verified holds a token's claims and names its signing key, once the signature has been checked.
+// It lacks the signature, so it cannot be used to log in.
 type verified struct {
 	Claims    json.RawMessage `json:"claims"`
 	KeyID     string          `json:"key_id"`
@@ -59,7 +60,8 @@ func (x *tokenOrigin) identity() (*auth.Identity, error) {
 	return x.who, nil
 }
 
-// apply reads the claims under some rules. The identity is nil if the rules refuse the token.
+// apply derives a user's identity from the token's claims under the given OAuth 2 rules. The
+// identity is nil if the rules refuse the token.
 func (x *tokenOrigin) apply(rules *Rules) (*server, *auth.Identity) {
 	var c claims
 	if rules == nil || json.Unmarshal(x.Claims, &c) != nil {

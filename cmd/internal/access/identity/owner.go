@@ -17,7 +17,8 @@ type subject struct {
 	numeric      bool // value is a JSON number, spelled as in the token
 }
 
-// owner returns auth.Identity.Owner. Named sessions are stored under it, so no form may change.
+// owner returns the principal of a token's user (auth.Identity.Owner). Named sessions are stored
+// under it, so its format must never change.
 func (x subject) owner(issuer string) string {
 	switch {
 	case x.numeric:
@@ -32,8 +33,9 @@ func (x subject) owner(issuer string) string {
 // replaces all invalid UTF-8 and all unpaired surrogates with the same character.
 func isAmbiguous(text string) bool { return strings.ContainsRune(text, utf8.RuneError) }
 
-// subjectOf returns the first of the owner claims that a token has. A malformed claim is refused
-// and not skipped, because the next claim may be one that many users share.
+// subjectOf returns the claim that identifies a token's user: the first of owner_claims that the
+// token has. A malformed claim is refused and not skipped, because the next claim may be one that
+// many users share.
 func (s *server) subjectOf(c claims, t *Trace) (subject, error) {
 	for _, claim := range s.ownerClaims {
 		switch value := c[claim].(type) {
@@ -69,12 +71,14 @@ func (s *server) userOf(c claims, x subject, t *Trace) (string, error) {
 	return name, nil
 }
 
-// issuers returns the values of iss that a provider's tokens may have. Without any, iss is free.
+// issuers returns the values of the claim iss that a provider's tokens may have. An empty list
+// allows any value.
 func (r *ProviderRules) issuers() []string {
 	return slices.DeleteFunc(slices.Concat([]string{r.Issuer}, r.AlsoIssuers), func(s string) bool { return s == "" })
 }
 
-// checkIssuer returns the issuer's part of the token's owner.
+// checkIssuer checks a token's claim iss, and returns the issuer name that becomes a part of the
+// user's principal.
 func (p *provider) checkIssuer(c claims, t *Trace) (string, error) {
 	issuer, accepted := c.text("iss"), p.issuers()
 	switch {
@@ -87,8 +91,9 @@ func (p *provider) checkIssuer(c claims, t *Trace) (string, error) {
 	return accepted[0], nil
 }
 
-// freeIssuer is checkIssuer for a provider whose rules name no issuer. The token chooses a part of
-// the result, so a result that another provider can have is refused.
+// freeIssuer returns the issuer name for a user's principal if the provider accepts any iss: the
+// provider's id joined with the token's iss. It refuses a name that another provider could produce
+// too, because their users would then share principals.
 func (p *provider) freeIssuer(c claims, t *Trace) (string, error) {
 	issuer, isText := c["iss"].(string)
 	if c["iss"] != nil && !isText || isAmbiguous(issuer) {

@@ -32,7 +32,7 @@ func reasonOf(err error) string {
 	return fmt.Sprint(err)
 }
 
-// withRules returns testRules with more keys, which end in a comma.
+// withRules returns testRules with additional fields, given as JSON text with a trailing comma.
 func withRules(more string) string { return "{" + more + testRules[1:] }
 
 func TestATokenThatNamesNobodyIsRefusedWithTheRemedy(t *testing.T) {
@@ -74,7 +74,8 @@ func TestNumericSubjectsAreKeptApartOnEveryNode(t *testing.T) {
 	}
 }
 
-// Named sessions are stored under these values. The releases computed the same for a text sub.
+// Named sessions are stored under these user names and principals, so they must not change. Earlier
+// releases computed the same for tokens whose sub is a string.
 func TestUsersAndOwnersKeepTheirStoredForm(t *testing.T) {
 	const (
 		keys          = `"jwks_uri":"https://id.example.com/keys"`
@@ -108,7 +109,8 @@ func TestUsersAndOwnersKeepTheirStoredForm(t *testing.T) {
 	}
 }
 
-// The texts of the search are joined from few pieces, so that accidental equality is frequent.
+// The random claims are built from only a few substrings, so that collisions between principals are
+// likely if the encoding allows any.
 func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(list ...string) string { return list[random.IntN(len(list))] }
@@ -122,7 +124,8 @@ func TestDifferentUsersNeverShareAnOwner(t *testing.T) {
 	issuers := []string{`""`, `"a"`, `":a"`, `"a:"`, `"a:a"`, `"a:a:a"`, `"a#a"`, `"a#client_id"`, `"` + digest + `"`}
 	admitted := 0
 	for range 60 {
-		// A server has the id of its provider. A provider's issuer is "" if the rules name none.
+		// Each resource server gets the same id as its provider. issuerOf is "" for a provider without a
+		// configured issuer.
 		providers := map[string]any{}
 		servers := map[string]any{}
 		issuerOf := map[string]string{}
@@ -200,7 +203,8 @@ func TestNewKeysNeedTheirFeatureLevelInEverySpelling(t *testing.T) {
 	}
 }
 
-// A key that is added to the rules without a level would lock out the users of older members.
+// A new field of the OAuth 2 rules needs a feature level. Nodes of an older release would reject
+// rules with that field, and lock out their users.
 func TestEveryKeyOfTheRulesHasAFeatureLevel(t *testing.T) {
 	released := strings.Fields(`resource_server_id default_oauth_provider resource_servers oauth_providers sign_in id oauth_provider_id
 		verify_aud require_exp scope_prefix scope_aliases scope_pattern_syntax additional_scopes_key preferred_username_claims

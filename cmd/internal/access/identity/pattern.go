@@ -12,7 +12,8 @@ import (
 // instructionsMax bounds the compiled size of all regular expressions of one login.
 const instructionsMax = 100_000
 
-// matcher is a pattern whose variables all have values.
+// matcher matches names against a scope's pattern, in which all variables have been replaced by
+// their values.
 type matcher struct {
 	parts []string       // the texts between the stars of a wildcard pattern
 	re    *regexp.Regexp // in place of parts
@@ -40,7 +41,8 @@ func (m matcher) matchesAll() bool {
 	return len(m.parts) > 1 && strings.Join(m.parts, "") == ""
 }
 
-// pattern is one of the three parts of a scope.
+// pattern is the part of a permission scope that matches the vhost, the resource name or the
+// routing key.
 type pattern struct {
 	pieces  []piece
 	regexp  bool
@@ -62,10 +64,11 @@ const (
 	pieceVhost
 )
 
-// variable matches {NAME}. A name starts with neither a digit nor a comma, as a repetition does.
+// variable matches {NAME} in a scope. NAME cannot start with a digit or a comma, so that a regular
+// expression's repetition such as {2,3} is not taken for a variable.
 var variable = regexp.MustCompile(`\{([^{}0-9,][^{}]*)\}`)
 
-// parser has the options and the remaining budget for the scopes of one login.
+// parser parses the scopes of one login, and tracks how much of their size limits is left.
 type parser struct {
 	ScopeOptions
 	anyVariable  bool // every variable counts as set
@@ -197,7 +200,7 @@ func quoted(text string) string {
 	return b.String() + ")"
 }
 
-// in returns the pattern for a vhost.
+// in returns the pattern's matcher, with {vhost} replaced by the given vhost.
 func (x *pattern) in(vhost string) matcher {
 	if x.byVhost {
 		return x.bind(vhost)

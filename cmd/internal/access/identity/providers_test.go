@@ -229,7 +229,8 @@ func TestRabbitMQsDocumentedSettingsAdmitTheirUserOrHaveABlocker(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, c := range []struct {
 		provider, conf, user string
-		// The blockers, if the provider answers the check and if it does not.
+		// The expected migration blockers: asked if the provider's discovery document can be read, and
+		// unasked if not.
 		asked, unasked string
 	}{
 		{provider: "Entra ID v1", conf: entraConf + "auth_oauth2.issuer = " + entraV2, user: "alice"},

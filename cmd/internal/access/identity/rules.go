@@ -34,7 +34,8 @@ type Rules struct {
 	providers []*provider // those that a server uses
 }
 
-// ResourceServer is an audience. It inherits the rules that it does not set.
+// ResourceServer has the OAuth 2 rules for the tokens of one audience (the claim aud). It inherits
+// the top-level rules that it does not set.
 type ResourceServer struct {
 	ID       string `json:"id,omitempty"` // by default its key in Rules.ResourceServers
 	Provider string `json:"oauth_provider_id,omitempty"`
@@ -85,7 +86,7 @@ func (w *Words) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*[]string)(w))
 }
 
-// server is a resource server with all that it inherits.
+// server holds a resource server's effective rules, including those inherited from the top level.
 type server struct {
 	id                            string
 	provider                      *provider
@@ -135,8 +136,9 @@ func (r *Rules) checkStaticKeys() error {
 	return errors.Join(faults...)
 }
 
-// keyLevels has the feature level of each key of the rules that is newer than the rules themselves.
-// Older versions reject rules with such a key, even if its value is null, and then admit nobody.
+// keyLevels has the feature level of each field that was added to the OAuth 2 rules after their
+// first release. Older versions reject rules with such a field, even if its value is null, and then
+// admit nobody.
 var keyLevels = map[string]uint64{"owner_claims": entry.LevelReports, "accept_id_tokens": entry.LevelReports}
 
 // Level returns the feature level from which all members can read a value of the parameter oauth2.

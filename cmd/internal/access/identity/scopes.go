@@ -68,7 +68,7 @@ func (o ScopeOptions) digestOf(list []string) digest {
 		if !strings.Contains(text, "{") {
 			continue
 		}
-		// A scope is divided before its variables are found.
+		// Split the scope at its slashes before searching for variables, as the parser does.
 		for part := range strings.SplitSeq(text, "/") {
 			for _, match := range variable.FindAllStringSubmatch(part, -1) {
 				name := match[1]
@@ -140,7 +140,7 @@ func (s *Scopes) Tags() []string { return s.tags }
 // Used returns the scopes that grant something, sorted.
 func (s *Scopes) Used() []string { return s.used }
 
-// Ignored returns the other scopes, each with the reason.
+// Ignored returns the scopes that grant nothing, each with the reason.
 func (s *Scopes) Ignored() []api.IgnoredScope { return s.ignored }
 
 // In implements auth.Grants.
@@ -216,7 +216,7 @@ func (m matcher) String() string {
 	return strings.Join(parts, "*")
 }
 
-// rightsIn lists the permissions in a vhost, for an explanation.
+// rightsIn lists the permissions in a vhost, for the report that explains a login.
 func (s *Scopes) rightsIn(vhost string) (list []api.Right) {
 	r := s.bind(vhost)
 	if r == nil {

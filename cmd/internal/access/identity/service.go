@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// LocalName stands for the cluster's own users where a backend is named.
+// LocalName is the name of the login backend for the users that the cluster itself stores.
 const LocalName = "local"
 
 // directoryLoginsMax bounds the logins that a directory checks at once; further ones wait. It is
@@ -29,7 +29,8 @@ type Options struct {
 	// Users checks the passwords of local users.
 	Users *auth.Authenticator
 	Keys  KeyStore
-	// Directory checks the passwords of all other users. May be nil.
+	// Directory is the LDAP backend, which checks the passwords that are not those of local users. May
+	// be nil.
 	Directory Backend
 }
 
@@ -107,8 +108,8 @@ func (s *Service) Level(name string, value []byte) uint64 {
 	return entry.LevelGuards
 }
 
-// Update takes the values of Parameters, and reports whether any has changed. The caller must then
-// have the sessions checked again.
+// Update passes the current global parameters to the login backends, and reports whether any has
+// changed. The caller must then have the sessions checked again.
 func (s *Service) Update(values map[string]string) (changed bool) {
 	s.configuring.Lock()
 	defer s.configuring.Unlock()
@@ -228,7 +229,8 @@ func (s *Service) accountOf(name string) string {
 	return strings.ToLower(strings.Join(strings.Fields(name), " ")) // as directories compare names
 }
 
-// awaitDirectoryTurn takes a place in directoryTurns, and reports the limit if it has to wait.
+// awaitDirectoryTurn waits until fewer than directoryLoginsMax LDAP logins are running, and counts
+// this one in. If it has to wait, it logs that the limit was reached.
 func (s *Service) awaitDirectoryTurn(ctx context.Context, peer net.Addr) error {
 	select {
 	case s.directoryTurns <- struct{}{}:

@@ -8,9 +8,9 @@ import (
 	"weak"
 )
 
-// shared is a table of immutable values that are expensive to make or to keep. It holds a value for
-// exactly as long as something else does, so it needs no limit and no expiry. The zero value is an
-// empty table. It is safe from any goroutine.
+// shared is a cache of immutable values that are expensive to make or to keep. It holds them by
+// weak pointers, only while they are in use elsewhere, so it needs no limit and no expiry. The zero
+// value is an empty cache. It is safe from any goroutine.
 type shared[K comparable, V any] struct {
 	mu     sync.Mutex
 	values map[K]weak.Pointer[V]
@@ -60,7 +60,7 @@ func (s *shared[K, V]) obtain(key K, create func() *V) *V {
 	return s.add(key, value)
 }
 
-// digest identifies a list of texts.
+// digest is the hash of a list of strings, used as a cache key.
 type digest [sha256.Size]byte
 
 func digestOf(texts ...string) digest {

@@ -32,7 +32,8 @@ const (
 	SecretInBody   = "client_secret_post"
 )
 
-// flowParams are set by the flow. Its protections depend on them, so the rules cannot replace them.
+// flowParams are the OAuth 2 request parameters that the sign-in sets itself. Its security depends
+// on them, so the configuration cannot override them.
 var flowParams = []string{
 	"client_id", "client_secret", "code", "code_challenge", "code_challenge_method", "code_verifier", "grant_type",
 	"redirect_uri", "response_mode", "response_type", "state",
@@ -48,7 +49,8 @@ func (s *SignIn) UnmarshalJSON(text []byte) error {
 	return d.Decode((*[]SignInClient)(s))
 }
 
-// check returns an error if the settings are invalid. The other rules are valid.
+// check returns an error if the web UI's sign-in settings are invalid. The rest of r must have been
+// validated already.
 func (s *SignIn) check(r *Rules) error {
 	seen := map[string]bool{}
 	for i := range *s {

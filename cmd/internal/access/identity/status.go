@@ -16,7 +16,7 @@ const (
 	probeTimeout  = 10 * time.Second
 )
 
-// tally counts results.
+// tally counts logins or token refreshes by their result.
 type tally struct{ succeeded, failed atomic.Uint64 }
 
 func (t *tally) note(err error) {
@@ -29,7 +29,7 @@ func (t *tally) note(err error) {
 
 func (t *tally) count() Count { return Count{t.succeeded.Load(), t.failed.Load()} }
 
-// Count has results since the node's start.
+// Count has the numbers of logins or token refreshes since the node's start, by result.
 type Count struct{ Succeeded, Failed uint64 }
 
 // Status is the state of a node's backends.
@@ -41,7 +41,7 @@ type Status struct {
 	Probes map[string]string
 }
 
-// probes are the results of the last probes.
+// probes records whether each login backend's servers answered the last check.
 type probes struct {
 	wake task.Signal // triggers a probe; has capacity 1
 
@@ -71,7 +71,8 @@ func (s *Service) Status() Status {
 	return x
 }
 
-// probe asks the configured backends regularly, and after a change of their rules, until ctx ends.
+// probe checks that the servers of the configured login backends answer. It does so regularly, and
+// after a change of their rules, until ctx ends.
 func (s *Service) probe(ctx context.Context) {
 	for pause := retryInterval; ; {
 		results, failed := map[string]string{}, false

@@ -102,8 +102,8 @@ func (o *OAuth) keysFor(p *provider, name keyName, fetchErr error, t *Trace) ([]
 	return suitable, nil
 }
 
-// checkSignature returns the one of some keys that has signed a token. It does not pass on the
-// errors of the library, whose texts may quote the token.
+// checkSignature returns the key, among those given, that has signed a token. It does not pass on
+// the errors of the library, whose texts may quote the token.
 func checkSignature(token string, name keyName, keys []*key, t *Trace) (*key, error) {
 	if signed, err := jose.ParseSignedCompact(token, []algorithm{name.alg}); err == nil {
 		for _, k := range keys {
@@ -152,14 +152,16 @@ func (o *OAuth) verify(ctx context.Context, token string, fetch bool, t *Trace) 
 		return nil, err
 	}
 	checked := origin.who
-	// Equal tokens that waited for a key together all get here.
+	// Several logins with the same token get here together if they waited for its signing key. They
+	// share the cache entry of the first.
 	if who, err := o.tokens.add(key, origin).identity(); err == nil && t == nil {
 		return who, nil
 	}
 	return checked, nil
 }
 
-// check makes every check of a token. It gives up its turn while it waits for the provider.
+// check verifies a token's header, signature and claims. While it waits for the provider's keys, it
+// does not count toward the limit on concurrent token checks.
 func (o *OAuth) check(ctx context.Context, token string, fetch bool, turn *turn, t *Trace) (*tokenOrigin, error) {
 	rules := o.Rules()
 	if why := o.invalid.Load(); rules == nil && why != nil && *why != nil {

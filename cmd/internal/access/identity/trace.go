@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Trace records the checks of a login, for an explanation. A nil Trace records nothing. No argument
-// of its methods may contain a secret.
+// Trace records the checks of a login, to show an administrator why it succeeds or fails. A nil
+// Trace records nothing. No argument of its methods may contain a secret.
 type Trace struct {
 	backend string
 	checks  []api.LoginCheck

@@ -9,7 +9,8 @@ import (
 // ErrBusy is the cause of an Unavailable login whose token waited too long to be checked.
 var ErrBusy = errors.New("too many tokens are waiting to be checked")
 
-// largeTokenBytes is the size from which a token waits among the large ones.
+// largeTokenBytes is the size from which a token waits for its check in a separate queue, so that
+// it does not delay small tokens.
 const largeTokenBytes = 4 << 10
 
 // turns limits the tokens that are checked at once. Go's scheduler has no priorities: if thousands
@@ -17,7 +18,7 @@ const largeTokenBytes = 4 << 10
 // Large tokens have turns of their own, so that ordinary ones do not wait for them.
 type turns struct{ ordinary, large turnQueue }
 
-// turnQueue has one element for each turn that is taken.
+// turnQueue is a semaphore, with one element for each token check that is running.
 type turnQueue chan struct{}
 
 func newTurns() turns {
@@ -25,7 +26,8 @@ func newTurns() turns {
 	return turns{make(turnQueue, n), make(turnQueue, n)}
 }
 
-// turn is one login's place in a queue. It belongs to one goroutine.
+// turn is one login's slot in the semaphore that limits concurrent token checks. It belongs to one
+// goroutine.
 type turn struct {
 	queue turnQueue
 	held  bool
@@ -38,7 +40,7 @@ func (x turns) of(token string) *turn {
 	return &turn{queue: x.ordinary}
 }
 
-// take waits for the turn. Errors: Unavailable.
+// take waits until the limit on concurrent token checks allows another. Errors: Unavailable.
 func (t *turn) take(ctx context.Context) error {
 	select {
 	case t.queue <- struct{}{}: // a free turn is taken even if ctx has ended
@@ -53,7 +55,7 @@ func (t *turn) take(ctx context.Context) error {
 	return nil
 }
 
-// release ends the turn, if it is held.
+// release frees this login's slot for a token check, if it holds one.
 func (t *turn) release() {
 	if t.held {
 		t.held = false

@@ -18,7 +18,8 @@ type seenCallers struct {
 	seen  map[[2]string]bool
 }
 
-// isNew reports whether a caller has not been seen in the current interval.
+// isNew reports whether a caller's login needs an audit line, because it is the caller's first in
+// the current interval.
 func (s *seenCallers) isNew(user, owner string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -69,7 +69,8 @@ func TestLoginRulesApplyOnlyAfterTheUpgradeIsFinalized(t *testing.T) {
 	}
 }
 
-// carelessDirectory admits everyone, with the password in brackets as the owner.
+// carelessDirectory is a login backend that admits everyone. It uses the password, without its
+// brackets, as the user's principal, so that a test can choose any.
 type carelessDirectory struct{ identity.Backend }
 
 func (carelessDirectory) Name() string  { return "ldap" }

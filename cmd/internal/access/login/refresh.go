@@ -13,8 +13,9 @@ import (
 // errRefresh refuses a client's new secret, in the words that RabbitMQ uses.
 var errRefresh = errors.New("New secret was refused by one of the backends")
 
-// Refresh checks the new secret of a connected AMQP client, and renews its lease. A local user has
-// no lease and needs no secret, so only a token is refused. The error is for the client.
+// Refresh checks the new token or password of a connected AMQP client, and extends the client's
+// login. A local user's login never expires, so any secret except a token is accepted from such a
+// user. The error is sent to the client.
 func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer net.Addr) error {
 	c := Credentials{User: user, Password: secret, Peer: peer}
 	backend := s.o.Identities.BackendFor(c.secret())
@@ -25,7 +26,8 @@ func (s *Service) Refresh(user string, lease *auth.Lease, secret string, peer ne
 	case lease == nil:
 		err = auth.ErrOtherOwner
 	default:
-		// The secret of a token user must reach no other backend.
+		// A client that logged in with a token must refresh with one. Its new secret must not be sent to
+		// another backend, such as LDAP.
 		origin := lease.Identity().Origin
 		c.Bearer = origin != nil && origin.Backend() == identity.OAuthName
 		err = s.renew(lease, c)

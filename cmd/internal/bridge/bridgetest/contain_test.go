@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// fault panics once, at one place in a bridge, and counts the bridge's open connections.
+// fault injects one panic at a named point in a bridge's code, and counts the bridge's open
+// connections.
 type fault struct {
 	place    string
 	happened atomic.Bool
@@ -52,7 +53,7 @@ func (c *faultyConn) Close() error {
 	return c.Conn.Close()
 }
 
-// supervise runs one shovel with a fault against a node, until stop is called.
+// supervise runs one shovel against a node, with an injected panic, until stop is called.
 func (f *fault) supervise(t *testing.T, n *node.Node, log *slog.Logger, name, value string) (stop func()) {
 	var position atomic.Value
 	position.Store("")
@@ -133,7 +134,8 @@ func checkFault(t *testing.T, n *node.Node, protocol string, f *fault) {
 	nodetest.Eventually(t, "the connections of both runs are closed", func() bool { return f.open.Load() == 0 })
 }
 
-// faultyStore keeps one shovel's position, and panics where its fault says.
+// faultyStore keeps one shovel's position in a stream, and panics in the method that the test has
+// chosen.
 type faultyStore struct {
 	bridge.Store
 	fault    *fault

@@ -88,8 +88,8 @@ func (l Limits) DiskBytes(r Reading) uint64 {
 	return lowest
 }
 
-// slackPart sets the hysteresis: an alarm clears once its reading is 1/slackPart of the limit on
-// the safe side.
+// slackPart sets the hysteresis: an alarm clears only when the memory or disk usage is back within
+// its limit by a margin of limit/slackPart.
 const slackPart = 20
 
 // Evaluate returns the alarms for a reading. before has the previous alarms, for hysteresis.

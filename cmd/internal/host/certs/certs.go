@@ -114,7 +114,7 @@ func verify(c tls.ConnectionState, pool *x509.CertPool) error {
 	return nil
 }
 
-// loaded is what the files held when they were last read.
+// loaded holds the content of the certificate, key and CA files as last read.
 type loaded struct {
 	pair tls.Certificate
 	pool *x509.CertPool
@@ -126,7 +126,8 @@ type stamp struct {
 	size int64
 }
 
-// source reads the files anew when a handshake finds them changed.
+// source provides the certificates for TLS handshakes, and reads their files again when they have
+// changed.
 type source struct {
 	files Files
 	log   *slog.Logger

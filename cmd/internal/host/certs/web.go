@@ -15,7 +15,8 @@ import (
 // proxy variables of the environment, because its requests carry passwords.
 func Web(ca string) (*http.Client, error) { return WebOn(platform.System{}, ca) }
 
-// WebOn is Web on a given network.
+// WebOn returns an HTTP client for the nodes' admin ports, like Web, that connects through the
+// given network.
 func WebOn(network platform.Network, ca string) (*http.Client, error) {
 	files, err := read(Files{CA: ca})
 	if err != nil {

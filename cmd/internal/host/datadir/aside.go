@@ -37,9 +37,9 @@ func (d *Dir) Clone(name string, to *Dir) error {
 	return err
 }
 
-// SetAside moves the identity and the named files into a subdirectory, which appears only when it
-// is complete. The directory is fresh afterwards. After a crash it still has its identity, and
-// SetAside can be called again.
+// SetAside moves the node's identity file and the named files into a subdirectory, which appears
+// only when it is complete. The data directory then belongs to no node. After a crash it still has
+// its identity file, and SetAside can be called again.
 func (d *Dir) SetAside(subdirectory string, names []string) error {
 	names = append(slices.Clone(names), IdentityFile)
 	_, err := d.fs.Stat(d.Path(subdirectory))
@@ -88,7 +88,7 @@ func (d *Dir) discard(name string) error {
 	return d.fs.RemoveAll(gone)
 }
 
-// OpenAside opens a subdirectory that SetAside has filled.
+// OpenAside opens the subdirectory into which SetAside has moved a node's former data.
 func (d *Dir) OpenAside(subdirectory string) (*Dir, error) {
 	aside := d.At(d.Path(subdirectory))
 	if _, err := d.fs.Stat(aside.Path(IdentityFile)); err != nil {

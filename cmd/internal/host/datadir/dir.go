@@ -48,11 +48,13 @@ type Identity struct {
 	// may be needed to read the directory.
 	Version string `json:"version,omitempty"`
 	Level   uint64 `json:"level,omitempty"`
-	// Made is the version that created the directory, "" if 0.1.0 has written here.
+	// Made is the version that created the directory. It is "" if version 0.1.0, which does not know
+	// this field, has written the identity file.
 	Made string `json:"made,omitempty"`
 	// AddedGroups is how many of the Groups were added after the directory was created.
 	AddedGroups int `json:"added_groups,omitempty"`
-	// Balance is set on the first members of a cluster that begins with balancing on.
+	// Balance is set on the founding nodes of a cluster that is created with automatic balancing
+	// enabled.
 	Balance bool `json:"balance,omitempty"`
 }
 
@@ -93,8 +95,8 @@ func newDir(fs vfs.FS, path string, by Program) *Dir {
 // ErrNoData is returned for a directory that no node has used.
 var ErrNoData = errors.New("not the data directory of a node")
 
-// OpenUsed is Open for tools that work on a stopped node. For a misspelled path it creates nothing
-// and returns ErrNoData.
+// OpenUsed opens an existing data directory, for tools that work on a stopped node. For a
+// misspelled path it creates nothing and returns ErrNoData.
 func OpenUsed(fs vfs.FS, path string, by Program) (*Dir, error) {
 	if fs == nil {
 		fs = vfs.Default
@@ -118,7 +120,8 @@ func Open(fs vfs.FS, path string, by Program) (*Dir, error) {
 	return d.open(d.unlock)
 }
 
-// open locks and reads the directory. unlock sets up its file system.
+// open locks the directory and reads its identity file. It then calls unlock, which sets up the
+// decryption of the files.
 func (d *Dir) open(unlock func() error) (*Dir, error) {
 	if err := d.lockDir(); err != nil {
 		return nil, err
@@ -201,7 +204,8 @@ func (d *Dir) read() error {
 	return d.identityReadable()
 }
 
-// refuseForeign refuses a log or a store without an identity: a second node could vote with them.
+// refuseForeign refuses a directory that has a Raft log or a store but no identity file. They may
+// be another node's, and two nodes must not vote with the same log.
 func (d *Dir) refuseForeign() error {
 	for _, name := range []string{LogDir, StoreDir} {
 		if _, err := d.fs.Stat(filepath.Join(d.path, name)); err == nil {
@@ -211,18 +215,19 @@ func (d *Dir) refuseForeign() error {
 	return nil
 }
 
-// Identity returns the directory's identity.
+// Identity returns the record of which node and cluster the directory belongs to.
 func (d *Dir) Identity() Identity {
 	d.changing.Lock()
 	defer d.changing.Unlock()
 	return d.identity
 }
 
-// Fresh reports whether the directory has no identity yet.
+// Fresh reports whether no node has claimed the directory yet.
 func (d *Dir) Fresh() bool { return d.fresh }
 
-// Claim gives a fresh directory the identity want. Otherwise it checks that node id and groups
-// match. Afterwards this version may write here.
+// Claim records that an unused directory belongs to the node that want describes. For a used one it
+// checks that the node id and the number of groups match. Afterwards this version may write to the
+// directory.
 func (d *Dir) Claim(want Identity) error {
 	if d.fresh {
 		want.Format, want.Version, want.Made = Format, d.program.Version, d.program.Version
@@ -342,7 +347,8 @@ func (d *Dir) Path(name ...string) string { return filepath.Join(d.path, filepat
 // At returns another directory on the same file system, without a lock or an identity.
 func (d *Dir) At(path string) *Dir { return &Dir{fs: d.fs, raw: d.raw, path: path} }
 
-// Stores returns the directories that contain states: the store and its images.
+// Stores returns the directory of the state machine's store, and those of its copies that are kept
+// for rewinding.
 func (d *Dir) Stores() []string {
 	list := []string{d.Path(StoreDir)}
 	images, _ := d.fs.List(d.Path(ImagesDir)) // there may be none

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// tested is the Program with which the tests open data directories.
+// tested is the program version and feature level with which the tests open data directories.
 var tested = Program{Version: "0.2.0", Level: entry.Level}
 
 func openDir(t *testing.T, path string) *Dir {

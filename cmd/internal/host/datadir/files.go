@@ -113,8 +113,8 @@ func (d *Dir) removeTemporaries() error {
 // walkDepth ends a walk through a loop of symbolic links.
 const walkDepth = 8
 
-// walk visits the regular files in the directory, and below its encryptedNames. listed is false for
-// a file that is neither one of those nor below one.
+// walk visits the regular files at the top of the data directory, and those in the subdirectories
+// that the node encrypts. listed reports whether a file is subject to encryption.
 func (d *Dir) walk(visit func(path string, info vfs.FileInfo, listed bool) error) error {
 	var walk func(dir string, depth int) error
 	walk = func(dir string, depth int) error {

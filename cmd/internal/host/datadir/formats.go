@@ -48,8 +48,8 @@ func (d *Dir) readable() error {
 	return err
 }
 
-// newer returns the error for a part with a newer format. The version that started here last could
-// read all of it.
+// newer returns the error for data whose format is too new for this version. It recommends the
+// version that last started in the directory, which could read all of it.
 func (d *Dir) newer(part, number string, written, reads uint64) error {
 	by := "a newer version"
 	remedy := "the version that wrote it"

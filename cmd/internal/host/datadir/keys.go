@@ -19,7 +19,8 @@ import (
 // KeyringFile has the directory's data keys, wrapped by a master key.
 const KeyringFile = "keyring.json"
 
-// FormerDir has the data of the clusters that the node has left. They share its keyring.
+// FormerDir is the subdirectory with the data of clusters that the node has left. That data uses
+// the keyring of the data directory.
 const FormerDir = "former"
 
 // keyringPath returns the keyring that belongs to a directory.
@@ -171,7 +172,8 @@ func (d *Dir) UseKeys(m keyring.Masters) error {
 	return nil
 }
 
-// mark records the directory's format. A fresh directory gets it from Claim.
+// mark writes the directory's format number to its identity file. It does nothing for an unused
+// directory, which gets that file from Claim.
 func (d *Dir) mark(format int) error {
 	if d.fresh || d.identity.Format == format {
 		return nil

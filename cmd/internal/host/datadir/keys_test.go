@@ -28,7 +28,8 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// withKeys returns a program whose key file has these keys. The zero Key is the line "none".
+// withKeys returns the options for opening a data directory with a key file that has these master
+// keys. The zero Key is written as the line "none".
 func withKeys(t *testing.T, keys ...atrest.Key) Program {
 	p, text := Program{Version: "new", Level: entry.Level}, ""
 	for _, k := range keys {
@@ -154,7 +155,8 @@ func TestDataThatWasSetAsideSharesTheKeyring(t *testing.T) {
 	}
 }
 
-// Each call of a rotation fails in turn. A file that is written afterwards survives a power loss.
+// The test fails each file system call of a key rotation in turn. A file that is written afterwards
+// must still be readable after a power loss.
 func TestNoFaultOfARotationLosesAKey(t *testing.T) {
 	first, second := atrest.NewKey(), atrest.NewKey()
 	for nth, reached := int64(1), true; reached; nth++ {

@@ -13,7 +13,8 @@ import (
 // restoringFile marks a directory in which a restore has not finished. No node starts there.
 const restoringFile = "restoring"
 
-// OpenToRestore opens a directory that is empty or has an unfinished restore, and marks it.
+// OpenToRestore opens a directory that is empty or has an unfinished restore. It writes a marker
+// file, which keeps nodes from starting there until the restore has finished.
 func OpenToRestore(fs vfs.FS, path string, by Program) (*Dir, error) {
 	d := newDir(fs, path, by)
 	if err := d.loadMasters(); err != nil {
@@ -72,7 +73,8 @@ func (d *Dir) HasRoom(snapshotBytes uint64) error {
 	return nil // an unknown size does not count as full
 }
 
-// UndoRestore removes the files of a restore, and the mark last.
+// UndoRestore removes the files of a restore. The file that marks the restore as unfinished goes
+// last.
 func (d *Dir) UndoRestore() error {
 	fs, path := d.fs, d.path
 	names, err := fs.List(path)
@@ -90,5 +92,6 @@ func (d *Dir) UndoRestore() error {
 	return nil
 }
 
-// FinishRestore removes the mark, so that a node can start here.
+// FinishRestore removes the file that marks the restore as unfinished, so that a node can start
+// here.
 func (d *Dir) FinishRestore() error { return d.Remove(restoringFile) }

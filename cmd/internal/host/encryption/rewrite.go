@@ -23,7 +23,8 @@ const (
 	busyTimeout = 2 * time.Minute
 )
 
-// BeginRewrite starts a rewrite unless one is running, and returns at once.
+// BeginRewrite starts to rewrite the files that do not use the current encryption key, unless that
+// is already running. It returns at once.
 func (s *Service) BeginRewrite() api.NodeEncryption {
 	s.mu.Lock()
 	if !s.rewriting && !s.o.Keys.IsZero() {
@@ -49,8 +50,8 @@ func (s *Service) finishRewrite(ctx context.Context, err error) {
 	}
 }
 
-// rewrite ends after two passes without an outdated file, because one pass can miss a file that is
-// being renamed or linked.
+// rewrite rewrites all files that do not use the current encryption key. It ends after two passes
+// find none, because one pass can miss a file that is being renamed or linked.
 func (s *Service) rewrite(ctx context.Context) error {
 	if err := s.reload(ctx); err != nil {
 		return err
@@ -98,8 +99,8 @@ func (s *Service) pass(ctx context.Context, files []*datadir.File) (done int, fa
 	return done, failed
 }
 
-// rewriteFile rests after each step for as long as the step took, which leaves at least half of
-// the disk to the clients.
+// rewriteFile rewrites one file with the current key. It rests after each step for as long as the
+// step took, which leaves at least half of the disk's time to the clients.
 func (s *Service) rewriteFile(ctx context.Context, f *datadir.File) error {
 	if spare := s.o.Spare(); spare < f.Bytes {
 		return fmt.Errorf("its copy needs %d bytes above --disk-free-min, and there are %d: free some space", f.Bytes, max(0, spare))

@@ -32,7 +32,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Service is one node's encryption.
+// Service manages the encryption of one node's data directory.
 type Service struct {
 	o      Options
 	wanted chan struct{} // signals that a rewrite was requested
@@ -80,7 +80,8 @@ func (s *Service) WatchKeys(ctx context.Context) {
 	}
 }
 
-// Run counts the files, and rewrites them when asked, until ctx ends.
+// Run regularly sums the file sizes by encryption key, and on request rewrites the files with the
+// current key, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
 	if s.o.Keys.IsZero() {
 		return
@@ -132,7 +133,7 @@ func (s *Service) logKey() {
 	}
 }
 
-// usage is the result of a count.
+// usage records how many bytes on disk each data key encrypts.
 type usage struct {
 	bytes map[atrest.KeyID]int64 // by data key; nil before the first count
 	at    time.Time
@@ -155,7 +156,8 @@ func (s *Service) count() ([]*datadir.File, usage) {
 	return files, u
 }
 
-// Status reads a key file again, counts the files, and returns the result.
+// Status returns the node's encryption status, after reading the key file again and summing the
+// file sizes by key.
 func (s *Service) Status() api.NodeEncryption {
 	if s.o.Keys.File != "" {
 		_ = s.reload(context.Background()) // describe reports the error
@@ -164,7 +166,8 @@ func (s *Service) Status() api.NodeEncryption {
 	return s.describe(u)
 }
 
-// Last returns the state with the latest count, and does not touch the disk.
+// Last returns the node's encryption status with the file sizes of the latest scan. It does not
+// touch the disk.
 func (s *Service) Last() api.NodeEncryption { return s.describe(*s.latest.Load()) }
 
 func (s *Service) describe(u usage) api.NodeEncryption {

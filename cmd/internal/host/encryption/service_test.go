@@ -21,7 +21,8 @@ import (
 
 const tableText = "the content of a table"
 
-// rig is a running service on a directory with one plain table, which an image links.
+// rig is a running encryption service. Its directory has one unencrypted table file, with a hard
+// link to it in a copy of the store.
 type rig struct {
 	*Service
 	t     *testing.T
@@ -55,7 +56,8 @@ func newRig(t *testing.T, first atrest.Key) *rig {
 	return r
 }
 
-// setKeys returns once the service has had the time to read the lines by itself.
+// setKeys writes lines to the key file, waits until the service has had time to notice them, and
+// returns its status.
 func (r *rig) setKeys(lines ...string) api.NodeEncryption {
 	synctest.Wait()
 	must(r.t, os.WriteFile(r.o.Keys.File, []byte(strings.Join(lines, "\n")), 0o600))

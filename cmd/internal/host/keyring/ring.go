@@ -10,10 +10,10 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
-// format is the version of a stored ring.
+// format is the version of the keyring file's format.
 const format = 1
 
-// Stored is a ring as it is kept on disk.
+// Stored is the content of a keyring file: the data keys, encrypted with a master key.
 type Stored struct {
 	Format int          `json:"format"`
 	Master string       `json:"master_key"`    // id of the key that wraps all data keys
@@ -26,7 +26,7 @@ type wrappedKey struct {
 	Wrapped []byte `json:"wrapped"`
 }
 
-// Decode parses a stored ring. It needs no key.
+// Decode parses a keyring file without decrypting the data keys in it.
 func Decode(text []byte) (s Stored, err error) {
 	switch {
 	case json.Unmarshal(text, &s) != nil:
@@ -49,12 +49,12 @@ type Ring struct {
 // DataKey is a key from which the keys of files are derived.
 type DataKey struct {
 	atrest.Key
-	// Origin is the id of the master key under which it was created. Whoever has that key and an
-	// old copy of the ring has this key too.
+	// Origin is the id of the master key under which this data key was created. Whoever has that
+	// master key and an old copy of the keyring file can recover this data key.
 	Origin string
 }
 
-// ErrNoMaster means that the key that wraps a ring is not among the master keys.
+// ErrNoMaster means that none of the configured master keys is the one that encrypted the keyring.
 var ErrNoMaster = errors.New("the master key is missing")
 
 // Open unwraps the data keys. Errors: ErrNoMaster; the ring is damaged.
@@ -92,8 +92,8 @@ func (r Ring) Encode() []byte {
 	return append(text, '\n')
 }
 
-// Under returns the ring as the master keys require it. A new first key wraps all data keys, and
-// gets a new one.
+// Under returns the keyring updated for the given master keys. If the first master key is new, it
+// wraps all data keys from now on, and a new data key is added.
 func (r Ring) Under(m Masters) (next Ring, changed bool) {
 	if r.IsZero() && !m.Encrypts() {
 		return r, false

@@ -24,12 +24,12 @@ const (
 	textBytesMax = 64 << 10
 	// commandTimeout is how long a key command may run.
 	commandTimeout = 30 * time.Second
-	// complaintBytes of a key command's standard error are quoted.
+	// complaintBytes is how much of a failed key command's standard error is quoted in the error.
 	complaintBytes = 300
 	shell          = "/bin/sh"
 )
 
-// Off, as the first line, turns encryption off for new files.
+// Off, as the first line of a key file, turns encryption off for new files.
 const Off = "none"
 
 // Error means that a master key is missing, malformed or wrong.
@@ -57,7 +57,7 @@ func (s Source) String() string {
 	return "--encryption-key-file " + s.File
 }
 
-// Masters are the master keys of a source, in its order.
+// Masters are the master keys, in the order in which the key file or key command lists them.
 type Masters struct {
 	Keys []atrest.Key
 	Off  bool // the first line is Off
@@ -74,7 +74,7 @@ func (m Masters) IDs() (ids []string) {
 	return ids
 }
 
-// Load reads the file or runs the command.
+// Load returns the master keys, by reading the key file or running the key command.
 func (s Source) Load(ctx context.Context) (m Masters, err error) {
 	var text []byte
 	switch {
@@ -107,7 +107,8 @@ func readFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, textBytesMax+1))
 }
 
-// run runs a command with the shell. An image without a shell splits it at spaces.
+// run runs the key command with the shell. In a container image without a shell, it splits the
+// command at spaces.
 func run(ctx context.Context, command string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
@@ -139,7 +140,8 @@ func run(ctx context.Context, command string) ([]byte, error) {
 // secrets matches words that are long enough to be a key, or most of one.
 var secrets = regexp.MustCompile(`[A-Za-z0-9+/_-]{32,}=*`)
 
-// bounded keeps one byte more than textBytesMax, and discards the rest.
+// bounded collects a command's output. It keeps one byte more than textBytesMax, so that excess can
+// be detected, and discards the rest.
 type bounded struct{ kept []byte }
 
 func (w *bounded) Write(b []byte) (int, error) {

@@ -19,7 +19,8 @@ const (
 	garbageBytes = 80 << 20
 	// garbageMin is the lowest GC percentage. It limits how often a very large heap is scanned.
 	garbageMin = 5
-	// releasePercent of the live heap must have been allocated before memory is released again.
+	// releasePercent is how much must be allocated, in percent of the live heap, before free memory is
+	// returned to the operating system again.
 	releasePercent = 10
 	// A node is quiet if it allocates less than quietBytes in quietSpan. A shorter lull must not
 	// count: the next burst would wait for its pages.

@@ -7,7 +7,8 @@ import (
 
 type observerKey struct{}
 
-// Observe returns a context whose work calls observer, which must not block.
+// Observe returns a context through which slow work reports its progress to observer, which must
+// not block.
 func Observe(ctx context.Context, observer func(step string)) context.Context {
 	return context.WithValue(ctx, observerKey{}, observer)
 }
@@ -19,7 +20,7 @@ func Note(ctx context.Context, step string) {
 	}
 }
 
-// Writer returns a writer that discards its input, and calls Note for each write.
+// Writer returns a writer that discards its input, and reports each write as progress.
 func Writer(ctx context.Context, step string) io.Writer {
 	return writer(func() { Note(ctx, step) })
 }

@@ -62,8 +62,9 @@ func socket(c *endpoint.Info) message.Table {
 		"protocol", "{"+version+"}", "auth_mechanism", c.Mechanism, "ssl", c.TLS != nil)
 }
 
-// security describes a connection's TLS; state is nil without. Go names a cipher suite as a whole,
-// so the key exchange and the hash are empty.
+// security returns the event fields that describe a connection's TLS. state is nil for a plain
+// connection. Go names a cipher suite as a whole, so the fields for the key exchange and the hash
+// are empty.
 func security(state *tls.ConnectionState) message.Table {
 	var protocol, cipher, subject, issuer, validity string
 	if state != nil {

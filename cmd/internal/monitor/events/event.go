@@ -11,12 +11,12 @@ import (
 // actor is the header that names the user who caused an event.
 const actor = "user_who_performed_action"
 
-// eventBytesMax keeps arguments from being formatted when no message could hold them, because
-// printing multiplies their size.
+// eventBytesMax is the size above which an event's arguments are not formatted. No message could
+// hold the result, because formatting multiplies their size.
 const eventBytesMax = 128 << 10
 
-// Applied reports an event of a state machine. Its work does not grow with the event's arguments,
-// which the outbox's goroutine formats.
+// Applied queues an event of a state machine for the event exchange. Its cost does not grow with
+// the event's arguments, because a background goroutine formats them.
 func (h *Hub) Applied(e core.Event) {
 	if h.WantsEvents() {
 		h.add(address{&h.events, h.o.EventVhost},

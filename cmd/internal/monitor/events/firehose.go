@@ -30,12 +30,12 @@ func (h *Hub) Tapped(group uint64, t core.Tap) {
 	h.add(to, report{size, func() (message.Record, error) { return h.trace(group, &t) }})
 }
 
-// isReport reports whether the broker has published a message to an exchange of reports. Tracing
-// its delivery would show it to readers of the firehose, who may not be allowed to read that
-// exchange.
+// isReport reports whether the broker itself has published a message, to the event, log or trace
+// exchange. Tracing its delivery would show it to readers of the firehose, who may not be allowed
+// to read that exchange.
 func isReport(r *message.Record) bool { return core.Builtin(r.Exchange).Reports != 0 }
 
-// trace returns the firehose's message for a tap.
+// trace builds the firehose message that describes one publish or delivery.
 func (h *Hub) trace(group uint64, t *core.Tap) (message.Record, error) {
 	r, err := h.read(group, &t.Content)
 	if err != nil {

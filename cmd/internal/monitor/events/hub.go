@@ -25,7 +25,8 @@ type Options struct {
 	EventVhost string // the vhost that contains the event exchange; "" for none
 }
 
-// Cluster is where a Hub publishes. Its methods are called from any goroutine.
+// Cluster gives access to the vhosts in which events, log lines and firehose messages are
+// published. Its methods are called from any goroutine.
 type Cluster interface {
 	Attach(context.Context, session.Attach, session.Endpoint) (*session.Session, error)
 	// Content reads a part of a group's log.
@@ -48,7 +49,8 @@ type feed struct {
 	cause     string          // the reason for the last drop, until it is logged; guarded by Hub.mu
 }
 
-// Hub collects and publishes the reports of a node.
+// Hub collects a node's events, log lines and firehose messages, together called reports, and
+// publishes them to the built-in exchanges.
 type Hub struct {
 	o                   Options
 	cluster             Cluster
@@ -78,7 +80,8 @@ func (h *Hub) ReadBindings(m *core.Machine) {
 	h.SetBindings(m.Group(), m.HasBindings(h.o.EventVhost, core.ExchangeEvent), m.HasBindings(LogVhost, core.ExchangeLog))
 }
 
-// SetBindings is ReadBindings for a group without a replica here.
+// SetBindings records whether the event exchange and the log exchange have bindings in a Raft
+// group. It is for groups without a replica on this node.
 func (h *Hub) SetBindings(group uint64, events, log bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -90,7 +93,8 @@ func (h *Hub) SetBindings(group uint64, events, log bool) {
 	}
 }
 
-// Counts returns how many reports to an exchange were published and dropped.
+// Counts returns how many of the broker's messages to a built-in exchange were published and
+// dropped.
 func (h *Hub) Counts(exchange string) (published, dropped uint64) {
 	for _, f := range h.feeds() {
 		if f.exchange == exchange {
@@ -100,7 +104,8 @@ func (h *Hub) Counts(exchange string) (published, dropped uint64) {
 	return 0, 0
 }
 
-// drop counts lost reports. It does not log, because the logger may be the caller.
+// drop counts events, log lines or firehose messages that were lost. It does not log, because the
+// logger may be the caller.
 func (h *Hub) drop(to address, n int, cause string) {
 	if n == 0 {
 		return
@@ -114,11 +119,12 @@ func (h *Hub) drop(to address, n int, cause string) {
 	}
 }
 
-// Connect must be called before Run and before any entry is applied. The Hub exists earlier, to
-// collect the log of the start.
+// Connect gives the Hub the cluster to publish to. It must be called before Run and before any
+// entry is applied. The Hub is created earlier, to collect the log lines of the node's start.
 func (h *Hub) Connect(c Cluster) { h.cluster = c }
 
-// Run publishes reports until ctx is done. It reports drops to log, once a second at most.
+// Run publishes events, log lines and firehose messages until ctx is done. It logs how many were
+// dropped, once a second at most.
 func (h *Hub) Run(ctx context.Context, log *slog.Logger) {
 	var senders sync.WaitGroup
 	defer senders.Wait()
@@ -156,7 +162,8 @@ func (h *Hub) logDrops(log *slog.Logger) {
 	}
 }
 
-// Flush waits until the pending reports are published, or ctx is done.
+// Flush waits until the pending events, log lines and firehose messages are published, or ctx is
+// done.
 func (h *Hub) Flush(ctx context.Context) {
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()

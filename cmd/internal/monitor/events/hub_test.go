@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// idleHub returns a hub with listeners that publishes nothing, because it does not run.
+// idleHub returns a Hub that queues messages as if its exchanges had bindings, but never publishes
+// them, because it is not started.
 func idleHub() *Hub {
 	h := New(Options{EventVhost: "/"})
 	h.Connect(withoutAlarm{})

@@ -31,8 +31,8 @@ func (h *Hub) Logging(log *slog.Logger, level, format string) (*slog.Logger, err
 	return slog.New(slog.NewMultiHandler(log.Handler(), x)), nil
 }
 
-// logHandler reports records while the log exchange has a binding. The outbox's goroutine formats
-// them, because the caller may be the apply goroutine, or hold a group's lock.
+// logHandler queues log records for the log exchange while that has a binding. A background
+// goroutine formats them, because the caller may be the apply goroutine, or hold a group's lock.
 type logHandler struct {
 	hub         *Hub
 	contentType string
@@ -62,8 +62,8 @@ func (x logHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// snapshot returns a value that stays the same after the logging call has returned, and adds its
-// bytes to size. Only a value that its owner may change has to be printed for that.
+// snapshot returns a copy of a log attribute's value that is safe to use after the logging call has
+// returned, and adds its bytes to size. Only mutable values have to be formatted at once.
 func snapshot(v slog.Value, size *int) slog.Value {
 	const overhead = 64
 	*size += overhead
@@ -88,7 +88,7 @@ func snapshot(v slog.Value, size *int) slog.Value {
 	return v
 }
 
-// printed is a value in both formats of the log.
+// printed is a log attribute's value, formatted both as text and as JSON.
 type printed struct {
 	text string
 	json []byte
@@ -103,7 +103,7 @@ func (p printed) MarshalJSON() ([]byte, error) {
 	return p.json, nil
 }
 
-// format returns the message for a record.
+// format builds the AMQP message for a log record.
 func (x logHandler) format(r slog.Record) (message.Record, error) {
 	x.line.mu.Lock()
 	defer x.line.mu.Unlock()

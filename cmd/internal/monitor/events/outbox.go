@@ -13,9 +13,11 @@ const (
 	// pendingBytesMax limits the unpublished reports of one exchange, over all vhosts. A single
 	// larger report is accepted if it is the only one.
 	pendingBytesMax = 64 << 20
-	// reportOverhead is counted for each report besides its own bytes.
+	// reportOverhead is the number of bytes that each pending message counts toward pendingBytesMax
+	// besides its content.
 	reportOverhead = 512
-	// linger is how long an idle outbox keeps its session.
+	// linger is how long the session that publishes to a built-in exchange stays open without
+	// messages.
 	linger = time.Second
 )
 
@@ -28,13 +30,15 @@ type address struct {
 // report is a message that waits to be published.
 type report struct {
 	bytes int
-	// build returns the message, or errSkip. Its exchange, form and body size are filled in later.
+	// build returns the message, or errSkip if nothing is to be published. Its exchange, format and
+	// body size are filled in later.
 	build func() (message.Record, error)
 }
 
 var errSkip = errors.New("the message is not reported")
 
-// outbox holds the pending reports for one address. It has a goroutine while it exists.
+// outbox holds the messages that wait to be published to one built-in exchange of one vhost. It has
+// a goroutine while it exists.
 type outbox struct {
 	hub     *Hub
 	to      address

@@ -23,7 +23,8 @@ const (
 
 var errTooLarge = errors.New("the headers are too large or too deeply nested")
 
-// publisher publishes to one address, and attaches a session when it needs one.
+// publisher publishes to one built-in exchange of one vhost, and attaches a session when it needs
+// one.
 type publisher struct {
 	hub     *Hub
 	to      address
@@ -52,7 +53,8 @@ func (p *publisher) publish(ctx context.Context, batch []report) {
 	p.drop(sent-confirmed, cause)
 }
 
-// unwanted reports whether nobody is to get the reports any more.
+// unwanted reports whether the pending messages should be discarded, because nobody is to receive
+// them any more.
 func (p *publisher) unwanted() bool {
 	f := p.to.feed
 	return f.boundIn != nil && f.listeners.Load() == 0 || p.hub.cluster.Silent(p.to.vhost)
@@ -64,7 +66,7 @@ func (p *publisher) drop(n int, cause string) {
 	}
 }
 
-// attach provides a working session. A standby refuses it.
+// attach makes sure that the publisher has a working session. That fails on a standby.
 func (p *publisher) attach(ctx context.Context) error {
 	if p.session != nil && !p.results.Ending() {
 		return nil
@@ -119,7 +121,7 @@ func (p *publisher) encode(r report) error {
 	return nil
 }
 
-// results is the endpoint of a publisher's session.
+// results receives the events of the publishing session, and counts its confirms and nacks.
 type results struct {
 	changed task.Signal
 	stopped func() error // returns an error once the node is stopping

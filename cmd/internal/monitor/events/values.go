@@ -13,7 +13,8 @@ import (
 const hidden = "***"
 
 var (
-	// A password may contain any character, so all that could be one is hidden.
+	// A URI's password may contain any character, so everything between "://" and the last "@" is
+	// hidden.
 	userinfo   = regexp.MustCompile(`(?s)://.*@`)
 	query      = regexp.MustCompile(`(?s)(://[^?]*\?).*`)
 	secretName = regexp.MustCompile(`(?i)passw|passphrase|secret|token|credential|(api|access|private)[_-]?key`)

@@ -10,11 +10,12 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Verdict is the result of an assessment.
+// Verdict is the result of running all health checks on a node.
 type Verdict struct {
 	api.Status
-	// Findings are all results of this node's own rules, including symptoms and those too young to
-	// be problems. They go to the other members, and into the next assessment as Facts.Earlier.
+	// Findings are all results of this node's own health checks, including those that are not shown
+	// because another problem explains them or they are too recent. They are sent to the other nodes,
+	// and passed to the next assessment as Facts.Earlier.
 	Findings []api.Problem
 }
 
@@ -63,7 +64,7 @@ func Assess(f *Facts) Verdict {
 	return v
 }
 
-// find runs the rules and dates their findings.
+// find runs the health checks, and records since when each of their findings has lasted.
 func find(f *Facts) (list []api.Problem) {
 	for _, rule := range rules {
 		list = append(list, rule(f)...)
@@ -156,7 +157,8 @@ func conclude(p *api.Problem, nodes int) {
 	}
 }
 
-// ripen separates the problems from the findings that have not lasted long enough yet.
+// ripen separates the findings that have lasted long enough to be reported as problems from those
+// that have not.
 func ripen(now time.Time, all []api.Problem) (confirmed, pending []api.Problem) {
 	for _, p := range all {
 		switch k := kinds[p.ID]; {

@@ -116,7 +116,8 @@ func former(f *Facts) {
 	f.Link.Readers[0].Silent = 30
 }
 
-// on makes a change on another member too, and has that member report its findings.
+// on returns a test step that applies changes to the health data of node id, and passes that node's
+// findings to the node under test.
 func on(id uint64, changes ...func(*Facts)) func(*Facts) {
 	return func(f *Facts) {
 		theirs := healthy()
@@ -135,7 +136,7 @@ func changed(f *Facts, changes []func(*Facts)) *Facts {
 	return f
 }
 
-// after returns the verdict once the facts have not changed for a while.
+// after returns the health verdict once the given state has lasted for a while.
 func after(d time.Duration, f *Facts) Verdict {
 	later := *f
 	later.Now, later.Earlier = f.Now.Add(d), Assess(f).Findings
@@ -361,7 +362,7 @@ func TestUnknownIsNeverOK(t *testing.T) {
 	}
 }
 
-// Symptoms hide each other in many combinations. Some problem must always be left.
+// A problem is hidden if another one explains it. No combination of problems may hide all of them.
 func TestNoCombinationOfStatesIsOK(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// bridgeProblemsMax bounds the problems of single bridges, because a node may have any number of
-// ended and waiting ones.
+// bridgeProblemsMax limits how many failing bridges are reported one by one, because a node may
+// have any number of ended and waiting ones.
 const bridgeProblemsMax = 1000
 
 // failingBridges reports shovels and federation links that are down, wait or have set messages

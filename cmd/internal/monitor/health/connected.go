@@ -29,7 +29,8 @@ func (c *Cluster) cutOffFrom(m *Member) (ids []uint64) {
 // Cuts are the pairs of running nodes without a direct connection, each with the lower id first.
 type Cuts map[[2]uint64]bool
 
-// CutsOf returns the cuts that a status lists.
+// CutsOf returns the pairs of running nodes that have no direct connection, according to a cluster
+// status.
 func CutsOf(nodes []api.NodeStatus) Cuts {
 	cuts := Cuts{}
 	for _, n := range nodes {
@@ -42,9 +43,9 @@ func CutsOf(nodes []api.NodeStatus) Cuts {
 
 func pair(a, b uint64) [2]uint64 { return [2]uint64{min(a, b), max(a, b)} }
 
-// Connected returns how many of the nodes all reach each other directly. A prediction must not
-// count on a detour, which may lead through the node that fails. With several cuts the number may
-// be too low.
+// Connected returns how many of the nodes all reach each other directly. Connections through a
+// third node do not count, because that node may be the next to fail. If several pairs are
+// disconnected, the number may be too low.
 func (c Cuts) Connected(ids []uint64) int {
 	worst, worstCount := 0, 0
 	for i, id := range ids {

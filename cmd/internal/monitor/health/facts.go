@@ -17,7 +17,8 @@ import (
 // Facts is everything that a node knows about itself, its cluster and replication.
 type Facts struct {
 	Now time.Time
-	// Earlier is Verdict.Findings of the previous assessment; it dates the findings that persist.
+	// Earlier holds the findings of the previous health assessment, so that a finding that persists
+	// keeps its start time.
 	Earlier []api.Problem
 	// Accepted are the ids of the warnings that the operator has accepted.
 	Accepted []string
@@ -49,7 +50,8 @@ type Facts struct {
 	FailingTasks []task.Failure
 }
 
-// Cluster is the part of the facts that decides which nodes run and whether this one serves.
+// Cluster has the inputs of the health checks that show which nodes run, and whether this one
+// serves clients.
 type Cluster struct {
 	Self     uint64
 	Version  string
@@ -132,11 +134,12 @@ type Link struct {
 	// Alerts are the worst problems that the other cluster's nodes have just reported.
 	Alerts []wire.Alert
 
-	// On a primary:
+	// The following fields are set only on a primary.
 	Readers   []Reader
 	Retention time.Duration // for how long the log is kept for a silent reader
 	Refused   string        // the host whose token was just refused
-	// PlainReaders and EncryptingReaders name the readers by how they store the log.
+	// PlainReaders and EncryptingReaders name the standbys and backups that store their copy of the
+	// log without and with encryption.
 	PlainReaders, EncryptingReaders []string
 	// Unreplicated counts the publishes of a fenced cluster that the promoted one lacks.
 	Unreplicated uint64
@@ -145,13 +148,14 @@ type Link struct {
 	// Failover is set if this cluster was promoted without a switchover.
 	Failover *api.Promotion
 
-	// On a standby:
+	// The following fields are set only on a standby.
 	Primary   string // cluster id
 	Sources   []Source
 	Followers []api.LinkGroup
 }
 
-// Policy is the link-confirm policy of a vhost, with the state of its group's gate.
+// Policy says whether a vhost's publisher confirms should wait for a standby, and whether they do
+// now.
 type Policy struct {
 	core.Confirm
 	Standby  string // the standby that confirms wait for; empty until one has caught up
@@ -165,10 +169,10 @@ type Reader struct {
 	Lag  Lag
 }
 
-// ReaderKind says what a Reader is.
+// ReaderKind says whether a reader of the primary's log is a standby, a backup or a former primary.
 type ReaderKind int
 
-// The kinds of reader.
+// The kinds of reader of a primary's log.
 const (
 	KindStandby ReaderKind = iota
 	KindBackup

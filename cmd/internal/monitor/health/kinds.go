@@ -7,17 +7,20 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// settle is how long most findings must last to become problems. It is longer than an election, a
-// reconnect or a round of reports.
+// settle is how long most failed health checks must last before they are reported as problems. It
+// is longer than an election, a reconnect or an exchange of health reports between nodes.
 const settle = 3 * time.Second
 
-// kind says how the findings with one id are treated. The zero kind is a problem at once, on every
-// node; an id from a newer release is treated that way.
+// kind says when the findings with one problem id are reported, and how those of several nodes are
+// merged. With the zero value they are reported at once, by every node; an unknown id from a newer
+// release is treated that way.
 type kind struct {
 	delay time.Duration // how long a finding must last before it is a problem
-	// ownView findings are made by every node for itself, and not taken over from other members.
+	// ownView is set if each node checks for the problem itself, and ignores other nodes' reports of
+	// it.
 	ownView bool
-	// common findings of several nodes have one cause, even if their details differ.
+	// common is set if several nodes' reports of the problem are merged into one, even if their
+	// details differ.
 	common        bool
 	alike         bool // findings of several nodes are merged if their details are equal
 	criticalOnAll bool // a warning unless every answering node has it
@@ -30,7 +33,8 @@ type kind struct {
 }
 
 var (
-	// unreplicated are the symptoms of replication that has stopped for a known reason.
+	// unreplicated lists the problems that are hidden when another problem explains why replication
+	// has stopped.
 	unreplicated = []string{api.ProblemStandbyAbsent, api.ProblemStandbyLagging, api.ProblemPrimaryUnreachable}
 	unconfirmed  = slices.Concat(unreplicated, []string{api.ProblemLinkRefused})
 	unready      = []string{api.ProblemNotReady}

@@ -20,11 +20,12 @@ type mark struct {
 	at    time.Time // when index was first seen applied
 }
 
-// marksMax bounds a Progress. Beyond it the resolution is halved.
+// marksMax limits the samples of log index and time that are kept to compute a standby's lag.
+// Beyond it, every second sample is dropped.
 const marksMax = 256
 
-// With returns the progress after applied was seen at now. Entries up to reached, which every
-// standby has, are forgotten.
+// With returns p with a new sample: at the time now, the log was applied up to the index applied.
+// It drops the samples up to the index reached, which every standby has.
 func (p Progress) With(now time.Time, applied, reached uint64) Progress {
 	p = slices.DeleteFunc(slices.Clone(p), func(m mark) bool { return m.index <= reached })
 	if applied > reached && (len(p) == 0 || applied > p[len(p)-1].index) {

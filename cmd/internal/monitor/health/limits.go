@@ -11,14 +11,15 @@ import (
 	"github.com/understudy-mq/understudy/internal/limits"
 )
 
-// How long a limit is a problem after it was last reported.
+// How long the health status shows a limit as a problem after it was last reached.
 const (
 	limitLasts        = time.Hour
 	ongoingLimitLasts = 10 * time.Second
 	overrunLasts      = 65 * time.Minute // a held message is retried within an hour
 )
 
-// allLimits adds the counters of the groups' state machines to the node's tally.
+// allLimits returns the limits that were reached, both on this node and in the state machines of
+// its Raft groups.
 func allLimits(f *Facts) map[*limits.Limit]limits.Summary {
 	all := map[*limits.Limit]limits.Summary{}
 	maps.Copy(all, f.Limits)

@@ -89,8 +89,9 @@ func aboutConfirms(id string) bool {
 
 func aboutQuorum(id string) bool { return id == api.ProblemNoLeader || id == api.ProblemGroupQuorum }
 
-// alert picks one report of the other cluster, or returns nil. A lost quorum counts only if no
-// node reports anything else, because a node that is cut off from its cluster reports that too.
+// alert picks one of the problems that the other cluster's nodes have reported, or returns nil. It
+// picks a lost quorum only if no node reports anything else, because a node that is cut off from
+// its cluster reports that too.
 func (l *Link) alert() *wire.Alert {
 	if len(l.Alerts) == 0 {
 		return nil

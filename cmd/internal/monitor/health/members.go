@@ -16,8 +16,8 @@ const (
 	outdatedAfter = 5 * time.Second
 )
 
-// Service returns the part of the status that needs only these facts: role, readiness and members.
-// Assess starts from it, and routes that load balancers poll use it alone.
+// Service returns the basic part of the health status: role, readiness and members. Assess adds the
+// rest; the routes that load balancers poll need only this part.
 func (c *Cluster) Service() api.Status {
 	s := api.Status{Node: c.name(), Role: c.role(), Ready: c.NotReady == "", Reason: c.NotReady, Nodes: []api.NodeStatus{}}
 	var running []uint64
@@ -120,7 +120,8 @@ func (c *Cluster) answering() (members []*Member) {
 	return members
 }
 
-// excluded reports whether this node cannot take part. Its view of the others is then worthless.
+// excluded reports whether this node runs but cannot take part in its cluster. Its view of the
+// other nodes is then worthless.
 func (c *Cluster) excluded() bool {
 	return slices.ContainsFunc(c.Members, func(m Member) bool { return m.ID == c.Self && m.Fault != nil })
 }
@@ -148,7 +149,8 @@ func (c *Cluster) quorumLost() bool {
 	return all > 0 && all-len(voters(c.in(api.NodeUnreachable, api.NodeExcluded))) < majority(all)
 }
 
-// heardByOthers reports whether a member that answers here has just heard from the node.
+// heardByOthers reports whether any member that this node can reach has recently heard from the
+// given node.
 func (c *Cluster) heardByOthers(id uint64) bool {
 	return slices.ContainsFunc(c.answering(), func(m *Member) bool {
 		silence, asked := m.Report.Silence[id]

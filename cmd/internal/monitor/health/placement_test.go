@@ -26,7 +26,7 @@ func grown(f *Facts) {
 	}
 }
 
-// placed gives the planner the same view as the other facts have.
+// placed fills in the replica planner's input from the members and groups in f.
 func placed(f *Facts) {
 	for _, m := range f.Members {
 		n := placement.Node{ID: m.ID, Weight: 1, Draining: m.Draining, Down: m.Silence}

@@ -10,8 +10,8 @@ import (
 // shortID is the length to which the id of a cluster without a name is cut.
 const shortID = 8
 
-// Plan returns what a standby can do now. probe is the result of trying the credentials of a
-// switchover at the primary.
+// Plan returns whether a standby can take over by a switchover now, and what a failover would lose.
+// probe is the result of trying the credentials of a switchover at the primary.
 func Plan(f *Facts, probe error) api.LinkPlan {
 	s, l := f.Service(), &f.Link
 	p := api.LinkPlan{Missing: []string{}, Groups: []api.LinkLoss{}, Failover: l.Automatic}
@@ -34,8 +34,8 @@ func Plan(f *Facts, probe error) api.LinkPlan {
 	return p
 }
 
-// blocker returns the first reason why replication does not allow a switchover. Unlike a problem,
-// it counts from its first moment.
+// blocker returns the first reason why replication does not allow a switchover. It does so at once,
+// without the delay after which health problems are reported.
 func blocker(f *Facts, probe error) string {
 	l := &f.Link
 	halted := standbySide(f)

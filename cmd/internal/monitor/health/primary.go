@@ -11,12 +11,14 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// roomLeftPercent is the free share of the log retention budget below which that is a problem.
+// roomLeftPercent is the threshold for a health problem: less than this percentage of the space for
+// log retention is free.
 const roomLeftPercent = 10
 
 const lagRemedy = "Check the bandwidth between the sites, and the disks and load of the standby's nodes."
 
-// standbys returns the standbys of a primary. A former primary stands in until there is one.
+// standbys returns the standbys of a primary. If there are none, it returns the former primaries,
+// which are expected to become standbys.
 func (l *Link) standbys() []*Reader {
 	byKind := map[ReaderKind][]*Reader{}
 	for i := range l.Readers {
@@ -29,7 +31,7 @@ func (l *Link) standbys() []*Reader {
 	return byKind[KindFormerPrimary]
 }
 
-// Connected reports whether the reader has sent a request recently.
+// Connected reports whether the standby or backup has sent a request recently.
 func (r *Reader) Connected() bool {
 	return r.Kind != KindFormerPrimary && duration(r.Silent) <= disconnectedAfter
 }
@@ -171,8 +173,9 @@ func expiringRetention(f *Facts, r *Reader) (p api.Problem, found bool) {
 	return p, true
 }
 
-// confirms reports vhosts whose confirms wait for a standby in vain, and those that should wait and
-// do not. Each problem includes its cause, and so replaces the problem of that cause.
+// confirms reports vhosts whose confirms are blocked by a standby, and those whose confirms should
+// wait for a standby and do not. Each problem states what is wrong with the standby, so that is not
+// reported separately.
 func confirms(l *Link) (found []api.Problem) {
 	var blocked, degraded []Policy
 	for _, p := range l.Policies {

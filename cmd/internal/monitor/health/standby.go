@@ -42,8 +42,8 @@ func (l *Link) halted() *api.LinkGroup {
 	return nil
 }
 
-// loss returns the seconds of confirms that a failover would lose at most, nil if that is not
-// known.
+// loss returns at most how many seconds' worth of confirmed messages a failover would lose, or nil
+// if that is not known.
 func (l *Link) loss() (seconds *float64) {
 	if a := l.Automatic; a != nil && a.Protected && len(a.LossyVhosts) == 0 {
 		return new(0.0) // the primary confirms nothing that this standby does not have

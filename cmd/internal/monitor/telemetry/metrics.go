@@ -53,7 +53,7 @@ type Group struct {
 	CommitLatency                              time.Duration
 }
 
-// Log counts what the log has done since the start, and its size now.
+// Log has the counters of the Raft log on disk since the node's start, and its current size.
 type Log struct {
 	Bytes, Writes, Syncs uint64
 	Segments             int
@@ -132,13 +132,13 @@ func (m *Metrics) Checkpoint(_ uint64, bytes int, seconds float64) {
 	m.checkpointBytes.Add(float64(bytes))
 }
 
-// Evacuated notes message contents that were moved out of the log.
+// Evacuated counts message bodies that were copied out of old log segments.
 func (m *Metrics) Evacuated(_ uint64, _ int, bytes int64) { m.evacuated.Add(float64(bytes)) }
 
 // LeaderChanged notes that a group has another leader.
 func (m *Metrics) LeaderChanged() { m.leaders.Inc() }
 
-// Watch adds what is read from the node at each scrape.
+// Watch registers the metrics whose values are read from the node at each scrape.
 func (m *Metrics) Watch(id Identity, s Sources) error {
 	return m.registry.Register(contained{newCollector(id, s), m.logger})
 }

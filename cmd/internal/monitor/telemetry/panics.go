@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// countPanics adds a counter for each scope of the panics that the logger has recorded.
+// countPanics registers counters of the recovered panics that the logger has recorded, by the part
+// of the node in which they occurred.
 func (m *Metrics) countPanics() {
 	for _, scope := range panics.Scopes() {
 		m.registry.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
@@ -18,7 +19,8 @@ func (m *Metrics) countPanics() {
 	}
 }
 
-// contained is a collector whose panic costs a scrape that collector's metrics only.
+// contained wraps a Prometheus collector, so that a panic in it loses only its own metrics and not
+// the whole scrape.
 type contained struct {
 	prometheus.Collector
 	log *slog.Logger

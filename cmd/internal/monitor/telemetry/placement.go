@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// Placement is this node's part in the data groups.
+// Placement has this node's numbers of replicas, leaders and moves in the data groups.
 type Placement struct {
 	Zone, Role               string
 	Draining                 bool

@@ -2,7 +2,7 @@ package telemetry
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// pulls counts the pulls between fragments that a node makes.
+// pulls has the counters for this node's transfers of messages between the fragments of a vhost.
 type pulls struct{ messages, bytes, failures prometheus.Counter }
 
 func (m *Metrics) countPulls() {
@@ -25,5 +25,5 @@ func (m *Metrics) Pulled(messages, bytes int) {
 	m.pulls.bytes.Add(float64(bytes))
 }
 
-// PullFailed counts an interrupted pull.
+// PullFailed counts an interrupted transfer of messages between two fragments of a vhost.
 func (m *Metrics) PullFailed() { m.pulls.failures.Inc() }

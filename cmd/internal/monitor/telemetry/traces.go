@@ -60,7 +60,8 @@ func (m *Metrics) Step(step string, age time.Duration, trace [16]byte) {
 	x.to.(prometheus.ExemplarObserver).ObserveWithExemplar(age.Seconds(), prometheus.Labels{"trace_id": hex.EncodeToString(trace[:])})
 }
 
-// example is the newest exemplar of a kind of step.
+// example is the newest Prometheus exemplar for one kind of event in a traced message's life, such
+// as a delivery.
 type example struct {
 	step  string
 	to    prometheus.Observer

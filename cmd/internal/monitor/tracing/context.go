@@ -106,7 +106,8 @@ type origin struct {
 	node   uint64       // the node that received the message
 }
 
-// format is the version byte of an encoded origin. Origins of other versions produce no spans.
+// format is the version byte of the trace context that is stored with a message. Contexts of other
+// versions produce no spans.
 const format = 1
 
 func (o *origin) encode() []byte {
@@ -128,8 +129,8 @@ func decode(text string) (o origin, ok bool) {
 	return o, o.trace.IsValid()
 }
 
-// ID returns the trace id in an encoded origin (entry.Publish.Trace), or "" if a newer version
-// encoded it.
+// ID returns the trace id in a message's stored trace context (entry.Publish.Trace), or "" if a
+// newer version encoded it.
 func ID(text string) string {
 	o, ok := decode(text)
 	if !ok {

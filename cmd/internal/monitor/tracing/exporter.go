@@ -201,8 +201,8 @@ func (e *exporter) export(spans wire, n int) {
 	e.sent.Add(uint64(int64(n) - lost))
 }
 
-// load puts encoded spans into the request. As protocol buffers the client sends unknown fields as
-// they are; for JSON it needs them decoded.
+// load puts encoded spans into the export request. For protocol buffers it attaches the bytes as
+// unknown fields, which the client sends unchanged. For JSON it has to decode them.
 func (e *exporter) load(spans wire) error {
 	scope := e.about.ScopeSpans[0]
 	if !e.json {
@@ -225,7 +225,8 @@ func (e *exporter) note(err error) {
 	e.failing = err != nil
 }
 
-// secretBytesMin keeps short header values, such as a tenant's number, from garbling an error.
+// secretBytesMin is the length from which a configured header's value is removed from error texts.
+// Removing shorter values, such as a tenant's number, would garble the error.
 const secretBytesMin = 6
 
 // withoutHeaders returns the text of err without the values of the configured headers: a collector

@@ -11,7 +11,8 @@ import (
 
 // Span ids are hashes, so every node can compute the id of a span that another node exports.
 
-// span returns the span id of a step.
+// span returns the span id for one event in a traced message's life, such as its publish or a
+// delivery.
 func span(of trace.TraceID, x *core.Step) trace.SpanID {
 	switch x.Kind {
 	case core.StepPublished:
@@ -26,7 +27,7 @@ func span(of trace.TraceID, x *core.Step) trace.SpanID {
 	return hashed(of, x.Vhost, 1+uint64(x.Kind), x.Origin, x.Number, uint64(x.QueueID), uint64(x.Attempt))
 }
 
-// attempt returns the span id of the message's nth delivery from the step's queue.
+// attempt returns the span id of the message's nth delivery from a queue.
 func attempt(of trace.TraceID, x *core.Step, n uint32) trace.SpanID {
 	return hashed(of, x.Vhost, 1+uint64(core.StepDelivered), x.Number, uint64(x.QueueID), uint64(n))
 }

@@ -39,7 +39,8 @@ const (
 	eventCommitted = "committed"
 )
 
-// operations has the first word of each step's span name. A queue or exchange name follows it.
+// operations maps each kind of event in a message's life to the first word of its span name. A
+// queue or exchange name follows it.
 var operations = [...]string{
 	core.StepPublished:    "publish",
 	core.StepDelivered:    "deliver",

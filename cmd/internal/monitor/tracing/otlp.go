@@ -83,8 +83,8 @@ func (a attributes) add(key string, value func()) {
 // attribute takes one byte.
 const shortMax = 120
 
-// short is the fast path of add for attributes within shortMax. It appends everything before the
-// value. Such attributes make up most of a span.
+// short appends the encoding of a small attribute up to its value. It is a fast path for attributes
+// whose length prefixes each take one byte, which make up most of a span.
 func (a attributes) short(key string, valueBytes int) []byte {
 	const long = byte(protowire.BytesType)
 	b := append(*a.wire, byte(spanAttributes)<<3|long, byte(4+len(key)+valueBytes), byte(attributeKey)<<3|long, byte(len(key)))

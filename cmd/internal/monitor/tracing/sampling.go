@@ -46,7 +46,7 @@ func samplingOf(setting string, log *slog.Logger) (s core.Sampling, err error) {
 	return s, nil
 }
 
-// keyword returns a variable whose values are case-insensitive.
+// keyword reads an environment variable whose values are case-insensitive.
 func keyword(name string) string { return strings.ToLower(strings.TrimSpace(os.Getenv(name))) }
 
 // limit is a token bucket with a rate per second, and a burst of one second's tokens.

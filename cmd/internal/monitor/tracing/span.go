@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// span appends the span of a step to an encoded ScopeSpans. It returns false if the step's trace
-// context cannot be decoded.
+// span appends the span for one event in a message's life to an encoded ScopeSpans. It returns
+// false if the message's trace context cannot be decoded.
 func (t *Tracer) span(m *wire, x *finished) bool {
 	o, ok := decode(x.Trace)
 	if !ok {
@@ -134,7 +134,7 @@ func (x *finished) kind() uint64 {
 	return kindInternal
 }
 
-// describe appends a step's attributes.
+// describe appends the span attributes for one event in a message's life.
 func (x *finished) describe(a attributes, o *origin) {
 	a.text(keySystem, system)
 	a.text(keyOperation, operations[x.Kind])

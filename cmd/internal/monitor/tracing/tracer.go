@@ -51,7 +51,7 @@ type Tracer struct {
 	exporter           *exporter
 }
 
-// finishedMax is how many steps may wait for export, and batchMax is the number of spans per
+// finishedMax is how many spans may wait for export, and batchMax is the number of spans per
 // request. OpenTelemetry's variables override both.
 const (
 	finishedMax = 4096
@@ -141,14 +141,16 @@ func randomBytes(n int) []byte {
 	return id
 }
 
-// finished is a completed step, with the details of its message.
+// finished is a completed event in a traced message's life, such as a delivery, that waits to be
+// exported as a span.
 type finished struct {
 	endpoint.Delivery
 	over time.Time
 }
 
-// Applied queues the spans of applied steps; over is the number of steps that the state machine has
-// dropped. Publishes and deliveries end later, and are reported by Published and Delivered.
+// Applied queues spans for the events of traced messages that the state machine has reported; over
+// is the number of events that it has dropped. Publishes and deliveries end later, and are reported
+// by Published and Delivered.
 func (t *Tracer) Applied(steps []*core.Step, over uint64) {
 	if t == nil {
 		return
@@ -198,8 +200,8 @@ func (t *Tracer) enqueue(x finished) {
 	}
 }
 
-// work turns the queued steps into spans and exports them. It collects them for a second, because
-// exporting them singly takes several times as much CPU.
+// work encodes the queued spans and exports them. It collects them for a second, because exporting
+// them singly takes several times as much CPU.
 func (t *Tracer) work() {
 	defer close(t.done)
 	tick := time.NewTicker(time.Duration(batching("SCHEDULE_DELAY", 1000, delayMax)) * time.Millisecond)

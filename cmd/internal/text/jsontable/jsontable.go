@@ -25,7 +25,8 @@ func Decode(b []byte) map[string]any {
 	return plainTable(t)
 }
 
-// Listed is Decode for the arguments in listings, where RabbitMQ shows a void as "undefined".
+// Listed converts an encoded table of arguments to JSON values for an API listing. As in RabbitMQ,
+// an AMQP void value becomes "undefined".
 func Listed(b []byte) map[string]any {
 	arguments := Decode(b)
 	for key, value := range arguments {
@@ -69,7 +70,7 @@ func plain(v any) any {
 	return v
 }
 
-// DecodeRaw is Decode with each value as the JSON that Encode reads.
+// DecodeRaw converts an encoded field table to a map of JSON texts, which Encode can convert back.
 func DecodeRaw(b []byte) map[string]json.RawMessage {
 	out := map[string]json.RawMessage{}
 	for key, v := range Decode(b) {

@@ -12,7 +12,8 @@ import (
 // SurvivesExactly reports whether a table has the same bytes after a trip through JSON text.
 func SurvivesExactly(b []byte) bool { return len(b) == 0 || bytes.Equal(b, throughJSON(b)) }
 
-// Survives is SurvivesExactly apart from the order of keys and the widths of integers.
+// Survives reports whether a field table is unchanged by a conversion to JSON and back, apart from
+// the order of keys and the widths of integers.
 func Survives(b []byte) bool {
 	if len(b) == 0 {
 		return true

@@ -43,7 +43,8 @@ func Read(text []byte) ([]byte, error) {
 	return s.text, nil
 }
 
-// secretName matches the names of members whose values a fault must not quote.
+// secretName matches the names of JSON fields whose values are secret, so that a syntax error must
+// not quote them.
 var secretName = regexp.MustCompile(`(?i)password|secret|token|uri"`)
 
 // scanner validates a text, and overwrites comments and other extensions of JSON with spaces.
@@ -54,7 +55,7 @@ type scanner struct {
 	fault *Fault
 }
 
-// fail notes the first fault, and ends the scan.
+// fail records the first syntax error, and ends the scan.
 func (s *scanner) fail(at int, format string, args ...any) {
 	if s.fault != nil {
 		return

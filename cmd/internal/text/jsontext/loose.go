@@ -26,7 +26,7 @@ var (
 	emptyObject   = regexp.MustCompile(`^\s*\{\s*\}\s*$`)
 )
 
-// conform rewrites the loose forms in a valid JSON value to those that type t expects.
+// conform rewrites a valid JSON value to fit type t, for example "5" to 5, or [] to {}.
 func conform(text json.RawMessage, t reflect.Type) json.RawMessage {
 	switch kind := t.Kind(); {
 	case t == reflect.TypeFor[json.RawMessage]():

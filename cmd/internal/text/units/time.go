@@ -99,7 +99,8 @@ func absolute(text string, zone *time.Location) (time.Time, error) {
 	return time.Time{}, errors.New(`is not a time such as "2027-03-01 11:59:59", 2027-03-01T11:59:59Z or "10m ago"`)
 }
 
-// inZone returns the one instant at which the zone's clocks show wall, which is given in UTC.
+// inZone returns the one instant at which clocks in the zone show the date and time of day of wall.
+// wall holds that clock reading as a UTC time.
 func inZone(wall time.Time, zone *time.Location) (time.Time, error) {
 	var found []time.Time
 	for _, near := range []time.Time{wall.Add(-day), wall.Add(day)} {

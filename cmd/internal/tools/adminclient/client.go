@@ -36,7 +36,8 @@ type Client struct {
 	web *http.Client // created by the first request
 }
 
-// Do is like Ask, but reports progress while the request is slow, and ends on SIGINT or SIGTERM.
+// Do sends a request, and returns the body of a successful response. Unlike Ask, it prints progress
+// while the request is slow, and ends on SIGINT or SIGTERM.
 func (c *Client) Do(method, path string, body any) ([]byte, error) {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()
@@ -172,8 +173,8 @@ func VhostPath(name string) string { return "/api/vhosts/" + url.PathEscape(name
 
 const awaitInterval = 300 * time.Millisecond
 
-// Await calls poll until it returns an error or an empty activity, and shows each activity as
-// progress. It keeps polling after an api.Unavailable error.
+// Await calls poll repeatedly, and shows the text that it returns as progress. It ends when that
+// text is empty, or at an error other than api.Unavailable.
 func (c *Client) Await(poll func() (activity string, err error)) error {
 	var shown atomic.Pointer[string]
 	shown.Store(new("waiting for " + c.URL))

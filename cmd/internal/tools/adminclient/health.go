@@ -35,8 +35,8 @@ func (c *Client) Verdict() (s api.Status, err error) {
 const (
 	stopPoll = time.Second
 
-	// unreadyFor is how long a node must be out of service before it is no longer worth keeping. It is
-	// much longer than a leader election.
+	// unreadyFor is how long a node must be out of service before its shutdown is no longer delayed to
+	// protect the quorum. It is much longer than a leader election.
 	unreadyFor = 30 * time.Second
 
 	// unresolvedFor is how long the DNS name of the cluster's Kubernetes Service must be missing

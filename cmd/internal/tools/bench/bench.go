@@ -112,7 +112,7 @@ func (b *Benchmark) measure(interrupted context.Context, queues []string) (*Resu
 	return b.result(span, m)
 }
 
-// period holds the measurements of a period.
+// period holds the benchmark's measurements over one time interval.
 type period struct {
 	took                 time.Duration
 	confirmed, consumed  int64

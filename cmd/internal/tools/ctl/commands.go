@@ -9,10 +9,12 @@ import (
 
 // command is a row of the table of commands.
 type command struct {
-	// usage is the name, the arguments and the flags. The parser follows it: see syntax.
+	// usage is the command's help line: its name, arguments and flags. The command line is parsed
+	// according to it; the type syntax describes the notation.
 	usage string
-	// banner is printed before the result, unless the output is quiet or machine-readable. announce is
-	// for commands whose banner varies. Both give templates for expand.
+	// banner is printed before the result, unless the output is quiet or machine-readable. announce
+	// computes it for commands whose banner varies. The text may have placeholders such as {0} for the
+	// command's arguments.
 	banner   string
 	announce func(*call) string
 	needs    need

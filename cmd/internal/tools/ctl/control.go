@@ -18,8 +18,8 @@ var controlCommands = needing(needsProcess, []command{
 		"Setting disk free limit on {node} to {0} bytes ...", "Setting disk free limit on {node} to {1} times the total RAM ..."),
 })
 
-// limitSetter returns a command that changes an alarm's limit. It has a banner for one argument and
-// one for two, and prints none for invalid arguments.
+// limitSetter returns a command that changes an alarm's limit. The line that it prints first
+// depends on whether it has one argument or two, and is left out if they are invalid.
 func limitSetter(usage string, parse func(*call) (api.AlarmLimits, error), banners ...string) command {
 	return command{
 		usage: usage,

@@ -13,7 +13,8 @@ type listing struct {
 	route          string // segments of the path; each is a template for expand
 	standard, more string // the default columns, and the others that may be selected
 	streamed       bool   // RabbitMQ streams this table, and prints no blank line if it is empty
-	// adapt turns a row of the API into RabbitMQ's. A column that a row lacks is empty.
+	// adapt converts a row from the admin API to the row that rabbitmqctl prints. A column that a row
+	// lacks is empty.
 	adapt func(row object)
 }
 
@@ -116,7 +117,8 @@ func (c *call) checkColumns() error {
 
 func list(c *call) error { return c.list("", func(object) bool { return true }) }
 
-// list prints the rows that keep accepts. A vhost that does not exist has none.
+// list fetches a listing from the admin API, and prints the rows for which keep returns true. For a
+// vhost that does not exist it prints an empty table.
 func (c *call) list(query string, keep func(object) bool) error {
 	l := listings[c.command.name()]
 	var rows []object
@@ -161,7 +163,7 @@ func adaptConnection(r object) {
 	}
 }
 
-// asJSON returns the adapter that prints a column as JSON text.
+// asJSON returns a function that replaces one column of a row with its JSON text.
 func asJSON(column string) func(object) {
 	return func(r object) { r[column] = jsonText(r[column]) }
 }

@@ -128,7 +128,8 @@ type notReady string
 
 func (e notReady) Error() string { return "the node is not ready: " + string(e) }
 
-// errNameUnknown is the error for a value of -n that cannot be checked yet.
+// errNameUnknown means that the node's name is not known yet, so it cannot be compared with the
+// flag -n.
 var errNameUnknown = errors.New("the node is starting, and cannot confirm the name given with -n yet: try again, or omit -n")
 
 // identify sets the node's name, and returns nil if it is the intended node and is ready.

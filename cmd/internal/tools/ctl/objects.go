@@ -75,8 +75,8 @@ func deleteQueue(c *call) error {
 	return orMissing(err, c.noQueue(exitUsage))
 }
 
-// close closes the connections of a path, with the command's last argument as the reason. A
-// connection that has ended meanwhile is not an error.
+// close closes the client connections that an API path selects, with the command's last argument as
+// the reason. A connection that has ended meanwhile is not an error.
 func (c *call) close(path string) error {
 	reason := strings.Join(strings.Fields(c.args[len(c.args)-1]), " ") // a header is one line
 	return orMissing(c.send(http.MethodDelete, path, nil, func(r *http.Request) { r.Header.Set("X-Reason", reason) }), nil)

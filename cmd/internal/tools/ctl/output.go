@@ -32,10 +32,12 @@ func (c *call) report(text string, value any) {
 	}
 }
 
-// say prints a result that is one message.
+// say prints a command's result that is plain text. With --formatter json, the text is in the field
+// "message".
 func (c *call) say(text string) { c.report(text, object{"message": text}) }
 
-// sayValue prints a message like say, but in JSON as the result's value.
+// sayValue prints a command's result that is plain text. With --formatter json, the text is in the
+// field "value".
 func (c *call) sayValue(text string) {
 	c.report(text, object{"node": c.node, "result": "ok", "value": text})
 }

@@ -23,7 +23,7 @@ var (
 	shellQuotes = regexp.MustCompile(`'[^']*'|"[^"]*"`)
 )
 
-// step is a command of a list, with the operator before it.
+// step is one command of a shell script, with the operator (&&, || or ;) before it.
 type step struct {
 	after               string
 	words, redirections []string

@@ -89,7 +89,8 @@ func remove(route string) func(*call) error {
 	return func(c *call) error { return orMissing(c.delete(c.route(route)), nil) }
 }
 
-// route returns the path for segments that are templates for expand.
+// route builds an API path from space-separated segments, and replaces placeholders such as {0}
+// with the command's arguments.
 func (c *call) route(segments string) string {
 	return path(convert(strings.Fields(segments), c.expand)...)
 }

@@ -15,5 +15,6 @@ func disk(string) (vfs.FS, error) { return vfs.Default, nil }
 // boot returns an ID of the host's current boot.
 func boot(string) string { return process.BootID() }
 
-// withFaults changes nothing in a released binary.
+// withFaults is the hook for fault injection in test builds. In a released binary it changes
+// nothing.
 func withFaults(o node.Options) node.Options { return o }

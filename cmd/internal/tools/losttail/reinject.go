@@ -63,8 +63,8 @@ type Counts struct {
 	Skipped      int // consumed, duplicated or present on the new primary
 }
 
-// Reinject publishes the unreplicated messages to a quarantine vhost of the new primary, and waits
-// for their confirms. The Tail must come from a strict Examine.
+// Reinject publishes the unreplicated messages to a separate vhost of the new primary, and waits
+// for their confirms. The Tail must come from a call of Examine with strict set.
 func (t *Tail) Reinject(c *adminclient.Client, to Destination) (*Counts, error) {
 	x := reinjector{tail: t, all: to.All, pieces: map[largeKey][][]byte{}}
 	if err := quarantineVhost(c, t.cluster, to); err != nil {
@@ -131,7 +131,8 @@ func (x *reinjector) entry(r *log.Record) error {
 			}
 			p := lostPublish{group: r.Group, index: r.Index, place: place, vhost: f.vhost, surviving: f.surviving}
 			if p.publisher = fmt.Sprintf("group %d", r.Group); !x.tail.reachesCut(r.Group) {
-				// Another node may have earlier messages, which must not count as repeats.
+				// This node's log lacks the first unreplicated entries. Use a separate publisher name, so that
+				// earlier messages recovered from another node are not dropped as duplicates.
 				p.publisher += fmt.Sprintf(" after %d", x.tail.starts[r.Group])
 			}
 			key.number++
@@ -180,15 +181,16 @@ func (x *reinjector) publish(p *lostPublish, cmd entry.Command, f *tailOutcome) 
 	return nil
 }
 
-// largeKey identifies the large message that a piece belongs to: by its channel, or else by its
-// pull.
+// largeKey identifies a large message whose body is split over several commands in the log: by the
+// channel that published it, or by the transfer that brought it from another fragment.
 type largeKey struct {
 	group   uint64
 	channel entry.Ref
 	pull    entry.Pulled
 }
 
-// piece keeps a piece of a large message until its publish comes.
+// piece buffers a part of a large message's body until the log reaches the message's publish
+// command.
 func (x *reinjector) piece(of largeKey, piece []byte) error {
 	if x.piecesBytes += len(piece); x.piecesBytes > piecesBytesMax {
 		return fmt.Errorf("the unreplicated log has more than %d bytes of incomplete large messages: run without --into and recover them manually", piecesBytesMax)
@@ -197,8 +199,8 @@ func (x *reinjector) piece(of largeKey, piece []byte) error {
 	return nil
 }
 
-// takePieces removes and returns the pieces that precede a publish. Earlier ones among them may
-// belong to messages that a client has abandoned.
+// takePieces removes and returns the buffered parts of a large body that precede a publish command.
+// The first ones may belong to messages that a client has abandoned.
 func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
 	key := largeKey{group: group}
 	publish := publishOf(cmd)
@@ -217,8 +219,8 @@ func (x *reinjector) takePieces(group uint64, cmd entry.Command) [][]byte {
 	return pieces
 }
 
-// wholeBody prepends to a record's body as many of the last pieces as its declared size needs. It
-// reports whether the result has exactly that size.
+// wholeBody reassembles a large message's body. It prepends as many of the last buffered parts as
+// the declared size needs, and reports whether the result has exactly that size.
 func wholeBody(r *message.Record, pieces [][]byte) ([]byte, bool) {
 	first, size := len(pieces), uint64(len(r.Body))
 	for size < r.BodySize && first > 0 {

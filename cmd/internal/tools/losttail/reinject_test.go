@@ -9,7 +9,8 @@ import (
 )
 
 func TestALargeLostMessageHasItsOwnPiecesOnly(t *testing.T) {
-	// The message is "abcde", of group 1. Its record has "e".
+	// The body to reassemble is "abcde", in group 1. The publish command holds only "e"; the rest must
+	// come from the parts logged before it.
 	for name, c := range map[string]struct {
 		pieces, otherGroup string
 		complete           bool

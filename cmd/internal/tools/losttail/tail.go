@@ -71,7 +71,8 @@ func Examine(c *adminclient.Client, dir *datadir.Dir, strict bool) (*Tail, error
 }
 
 // newTail finds out which groups a former primary's node has, and where their logs start. A group
-// without a cut was added after the standby's last entry, so all of it is unreplicated.
+// for which the standby has no position was added after the standby's last entry, so all of it is
+// unreplicated.
 func newTail(dir *datadir.Dir, cuts map[uint64]uint64) (*Tail, error) {
 	t := &Tail{fs: dir.FS(), data: dir.Path(), stores: dir.Stores(), cuts: map[uint64]uint64{}, starts: map[uint64]uint64{}}
 	for g := range uint64(dir.Identity().Groups + 1) {
@@ -102,8 +103,9 @@ func (t *Tail) examined() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.cuts)), func(g uint64) bool { return !t.reachesCut(g) })
 }
 
-// ReportUnexamined warns of each log that starts too late. It returns an error if the node has no
-// replica of some groups, so that a short listing is not taken for the whole loss.
+// ReportUnexamined warns of each group whose log on this node lacks the first unreplicated entries.
+// It returns an error if the node has no replica of some groups, so that a short listing is not
+// taken for the whole loss.
 func (t *Tail) ReportUnexamined(warnings io.Writer) error {
 	for _, g := range slices.Sorted(maps.Keys(t.cuts)) {
 		if !t.reachesCut(g) && !slices.Contains(t.absent, g) {
@@ -117,7 +119,7 @@ func (t *Tail) ReportUnexamined(warnings io.Writer) error {
 	return nil
 }
 
-// each calls offline.EachEntry for the node's log.
+// each visits the entries with commands in the node's log, using offline.EachEntry.
 func (t *Tail) each(beyond map[uint64]uint64, visit func(*log.Record) error) error {
 	return offline.EachEntry(t.fs, t.data, beyond, t.advanced, visit)
 }

@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/replication"
 )
 
-// Group 1 moves to the second node after the cut, and group 2 stays on the first.
+// Group 1 moves to the second node after the last entry that the standby has applied, and group 2
+// stays on the first.
 func TestTheTailSaysWhichGroupsANodeCannotExamine(t *testing.T) {
 	t.Parallel()
 	start := func(c config.Config) *node.Node {

@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/jsontext"
 )
 
-// Report is the result of Check.
+// Report says what would block, or change with, the migration of a running RabbitMQ.
 type Report struct {
 	Version  string    `json:"version"` // RabbitMQ's version
 	InTheWay []Finding `json:"in_the_way"`
@@ -27,7 +27,7 @@ type Report struct {
 	Seconds  float64   `json:"seconds"`
 	// Logins are the translated login settings, if RabbitMQ's settings file was given.
 	Logins *rabbitconf.Translation `json:"logins,omitempty"`
-	// Trials are the results of Try.
+	// Trials are the results of sample logins with the translated login settings.
 	Trials []Trial `json:"trials,omitempty"`
 
 	defined api.Definitions // the definitions exported from RabbitMQ

@@ -21,7 +21,7 @@ func otherPlugins(enabled []string) (list []Finding) {
 	return list
 }
 
-// vhost is a row of RabbitMQ's listing.
+// vhost is a vhost as RabbitMQ's management API lists it.
 type vhost struct {
 	Name    string
 	Tracing bool
@@ -40,7 +40,8 @@ func firehoses(vhosts []vhost) (list []Finding) {
 	return list
 }
 
-// bridgeFindings names each shovel and upstream: they run as soon as they are imported.
+// bridgeFindings returns a finding for each shovel and federation upstream, because they start to
+// run as soon as they are imported.
 func bridgeFindings(parameters []api.Parameter) (list []Finding) {
 	for _, p := range parameters {
 		what := p.Component + " " + called(p.Name, p.Vhost)

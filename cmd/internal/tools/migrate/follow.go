@@ -80,7 +80,8 @@ func (f *Follow) Run(ctx context.Context) error {
 		if err := f.drawUntilCalm(ctx); err != nil {
 			return err
 		}
-		// Our consumers are gone, so the messages that they held are ready again, and are counted.
+		// The migration's consumers have closed, so RabbitMQ has requeued their unacknowledged messages.
+		// Check once more that its queues are empty.
 		switch s := f.survey(ctx); {
 		case len(s.pending) > 0:
 		case len(s.stuck) > 0:
@@ -161,7 +162,8 @@ func (f *Follow) only() string {
 	return from
 }
 
-// targetOf returns the vhost here for one of RabbitMQ's, or "" if the URIs leave that one out.
+// targetOf returns the vhost of this cluster that receives the messages of a RabbitMQ vhost, or ""
+// if the URIs exclude that vhost from the migration.
 func (f *Follow) targetOf(vhost string) string {
 	switch _, to := f.Brokers.Vhosts(); {
 	case f.only() == "":

@@ -14,14 +14,15 @@ var loginPlugins = []loginPlugin{
 	{"rabbitmq_auth_backend_oauth2", "OAuth 2 authentication", "oauth2"},
 }
 
-// isLoginPlugin reports whether addLogins covers a plugin.
+// isLoginPlugin reports whether a RabbitMQ plugin is a login backend whose settings the migration
+// check examines.
 func isLoginPlugin(name string) bool {
 	return name == "rabbitmq_auth_backend_cache" || name == "oauth2_client" ||
 		slices.ContainsFunc(loginPlugins, func(p loginPlugin) bool { return p.name == name })
 }
 
-// addLogins adds the findings of the translated settings, and names the enabled plugins for which
-// there are none.
+// addLogins adds the blockers and differences of RabbitMQ's login settings to the report. It also
+// reports each enabled login plugin for which no settings were translated.
 func (r *Report) addLogins(enabled []string, logins *rabbitconf.Translation) {
 	for _, p := range loginPlugins {
 		what := "plugin " + p.name + " is enabled: " + p.does

@@ -71,7 +71,8 @@ func (f *Follow) survey(ctx context.Context) *survey {
 		}
 	)
 	s := &survey{}
-	// Clients come first: one that leaves in between has published before the queues are counted.
+	// List the clients before the queues. If a client publishes and disconnects between the two
+	// requests, its messages are then still counted.
 	if err := errors.Join(into(f.There, "/api/connections", &connections), into(f.There, "/api/nodes", &nodes),
 		into(f.There, "/api/exchanges", &exchanges), into(f.There, "/api/queues?enable_queue_totals=true", &queues)); err != nil {
 		s.pending = append(s.pending, fmt.Sprintf("its state is unknown (--from-admin): %v", err))

@@ -20,7 +20,7 @@ type Trial struct {
 	api.Explanation
 }
 
-// Logins is the configuration with which samples are tried.
+// Logins is the login configuration with which sample passwords and tokens are tried.
 type Logins struct {
 	Parameters map[string]string // the global parameters oauth2 and ldap, with their secrets
 	Directory  ldap.Settings
@@ -59,7 +59,8 @@ func (r *Report) Try(ctx context.Context, logins Logins, sample identity.Secret)
 	}
 }
 
-// explain returns an error if the sample's backend cannot be configured.
+// explain tries a sample password or token, and returns the result of each check. It returns an
+// error if the login backend for it cannot be configured.
 func (r *Report) explain(ctx context.Context, logins Logins, sample identity.Secret) (api.Explanation, error) {
 	users := r.users()
 	host := identity.Host{

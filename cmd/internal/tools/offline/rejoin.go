@@ -127,8 +127,8 @@ func (j *Rejoin) keepKeys(dir *datadir.Dir, former string) error {
 	return nil
 }
 
-// undoPartialSwap moves the old data directory back if an earlier run was interrupted between the
-// two renames of swap.
+// undoPartialSwap moves the old data directory back if an earlier rejoin was interrupted after
+// renaming it, and before putting the new one in its place.
 func (j *Rejoin) undoPartialSwap(next string) error {
 	if _, err := os.Stat(j.Data); !errors.Is(err, os.ErrNotExist) {
 		return err

@@ -26,11 +26,13 @@ func IsLogonAttribute(name string) bool {
 	return strings.EqualFold(name, AccountName) || strings.EqualFold(name, PrincipalName)
 }
 
-// findByLogonName finds an account of Active Directory by a name that dn_lookup_attribute does not
-// have. The user gets the name that the attribute has, and is admitted only if that name leads to
-// the same entry. Another spelling thus never admits another user.
+// findByLogonName finds an Active Directory account by an alternative logon name, such as
+// DOMAIN\USER. The user is then named after the account's dn_lookup_attribute, and is admitted only
+// if a search for that name finds the same account. An alternative name thus never logs in as
+// another user.
 func (l *Lookup) findByLogonName(c *conn, name string) (e entry, found bool, err error) {
-	// An attribute that the rules do not name must not claim a local user's plain name or address.
+	// If permissions come from local users, accept only DOMAIN\USER as an alternative name. A plain
+	// name or an address could be that of an unrelated local user.
 	if !IsLogonAttribute(l.DNLookupAttribute) || l.Authorization == ByLocal && !strings.Contains(name, `\`) {
 		return entry{}, false, nil
 	}
@@ -116,10 +118,11 @@ func domainOf(dn string) string {
 	return strings.Join(labels, ".")
 }
 
-// stateAttributes are read with every user. Other directories do not have them, and ignore them.
+// stateAttributes are the Active Directory attributes for an account's status and primary group.
+// They are requested for every user; other LDAP servers ignore them.
 var stateAttributes = []string{"userAccountControl", "accountExpires", "objectSid", "primaryGroupID"}
 
-// accountState is the meaning of stateAttributes.
+// accountState is the parsed status and primary group of an Active Directory account.
 type accountState struct {
 	disabled bool
 	expires  time.Time // zero for never
@@ -151,8 +154,8 @@ func stateOf(e *goldap.Entry) (s accountState) {
 	return s
 }
 
-// check refuses an account that an administrator has ended. A lockout does not count, because
-// anybody can cause one by guessing.
+// check refuses an account that is disabled or has expired. A lockout does not count, because
+// anybody can cause one by guessing passwords.
 func (s accountState) check(dn string, now time.Time) error {
 	switch {
 	case s.disabled:

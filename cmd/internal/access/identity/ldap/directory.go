@@ -35,7 +35,8 @@ type Settings struct {
 	Servers []string // URLs, in the order in which they are tried
 	TLS     certs.Files
 	BindDN  string // empty for anonymous searches
-	// Password returns that of BindDN. It is called for each bind, so a new one needs no restart.
+	// Password returns the password of the account BindDN. It is called for each bind, so a new one
+	// needs no restart.
 	Password func() (string, error)
 }
 
@@ -55,7 +56,7 @@ type Directory struct {
 	rules   *Rules // nil if there are none
 	members map[string]*member
 	logins  map[string]cachedLogin // by the name in lower case
-	// accounts has the DN of the entry that a name has led to, by the folded name.
+	// accounts maps a login name, with case and spaces normalized, to the DN that was found for it.
 	accounts map[string]string
 }
 
@@ -209,8 +210,8 @@ func (d *Directory) login(name, password string, t *identity.Trace) (*auth.Ident
 	return d.identityOf(r, m, name)
 }
 
-// loginAgain is login for a user who has logged in before. A local user who has taken the name
-// since then is another user, and does not end the login.
+// loginAgain checks the password of an LDAP user who has logged in before. Unlike a first login, it
+// succeeds even if a local user of the same name has been created since.
 func (d *Directory) loginAgain(name, password string) (*auth.Identity, error) {
 	r := d.currentRules()
 	if r == nil || r.Authorization == ByLocal {
@@ -238,7 +239,7 @@ func checkCredentials(name, password string) error {
 	return nil
 }
 
-// identityOf returns the identity of a member who has logged in by a name.
+// identityOf returns the identity of an LDAP user who has logged in under the given name.
 func (d *Directory) identityOf(r *Rules, m *member, name string) (*auth.Identity, error) {
 	if r.Authorization == ByLocal {
 		return d.localIdentity(r, m, name)
@@ -249,8 +250,9 @@ func (d *Directory) identityOf(r *Rules, m *member, name string) (*auth.Identity
 	return m.identity()
 }
 
-// localIdentity returns the local user of a name. The directory accepts many spellings of a name,
-// and local users differ by case, so an account must not choose among the local users that it fits.
+// localIdentity returns the identity of the local user whose permissions an LDAP login gets. LDAP
+// ignores case and local names do not, so several local users may match one account. Only one of
+// them is accepted, so that a client cannot choose by varying the spelling.
 func (d *Directory) localIdentity(r *Rules, m *member, name string) (*auth.Identity, error) {
 	u, known := d.host.Local(name)
 	if !known {

@@ -11,10 +11,10 @@ import (
 	goldap "github.com/go-ldap/ldap/v3"
 )
 
-// fields are the attributes of an entry that have one value.
+// fields maps the single-valued attributes of an LDAP entry to their values.
 type fields map[string]string
 
-// attributes are all those of an entry, by their names in lower case.
+// attributes maps the lower-case name of each attribute of an LDAP entry to its values.
 type attributes map[string][]string
 
 // tree returns all entries by DN. Each has the attribute that its DN begins with. The caller holds

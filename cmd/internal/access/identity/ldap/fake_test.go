@@ -51,7 +51,7 @@ type world struct {
 	scripts map[string]script
 	remote  net.IP // the servers' address
 	tls     *tls.Config
-	// passwordFile is the bind password of the node, if it has changed.
+	// passwordFile, if set, replaces the password with which the node binds to the LDAP servers.
 	passwordFile string
 }
 

@@ -77,7 +77,8 @@ func (l *Lookup) find(c *conn, name string) (e entry, err error) {
 	return e, err
 }
 
-// bindName returns the entry of a user who is only bound, and never read.
+// bindName builds a user's entry from the login name alone, for configurations that check the
+// password with a bind and never search the directory.
 func (l *Lookup) bindName(name string) (entry, error) {
 	switch {
 	case l.patternIsDN():
@@ -310,7 +311,7 @@ func (l *Lookup) probe(c *conn) error {
 	return nil
 }
 
-// account names the identity that searches, for messages.
+// account returns the name of the LDAP account that the node searches with, for error messages.
 func (c *conn) account() string {
 	if c.dialer.bindDN == "" {
 		return "an anonymous search (--ldap-bind-dn is not set)"

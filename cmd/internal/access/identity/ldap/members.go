@@ -35,7 +35,7 @@ type member struct {
 	readAt, retryAt, usedAt time.Time
 }
 
-// standing is a member's identity, or the reason why it has ended.
+// standing is an LDAP user's current identity, or the reason why the user's access was revoked.
 type standing struct {
 	who *auth.Identity
 	err error
@@ -74,7 +74,7 @@ func (m *member) Current(*auth.Identity) (*auth.Identity, error) {
 	return s.who, s.err
 }
 
-// identity is Current for a login.
+// identity returns the LDAP user's current identity, or a login refusal if access was revoked.
 func (m *member) identity() (*auth.Identity, error) {
 	who, err := m.Current(nil)
 	if err != nil {
@@ -83,7 +83,7 @@ func (m *member) identity() (*auth.Identity, error) {
 	return who, nil
 }
 
-// record names a member to another node, which reads the groups itself.
+// record identifies an LDAP user to another node, which then reads the user's groups itself.
 type record struct {
 	Name string `json:"name"`
 	DN   string `json:"dn"`
@@ -91,8 +91,8 @@ type record struct {
 	Password []byte `json:"password,omitempty"`
 }
 
-// PasswordRecord returns a record with which Restore checks a password again that the directory has
-// accepted before. Unlike the record of an auth.Origin it is a secret.
+// PasswordRecord encodes an LDAP login that has succeeded, so that Restore can check its password
+// again later. The result contains the password, and must be kept secret.
 func PasswordRecord(name, password string) []byte {
 	text, _ := json.Marshal(record{Name: name, Password: []byte(password)}) // strings cannot fail
 	return text
@@ -131,7 +131,7 @@ func (d *Directory) update(r *Rules, e entry, began time.Time) (*member, error) 
 	return m, nil
 }
 
-// remove ends a member's identities. The caller holds d.mu.
+// remove revokes the access of all logins of an LDAP user. The caller holds d.mu.
 func (d *Directory) remove(m *member, reason error) {
 	m.standing.Store(&standing{err: fmt.Errorf("user '%s' is no longer authorized: %w", m.name, reason)})
 	if d.members[m.name] == m {
@@ -179,13 +179,13 @@ func (d *Directory) Restore(text []byte) (*auth.Identity, error) {
 	return m.Current(nil)
 }
 
-// due reports whether a member's groups must be read again. The caller holds d.mu.
+// due reports whether a user's LDAP groups must be read again. The caller holds d.mu.
 func (d *Directory) due(m *member) bool {
 	now := d.now()
 	return now.Sub(m.readAt) >= d.rules.rereadAge() && !now.Before(m.retryAt)
 }
 
-// interval is the time between two searches for members that are due.
+// interval is the time between two checks for users whose LDAP groups must be read again.
 func (r *Rules) interval() time.Duration { return min(seconds(r.RefreshSeconds)/20, 15*time.Second) }
 
 // reread reads a user's entry and groups as the bind account, and applies the result.
@@ -241,7 +241,8 @@ func (d *Directory) Run(ctx context.Context) {
 	})
 }
 
-// notify passes each change of rules or rights on to the sessions, and then to the channel.
+// notify makes the sessions check their permissions after each change of the LDAP rules or of a
+// user's groups, and then signals changed.
 func (d *Directory) notify(ctx context.Context, changed task.Signal) {
 	for {
 		select {
@@ -254,7 +255,8 @@ func (d *Directory) notify(ctx context.Context, changed task.Signal) {
 	}
 }
 
-// round reads the groups of the connected members that are due. It ends early during an outage.
+// round refreshes the outdated LDAP groups of connected users. It ends early if the directory is
+// unavailable.
 func (d *Directory) round(r *Rules) {
 	names := d.dueNames(d.host.Connected())
 	var next, failures atomic.Int64
@@ -274,8 +276,8 @@ func (d *Directory) round(r *Rules) {
 	workers.Wait()
 }
 
-// dueNames returns the connected members that are due, in no fixed order, and forgets what has
-// expired.
+// dueNames returns the connected users whose LDAP groups must be read again, in no fixed order. It
+// also removes expired cache entries.
 func (d *Directory) dueNames(connected []*auth.Identity) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

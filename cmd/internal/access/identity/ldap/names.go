@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/access/identity"
 )
 
-// accountsMax bounds the names whose entries a node remembers for Account.
+// accountsMax limits the cache from login names to DNs, by which failed logins are counted per
+// account.
 const accountsMax = 16384
 
 // lower returns a letter's lower case if that converts back to the same letter. It keeps letters
@@ -29,8 +30,8 @@ func foldName(name string) string { return strings.Map(lower, strings.Join(strin
 // normalize returns a form of a DN that is equal for all its spellings.
 func normalize(dn string) (string, bool) { return mapDN(dn, lower) }
 
-// ownerDN returns the form of a DN that a user's owner has, or "" if dn is no DN. Named sessions
-// are stored under owners, so this form must never change.
+// ownerDN returns a DN in the canonical form that is used in a user's principal, or "" if dn is
+// invalid. Named sessions are stored under principals, so this form must never change.
 func ownerDN(dn string) string {
 	owner, _ := mapDN(dn, unicode.ToLower)
 	return owner
@@ -53,7 +54,8 @@ func mapDN(dn string, mapping func(rune) rune) (string, bool) {
 	return parsed.String(), true
 }
 
-// checkOwner refuses an entry that would have no owner, or that of another entry.
+// checkOwner refuses an LDAP entry whose DN yields no principal, or the same principal as another
+// entry.
 func checkOwner(c *conn, dn string) error {
 	own, ok := normalize(dn)
 	if !ok {
@@ -88,8 +90,8 @@ func valuesOf(dn string) (values []string) {
 	return values
 }
 
-// parentOfPlaceholder returns the DN above the part of a pattern that has the name, and the
-// attribute of that part.
+// parentOfPlaceholder finds the component of a DN pattern that stands for the login name. It
+// returns the parent DN of that component, and the component's attribute.
 func parentOfPlaceholder(pattern string) (dn, attribute string) {
 	parsed, err := goldap.ParseDN(pattern)
 	if err != nil {
@@ -116,7 +118,7 @@ func (d *Directory) Account(name string) string {
 	return name
 }
 
-// noteAccount remembers the entry that a name has led to. dn is "" if there was none.
+// noteAccount remembers the DN that was found for a login name. dn is "" if none was found.
 func (d *Directory) noteAccount(name, dn string) {
 	dn, ok := normalize(dn)
 	if !ok {

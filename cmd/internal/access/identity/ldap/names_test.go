@@ -8,7 +8,7 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Named sessions are stored under these owners.
+// Named sessions are stored under the principals that this test expects, so they must never change.
 func TestOwnersKeepTheirReleasedForm(t *testing.T) {
 	r, err := ParseRules([]byte("{" + standard + "}"))
 	if err != nil {

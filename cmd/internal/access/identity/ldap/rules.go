@@ -35,7 +35,7 @@ type Rules struct {
 	Lookup
 	// Groups maps the DN of a group to the scopes of its members.
 	Groups map[string][]string `json:"groups,omitempty"`
-	// Scopes are those of every user.
+	// Scopes are granted to every LDAP user, whatever the user's groups.
 	Scopes []string `json:"scopes,omitempty"`
 
 	CacheSeconds   *int `json:"cache_seconds,omitempty"`
@@ -192,8 +192,8 @@ func (r *Rules) checkTimes(f *faults) {
 
 func seconds(n *int) time.Duration { return time.Duration(*n) * time.Second }
 
-// cacheTime is how long a login is repeated without the directory. The groups must not be older
-// than those of a connection may be.
+// cacheTime is how long an accepted password is trusted without asking the LDAP server again. It is
+// at most the age at which a connected user's groups are read again.
 func (r *Rules) cacheTime() time.Duration { return min(seconds(r.CacheSeconds), r.rereadAge()) }
 
 // rereadAge is the age at which groups are read again. The rest of refresh_seconds is the time for
@@ -212,7 +212,8 @@ func (r *Rules) scopesOf(groups []string) []string {
 
 func (l *Lookup) searches() bool { return l.DNLookupBase+l.DNLookupAttribute != "" }
 
-// readsEntry reports whether a login needs more than a bind.
+// readsEntry reports whether a login must read the user's LDAP entry, besides checking the password
+// with a bind.
 func (l *Lookup) readsEntry() bool {
 	return l.searches() || l.UserFilter != "" || l.Authorization != ByLocal
 }

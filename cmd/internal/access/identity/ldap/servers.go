@@ -16,11 +16,13 @@ import (
 const (
 	// connectionsMax bounds the connections of a node to its directory.
 	connectionsMax = 32
-	// queueTimeout bounds the wait for one of those connections.
+	// queueTimeout is how long a request waits while the node has its maximum of LDAP connections
+	// open.
 	queueTimeout = 5 * time.Second
 	// demotion is how long a server that has failed is tried after the others.
 	demotion = 30 * time.Second
-	// trialWait is how long after its start other requests wait for one that tries a failed server.
+	// trialWait is how long other requests wait for the one request that is retrying a failed server,
+	// counted from the start of that retry.
 	trialWait = 500 * time.Millisecond
 )
 

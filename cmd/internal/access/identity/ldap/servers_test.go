@@ -65,7 +65,7 @@ func TestDuringAnOutageFewLoginsWait(t *testing.T) {
 	})
 }
 
-// onSearch applies a script to the searches for groups only.
+// onSearch makes the fake server use the scripted reply s only for searches for a user's groups.
 func onSearch(s script) script {
 	return func(c net.Conn, id int64, request *ber.Packet) bool {
 		return strings.Contains(summary(request), "member=") && s(c, id, request)

@@ -15,7 +15,7 @@ const (
 	untranslatable
 )
 
-// backends is the meaning of auth_backends.
+// backends records which login backends RabbitMQ's setting auth_backends enables.
 type backends struct {
 	ldap, oauth2 usage
 	local        bool // LDAP checks the passwords, and local users have the permissions
@@ -29,7 +29,7 @@ func backendName(text string) string {
 	return "oauth2"
 }
 
-// pair returns the backends that authenticate and authorize for an entry of the list.
+// pair returns the backends that authenticate and authorize for one entry of auth_backends.
 func (t *Translation) pair(key string) (authn, authz string) {
 	both := t.values[key]
 	authn = cmp.Or(t.values[key+".authn"], both, t.values[key+".authz"])
@@ -77,7 +77,8 @@ func (t *Translation) backends() (b backends) {
 	return b
 }
 
-// backend takes one entry of the list, and reports whether it is that of local users.
+// backend records one entry of auth_backends in b, and reports whether the entry selects RabbitMQ's
+// internal users.
 func (t *Translation) backend(b *backends, key, authn, authz string) (internal bool) {
 	switch {
 	case authn == "internal" && authz == "internal":

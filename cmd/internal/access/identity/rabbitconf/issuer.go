@@ -82,7 +82,8 @@ func (t *Translation) issuer(provider object, key string) {
 	}
 }
 
-// stricterTokenChecks names the checks that RabbitMQ does not make, and no file can reveal.
+// stricterTokenChecks reports the token checks that Understudy makes and RabbitMQ does not. A
+// settings file cannot show whether the users' tokens pass them.
 func (t *Translation) stricterTokenChecks() {
 	t.Differences = append(t.Differences, Finding{"auth_oauth2 accepts ID tokens, and tokens without exp or sub",
 		"they need accept_id_tokens, require_exp or owner_claims " + inOAuth + "; " + trySample})

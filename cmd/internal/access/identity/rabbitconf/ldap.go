@@ -140,7 +140,8 @@ func (t *Translation) ldapServers() {
 	t.tlsOptions("auth_ldap.ssl_options")
 }
 
-// tlsOptions records the outcome of the remaining options of Erlang's TLS client below a key.
+// tlsOptions goes through the remaining Erlang TLS options with a key prefix, and reports those
+// that make RabbitMQ behave differently from Understudy.
 func (t *Translation) tlsOptions(prefix string) {
 	for _, key := range t.keys(prefix) {
 		switch value := t.values[key]; strings.TrimPrefix(key, prefix) {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// interop/product/samba logs in with these rules.
+// The tests in interop/product/samba use the LDAP rules that are expected here against a real
+// server.
 func TestActiveDirectorySetupsGiveWorkingRulesOrABlocker(t *testing.T) {
 	const (
 		local     = "auth_backends.1.authn = ldap\nauth_backends.1.authz = internal\n"

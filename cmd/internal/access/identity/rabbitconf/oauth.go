@@ -60,7 +60,8 @@ func put[T object | []any](in object, key string, value T) {
 	}
 }
 
-// texts copies keys that keep their names.
+// texts copies the string settings that have the same name in rabbitmq.conf and in the parameter
+// oauth2.
 func (t *Translation) texts(to object, prefix string, names ...string) {
 	for _, name := range names {
 		if value, set := t.take(prefix+name, name+" "+inOAuth); set {
@@ -164,8 +165,9 @@ func (t *Translation) resourceServer(to object, prefix string) {
 	}
 }
 
-// signIn translates the management plugin's settings. As there, every resource server that has a
-// client is offered, and inherits the common settings.
+// signIn translates the OAuth 2 settings of RabbitMQ's management plugin. As in RabbitMQ, the web
+// UI offers a sign-in for every resource server that has a client id, and each inherits the common
+// settings.
 func (t *Translation) signIn(rules, servers object) {
 	const root, each = "management.", "management.oauth_resource_servers."
 	if enabled, _ := t.take(root+"oauth_enabled", "sign_in "+inOAuth); enabled != "true" {

@@ -15,7 +15,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/text/safetext"
 )
 
-// Translation is the equivalent of a file's login settings.
+// Translation holds the Understudy settings that correspond to the login settings of a
+// rabbitmq.conf.
 type Translation struct {
 	// Settings are for the settings file of every node.
 	Settings map[string]string `json:"settings"`
@@ -23,7 +24,7 @@ type Translation struct {
 	Parameters map[string]json.RawMessage `json:"parameters"`
 	// Blockers need a decision or a change before users can log in as they did.
 	Blockers []Finding `json:"-"`
-	// Differences work, but not as in RabbitMQ.
+	// Differences are the settings that work here, but not as they do in RabbitMQ.
 	Differences []Finding `json:"-"`
 	// Lines says, for each key of the file that concerns logins, what became of it.
 	Lines map[string]string `json:"-"`
@@ -134,7 +135,8 @@ var segment = regexp.MustCompile(`^(\\.|[^.])*`)
 
 func unescaped(name string) string { return strings.ReplaceAll(name, `\.`, ".") }
 
-// take returns the value of a key, and records where it goes.
+// take returns the value of a key of rabbitmq.conf, and records for the report which setting
+// replaces it.
 func (t *Translation) take(key, where string) (value string, set bool) {
 	if value, set = t.values[key]; set {
 		t.Lines[key] = where
@@ -142,7 +144,8 @@ func (t *Translation) take(key, where string) (value string, set bool) {
 	return value, set
 }
 
-// dismiss records the same outcome for all keys with a prefix that have none yet.
+// dismiss gives the same explanation in the report to all keys with a prefix that have not been
+// translated or explained yet.
 func (t *Translation) dismiss(prefix, answer string) {
 	for _, key := range t.keys(prefix) {
 		t.Lines[key] = cmp.Or(t.Lines[key], answer)
@@ -161,7 +164,8 @@ func (t *Translation) differ(key, here string) {
 	t.Differences = append(t.Differences, Finding{t.quote(key), here})
 }
 
-// onlyIf reports a difference if the key's value causes one.
+// onlyIf records that a key of rabbitmq.conf needs no setting here. If differs is true, it also
+// reports a difference from RabbitMQ.
 func (t *Translation) onlyIf(key string, differs bool, here string) {
 	if t.Lines[key] = nothingToSet; differs {
 		t.differ(key, here)

@@ -45,7 +45,7 @@ func shown(x *Translation) string {
 	return b.String()
 }
 
-// Secrets in the scripts are the word hunter2.
+// Every secret in the test data is the word hunter2, so that a leak is easy to detect.
 func TestScripts(t *testing.T) {
 	t.Chdir(keyFiles(t))
 	datadriven.RunTest(t, script, func(t *testing.T, d *datadriven.TestData) string {

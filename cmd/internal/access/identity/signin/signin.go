@@ -32,7 +32,8 @@ const (
 	timeout = 8 * time.Second
 	// requestsMax bounds the sign-ins of a node that wait for a provider. Anybody can start one.
 	requestsMax = 32
-	// addressFailuresMax and nodeFailuresMax bound a burst of codes that a provider does not redeem.
+	// addressFailuresMax and nodeFailuresMax limit a burst of sign-ins whose authorization code the
+	// provider rejects, per client address and per node.
 	addressFailuresMax = 20
 	nodeFailuresMax    = 100
 	// pageBytesMax bounds the URL of the web UI, which is kept in a cookie.
@@ -51,7 +52,8 @@ var (
 type Flow struct {
 	oauth *identity.OAuth
 	slots chan struct{}
-	// Anybody can make up a cookie and a code, so the codes that yield no token are limited.
+	// Anybody can make up a cookie and an authorization code, so failed attempts to exchange a code
+	// for a token are rate-limited.
 	failuresByAddress, failuresOfNode *auth.Throttle
 }
 
@@ -150,7 +152,8 @@ func parameters(from map[string]string, more ...oauth2.AuthCodeOption) (all []oa
 	return append(all, more...)
 }
 
-// enter takes one of the slots for requests of callers who are not authenticated.
+// enter reserves one of the limited slots for requests to a provider on behalf of unauthenticated
+// callers. leave frees it.
 func (f *Flow) enter(ctx context.Context) (_ context.Context, leave func(), err error) {
 	select {
 	case f.slots <- struct{}{}:
@@ -164,7 +167,8 @@ func (f *Flow) enter(ctx context.Context) (_ context.Context, leave func(), err 
 	}, nil
 }
 
-// pageURL matches the URL of the web UI as a browser has it: a directory, and the place in the UI.
+// pageURL matches the URL of the web UI as a browser has it: a path that ends in a slash, and the
+// fragment that selects a view.
 var pageURL = regexp.MustCompile(`^https?://[^/?#@\\[:^graph:]]+/([^?#\\[:^graph:]]*/)?(#[[:graph:]]*)?$`)
 
 // Begin returns the provider's URL for the browser, and the value that Finish needs from that
@@ -225,7 +229,7 @@ func (f *Flow) Finish(ctx context.Context, cookie string, query url.Values, peer
 	if err != nil {
 		return r, err
 	}
-	// RFC 9207
+	// Refuse an authorization code from another issuer than the sign-in was sent to (RFC 9207).
 	if iss := query.Get("iss"); iss != "" && c.Issuer != "" && strings.TrimSuffix(iss, "/") != strings.TrimSuffix(c.Issuer, "/") {
 		return r, fmt.Errorf("%w: the code is from %.200q, not from %s", ErrRefused, iss, c.Issuer)
 	}
@@ -267,14 +271,15 @@ func checkToken(token *oauth2.Token, err error) error {
 	return nil
 }
 
-// Renewable reports whether a grant has a refresh token.
+// Renewable reports whether the stored state of a finished sign-in has a refresh token.
 func (f *Flow) Renewable(text []byte) bool {
 	var g grant
 	return json.Unmarshal(text, &g) == nil && g.Refresh != ""
 }
 
-// Renew gets and verifies a new token, and returns its identity and the grant for the next time.
-// An error is an api.Unavailable if the same grant may be tried again.
+// Renew uses a sign-in's refresh token to get and verify a new access token. It returns the token's
+// identity, and the state to pass to the next call. An error is an api.Unavailable if the call may
+// be repeated with the old state.
 func (f *Flow) Renew(ctx context.Context, text []byte) (who *auth.Identity, next []byte, err error) {
 	defer func() {
 		if errors.Is(err, ErrUnavailable) {

@@ -29,7 +29,7 @@ type Authority struct {
 // New creates a CA whose certificates are valid for an hour.
 func New(t testing.TB) *Authority { return NewLasting(t, time.Hour) }
 
-// NewLasting is New for certificates that are valid for the given time.
+// NewLasting creates a CA whose certificates are valid for the given time.
 func NewLasting(t testing.TB, lifetime time.Duration) *Authority {
 	a := &Authority{t: t, dir: t.TempDir(), last: 1, lifetime: lifetime}
 	a.key = newKey(t)
@@ -59,7 +59,7 @@ func (a *Authority) Issue(name string) (f certs.Files, serial int64) {
 	return a.IssueFor(name, "localhost")
 }
 
-// IssueFor is Issue for a host other than localhost.
+// IssueFor writes a new certificate and key like Issue, but for a host other than localhost.
 func (a *Authority) IssueFor(name, host string) (f certs.Files, serial int64) {
 	a.last++
 	key := newKey(a.t)
