@@ -16,10 +16,12 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawlink"
 )
 
-// baselineVariable holds a baseline as JSON, and makes this program serve it on file descriptor 3.
+// baselineVariable is the environment variable that makes this program run a reference broker,
+// described in JSON, on file descriptor 3.
 const baselineVariable = "UNDERSTUDY_BENCH_BASELINE"
 
-// baseline is one process of a null broker or a minimal broker.
+// baseline is one process of a reference broker, which either stores nothing or only replicates and
+// syncs.
 type baseline struct {
 	Protocol  string // "0-9-1", "1.0", or "" for a replica of a minimal broker
 	Log       string // the log file; "" for a null broker
@@ -44,7 +46,7 @@ func serveBaseline() {
 	}
 }
 
-// check ends a baseline process after an error.
+// check ends a reference broker's process after an error.
 func check(err error) {
 	if err != nil {
 		panic(err)
@@ -98,7 +100,8 @@ func startMinimal(t *testing.T, primaryNodes, standbyNodes int, wrap []string) (
 	return b
 }
 
-// undeclared returns the load for a baseline, which knows no declarations.
+// undeclared returns the load without queue declarations, which the reference brokers do not
+// support.
 func (l load) undeclared() load {
 	l.null = true
 	return l

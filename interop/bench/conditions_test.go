@@ -24,7 +24,8 @@ type condition struct {
 	rounds []figures
 }
 
-// alternate measures the conditions in turn, round after round, and logs the medians.
+// alternate measures each combination of broker and load in turn, round after round, and logs the
+// medians.
 func alternate(t *testing.T, all ...*condition) {
 	times := 1
 	warmup := 100 * time.Millisecond
@@ -58,7 +59,8 @@ func alternate(t *testing.T, all ...*condition) {
 
 func (c *condition) median(of func(figures) float64) float64 { return median(c.rounds, of) }
 
-// measureLossless is measure, and then waits until every published message has been consumed.
+// measureLossless measures a broker under a load, and then waits until every published message has
+// been consumed.
 func measureLossless(b broker, l load, warmup, lasts time.Duration) (figures, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := side{load: l, meter: newMeter()}
@@ -163,7 +165,8 @@ func TestSlowReads(t *testing.T) {
 		read.during = func() func() { return backlogs.read(t, c.broker, read.name) }
 		all = append(all, c, &read)
 	}
-	// The same readers on a neighbouring node share only the host with the measured broker.
+	// For comparison, run the backlog consumers on a separate node, which shares only the host with
+	// the measured broker.
 	source := alone[len(versions())-1].broker
 	backlogs.arguments = nil
 	for _, c := range []condition{

@@ -71,8 +71,9 @@ func TestDistantSites(t *testing.T) {
 	}
 }
 
-// TestLargeState measures, over 40 ms, how long a standby takes to start from a primary with -state
-// bytes of messages, to catch up with an hour of 1,000 messages a second, and to be promoted.
+// TestLargeState measures, with a round trip of 40 ms between the sites, how long a standby takes
+// to start from a primary with -state bytes of messages, to catch up with an hour of 1,000 messages
+// a second, and to be promoted.
 func TestLargeState(t *testing.T) {
 	state := load{name: "state", queues: 4, bytes: 4096, window: 1000}
 	outage := load{name: "outage", queues: 1, bytes: 256, window: 1000}

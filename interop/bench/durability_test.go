@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// TestDurabilityClasses compares the confirms of the memory class with those of the durable class,
-// on disks whose syncs take 4 ms longer.
+// TestDurabilityClasses compares the confirm latencies of the durability classes "memory" and
+// "durable", on disks whose syncs take 4 ms longer.
 func TestDurabilityClasses(t *testing.T) {
 	l := named("lib3-500")
 	o := harness.Options{Direct: true, Wrap: always(harness.Delaying("fsync,fdatasync", 4*time.Millisecond))}

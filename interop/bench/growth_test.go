@@ -68,7 +68,8 @@ type grown struct {
 	*harness.Cluster
 }
 
-// settle waits until the planner has nothing left to do. Leaders move only every 30 s.
+// settle waits until the cluster plans no more moves of replicas or leaders. Leaders move only
+// every 30 s.
 func (c grown) settle() {
 	must(c.t, harness.Await(10*time.Minute, func(ctx context.Context) error {
 		var p struct{ Moves, Plan []any }
@@ -181,7 +182,8 @@ func (c grown) load(name string, lasts time.Duration, idle []float64, place func
 	c.t.Logf("%s, %.0f messages/s: µs of CPU per message above idle, by node: %s", name, messages/took, divided(used, messages))
 }
 
-// corked collects writes while holding is set.
+// corked is a connection that buffers its writes while the field holding is set, so that they can
+// be sent as one.
 type corked struct {
 	net.Conn
 	holding atomic.Bool

@@ -21,9 +21,9 @@ type comparison struct{ without, with []figures }
 // settles is how long the pair is left alone before the primary is measured.
 const settles = 500 * time.Millisecond
 
-// attach starts a pair. If measured is set, the standby runs at the lowest CPU priority, so that it
-// does not slow the primary. Otherwise it keeps the normal priority, because it would starve on a
-// busy host.
+// attach starts a primary and its standby. If measured is set, the standby runs at the lowest CPU
+// priority, so that it does not slow the primary. Otherwise it keeps the normal priority, because
+// it would starve on a busy host.
 func attach(t testing.TB, o harness.PairOptions, measured bool) (*harness.Pair, error) {
 	const nice = 19 // the lowest priority
 	p := harness.StartPair(t, o)

@@ -93,7 +93,7 @@ func measure(c broker, l load, warmup, duration time.Duration) (figures, error) 
 	return m.measure(c, warmup, duration)
 }
 
-// measure warms up, calls span, and adds the latencies to its result.
+// measure warms up, and then measures the broker's costs and the clients' rates and latencies.
 func (m *meter) measure(c broker, warmup, duration time.Duration) (figures, error) {
 	if err := m.hold(warmup); err != nil {
 		return figures{}, err

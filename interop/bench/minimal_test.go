@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// minimalLogBytes is the size of the file that a minimal log overwrites again and again.
+// minimalLogBytes is the size of the file that the reference broker's log overwrites again and
+// again.
 const minimalLogBytes = 8 << 20
 
 // minimalLog does the least work that a confirm needs: bytes are synced here and on one follower,
@@ -95,7 +96,8 @@ func (m *minimalLog) replicate(address string, reached *uint64) chan []byte {
 	})
 }
 
-// serveLeader is the replica's end of replicate.
+// serveLeader runs on a replica: it stores the bytes that the leader streams, and acknowledges
+// their offsets.
 func (m *minimalLog) serveLeader(l net.Listener) {
 	conn, err := l.Accept()
 	check(err)
@@ -124,7 +126,8 @@ func (m *minimalLog) append(data []byte, confirm func()) {
 	}
 }
 
-// advance raises one of the offsets, sends new commits to the standby and confirms.
+// advance raises the offset that the disk, a follower or the standby has reached. It then sends
+// newly committed bytes to the standby, and any confirms that are due.
 func (m *minimalLog) advance(reached *uint64, offset uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -143,7 +146,7 @@ func (m *minimalLog) advance(reached *uint64, offset uint64) {
 	}
 }
 
-// A baseline that confirmed before its syncs would make every comparison unfair.
+// A reference broker that confirmed before its syncs would make every comparison unfair.
 func TestTheMinimalBrokerConfirmsAfterItsSyncs(t *testing.T) {
 	const delay = 50 * time.Millisecond
 	b := startMinimal(t, 3, 0, harness.Delaying("fdatasync", delay))

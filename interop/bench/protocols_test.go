@@ -13,8 +13,8 @@ func must(t *testing.T, err error) {
 }
 
 // TestProtocols compares raw AMQP 1.0 clients with raw AMQP 0-9-1 clients, and go-amqp on
-// Understudy with go-amqp on a null broker. Without -measure it is a smoke test of the second
-// comparison.
+// Understudy with go-amqp on a broker that stores nothing. Without -measure it is a smoke test of
+// the second comparison.
 func TestProtocols(t *testing.T) {
 	warmup := 100 * time.Millisecond
 	lasts := 200 * time.Millisecond

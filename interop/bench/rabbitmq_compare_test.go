@@ -19,9 +19,10 @@ const crowd = 1000
 // go test ./interop/bench -run OtherBrokers -count=1 -timeout 90m -v -args -measure [-rounds=5]
 // [-only=NAME,...]
 //
-// TestComparedWithOtherBrokers puts a load on RabbitMQ, Understudy and a null broker: first at full speed, then
-// at half of RabbitMQ's rate, because latencies are comparable only at equal rates. Without
-// -measure it is a smoke test, with a null broker in place of RabbitMQ.
+// TestComparedWithOtherBrokers puts a load on RabbitMQ, Understudy and a null broker, which stores
+// nothing: first at full speed, then at half of RabbitMQ's rate, because latencies are comparable
+// only at equal rates. Without -measure it is a smoke test, with a null broker in place of
+// RabbitMQ.
 func TestComparedWithOtherBrokers(t *testing.T) {
 	if !*measuring {
 		for _, fanout := range []bool{false, true} {
@@ -80,7 +81,7 @@ type contest struct {
 	full, half       sides
 }
 
-// run measures sides in turn. Their clients stay from round to round.
+// run measures the brokers in turn. Their clients stay connected from round to round.
 func (c *contest) run(t *testing.T, all ...*side) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
@@ -101,7 +102,7 @@ func (c *contest) run(t *testing.T, all ...*side) {
 	}
 }
 
-// take measures all rounds, and returns copies of the sides with the results.
+// take measures all rounds, and returns the results for each broker.
 func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken sides) {
 	for _, s := range all {
 		s.meter.Interval.Store(int64(between))
@@ -109,8 +110,8 @@ func (c *contest) take(t *testing.T, all sides, between time.Duration) (taken si
 	}
 	for range c.rounds {
 		for _, s := range taken {
-			// RabbitMQ writes its log out after every 512 MB, so rounds must be long. A null broker defers
-			// no work, so short rounds suffice for it.
+			// RabbitMQ writes its log out after every 512 MB, so rounds must be long. A broker that stores
+			// nothing defers no work, so short rounds suffice for it.
 			warmup, lasts := c.warmup, c.duration
 			if s.load.null {
 				warmup, lasts = warmup/5, lasts/5

@@ -25,7 +25,8 @@ type side struct {
 	consumed int64    // total at the end of the previous round
 }
 
-// sides are compared round by round, so that other work on the host affects all of them equally.
+// sides are brokers that are compared round by round, so that other work on the host affects all of
+// them equally.
 type sides []*side
 
 func (all sides) String() string {
@@ -74,7 +75,7 @@ func ratios(a, b []figures) string {
 // a third from second to second, so longer turns would hide differences of a few percent.
 const spell = 100 * time.Millisecond
 
-// take measures the given number of rounds. In each, every side is loaded for the duration.
+// take measures the given number of rounds. In each, every broker is loaded for the duration.
 func (all sides) take(times int, warmup, duration time.Duration) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
@@ -123,7 +124,8 @@ func (all sides) round(duration time.Duration) error {
 	return nil
 }
 
-// work runs the side's clients for one turn, and waits until every message is consumed.
+// work runs one broker's clients for one measuring period, and waits until every message is
+// consumed.
 func (s *side) work() error {
 	m, before := s.meter, s.meter.Published.Load()
 	m.Resume()

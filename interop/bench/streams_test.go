@@ -45,7 +45,8 @@ func TestStreams(t *testing.T) {
 // unlimited.
 type streamPace struct{ publisher, readers float64 }
 
-// measureStream returns how many messages a second the readers got at the last pace.
+// measureStream measures a stream at each of the given publish and read rates. It returns the
+// messages per second that the readers got in the last measurement.
 func measureStream(t *testing.T, b broker, n int64, lasts time.Duration, paces []streamPace, look func()) (read float64) {
 	l := load{
 		name:      "stream",

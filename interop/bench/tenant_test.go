@@ -33,7 +33,8 @@ type noisy struct {
 	ch   *amqp091.Channel
 }
 
-// costlyInputs each return the broker's refusal, if there is one.
+// costlyInputs are legal requests that are expensive for the broker. Each returns the broker's
+// refusal, if there is one.
 var costlyInputs = []struct {
 	name string
 	send func(x *noisy) error
@@ -157,7 +158,8 @@ func (x *noisy) policy(name, pattern string) error {
 	return x.node.Put(x.ctx, "/api/policies/"+noisyVhost+"/"+name, string(body))
 }
 
-// asPolicymaker sends a request as a policymaker who has permissions only in the noisy vhost.
+// asPolicymaker sends a request as a policymaker who has permissions only in the vhost that sends
+// the expensive requests.
 func (x *noisy) asPolicymaker(method, path, body string) error {
 	err := errors.Join(
 		x.node.Put(x.ctx, "/api/users/maker", `{"password":"maker","tags":"policymaker"}`),
@@ -199,8 +201,8 @@ func (x *noisy) attach(links int) error {
 	})
 }
 
-// go-amqp cannot encode an array of described values. It sends a text of the same length, which
-// arrayConn replaces.
+// go-amqp cannot encode an array of described values. So it sends a string of the same length, and
+// a wrapper of the socket substitutes the array.
 const (
 	arrayStandIn   = "an array goes here.."
 	describedArray = "\xe0\x14\x02\x00\xa3\x07my:type\x71\x00\x00\x00\x01\x00\x00\x00\x02"
@@ -256,8 +258,8 @@ func (x *noisy) roundTrip10(m *amqp10.Message) error {
 	})
 }
 
-// run sends the inputs in turn, from the first one given, until ctx ends. It notes each one's last
-// answer.
+// run sends the expensive requests in turn, from the first one given, until ctx ends. It notes each
+// one's last answer.
 func (x *noisy) run(first int, answers *sync.Map) (err error) {
 	for i := first; x.ctx.Err() == nil; i++ {
 		if x.conn, err = amqp091.Dial(x.node.URL() + noisyVhost); err != nil {

@@ -23,7 +23,8 @@ const (
 	largestScopeCount = 2048
 )
 
-// tokenRules are the parameter oauth2. Each version differs in a way that has no effect.
+// tokenRules returns the broker's OAuth 2 configuration. Each version differs in a way that has no
+// effect.
 func tokenRules(version int) string {
 	return fmt.Sprintf(`{"value":{"resource_server_id":"r","scope_prefix":"","scope_aliases":{"unused%d":"tag:none"},
 		"signing_keys":{"default":{"kty":"MAC","value":%q}}}}`, version, tokenKey)
@@ -134,8 +135,8 @@ func measureTokens(t *testing.T, connections int, token func(connection, generat
 	}
 }
 
-// awaitIdle waits for the work that follows an answer: until the node uses under a quarter of a
-// core for a second, or for five minutes.
+// awaitIdle waits for background work that continues after a request has returned: until the node
+// uses under a quarter of a core for a second, or for five minutes.
 func awaitIdle(node *harness.Node) {
 	for range 300 {
 		before, _ := node.CPU()
@@ -152,7 +153,7 @@ type tokenHolder struct {
 	socket *watchedSocket
 }
 
-// watchedSocket signals each write that can be a token.
+// watchedSocket signals each write that is large enough to carry an OAuth token.
 type watchedSocket struct {
 	net.Conn
 	wrote chan struct{} // buffered

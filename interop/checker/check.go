@@ -250,7 +250,8 @@ func (t *trial) checkOrder(single func(string) bool) {
 	}
 }
 
-// follows checks a delivery against the newest of its stream.
+// follows checks that a delivery is in order after the newest one from the same producer connection
+// and queue.
 func (t *trial) follows(newest map[stream]*Attempt, s stream, a *Attempt, d *Delivery) bool {
 	if last := newest[s]; last != nil && last.Seq >= a.Seq {
 		if last.Seq > a.Seq {

@@ -191,7 +191,7 @@ func (h *History) forgetUnreplicatedAcks() {
 }
 
 // LoseWrites records that the broker may have forgotten everything that it did between two times,
-// as the memory class may after a loss of power. Call it after all clients have ended.
+// as the durability class "memory" may after a loss of power. Call it after all clients have ended.
 func (h *History) LoseWrites(from, until Time) {
 	within := func(at Time) bool { return at != 0 && from <= at && at <= until }
 	for _, p := range h.Producers {

@@ -20,18 +20,20 @@ type Rule struct {
 	Priorities bool
 }
 
-// Rules describes the queues of a mixed load.
+// Rules describes the queues of a load in which messages may also expire, be dropped or be
+// dead-lettered.
 type Rules struct {
 	Queues map[string]Rule
 	// DeadLetters is the queue that all dead letters come to.
 	DeadLetters string
-	// ReleasesUntil is when the last node of a release was replaced. Earlier messages may expire up to
-	// ReleaseLag early.
+	// ReleasesUntil is when the last node that ran an older release was upgraded. Earlier messages may
+	// expire up to ReleaseLag early.
 	ReleasesUntil Time
 }
 
-// ReleaseLag is how far the cluster time of a release may be behind the wall clock. This version
-// corrects that when it takes over, so the messages that wait at that moment are due earlier.
+// ReleaseLag is how far the cluster time of an older release may be behind the wall clock. This
+// version corrects that when it takes over, so the messages that wait at that moment are due
+// earlier.
 const ReleaseLag = time.Second
 
 // shortestLife returns the time that a message published at sent must wait before it expires.
@@ -86,7 +88,7 @@ func (r *MixedReport) String() string {
 		r.Confirmed, r.Attempts, r.Unknown, r.Refused, r.Dropped, r.Batches, strings.Join(deaths, ", "))
 }
 
-// mixedTrial is a mixed load's history, indexed for checking.
+// mixedTrial is the history of a load with dead letters and transactions, indexed for checking.
 type mixedTrial struct {
 	trial
 	rules  Rules

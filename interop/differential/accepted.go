@@ -7,10 +7,10 @@ import (
 	"strings"
 )
 
-// accepted lists the allowed differences between the brokers' replies. Random walks avoid the
-// situations that always differ: reject-publish in a fan-out, overflow of a priority queue (both in
-// interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind an unexpired message, no-ack
-// consumers with a global prefetch, and a length limit of 0.
+// accepted lists the allowed differences between the brokers' replies. The random conversations
+// avoid the situations that always differ: reject-publish in a fan-out, overflow of a priority
+// queue (both in interop/rabbitmq/cases/differences_test.go), a TTL of 0 behind an unexpired
+// message, no-ack consumers with a global prefetch, and a length limit of 0.
 var accepted = []struct {
 	ours, theirs *regexp.Regexp
 	subject      string // names the difference's row in docs/rabbitmq.md

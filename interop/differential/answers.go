@@ -59,7 +59,7 @@ func (s *side) take(c *conn, e *rawclient.Event) error {
 	return nil
 }
 
-// turned handles an event that opens or closes a channel.
+// turned updates the client's state for an event that opens or closes a channel.
 func (s *side) turned(c *conn, key string, e *rawclient.Event) error {
 	s.say(key, "%s", e)
 	c.channels[e.Channel] = newChannel(e.Name == "channel.open-ok")
@@ -128,7 +128,8 @@ func (c *channel) counted(tag uint64) (wrong string) {
 	return wrong
 }
 
-// answered handles the reply to the oldest pending basic.get or basic.consume.
+// answered updates the client's state for the reply to the oldest pending basic.get or
+// basic.consume.
 func (s *side) answered(key string, ch *channel, e *rawclient.Event) {
 	if len(ch.asked) == 0 {
 		s.say(key, "for no request: %s", e)
@@ -260,8 +261,8 @@ func (c *conn) drop(method, name string) error {
 	return err
 }
 
-// ask sends a method on the barrier channel and returns the reply. It discards events on other
-// channels.
+// ask sends a method on the channel reserved for the test's own round trips, and returns the reply.
+// It discards events on other channels.
 func (c *conn) ask(method string, arguments ...any) (*rawclient.Event, error) {
 	if err := c.Send(barrierChannel, method, arguments...); err != nil {
 		return nil, err

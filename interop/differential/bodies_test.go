@@ -15,7 +15,7 @@ type form struct {
 	needs  []int // the prerequisites, as indexes into creations
 }
 
-// Indexes of creations.
+// The positions, in the list named creations, of the requests that create a queue and a user.
 const needsQueue, needsUser = 0, 5
 
 const (
@@ -72,11 +72,13 @@ var definitionForms = []form{
 		"GET /operator-policies/{vhost}/{policy}", nil},
 }
 
-// replacements take the place of a key's value. They are tried in pairs, so that the recorded
-// seeds have the first two, which matter most.
+// replacements are the JSON values that are substituted for a field of a valid request. Each seed
+// tries two. The first two matter most, and fall to the seeds for which RabbitMQ's answers are
+// recorded.
 var replacements = []string{missing, `[]`, `null`, `""`, `{}`, `"true"`, `"5"`, `5`, `true`, `-1`, `1.5`, `["x"]`}
 
-// mutation is a form with one value replaced. An empty path replaces the whole.
+// mutation is a valid JSON request body with one value replaced. An empty path replaces the whole
+// body.
 type mutation struct {
 	form
 	path        []string
@@ -95,7 +97,7 @@ func mutationsOf(forms []form) (all []mutation) {
 }
 
 // corruptsRabbitMQ reports whether RabbitMQ would store a name that is no string, or one that other
-// dialogues share. Nothing can delete the former, and some listings fail from then on.
+// test conversations share. Nothing can delete the former, and some listings fail from then on.
 func (m mutation) corruptsRabbitMQ() bool {
 	global := slices.Contains([]string{"users", "vhosts", "global_parameters"}, m.route)
 	return slices.Equal(m.path, []string{"name"}) && (global || !strings.HasPrefix(m.replacement, `"`)) ||
@@ -141,7 +143,7 @@ func playDefinitions(d *dialogue) {
 	})
 }
 
-// seedsForAll consecutive seeds try every mutation.
+// seedsForAll is the number of consecutive seeds needed to try every altered request body.
 const seedsForAll = 300
 
 // playMutations notes the status of each mutated request and, if it succeeds, its effect.
@@ -163,7 +165,7 @@ func playMutations(d *dialogue, all []mutation, request func(mutation) (topic, r
 	}
 }
 
-// prepareFor creates the objects that a form refers to.
+// prepareFor creates the objects that a request body refers to.
 func (v *visit) prepareFor(f form) {
 	for _, i := range f.needs {
 		v.prepare(creations[i].route, creations[i].bodies[0])

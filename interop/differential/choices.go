@@ -2,8 +2,8 @@ package differential
 
 import "strings"
 
-// choice is a method that a random walk may send, with its weight and the generator of its
-// arguments.
+// choice is an AMQP method that a random conversation may send, with its weight and the generator
+// of its arguments.
 type choice struct {
 	weight  int
 	method  string

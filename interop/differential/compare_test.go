@@ -11,8 +11,9 @@ import (
 	"testing"
 )
 
-// compare returns the first undeclared difference, "" for none, with the lines before it. It
-// counts the topics that it compared and the declared differences that it met.
+// compare returns the first undocumented difference between two brokers' answers, with the lines
+// before it, or "" if there is none. It counts the methods and fields compared, and the documented
+// differences met.
 func compare(ours, theirs []line, r *reach) string {
 	ours, theirs = byField(ours, theirs)
 	for i := range max(len(ours), len(theirs)) {
@@ -43,7 +44,7 @@ func lineAt(lines []line, i int) line {
 	return line{topic: "end of the dialogue"}
 }
 
-// reach counts how often each topic was compared.
+// reach counts how often the brokers' answers were compared for each method or field.
 type reach struct {
 	mu     sync.Mutex
 	counts map[string]int
@@ -82,7 +83,8 @@ func eachSeed(first, count uint64, f func(seed uint64)) {
 
 func (s surface) file() string { return filepath.Join("testdata", s.name+".txt") }
 
-// recording returns RabbitMQ's dialogues from seed 1. An empty line ends each.
+// recording returns RabbitMQ's recorded answers for each seed from 1 on. In the file, an empty line
+// ends each seed's answers.
 func (s surface) recording(t *testing.T) (dialogues [][]line) {
 	text, err := os.ReadFile(s.file())
 	if err != nil {

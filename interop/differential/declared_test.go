@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// declaration recognises a difference that the manual declares.
+// declaration recognises a difference from RabbitMQ that the manual documents.
 type declaration struct {
 	subject                string // names the row in docs/rabbitmq.md that gives the reason
 	question, ours, theirs string // regular expressions

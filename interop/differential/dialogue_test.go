@@ -16,7 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// surface is a part of the protocols, with the function that generates its dialogues.
+// surface is an area in which the brokers are compared, such as streams, with the function that
+// generates random conversations about it.
 type surface struct {
 	name     string
 	play     func(*dialogue)
@@ -36,7 +37,7 @@ var surfaces = []surface{
 	{"messages", playMessages, 20},
 }
 
-// target is a broker whose vhost "/" has the users of prepare.
+// target holds the addresses of a broker on which the test users have been created.
 type target struct{ address, admin string }
 
 // The users besides guest. They may configure, write and read the objects whose names contain
@@ -96,9 +97,8 @@ type line struct{ topic, detail, answer string }
 func (l line) question() string { return strings.TrimSpace(l.topic + " " + l.detail) }
 func (l line) String() string   { return l.topic + "\t" + l.detail + "\t" + l.answer }
 
-// dialogue is the conversation of one seed with one broker. Unlike a walk it does not need the
-// other broker, so its lines can be recorded. It asks only questions whose answers do not depend
-// on timing.
+// dialogue is the conversation of one seed with one broker. It does not need the other broker, so
+// its answers can be recorded. It asks only questions whose answers do not depend on timing.
 type dialogue struct {
 	*rand.Rand
 	target
@@ -109,16 +109,17 @@ type dialogue struct {
 	cleanup []func()
 }
 
-// dialogueLimit ends a dialogue that waits for an answer in vain.
+// dialogueLimit is the timeout of one test conversation with a broker.
 const dialogueLimit = 2 * time.Minute
 
-// aborted is the panic that ends a dialogue that cannot continue.
+// aborted is the panic that ends a test conversation that cannot continue.
 type aborted struct{ error }
 
-// errStalled aborts a dialogue in which the host stalled for so long that an answer means nothing.
+// errStalled aborts a test conversation in which the host stalled for so long that an answer means
+// nothing.
 var errStalled = errors.New("the host stalled")
 
-// dialogue plays the dialogue of a seed, again if the host stalled.
+// dialogue runs the conversation that a seed generates, and repeats it if the host stalled.
 func (s surface) dialogue(ctx context.Context, b target, seed uint64) (lines []line) {
 	for range 5 {
 		if lines = s.playOnce(ctx, b, seed); !slices.Contains(lines, line{topicAborted, "", errStalled.Error()}) {
@@ -157,7 +158,8 @@ func (d *dialogue) must(err error) {
 	}
 }
 
-// note adds a line, without the parts that differ between runs.
+// note records a question and the broker's answer for comparison, without the parts that differ
+// between runs.
 func (d *dialogue) note(topic, detail string, answer any) {
 	plain := strings.NewReplacer(d.mark, "", "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\0`)
 	d.lines = append(d.lines, line{topic, plain.Replace(detail), given.ReplaceAllString(plain.Replace(fmt.Sprint(answer)), "amq.$1")})
@@ -167,7 +169,7 @@ func (d *dialogue) chance(percent int) bool { return d.IntN(100) < percent }
 
 func oneOf[T any](d *dialogue, from ...T) T { return from[d.IntN(len(from))] }
 
-// option is a key with the values that dialogues give it.
+// option is an argument or field, with the values from which the tests choose.
 type option struct {
 	key    string
 	values list
@@ -183,7 +185,7 @@ func (d *dialogue) some(n int, options []option) map[string]any {
 	return chosen
 }
 
-// later removes an object by the HTTP API when the dialogue ends.
+// later removes an object by the HTTP API when the test conversation ends.
 func (d *dialogue) later(kind, name string) string {
 	d.cleanup = append(d.cleanup, func() { _, _ = d.call(d.ctx, http.MethodDelete, kind+"/%2F/"+name, nil) })
 	return name

@@ -23,8 +23,8 @@ func startRabbitMQ(t *testing.T) (admin, amqp string) {
 	return harness.StartRabbitMQ(t, bridgePlugins...)
 }
 
-// rabbitTries is how often RabbitMQ plays a dialogue that differs, because it applies some changes
-// after its reply. Understudy plays it once.
+// rabbitTries is how often a conversation is tried with RabbitMQ while the brokers' answers differ,
+// because RabbitMQ applies some changes after its reply. Understudy gets one try.
 const rabbitTries = 4
 
 func TestDialoguesMatchRabbitMQ(t *testing.T) {

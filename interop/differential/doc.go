@@ -7,7 +7,7 @@
 // end on the remaining messages. A disagreement that outlasts Pair.Patience is a difference. Shrink
 // minimizes its conversation.
 //
-// The tests add dialogues: short seeded conversations on further surfaces, AMQP 1.0 among them,
+// The tests add dialogues: short seeded conversations about further features, AMQP 1.0 among them,
 // which are played with each broker separately and can therefore be recorded (dialogue_test.go).
 //
 // Guarantees: the same random seed gives the same conversation, as long as the second broker gives

@@ -36,7 +36,7 @@ type Result struct {
 	kind       string // the difference without its consequences
 }
 
-// Walk plays the random conversation of a seed, up to the given number of moves.
+// Walk plays the random conversation of a seed, up to the given number of writes to the broker.
 func (p *Pair) Walk(seed uint64, moves int) (Result, error) {
 	w := newWalk(seed)
 	return p.play(func(v view, done int) (move, bool) {
@@ -56,7 +56,7 @@ func (p *Pair) replay(moves []move) (Result, error) {
 	})
 }
 
-// both are the sides of a conversation: ours, theirs.
+// both holds the client's state for each of the two compared brokers, Understudy first.
 type both [2]*side
 
 func (b both) isOpen(conn int, channel uint16) bool { return b[1].conns[conn].channels[channel].open }
@@ -102,7 +102,8 @@ func (p *Pair) play(next func(v view, done int) (move, bool)) (r Result, err err
 	return r, b.each((*side).clean)
 }
 
-// converse plays the moves, and then compares the messages that remain in the queues.
+// converse sends the same AMQP methods to both brokers, and then compares the messages that remain
+// in the queues.
 func (p *Pair) converse(b both, r *Result, next func(v view, done int) (move, bool)) error {
 	for {
 		m, more := next(b, len(r.moves))
@@ -185,7 +186,8 @@ func (r Result) String() string {
 	return s.String() + r.Difference
 }
 
-// Shrink removes moves that are not needed to reproduce the difference, until the time is up.
+// Shrink removes the parts of a conversation that are not needed to reproduce the difference, until
+// the time is up.
 func (p *Pair) Shrink(r Result, within time.Duration) Result {
 	end := time.Now().Add(within)
 	for size := (len(r.moves) + 1) / 2; size > 0; size /= 2 {

@@ -19,8 +19,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// missingReports are the keys, headers and types of RabbitMQ that the row "Events" of
-// docs/rabbitmq.md declares.
+// missingReports are the keys, headers and types of RabbitMQ's events that Understudy lacks, as the
+// row "Events" of docs/rabbitmq.md declares.
 var missingReports = regexp.MustCompile(`^(vhost\.down\b|queue\.created (leader|members)\b|user\.authentication\.failure error\b|` +
 	`parameter\.set value (bool|\[\]interface \{\})$)`)
 
@@ -61,12 +61,13 @@ func TestEventsTracesAndLogLinesHaveRabbitMQsHeaders(t *testing.T) {
 	t.Logf("compared %d combinations of key, header and type", len(theirs))
 }
 
-// onlyIn returns the shapes of a that are neither in b nor declared.
+// onlyIn returns the "KEY HEADER TYPE" entries of a that are neither in b nor documented
+// differences.
 func onlyIn(a, b map[string]bool, declared *regexp.Regexp) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(a)), func(shape string) bool { return b[shape] || declared.MatchString(shape) })
 }
 
-// addShapes adds the "KEY HEADER TYPE" of a report to a set.
+// addShapes adds a line "KEY HEADER TYPE" to a set for each header of a broker's event message.
 func addShapes(shapes map[string]bool, d amqp.Delivery) {
 	key := d.RoutingKey
 	if d.Exchange == "amq.rabbitmq.log" {
@@ -82,7 +83,7 @@ func addShapes(shapes map[string]bool, d amqp.Delivery) {
 	}
 }
 
-// reportsOf causes reports of every kind, and returns their deliveries.
+// reportsOf makes a broker publish event messages of every kind, and returns their deliveries.
 func reportsOf(t *testing.T, b target) <-chan amqp.Delivery {
 	must := func(errs ...error) {
 		t.Helper()

@@ -10,8 +10,9 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// RabbitMQ publishes statistics every 5 s, so all seeds of the surface "fields" read one vhost with
-// clients and traffic, which is set up once for each broker. Its connection ends with the broker.
+// RabbitMQ publishes statistics every 5 s, so all comparisons of the HTTP API's fields read one
+// vhost with clients and traffic, which is set up once for each broker. Its connection ends with
+// the broker.
 var busyVhosts sync.Map // maps a target to a func() (map[string]string, error)
 
 const busyMark = "-busy"

@@ -10,7 +10,7 @@ import (
 
 var filterValues = list{"eu", "eu-west", "us", "&x", int32(1), int64(2), uint8(3), 2.0, 2.5, true, false}
 
-// condition returns random SQL about the fields that playFilters gives its messages.
+// condition returns random SQL for a stream filter, about the fields of the test's messages.
 func (d *dialogue) condition(depth int) string {
 	if depth > 0 && d.chance(60) {
 		a, b := d.condition(depth-1), d.condition(depth-1)

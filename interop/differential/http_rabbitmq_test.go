@@ -15,11 +15,11 @@ import (
 
 var definitionFiles = flag.String("definitions", "", "a directory with more files for TestFilesGetRabbitMQsVerdict, such as RabbitMQ's definition_import_SUITE_data")
 
-// bridgePlugins are the plugins whose routes and parameters the HTTP surfaces use.
+// bridgePlugins are the plugins whose routes and parameters the comparisons of the HTTP API use.
 var bridgePlugins = []string{"rabbitmq_shovel", "rabbitmq_shovel_management", "rabbitmq_federation", "rabbitmq_federation_management"}
 
-// checkEveryRouteWasAsked fails if the dialogues have missed a route of RabbitMQ's that the manual
-// lists.
+// checkEveryRouteWasAsked fails if the comparisons have missed a route of RabbitMQ's that the
+// manual lists.
 func checkEveryRouteWasAsked(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {

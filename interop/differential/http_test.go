@@ -29,7 +29,8 @@ var everySurface = slices.Concat(surfaces, httpSurfaces)
 
 type jsonObject = map[string]any
 
-// visit is a dialogue with the HTTP API. Its routes have placeholders such as {vhost}.
+// visit is a test conversation with a broker's HTTP API. Its routes have placeholders such as
+// {vhost}.
 type visit struct {
 	*dialogue
 	names  map[string]string // by placeholder
@@ -39,7 +40,8 @@ type visit struct {
 	types  bool   // compare the types of fields, not their values
 }
 
-// visit returns a visit whose objects have names with the given text in them. It creates the vhost.
+// visit starts a conversation with the HTTP API whose objects have names with the given text in
+// them. It creates the vhost.
 func (d *dialogue) visit(text string) *visit {
 	v := &visit{dialogue: d, names: map[string]string{}, escape: url.PathEscape, user: "guest", own: d.mark}
 	v.rename(text)
@@ -49,7 +51,8 @@ func (d *dialogue) visit(text string) *visit {
 	return v
 }
 
-// rename gives the objects new names, and removes those outside the vhost when the dialogue ends.
+// rename gives the test's queue, exchanges, user, policy and parameter new names, and removes those
+// outside the vhost when the conversation ends.
 func (v *visit) rename(text string) {
 	for _, kind := range []string{"queue", "exchange", "other", "user", "policy", "parameter"} {
 		v.names[kind] = kind[:1] + text + v.mark
@@ -58,7 +61,7 @@ func (v *visit) rename(text string) {
 	v.removeLater("global-parameters", v.names["parameter"])
 }
 
-// removeLater deletes the object at a path when the dialogue ends, even if its time is up.
+// removeLater deletes the object at a path when the test conversation ends, even if its time is up.
 func (v *visit) removeLater(segments ...string) {
 	for i := range segments {
 		segments[i] = url.PathEscape(segments[i])
@@ -135,10 +138,10 @@ func (v *visit) prepare(route string, body any) string {
 	return string(r.body)
 }
 
-// routesAsked has every route whose answer a dialogue has noted.
+// routesAsked has every route whose answer was recorded for comparison.
 var routesAsked sync.Map
 
-// ask notes the answer to a request.
+// ask sends an HTTP request, and records the answer for comparison with the other broker's.
 func (v *visit) ask(route string, body any) {
 	topic, query, _ := strings.Cut(route, "?")
 	routesAsked.Store(topic, true)

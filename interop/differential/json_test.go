@@ -25,15 +25,16 @@ func oneOfNames(names string) *regexp.Regexp {
 }
 
 var (
-	// statistics appear in RabbitMQ some seconds after an object. The surface "fields" waits for
-	// them, and the others leave them out.
+	// statistics are the fields that RabbitMQ adds some seconds after an object is created. Only the
+	// comparison named "fields" waits for them; the others ignore them.
 	statistics = oneOfNames(`messages.* message_(bytes.*|stats) consumers? consumer_(capacity|utilisation) memory reductions.* garbage_collection
 		storage_version policy operator_policy effective_policy_definition .*_consumer_tag head_message_timestamp (recv|send)_oct.* incoming outgoing deliveries`)
 	// local fields have values that depend on the installation.
 	local = oneOfNames(`node cluster_state .*_version product_name explanation original_cluster_name`)
-	// tables hold a client's data, so they are compared whole.
+	// tables are the JSON fields that hold a client's data, so they are compared whole.
 	tables = oneOfNames(`arguments definition value limits properties effective_policy_definition`)
-	// Routes that list the rows of all dialogues, and those whose order RabbitMQ leaves open.
+	// Routes that also list the objects of concurrent test conversations, and those whose order
+	// RabbitMQ leaves open.
 	sharedLists    = regexp.MustCompile(`^GET /([a-z-]+|users/without-permissions|queues/detailed|parameters/[a-z-]+|connections/username/[^/]+)(\?|$)`)
 	unsharedLists  = regexp.MustCompile(`^GET /(nodes|feature-flags|deprecated-features|extensions)`)
 	unorderedLists = regexp.MustCompile(`bindings|definitions|all-configuration|permissions|limits|parameters`)
@@ -84,7 +85,7 @@ func identity(row any) (text string) {
 
 var argumentsHash = regexp.MustCompile(`~.+`)
 
-// stable removes statistics and local values.
+// stable removes statistics and installation-specific values from a JSON response.
 func stable(value any) any {
 	switch x := value.(type) {
 	case []any:

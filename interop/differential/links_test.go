@@ -68,7 +68,7 @@ func (d *dialogue) sender(s *amqp10.Session, address string) *amqp10.Sender {
 	return sender
 }
 
-// receiver returns a receiver that gets only the messages that receive asks for.
+// receiver returns a receiver that gets messages only when the test grants credit.
 func (d *dialogue) receiver(s *amqp10.Session, queue string) *amqp10.Receiver {
 	r, err := s.NewReceiver(d.ctx, queueAddress(queue), &amqp10.ReceiverOptions{Credit: -1})
 	d.must(err)

@@ -69,7 +69,7 @@ func orZero[T any](p *T) (value T) {
 	return value
 }
 
-// fields notes the exported fields of a struct.
+// fields records a struct's exported fields for comparison between the brokers.
 func (d *dialogue) fields(topic string, x any, except ...string) {
 	v := reflect.ValueOf(x)
 	for i := range v.NumField() {
@@ -83,7 +83,8 @@ func (d *dialogue) fields(topic string, x any, except ...string) {
 	}
 }
 
-// entries notes the keys that dialogues use, and then all others together.
+// entries records a map for comparison: one line for each key that the tests set, and one for all
+// other keys.
 func (d *dialogue) entries(topic string, m map[string]any) {
 	rest := maps.Clone(m)
 	for _, key := range []string{"a", "b", "x-a"} {

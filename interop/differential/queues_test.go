@@ -37,7 +37,7 @@ func (c *client) reopen() {
 	c.d.must(c.ch.Confirm(false))
 }
 
-// did notes the result of a method, and reports whether it succeeded.
+// did records the result of an AMQP method for comparison, and reports whether it succeeded.
 func (c *client) did(topic, detail string, err error) bool {
 	var refusal *amqp.Error
 	if !errors.As(err, &refusal) {
@@ -63,7 +63,7 @@ func (c *client) publish(exchange, key string, m amqp.Publishing) (bool, error) 
 	return acked, err
 }
 
-// queue declares a durable queue that the dialogue relies on.
+// queue declares a durable queue that the test conversation relies on.
 func (c *client) queue(name string, arguments amqp.Table) string {
 	_, err := c.ch.QueueDeclare(c.d.later("queues", name+c.d.mark), true, false, false, false, arguments)
 	c.d.must(err)

@@ -26,14 +26,16 @@ var (
 // pairsAtOnce is how many conversations run at once.
 const pairsAtOnce = 6
 
-// walkMoves is the length of a walk.
+// walkMoves is the length of a random conversation, in writes to the broker.
 const walkMoves = 40
 
-// patiences are how long the brokers may disagree in each attempt at a walk. A difference counts
-// only if every attempt has one, so that neither a slow host nor a race in RabbitMQ causes it.
+// patiences are how long the brokers may disagree in each attempt at a random conversation. A
+// difference counts only if every attempt has one, so that neither a slow host nor a race in
+// RabbitMQ causes it.
 var patiences = []time.Duration{time.Second, 5 * time.Second, 30 * time.Second}
 
-// failuresShown ends the walks early, because each failure takes a minute to confirm and minimize.
+// failuresShown is the number of failed conversations after which the test stops, because each
+// failure takes a minute to confirm and minimize.
 const failuresShown = 6
 
 func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
@@ -89,8 +91,9 @@ func TestUnderstudyAnswersAsRabbitMQDoes(t *testing.T) {
 	}
 }
 
-// deleteQueues empties a vhost. A walk leaves queues behind if it differs or declares them without
-// a reply, and their dead letters would reach the next walk through the built-in exchanges.
+// deleteQueues empties a vhost. A random conversation leaves queues behind if it differs or
+// declares them without a reply, and their dead letters would reach the next one through the
+// built-in exchanges.
 func deleteQueues(ctx context.Context, admin, vhost string) error {
 	v := &visit{dialogue: &dialogue{target: target{admin: admin}, ctx: ctx}, user: "guest"}
 	return harness.Await(harness.Patience, func(context.Context) error {
@@ -106,7 +109,8 @@ func deleteQueues(ctx context.Context, admin, vhost string) error {
 	})
 }
 
-// confirmedWalk plays the walk of a seed. A difference that it returns is confirmed and minimized.
+// confirmedWalk plays a seed's random conversation with both brokers. A difference that it returns
+// is reproduced and minimized.
 func confirmedWalk(t *testing.T, p *Pair, seed uint64) (r Result, err error) {
 	for _, p.Patience = range patiences {
 		earlier := r

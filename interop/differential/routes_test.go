@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// oddTexts go into names and routing keys.
+// oddTexts are unusual strings that the tests put into names and routing keys.
 var oddTexts = []string{"", "#", "a.*", "a/b", "a%b", "a%2Fb", "é", "a b", "a+b", "a~b", "?&=", `"\`, "<;,:@>", "日本"}
 
 // escapes are the ways in which tools write a name in a path.
@@ -21,7 +21,7 @@ var escapes = []func(string) string{
 	},
 }
 
-// request is a route with the bodies that dialogues send to it.
+// request is a route with the bodies that the tests send to it.
 type request struct {
 	route  string
 	bodies []string
@@ -36,8 +36,9 @@ const (
 // RabbitMQ cannot list a binding that has both arguments and a tilde in its key.
 var bindingBodies = []string{`{"routing_key":"{key}"}`, `{"routing_key":"{key}"}`, `{"routing_key":"#","arguments":{"a":1}}`, `{}`}
 
-// creations make the objects of a dialogue, in an order in which all succeed. A topic permission
-// names an exchange that is never deleted, because RabbitMQ deletes the permission with it.
+// creations are the HTTP requests that create a test's objects, in an order in which all succeed. A
+// topic permission names an exchange that is never deleted, because RabbitMQ deletes the permission
+// with it.
 var creations = []request{
 	{"PUT /queues/{vhost}/{queue}",
 		[]string{
@@ -73,7 +74,8 @@ var creations = []request{
 		`{"routing_key":"{queue}","payload":"text","payload_encoding":"string","properties":{"message_id":"m"}}`}},
 }
 
-// changes are the other requests that may change something.
+// changes are the HTTP requests that may change a broker's state, apart from those that first
+// create the test's objects.
 var changes = []request{
 	{"PUT /vhosts/{vhost}",
 		[]string{``, `{"description":"é","tags":"a,b"}`, `{"description":"d","tags":["a"],"default_queue_type":"classic"}`}},
@@ -179,8 +181,8 @@ func (v *visit) taggedUser(tag string) string {
 	return name
 }
 
-// propertiesKeys returns the properties key of the visit's routing key in both spellings, in a
-// random order: as listings have it, and unescaped, as Ansible sends it.
+// propertiesKeys returns the identifier (properties_key) of the test's binding in both spellings,
+// in a random order: as listings have it, and unescaped, as Ansible sends it.
 func (v *visit) propertiesKeys() []string {
 	key := v.names["key"]
 	if key == "" {

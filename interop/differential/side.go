@@ -21,7 +21,7 @@ const (
 )
 
 // side is one broker in a conversation: the client's state, and the broker's replies since the last
-// move.
+// methods were sent.
 type side struct {
 	Broker
 	vhost string
@@ -92,7 +92,7 @@ func (s *side) close() (err error) {
 	return err
 }
 
-// forget clears the recorded replies at the start of a move.
+// forget clears the recorded replies before the next methods are sent.
 func (s *side) forget() {
 	s.said = map[string][]string{}
 	s.turns = map[string][]string{}
@@ -119,7 +119,7 @@ func (s *side) connect(i int) error {
 	return nil
 }
 
-// do sends the steps of a move in one write.
+// do sends a sequence of AMQP methods in one write.
 func (s *side) do(m move) error {
 	s.forget()
 	var b []byte
@@ -140,8 +140,8 @@ func (s *side) do(m move) error {
 	return c.Write(b)
 }
 
-// name replaces the placeholders in text with the conversation's mark and the last broker-generated
-// name.
+// name replaces the placeholders in text with the conversation's unique id and the last
+// broker-generated name.
 func (s *side) name(text string) string {
 	return strings.ReplaceAll(strings.ReplaceAll(text, markPlace, s.mark), namedPlace, s.named)
 }
@@ -220,8 +220,8 @@ func (s *side) plain(text string) string {
 	return given.ReplaceAllString(text, "amq.$1")
 }
 
-// settle makes round trips whose replies follow all visible effects of a move: first on the
-// conversation's channels, then to the queues, then on the channels again.
+// settle makes round trips whose replies follow all visible effects of the methods just sent: first
+// on the conversation's channels, then to the queues, then on the channels again.
 func (s *side) settle() error {
 	for _, probe := range []bool{false, true, false} {
 		for _, c := range s.conns {

@@ -85,7 +85,8 @@ var endings = []func(*dialogue){
 
 func playSocket(d *dialogue) { endings[d.seed%uint64(len(endings))](d) }
 
-// lingering is how long a socket must stay open to count as left to the client.
+// lingering is how long a socket must stay open to count as one that the broker leaves for the
+// client to close.
 const lingering = 200 * time.Millisecond
 
 // closeTimeout is less than the time after which a broker closes a socket that the client left

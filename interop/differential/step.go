@@ -12,7 +12,7 @@ type (
 	list  = []any
 )
 
-// These placeholders in names stand for the conversation's unique mark, and for the last name that
+// These placeholders in names stand for the conversation's unique id, and for the last name that
 // the broker generated.
 const (
 	markPlace  = "<mark>"
@@ -47,7 +47,7 @@ func (s step) String() string {
 	return b.String()
 }
 
-// move is a sequence of steps that are sent on one channel in a single write.
+// move is a sequence of AMQP methods that are sent on one channel in a single write.
 type move struct {
 	conn    int
 	channel uint16

@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// walk makes a conversation from a seed.
+// walk generates a random sequence of AMQP methods from a seed.
 type walk struct {
 	*rand.Rand
 	bodies  int    // messages published
@@ -21,7 +21,7 @@ func newWalk(seed uint64) *walk {
 	return w
 }
 
-// view is the state of the conversation that a walk needs to choose its next move.
+// view is the state of the conversation that the generator needs to choose the next AMQP methods.
 type view interface {
 	isOpen(conn int, channel uint16) bool
 	heldBy(conn int, channel uint16) int
@@ -34,7 +34,7 @@ func (w *walk) wrong() bool { return !w.sane && w.chance(4) }
 
 func pick[T any](w *walk, from []T) T { return from[w.IntN(len(from))] }
 
-// open generates opening moves that declare most of the exchanges and queues.
+// open generates a conversation's first methods, which declare most of the exchanges and queues.
 func (w *walk) open() {
 	for i, x := range exchangeNames[:3] {
 		if w.chance(80) {
@@ -60,7 +60,7 @@ func (w *walk) begin(s step) {
 	}
 }
 
-// move is the next move.
+// move generates the next AMQP methods to send in one write.
 func (w *walk) move(v view) move {
 	m := move{conn: w.IntN(5) / 4, channel: uint16(1 + w.IntN(2))}
 	if len(w.opening) > 0 {

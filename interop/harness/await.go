@@ -29,7 +29,7 @@ func Await(timeout time.Duration, condition func(ctx context.Context) error) err
 	}
 }
 
-// Eventually is Await with the timeout Patience. It ends the test if the condition never holds.
+// Eventually polls a condition for up to Patience. It ends the test if the condition never holds.
 func Eventually(t testing.TB, condition func(ctx context.Context) error) {
 	t.Helper()
 	if err := Await(Patience, condition); err != nil {

@@ -22,7 +22,7 @@ type Options struct {
 	Wrap   func(n *Node) []string
 	Direct bool // no proxies between nodes: for measurements
 	// Fronts puts one proxy in front of each node, so that partitions stay correct while replicas
-	// move; see front.go. Traffic to spares is never cut.
+	// move; see front.go. Traffic to nodes that join later is never cut.
 	Fronts bool
 	// Binary is what all nodes run at first, "" for this version's; Node.SetBinary changes it for one.
 	Binary string
@@ -113,7 +113,7 @@ func (c *Cluster) Join(ctx context.Context, id int, args ...string) error {
 	return c.Node(id).WaitReady(ctx)
 }
 
-// JoinProxy is Join for a node that holds no replicas.
+// JoinProxy joins a spare node to the cluster as a proxy, which holds no replicas.
 func (c *Cluster) JoinProxy(ctx context.Context, id int) error {
 	return c.Join(ctx, id, "--role", "proxy")
 }
@@ -129,7 +129,7 @@ func StartNode(t testing.TB, o Options) *Node {
 	return proxies[0]
 }
 
-// StartWithProxies is Start, and has further nodes join that hold no replicas.
+// StartWithProxies starts a cluster, and has further nodes join that hold no replicas.
 func StartWithProxies(t testing.TB, o Options, count int) (c *Cluster, proxies []*Node) {
 	t.Helper()
 	o.Spare += count
@@ -178,7 +178,8 @@ func New(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-// connect starts the proxies: one for each ordered pair of nodes, two gates for each unordered one.
+// connect starts the proxies: one for each ordered pair of nodes, and for each direction a switch
+// (gate) that can block or delay traffic.
 func (c *Cluster) connect() {
 	for _, a := range c.nodes {
 		for _, b := range c.nodes {
@@ -257,7 +258,7 @@ func (c *Cluster) Running() []*Node {
 	return running
 }
 
-// URLs are the AMQP addresses of the first members.
+// URLs are the AMQP addresses of the initial members.
 func (c *Cluster) URLs() []string {
 	var urls []string
 	for _, n := range c.Members() {

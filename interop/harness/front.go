@@ -14,7 +14,8 @@ import (
 // diallerOffset is where the dialler's id is: after the magic, a frame's prefix and three bytes.
 const diallerOffset = 8 + 17 + 3
 
-// startFronts gives each first member a front.
+// startFronts starts one TCP proxy in front of each initial member, through which its peers reach
+// it.
 func (c *Cluster) startFronts() {
 	for _, n := range c.Members() {
 		p, err := startRouter(n.Peer, func(near net.Conn) (net.Conn, *gate, *gate) {

@@ -26,7 +26,8 @@ type PairOptions struct {
 	LinkHost    string   // with Direct, the host at which the standby reaches the primary; "" for loopback
 	Cuttable    bool     // as in Options
 	Fronts      bool     // as in Options, for the primary
-	// SourceBinary and StandbyBinary are as Options.Binary, for one side each.
+	// SourceBinary and StandbyBinary are the binaries on which the primary and the standby start; ""
+	// means this version.
 	SourceBinary, StandbyBinary string
 	// StandbyNodes is the size of the standby, if it differs from Nodes.
 	StandbyNodes int
@@ -94,7 +95,7 @@ func NewPair(t testing.TB, o PairOptions) *Pair {
 	return p
 }
 
-// StartPair starts both and waits until the standby follows in every group.
+// StartPair starts a primary and its standby, and waits until the standby follows in every group.
 func StartPair(t testing.TB, o PairOptions) *Pair {
 	t.Helper()
 	p := NewPair(t, o)
@@ -374,7 +375,7 @@ func (p *Pair) Within(ctx context.Context, entries uint64) error {
 	return nil
 }
 
-// WaitCaughtUp waits for CaughtUp.
+// WaitCaughtUp waits until the standby has replayed everything that the primary has applied.
 func (p *Pair) WaitCaughtUp(timeout time.Duration) error { return Await(timeout, p.CaughtUp) }
 
 // WaitCaughtUpWithin waits, under load, until the standby is at most the given number of entries

@@ -59,8 +59,8 @@ type proxy struct {
 	wg       sync.WaitGroup
 }
 
-// router returns a new connection's gates: from the dialling node, and back to it. Without them the
-// connection is closed.
+// router returns a new connection's gates, which can block or delay its traffic: from the dialling
+// node, and back to it. Without them the connection is closed.
 type router func(near net.Conn) (_ net.Conn, out, in *gate)
 
 func startProxy(target string, out, in *gate) (*proxy, error) {
@@ -95,8 +95,8 @@ func (p *proxy) accept() {
 	}
 }
 
-// serve forwards one connection. It dials only once the gate is open, because no connection can be
-// made across a partition.
+// serve forwards one connection. It dials only once traffic is no longer blocked, because no
+// connection can be made across a partition.
 func (p *proxy) serve(accepted net.Conn) {
 	defer func() { _ = accepted.Close() }()
 	near, out, in := p.route(accepted)
@@ -131,8 +131,9 @@ type chunk struct {
 	data []byte
 }
 
-// pump copies bytes from src to dst through the gate. Separate goroutines read and write, so that a
-// delay adds latency without reducing bandwidth. A channel limits the bytes in transit.
+// pump copies bytes from src to dst with any block or delay that the test has set. Separate
+// goroutines read and write, so that a delay adds latency without reducing bandwidth. A channel
+// limits the bytes in transit.
 func (p *proxy) pump(dst io.Writer, src io.Reader, g *gate, done <-chan struct{}) {
 	under := make(chan chunk, 64)
 	p.wg.Go(func() {

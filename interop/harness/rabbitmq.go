@@ -40,7 +40,7 @@ func StartRabbitMQ(t testing.TB, plugins ...string) (admin, amqp string) {
 	return r.Admin, r.URL
 }
 
-// StartRabbitMQ4 starts one node, as StartRabbitMQs does.
+// StartRabbitMQ4 starts one node of RabbitMQ 4.2.5 with the management plugin.
 func StartRabbitMQ4(t testing.TB, plugins ...string) *RabbitMQ {
 	t.Helper()
 	return StartRabbitMQs(t, 1, plugins...)[0]

@@ -97,7 +97,8 @@ func (p *Pair) WaitEqual(timeout time.Duration) error {
 	})
 }
 
-// Move has the cluster move a group's replica, and waits until the first node has discarded it.
+// Move has the cluster move a group's replica, and waits until the node that it leaves has
+// discarded it.
 func (c *Cluster) Move(ctx context.Context, group uint64, from, to int) error {
 	body := fmt.Sprintf(`{"group":%d,"from":%d,"to":%d}`, group, from, to)
 	if _, err := c.Node(to).Do(ctx, http.MethodPost, "/api/cluster/moves", strings.NewReader(body)); err != nil {

@@ -207,7 +207,8 @@ func (l *Load) delivery(node int, queue string, m message) checker.Delivery {
 	}
 }
 
-// WaitEmpty waits until no queue has a ready message, so that the drain finds little.
+// WaitEmpty waits until no queue has a ready message, so that few are left for Drain to fetch one
+// by one.
 func (l *Load) WaitEmpty(ctx context.Context) error {
 	for {
 		var left int

@@ -39,7 +39,7 @@ type Options struct {
 	// Heartbeat is the connections' heartbeat interval; 1 s if 0. A client notices a dead node after
 	// three intervals.
 	Heartbeat time.Duration
-	// Rules say what may become of the messages of a mixed load; nil for a plain one.
+	// Rules say which queues may drop or dead-letter messages; nil if all messages must be consumed.
 	Rules *checker.Rules
 	// BothProtocols makes a random half of the clients use AMQP 1.0. Clients with transactions always
 	// use 0-9-1.

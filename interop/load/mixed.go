@@ -30,7 +30,8 @@ type Manner struct {
 // Verdict is what a consumer does with a message.
 type Verdict uint8
 
-// The verdicts. A message that is returned counts as failed, one that is released does not.
+// The ways in which a consumer settles a message. Return and Release both requeue it, but only
+// Return counts as a failed delivery.
 const (
 	Accept Verdict = iota
 	Reject
@@ -99,7 +100,7 @@ func Mixture(suffix string) ([]Queue, *checker.Rules) {
 	}}
 }
 
-// Mixed checks the history of a load that has Rules.
+// Mixed checks the history of a load whose queues may drop or dead-letter messages.
 func (l *Load) Mixed() *checker.MixedReport { return checker.CheckMixed(l.History, *l.Rules) }
 
 // left returns the number of messages that the history shows as missing. With Rules it includes

@@ -155,7 +155,8 @@ func (i *linkInlet) listen() {
 	}
 }
 
-// deathOfV10 is deathOf of a message that came over AMQP 1.0.
+// deathOfV10 returns the newest dead-lettering record of an AMQP 1.0 message, or nil if it is no
+// dead letter.
 func deathOfV10(m *amqp.Message) *checker.Death {
 	deaths, _ := m.Annotations["x-opt-deaths"].([]map[any]any)
 	if len(deaths) == 0 {

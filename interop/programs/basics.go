@@ -43,8 +43,8 @@ var transcript = []string{
 	"closed",
 }
 
-// Basics runs the program "basics" and compares its output with the transcript. missing names the
-// headers whose type the library cannot write or read, which the program leaves out.
+// Basics runs the program "basics" and compares its output with the expected lines. missing names
+// the headers whose type the library cannot write or read, which the program leaves out.
 func (c Client) Basics(t *testing.T, url string, missing ...string) {
 	t.Helper()
 	c.Prints(t, url, "basics", without(transcript, missing)...)

@@ -45,7 +45,8 @@ func (c Client) Failover(t *testing.T) {
 
 // failoverAtProxies runs the program against two proxies of three nodes. It kills the program's
 // proxy, and then the nodes that feed the other proxy: the leader, a follower, and the next leader.
-// Those three deaths must not end a connection. known is ledger.known.
+// Those three deaths must not end a connection. If known is set, the broker must deduplicate resent
+// messages.
 func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 	t.Helper()
 	cluster, proxies := harness.StartWithProxies(t, harness.Options{Nodes: 3, Args: []string{"--groups", "1"}}, 2)
@@ -77,7 +78,8 @@ func (c Client) failoverAtProxies(t *testing.T, known bool, env ...string) {
 	}
 }
 
-// failover calls the next of kills after every killAfter confirms.
+// failover runs the client program "failover", and calls the next function of kills after every
+// killAfter confirms.
 func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env []string, kills ...func()) {
 	t.Helper()
 	p := c.Start(t, env, "failover", fmt.Sprint(l.count))
@@ -98,7 +100,8 @@ func (c Client) failover(t *testing.T, cluster *harness.Cluster, l *ledger, env 
 	}
 }
 
-// noted records a line in the ledger, and fails the test if the line is unexpected.
+// noted records a line of the client program's output, and fails the test if the line is
+// unexpected.
 func (p *Program) noted(l *ledger, line string) {
 	p.t.Helper()
 	if err := l.note(line); err != nil {

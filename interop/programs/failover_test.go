@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// told returns the ledger of a run of 200 messages with a kill after the first 50. change may alter
-// each line.
+// told returns the recorded output of a made-up run of 200 messages, with a node killed after the
+// first 50. change may alter each line.
 func told(t *testing.T, change func(line string) []string) *ledger {
 	t.Helper()
 	l := newLedger(200)

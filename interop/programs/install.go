@@ -94,7 +94,7 @@ func Python(t testing.TB, key string, packages ...string) Client {
 	}
 }
 
-// Pika is Python with the version of pika that is tested.
+// Pika returns a client that runs Python programs with the version of pika that is tested.
 func Pika(t testing.TB) Client {
 	t.Helper()
 	const version = "1.4.4"
@@ -142,7 +142,8 @@ func Java(t testing.TB) Client {
 	return JavaWith(t, "programs/pom.xml")
 }
 
-// JavaWith is like Java, with the libraries of another pom.xml.
+// JavaWith returns a client that runs the test's Java programs with the libraries of the given
+// pom.xml.
 func JavaWith(t testing.TB, pom string) Client {
 	t.Helper()
 	path := Maven(t, pom)

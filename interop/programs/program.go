@@ -45,9 +45,9 @@ type Program struct {
 	ahead []string // delivery lines that arrived while the test waited for another line
 }
 
-// Start starts the family's program with the environment variables (KEY=VALUE) added. It is killed
-// when the test ends, and waits wherever it prints once it is about 700 short lines ahead of what
-// the test has read.
+// Start starts one of a client library's test programs with the environment variables (KEY=VALUE)
+// added. It is killed when the test ends, and waits wherever it prints once it is about 700 short
+// lines ahead of what the test has read.
 func (c Client) Start(t testing.TB, env []string, program string, args ...string) *Program {
 	t.Helper()
 	cmd := c(program, args...)
@@ -137,7 +137,8 @@ func (p *Program) Line() (line string, more bool) {
 	panic("unreachable")
 }
 
-// mustLine is Line of a program that must not end yet.
+// mustLine waits for the program's next line of output, and fails the test if the program has
+// ended.
 func (p *Program) mustLine() string {
 	p.t.Helper()
 	line, more := p.Line()

@@ -28,11 +28,11 @@ const (
 //   - consumes session.q with a prefetch of 100, acks nothing and says "held N TAG" or "held N TAG again" for each delivery,
 //     where TAG is its delivery tag on the wire
 //
-// whereupon the node that it is attached to is killed with -9. It reconnects by the library's own
-// means, or its own loop where the library has none, declares session.own again and says "own N", N
-// being the messages there; publishes 1 to 100 again and says "published"; consumes again. The dead
-// node comes back, and the attached one is killed once more. When the program holds all 100 for the
-// third time, it acks each and says "settled".
+// Once the program holds all 100 messages, the node that it is attached to is killed with -9. It
+// reconnects by the library's own means, or its own loop where the library has none, declares
+// session.own again and says "own N", N being the messages there; publishes 1 to 100 again and says
+// "published"; consumes again. The dead node comes back, and the attached one is killed once more.
+// When the program holds all 100 for the third time, it acks each and says "settled".
 //
 // It must hold the same messages under the same tags every time, marked as redelivered; a rival
 // consumer on another node gets none of them meanwhile, neither by expiry of the lost connection

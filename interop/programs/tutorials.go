@@ -2,8 +2,8 @@ package programs
 
 import "testing"
 
-// Tutorials runs a family's programs of RabbitMQ's tutorials against the broker, one tutorial after
-// the other:
+// Tutorials runs a client library's versions of RabbitMQ's tutorials against the broker, one
+// tutorial after the other:
 //
 //	hello send | receive
 //	work task TEXT... | worker [die]          a dot in a task is a tenth of a second of work; one told to die does so with

@@ -45,8 +45,8 @@ var transcript10 = []string{
 }
 
 // Basics10 runs the program "basics" of an AMQP 1.0 client and compares its output with the
-// transcript. missing names the properties that the library cannot write or read, which the program
-// leaves out.
+// expected lines. missing names the properties that the library cannot write or read, which the
+// program leaves out.
 func (c Client) Basics10(t *testing.T, missing ...string) {
 	t.Helper()
 	node := harness.StartNode(t, harness.Options{})
@@ -107,19 +107,19 @@ func assist(t *testing.T, n *harness.Node) {
 	})
 }
 
-// Failover10 is Failover for an AMQP 1.0 client, on three nodes and on one node that restarts. The
-// node's last frames are discarded, so the client resends messages that are already enqueued, and
-// gets redeliveries of messages that it never saw. A delivery counts as redelivered if
-// first-acquirer is false.
+// Failover10 kills the node of an AMQP 1.0 client that publishes and consumes, on three nodes and
+// on one node that restarts. The node's last frames are discarded, so the client resends messages
+// that are already enqueued, and gets redeliveries of messages that it never saw. A delivery counts
+// as redelivered if first-acquirer is false.
 func (c Client) Failover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, false)
 }
 
-// SessionFailover10 is Failover10 in a named session, where resent messages must not be delivered
-// twice. The program either puts AMQP_SESSION into its open frame's properties and sets
-// x-opt-dedup-id, or uses AMQP_SESSION as its container-id, for which a policy creates a session
-// that deduplicates by message-id.
+// SessionFailover10 kills the node of an AMQP 1.0 client that works in a named session, where
+// resent messages must not be delivered twice. The program either puts AMQP_SESSION into its open
+// frame's properties and sets x-opt-dedup-id, or uses AMQP_SESSION as its container-id, for which a
+// policy creates a session that deduplicates by message-id.
 func (c Client) SessionFailover10(t *testing.T) {
 	t.Helper()
 	c.failovers10(t, true, sessionName)
@@ -137,8 +137,8 @@ func nameSessions(t *testing.T, n *harness.Node) {
 	}
 }
 
-// TakeOver10 is like SessionFailover10, against a primary and its standby; the program has the
-// addresses of both. It runs once with a failover and once with a switchover.
+// TakeOver10 runs an AMQP 1.0 client in a named session against a primary and its standby; the
+// program has the addresses of both. It runs once with a failover and once with a switchover.
 func (c Client) TakeOver10(t *testing.T) {
 	t.Helper()
 	for name, take := range map[string]func(*testing.T, *harness.Pair, *loss){"promotion": promote10, "switchover": switch10} {
@@ -202,7 +202,8 @@ func (c Client) failovers10(t *testing.T, known bool, env ...string) {
 	}
 }
 
-// behind is like Addresses, but through proxies that can discard the nodes' output.
+// behind returns the environment variables that point a program at the nodes, through proxies that
+// can discard the nodes' output.
 func behind(t *testing.T, members []*harness.Node, lost *loss) []string {
 	t.Helper()
 	url := func(nodes ...string) string {

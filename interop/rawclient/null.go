@@ -15,8 +15,9 @@ func ServeNull(l net.Listener) error {
 	return ServeStored(l, nil)
 }
 
-// ServeStored is ServeNull with confirms that wait for store. Store copies the messages before it
-// returns, and calls the confirm functions in order. A nil store confirms at once.
+// ServeStored runs a minimal broker for benchmarks, whose confirms wait for the function store.
+// Store copies the messages before it returns, and calls the confirm functions in order. A nil
+// store confirms at once.
 func ServeStored(l net.Listener, store func(messages []byte, confirm func())) error {
 	var queues sync.Map // maps a queue's name to its *nullConsumer
 	for {
@@ -38,7 +39,7 @@ type nullConsumer struct {
 	tag  []byte // the encoded consumer tag
 }
 
-// nullConn is a null broker's end of a connection.
+// nullConn is the server's end of a connection to the broker that stores nothing.
 type nullConn struct {
 	Conn
 	queues *sync.Map

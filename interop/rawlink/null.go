@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// nullBacklog is how many messages a null broker holds before it stops reading its publishers.
+// nullBacklog is how many messages the minimal benchmark broker holds before it stops reading its
+// publishers.
 const nullBacklog = 10_000
 
 // ServeNull runs a broker that stores nothing, until the listener is closed. It accepts each

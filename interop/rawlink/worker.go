@@ -28,7 +28,8 @@ type Received struct {
 	Queue, Body string
 }
 
-// Worker attaches the link to the coordinator.
+// Worker attaches a link to the transaction coordinator, and returns a client that runs
+// transactions over it.
 func (c *Conn) Worker() (*Worker, error) {
 	w := &Worker{conn: c, to: map[string]uint32{}, from: map[uint32]string{}, outcomes: map[uint32][]byte{}}
 	return w, w.attach("coordinator", false, composite(nil, source), composite(nil, coordinator))
@@ -176,13 +177,13 @@ func (w *Worker) Accept(d Received) {
 		composite(nil, transactional, w.transaction, composite(nil, accepted))))
 }
 
-// End requests a commit of the transaction, or a rollback if nothing is set.
+// End requests a commit of the transaction, or a rollback if its argument is true.
 func (w *Worker) End(nothing bool) (request uint32, err error) {
 	request = w.send(0, null, composite([]byte{0x00, 0x53, value}, discharge, slices.Clone(w.transaction), boolean(nothing)))
 	return request, w.conn.Flush()
 }
 
-// Ended waits for the answer to End, and reports whether it was done as asked.
+// Ended waits for the reply to a commit or rollback, and reports whether it was done as asked.
 func (w *Worker) Ended(request uint32) (done bool, err error) {
 	state, _, err := w.outcome(request)
 	return state == accepted, err

@@ -23,7 +23,8 @@ func (r Release) takeBackup(t testing.TB, p *harness.Pair) error {
 	return pack(t, dir, r.file("backup", ".tar.gz"))
 }
 
-// recordBackup writes down what clients find after the release has restored its own backup.
+// recordBackup records the data that clients can read after an older release has restored its own
+// backup.
 func (r Release) recordBackup(t testing.TB) error {
 	found, err := r.restore(t, r.Binary(t))
 	if err != nil {

@@ -20,7 +20,8 @@ import (
 // The issuers are not URLs, so a node fetches no keys. The rules contain the key.
 const issuer, otherIssuer = "urn:upgrade:main", "urn:upgrade:other"
 
-// oauthRules takes the JSON of the key. The provider of the audience "lenient" names no issuer.
+// oauthRules is a template of the OAuth 2 configuration, to be filled with the signing key's JSON.
+// The provider of the audience "lenient" names no issuer.
 const oauthRules = `{"value":{
 	"resource_server_id":"rabbitmq","issuer":"` + issuer + `","also_issuers":["` + otherIssuer + `"],"signing_keys":{"fixed":%s},
 	"preferred_username_claims":["preferred_username"],

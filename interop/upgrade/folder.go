@@ -22,7 +22,8 @@ var folders = []string{"killed", "closed", "standby"}
 // dataGroups is the number of data groups with which the clusters start.
 const dataGroups = 2
 
-// logEnds returns the argument of fingerprint that names the end of each group's log.
+// logEnds returns the argument of the subcommand fingerprint that names the end of each group's
+// log.
 func (r Release) logEnds() string {
 	groups := 1 + dataGroups
 	if r.hasLevel3() {

@@ -42,8 +42,8 @@ func TestNoFormatOfAReleaseHasChanged(t *testing.T) {
 	}
 }
 
-// Other tests keep today's records of names equal to the code. This one finds a released name that
-// was removed from the code and from its record.
+// Other tests keep the lists of public names in tidy/testdata equal to the code. This one finds a
+// released name that was removed from the code and from its list.
 func TestEveryNameOfAReleaseIsStillRecorded(t *testing.T) {
 	for _, r := range Releases(t) {
 		records := r.files(t, `/tidy/testdata/\w+\.txt$`)

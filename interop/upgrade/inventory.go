@@ -17,7 +17,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// inventory reads everything that furnish has stored, as clients would, and returns a line for each
+// inventory reads all the test data in a broker, as clients would, and returns a line for each
 // item.
 func (r Release) inventory(ctx context.Context, n *harness.Node) (string, error) {
 	var told strings.Builder

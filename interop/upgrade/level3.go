@@ -130,11 +130,12 @@ func awaitMessage(ch *amqp.Channel, queue string) (d amqp.Delivery, err error) {
 	return d, err
 }
 
-// useLevel3 reads the vhosts that addLevel3 has filled, and causes an event and a traced message.
+// useLevel3 reads the vhosts with the test data of feature level 3, and causes an event and a
+// traced message.
 func useLevel3(ctx context.Context, n *harness.Node, tell func(string, ...any)) error {
 	for _, vhost := range slices.Concat(classes, []string{fragmented}) {
-		// On another boot of the host, a killed node assumes a loss of power. The group of the memory
-		// class then closes its first clients.
+		// On another boot of the host, a killed node assumes a loss of power. The group with the
+		// durability class "memory" then closes its first clients.
 		var lines string
 		if err := harness.Await(harness.Patience, func(ctx context.Context) (err error) {
 			lines, err = describeWork(ctx, n, vhost)

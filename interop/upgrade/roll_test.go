@@ -97,7 +97,8 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// awaitAllRunning waits until a node's verdict counts all three nodes, whatever their releases.
+// awaitAllRunning waits until a node's status counts all three nodes as running, whatever their
+// releases.
 func awaitAllRunning(t *testing.T, n *harness.Node) {
 	harness.Eventually(t, func(ctx context.Context) error {
 		var s struct{ Quorum struct{ Tolerates int } }

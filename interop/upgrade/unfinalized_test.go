@@ -36,7 +36,7 @@ func TestTheNewestReleaseReadsWhatThisVersionStoresBeforeTheUpgradeIsFinalized(t
 	must(t, err)
 	recorded, err := os.ReadFile(r.file("killed", ".txt"))
 	must(t, err)
-	// Fingerprints and the times in messages belong to the recorded directory.
+	// Leave out fingerprints and the times in messages, which differ from those of the recorded run.
 	lines := func(text string) []string {
 		return slices.DeleteFunc(strings.Split(text, "\n"), func(line string) bool { return !timeless.MatchString(line) })
 	}

@@ -26,16 +26,16 @@ const module = "github.com/rabbitmq/amqp091-go"
 // shippedFiles are the files of the module that carry the build tag "integration".
 var shippedFiles = []string{"connection_test.go", "integration_test.go", "recovery_test.go"}
 
-// alone names shipped tests that take long enough for a process of their own: in `make interop`
-// this one opens and closes 80,000 channels, eight at a time, and on a slow disk that takes
-// minutes.
+// alone names those of the library's own tests that take long enough for a process of their own: in
+// `make interop` this one opens and closes 80,000 channels, eight at a time, and on a slow disk
+// that takes minutes.
 var alone = []string{"TestChannelCounterShouldNotPanicIssue136"}
 
 // verdict is the result of one of the library's tests: pass, fail, skip, or none if its process
 // ended first.
 type verdict struct{ action, output string }
 
-// alarming names the shipped test that raises a memory alarm with rabbitmqctl. It runs last.
+// alarming names the library's own test that raises a memory alarm with rabbitmqctl. It runs last.
 const alarming = "TestConnection_Close_WhenMemoryAlarmIsActive"
 
 func TestShippedIntegrationTestsPass(t *testing.T) {
@@ -143,7 +143,8 @@ func chunks(names []string) [][]string {
 	return append(single, rest...)
 }
 
-// runShipped runs the groups, several at a time: most of them wait more than they work.
+// runShipped runs groups of the library's own tests, several at a time: most of them wait more than
+// they work.
 func runShipped(t *testing.T, binary string, node *harness.Node, groups [][]string) map[string]verdict {
 	t.Helper()
 	verdicts := map[string]verdict{}

@@ -30,7 +30,8 @@ func TestNodeKilledUnderAmqplib(t *testing.T) { client(t).Failover(t) }
 func TestNodeKilledUnderAmqpConnectionManager(t *testing.T) { variant(t, "managed").Failover(t) }
 
 // TestWhatAmqpConnectionManagerDoesAgainstOneNode: publishes wait for a connection, or give up; the
-// next address is tried; setup functions and consumers come back after a reconnect and after a cut.
+// next address is tried; setup functions and consumers come back after a reconnect and after a
+// dropped connection.
 func TestWhatAmqpConnectionManagerDoesAgainstOneNode(t *testing.T) {
 	variant(t, "managed").Prints(t, programs.Broker(t), "basics",
 		"before: 4 wait, connected: false",
@@ -48,7 +49,8 @@ func TestWhatAmqpConnectionManagerDoesAgainstOneNode(t *testing.T) {
 	)
 }
 
-// variant runs the programs whose files have the prefix.
+// variant returns a client that runs the test programs whose file names begin with the given
+// prefix.
 func variant(t *testing.T, prefix string) programs.Client {
 	t.Helper()
 	plain := client(t)

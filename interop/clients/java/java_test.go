@@ -23,7 +23,7 @@ func TestEveryPartOfTheProtocolWithTheJavaClient(t *testing.T) {
 
 func TestNodeKilledUnderTheJavaClientsAutomaticRecovery(t *testing.T) { client(t).Failover(t) }
 
-// spring runs the programs whose classes have that prefix.
+// spring returns a client that runs the Spring AMQP versions of the test programs.
 func spring(t *testing.T) programs.Client {
 	t.Helper()
 	plain := client(t)

@@ -13,7 +13,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// client runs the programs whose classes have the library's prefix.
+// client returns a runner for one library's test programs, whose class names begin with the
+// library's name.
 func client(t *testing.T, library string) programs.Client {
 	t.Helper()
 	plain := programs.Java(t)

@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// celery runs the programs whose files have that prefix.
+// celery returns a client that runs the test programs whose file names begin with "celery-".
 func celery(plain programs.Client) programs.Client {
 	return func(program string, args ...string) *exec.Cmd { return plain("celery-"+program, args...) }
 }

@@ -101,8 +101,8 @@ func TestNoPlaintextIsInDataFilesSnapshotsOrBackups(t *testing.T) {
 	}
 }
 
-// Each round cuts the power at another point of a rotation. A file that a dead process has written
-// must stay exactly as the cut left it, or get a new key.
+// Each round cuts the power at another point of a key rotation. A file that a dead process has
+// written must stay exactly as the power cut left it, or get a new key.
 func TestPowerCutsDuringRotationLoseNothingAndReuseNoKeystream(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, harness.Options{Cuttable: true}).startEncrypted()

@@ -96,7 +96,7 @@ func (s *site) run(args ...string) string {
 	return encrypted.At(s.t, s.first(), args...)
 }
 
-// invite returns the arguments of a standby.
+// invite creates a pairing invitation, and returns the arguments with which a standby uses it.
 func (s *site) invite() []string {
 	invitation := ""
 	for word := range strings.FieldsSeq(s.run("link", "invite")) { // the output has advice around the invitation
@@ -222,7 +222,7 @@ func wantExit(t *testing.T, code int, args []string, parts ...string) string {
 	return output
 }
 
-// backUp takes an encrypted backup, and returns its place and the file with its private key.
+// backUp takes an encrypted backup, and returns its location and the file with its private key.
 func (s *site) backUp(token string) (place, identity string) {
 	s.t.Helper()
 	key := encrypted.Succeed(s.t, "backup", "generate-key")

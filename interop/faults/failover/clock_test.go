@@ -13,9 +13,9 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
-// A release continues cluster time from the last entry that it applied, so a follower that was
-// behind leads with a late clock. The next leader of this version corrects the clock, and waiting
-// messages expire early. This version must not have that lag. With -long, the releases are
+// An older release continues cluster time from the last entry that it applied, so a follower that
+// was behind leads with a late clock. The next leader of this version corrects the clock, and
+// waiting messages expire early. This version must not have that lag. With -long, the releases are
 // measured.
 func TestAFollowerThatWasBehindDoesNotShortenATTL(t *testing.T) {
 	limits := map[string]time.Duration{harness.Binary(t): 50 * time.Millisecond}

@@ -20,9 +20,10 @@ type fault struct {
 	// power is set if the fault needs nodes that can simulate a power cut.
 	power bool
 	lasts time.Duration // the duration, for faults that do not choose one
-	// released is set if the nodes start on a release and end on this version.
+	// released is set if the nodes start on an older release and end on this version.
 	released bool
-	// firstOrNewest leaves out the releases in between, which make test does not build.
+	// firstOrNewest restricts the starting version to the first or the newest release, because make
+	// test does not build the others.
 	firstOrNewest bool
 	sites         bool // the fault makes the clients move to the standby
 }
@@ -45,7 +46,7 @@ var faults = []fault{
 	{name: "upgrade", do: roll(3), released: true},
 }
 
-// rolled is the short form of the fault "upgrade".
+// rolled is the rolling upgrade that the short test run uses as its fault "upgrade".
 var rolled = fault{name: "upgrade", do: roll(1), released: true, firstOrNewest: true}
 
 func named(name string) (fault, bool) {
@@ -249,8 +250,8 @@ func leaderTransfer(ctx context.Context, r *round) (int, string, error) {
 	return 0, fmt.Sprintf("leadership handed to node %d", to), nil
 }
 
-// roll returns a fault that upgrades the nodes from a release one at a time, then downgrades back
-// of them, and upgrades those again.
+// roll returns a fault that upgrades the nodes from a release one at a time, then downgrades as
+// many as the argument back says, and upgrades those again.
 func roll(back int) func(context.Context, *round) (int, string, error) {
 	return func(ctx context.Context, r *round) (int, string, error) {
 		old := r.fault.release(r.t, r.seed)

@@ -19,11 +19,13 @@ import (
 
 const (
 	grownNodes, grownProxies, grownGroups = 7, 2, 4
-	// failoverAfter outlasts every fault but the loss of the site.
+	// failoverAfter is the delay before an automatic failover. It outlasts every fault but the loss of
+	// the site.
 	failoverAfter = 30 * time.Second
 )
 
-// grownFaults are the rounds of the grown topology. loseSite follows them.
+// grownFaults are the faults for the cluster of seven nodes and two proxies. The loss of the whole
+// primary follows them.
 func grownFaults() []fault {
 	list := slices.DeleteFunc(slices.Clone(faults), func(f fault) bool {
 		return f.power || f.released || f.name == "leader-transfer" // the moves transfer leaders
@@ -71,7 +73,8 @@ var (
 	}}
 )
 
-// startGrown starts the grown topology, and waits until it is protected.
+// startGrown starts a primary of seven nodes and two proxies with its standby, and waits until it
+// is protected.
 func startGrown(t testing.TB) *harness.Pair {
 	witness, _ := harness.StartWitness(t)
 	p := harness.StartPair(t, harness.PairOptions{
@@ -106,7 +109,8 @@ type moving struct {
 	moves  atomic.Int64 // the number of moves that were seen to finish
 }
 
-// startMoving moves the busy group, and every third time another.
+// startMoving keeps moving replicas between nodes: those of the group under load, and every third
+// time another group's.
 func startMoving(c *harness.Cluster, busy, seed uint64) *moving {
 	ctx, cancel := context.WithCancel(context.Background())
 	m := &moving{cancel: cancel}
@@ -141,7 +145,7 @@ func moveOnce(ctx context.Context, c *harness.Cluster, group uint64, rng *rand.R
 	return errors.Join(err, errors.New("the group's voters are not known"))
 }
 
-// awaitNext waits until a further move has finished.
+// awaitNext waits until one more move of a replica has finished.
 func (m *moving) awaitNext() error {
 	before := m.moves.Load()
 	return harness.Await(harness.Patience, func(context.Context) error {
@@ -152,7 +156,7 @@ func (m *moving) awaitNext() error {
 	})
 }
 
-// stop returns the number of finished moves. m may be nil.
+// stop stops moving replicas, and returns the number of finished moves. m may be nil.
 func (m *moving) stop() int {
 	if m == nil {
 		return 0

@@ -23,7 +23,8 @@ type residue struct {
 	holders []*amqp.Connection
 }
 
-// residueEach is how many messages are published per node, half of which are held.
+// residueEach is how many messages are published per node, half of which are delivered and left
+// unacknowledged.
 const residueEach = 20
 
 func leaveResidue(urls []string, queue string) (*residue, error) {

@@ -73,7 +73,8 @@ func runRound(ctx context.Context, t testing.TB, c *harness.Cluster, number int,
 	return runRoundAt(ctx, t, c, nil, number, f, seed)
 }
 
-// runRoundAt is runRound for a cluster that may be the primary of sites.
+// runRoundAt injects one fault under load into a cluster that may have a standby, and leaves it
+// healthy.
 func runRoundAt(ctx context.Context, t testing.TB, c *harness.Cluster, sites *harness.Pair, number int, f fault, seed uint64) result {
 	r := &round{t: t, cluster: c, sites: sites, rng: rand.New(rand.NewPCG(seed, 1)), seed: seed, fault: f}
 	res := result{number: number, fault: f.name, seed: seed}

@@ -16,7 +16,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/upgrade"
 )
 
-// shared checks that nodes 1 to n have their shares of the replicas and the leaders, within 1.
+// shared checks that nodes 1 to n have even shares of the replicas and the leaders, within 1.
 func shared(n int) func([]harness.Group) error {
 	return func(groups []harness.Group) error {
 		var ids []int

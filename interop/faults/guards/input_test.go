@@ -16,7 +16,7 @@ import (
 )
 
 // go-amqp cannot encode an array of described values. The client sends a string of the same encoded
-// length, which arrayConn replaces.
+// length, and a wrapper of the socket substitutes the array.
 const (
 	standIn      = "??????"
 	encodedText  = "\xa1\x06" + standIn

@@ -56,7 +56,7 @@ func runStates(t *testing.T, s shape, states []state) {
 	}
 }
 
-// pass takes the rig from health through a state and back.
+// pass causes one problem in healthy clusters, checks that it is reported, and repairs it.
 func (r *rig) pass(t *testing.T, s state) {
 	expect, repair := s.cause(t, r)
 	t.Logf("%s: shown after %v", s.name, r.await(t, expect))
@@ -78,7 +78,8 @@ func (r *rig) pass(t *testing.T, s state) {
 	}
 }
 
-// await waits until all surfaces show what is expected, and returns how long that took.
+// await waits until the HTTP API, the metrics and the command line show the expected health, and
+// returns how long that took.
 func (r *rig) await(t *testing.T, expect expectation) time.Duration {
 	t.Helper()
 	begun := time.Now()

@@ -50,7 +50,8 @@ func TestTheAlertRulesPassTheirPromtoolTests(t *testing.T) {
 	}
 }
 
-// The record of metrics and the constants of package api are kept true by other tests.
+// This test looks names up in tidy's metrics.txt and in the source of package api. Other tests
+// check that those match the broker.
 func TestEveryMetricLabelAndProblemOfTheRulesAndTheDashboardExists(t *testing.T) {
 	metrics := "\n" + string(read(t, "../../../cmd/internal/testing/tidy/testdata/metrics.txt"))
 	problems := ""

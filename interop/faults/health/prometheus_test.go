@@ -23,7 +23,8 @@ import (
 
 const monitoring = "../../../deploy/monitoring/"
 
-// prometheus is a real server that scrapes the live nodes of one rig, with the shipped rules.
+// prometheus is a real server that scrapes the live nodes of a primary and its standby, with the
+// shipped alert rules.
 type prometheus struct{ address, targets string }
 
 func startPrometheus(t *testing.T, r *rig) *prometheus {

@@ -13,13 +13,13 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// rig is a primary and its standby. States run on it one after the other.
+// rig is a primary and its standby. The tests cause problems in it one after the other.
 type rig struct {
 	primary, standby *harness.Cluster
 	prometheus       *prometheus // nil without -long
 }
 
-// shape describes a rig.
+// shape describes the primary and standby to start, such as their numbers of nodes.
 type shape struct {
 	primary, standby int  // nodes
 	faults           bool // the primary's nodes obey the files that setFault writes
@@ -82,7 +82,8 @@ func run(t *testing.T, args ...string) {
 	}
 }
 
-// setFault writes a file that a node of a rig with faults obeys, and returns the repair.
+// setFault writes a file that makes a node with fault injection simulate a fault. It returns a
+// function that removes the file.
 func setFault(t *testing.T, n *harness.Node, fault, value string) func() {
 	path := write(t, n.Data+"."+fault, value)
 	return func() { must(t, os.Remove(path)) }

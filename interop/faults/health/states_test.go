@@ -9,7 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// cause brings a state about. It returns what the nodes have to show, and the repair.
+// cause puts the clusters into a bad state. It returns the health that the nodes must report, and a
+// function that repairs them.
 type cause func(t *testing.T, r *rig) (expectation, func())
 
 type state struct {
@@ -20,7 +21,7 @@ type state struct {
 	quick        bool   // the state is also tested without -long
 }
 
-// groups run at the same time, each on one rig.
+// groups are lists of bad states to test. The lists run concurrently, each on its own clusters.
 var groups = []struct {
 	name   string
 	shape  shape

@@ -27,7 +27,7 @@ type status struct {
 
 type problem struct{ ID, Severity, What, Why, Remedy string }
 
-// want is what one node has to show. The zero value is a green node.
+// want is the health that one node must report. The zero value is a healthy node.
 type want struct {
 	problem string // the only problem that the node may report
 	says    string // must occur in the problem's text or remedy
@@ -37,12 +37,12 @@ type want struct {
 	noUsers bool // the node knows no user, so it has to name the problem in its refusals
 }
 
-// expectation returns what a live node has to show.
+// expectation returns the health that a live node must report.
 type expectation func(n *harness.Node, ofStandby bool) want
 
 func green(*harness.Node, bool) want { return want{} }
 
-// sides expects one thing of the primary's nodes, and another of the standby's.
+// sides expects one health status of the primary's nodes, and another of the standby's.
 func sides(primary, standby want) expectation {
 	return func(_ *harness.Node, ofStandby bool) want {
 		if ofStandby {
@@ -52,8 +52,8 @@ func sides(primary, standby want) expectation {
 	}
 }
 
-// check looks at all surfaces of all live nodes: first over HTTP, which is cheap, and then with the
-// command line.
+// check compares the health that each live node reports with the expected one: first over HTTP,
+// which is cheap, and then with the command line.
 func (r *rig) check(ctx context.Context, t *testing.T, expect expectation) error {
 	nodes := slices.Concat(live(r.primary), live(r.standby))
 	seen := make([]status, len(nodes))
@@ -119,7 +119,7 @@ func checkRefusals(ctx context.Context, t *testing.T, n *harness.Node, w want) e
 	return err
 }
 
-// checkRoutes compares the other routes and the metrics with a status.
+// checkRoutes checks that a node's health routes and metrics agree with its /api/status.
 func checkRoutes(ctx context.Context, n *harness.Node, s *status) error {
 	id := ""
 	texts := []string{fmt.Sprintf(`verdict=%q} 1`, s.Verdict)}

@@ -42,7 +42,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// must1 is must for a value: must1(t)(f()).
+// must1 fails the test on an error, and otherwise returns the value. Call it as must1(t)(f()).
 func must1(t *testing.T) func(int64, error) int64 {
 	return func(v int64, err error) int64 {
 		t.Helper()

@@ -126,8 +126,8 @@ func wantNoCopy(t *testing.T, n *harness.Node) {
 	})
 }
 
-// A node runs the copy with the program that is installed at its own path. The test installs a
-// script there that does the damage first.
+// In a drill, a node runs a copy of its data with the program that is installed at its own path.
+// The test installs a script there that damages the copy first.
 func TestADrillFailsOnADamagedCopyAndWithoutReplication(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "understudy")
 	binary, err := os.ReadFile(harness.Binary(t))

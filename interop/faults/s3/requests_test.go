@@ -20,8 +20,8 @@ import (
 
 var uploadYear = regexp.MustCompile(`(<Initiated>|<LastModified>)\d{4}`)
 
-// watched forwards the requests that pass returns true for. Open uploads appear years old through
-// it.
+// watched starts a proxy to the S3 server that forwards the requests that pass returns true for.
+// Open uploads appear years old through it.
 func watched(t *testing.T, address string, pass func(*http.Request) bool) string {
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
 	proxy.ModifyResponse = func(r *http.Response) error {

@@ -36,7 +36,7 @@ func newTalk(c *harness.Cluster, first int, properties table) *talk {
 	return t
 }
 
-// cutAt is a place to cut the first connection of a conversation.
+// cutAt is a byte position at which to break the first connection of a conversation.
 type cutAt struct {
 	up    bool
 	octet int64
@@ -51,7 +51,7 @@ func (c cutAt) String() string {
 	return fmt.Sprintf("after octet %d %s, %s", c.octet, way, [...]string{"closed", "reset", "half open"}[c.end])
 }
 
-// runCut carries out a conversation whose first connection passes a cutter.
+// runCut carries out a conversation whose first connection is broken by a proxy at a given byte.
 func runCut(c *harness.Cluster, at cutAt, properties table) (t *talk, passed [2]int64, err error) {
 	t = newTalk(c, int(at.octet+1), properties)
 	target := strings.TrimSuffix(strings.TrimPrefix(t.urls[0], "amqp://guest:guest@"), "/")
@@ -152,7 +152,7 @@ func sameTrace(c *harness.Cluster, at cutAt, want []string) error {
 	return nil
 }
 
-// difference describes the first difference between two traces.
+// difference describes the first difference between two records of the events that a client saw.
 func difference(got, want []string) string {
 	i := 0
 	for i < len(got) && i < len(want) && got[i] == want[i] {

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// ending is how a cut looks to the broker.
+// ending is how a planned disconnect looks to the broker: a close, a reset or silence.
 type ending uint8
 
 const (
@@ -15,8 +15,8 @@ const (
 	endHalfOpen               // the broker's socket stays open, and receives nothing more
 )
 
-// cutter forwards one connection, and cuts it after the given number of octets of one direction.
-// The client's side is closed at the cut.
+// cutter is a proxy for one connection. After the given number of bytes in one direction, it stops
+// forwarding and closes the client's socket.
 type cutter struct {
 	listener net.Listener
 	target   string
@@ -62,7 +62,8 @@ func (c *cutter) serve() {
 	both.Wait()
 }
 
-// pump moves octets until either side ends, or the cut.
+// pump forwards bytes in one direction until either side closes, or until the byte count for the
+// planned disconnect is reached.
 func (c *cutter) pump(to, from net.Conn, way int, counted bool) {
 	buf := make([]byte, 16<<10)
 	for {

@@ -70,8 +70,8 @@ var faults = []fault{
 
 var binary string
 
-// A fault is injected before one step of the conversation. The trace must equal that of a run
-// without the fault.
+// A fault is injected before one step of the conversation. The events that the client sees must
+// equal those of a run without the fault.
 func TestAConversationSurvivesNodeFaults(t *testing.T) {
 	binary = harness.Binary(t)
 	c := harness.Start(t, harness.Options{Nodes: 3})
@@ -354,7 +354,7 @@ var outcomes = []outcome{
 			func() error { return t.awaitCount("q", 3) },
 			func() error { return t.transaction(2, interrupt, t.messages("", t.prefix+"q", "b", 3)...) },
 			func() error { return t.awaitCount("q", 6) },
-			// duplicates of committed messages
+			// Publish the committed messages again. They must be dropped as duplicates.
 			func() error { return t.transaction(2, interrupt, t.messages("", t.prefix+"q", "a", 3)...) },
 			func() error { return t.awaitCount("q", 6) },
 		)

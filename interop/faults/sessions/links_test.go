@@ -52,7 +52,7 @@ func (c *link10) write(b []byte) {
 
 func (c *link10) send(x wire.Composite) { c.write(wire.AppendFrame(nil, wire.TypeAMQP, 0, x)) }
 
-// await skips flows up to a frame of x's type, and returns its payload.
+// await skips flow frames up to a frame of x's type, and returns its payload.
 func (c *link10) await(x wire.Composite) []byte {
 	c.t.Helper()
 	for {

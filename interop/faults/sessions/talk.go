@@ -17,7 +17,7 @@ type (
 	event = rawclient.Event
 )
 
-// timeout bounds each wait of a talk.
+// timeout bounds each wait of the scripted client.
 const timeout = harness.Patience
 
 // errCut reports a lost connection. The interrupted step must be repeated on the next one.
@@ -75,8 +75,8 @@ func (t *talk) say(format string, arguments ...any) {
 	t.trace = append(t.trace, strings.ReplaceAll(fmt.Sprintf(format, arguments...), t.prefix, "~"))
 }
 
-// told returns the trace with each consumer's deliveries grouped together. This makes traces
-// comparable, because confirms and deliveries may interleave in any order.
+// told returns the recorded events with each consumer's deliveries grouped together. This makes
+// runs comparable, because confirms and deliveries may interleave in any order.
 func (t *talk) told() []string {
 	lines := slices.Clone(t.trace)
 	class := func(line string) string {
@@ -92,8 +92,8 @@ func (t *talk) told() []string {
 // node returns the index in urls of the node that the client is connected to.
 func (t *talk) node() int { return (t.dials - 1) % len(t.urls) }
 
-// attach makes a connection and restores what the conversation had. An error other than errCut ends
-// the talk.
+// attach makes a connection and restores the client's channels and consumers. An error other than
+// errCut ends the conversation.
 func (t *talk) attach() error {
 	if t.f != nil {
 		_ = t.f.Close()
@@ -256,7 +256,7 @@ func (l *lane) first(tag uint64, what string) (bool, error) {
 	return !seen, nil
 }
 
-// content is a message as the trace shows it.
+// content formats a message for the record of events that the client saw.
 func content(e *event) string {
 	n := len(e.Arguments)
 	exchange := e.Arguments[n-2]

@@ -100,7 +100,7 @@ func (c *client) visit(ctx context.Context, work func(attached)) {
 	}
 }
 
-// letter is what a publisher sends.
+// letter describes a message to publish: its kind, destination, reply address and delay.
 type letter struct {
 	route    route
 	exchange string
@@ -109,7 +109,7 @@ type letter struct {
 	delay    time.Duration
 }
 
-// outgoing is a message on its way.
+// outgoing is a published message that awaits its confirm.
 type outgoing struct {
 	*message
 	letter
@@ -228,7 +228,7 @@ func accept(_ attached, d amqp.Delivery) error { return d.Ack(false) }
 func reject(_ attached, d amqp.Delivery) error { return d.Reject(false) }
 func ignore(attached, amqp.Delivery) error     { return nil }
 
-// consumer takes what comes to its queues.
+// consumer is a client that consumes from its queues and records the deliveries.
 type consumer struct {
 	client
 	h      *history
@@ -255,8 +255,8 @@ func (c *consumer) run(ctx context.Context) {
 	})
 }
 
-// linger is how long some consumers hold a delivery, so that some deliveries are unsettled at the
-// switch.
+// linger is how long some consumers hold a delivery, so that some deliveries are unsettled when the
+// standby takes over.
 const linger = 150 * time.Millisecond
 
 // take records deliveries until the channel closes, and passes each to handle after the delay keep.

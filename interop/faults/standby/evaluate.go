@@ -14,9 +14,9 @@ type kind struct {
 	// With lossless, no confirmed message may be missing. With whole, nothing at all may be missing,
 	// and the clusters must never serve at the same time.
 	lossless, whole bool
-	// released is set if one cluster runs a release and the other this version.
+	// released is set if one cluster runs an older release and the other this version.
 	released bool
-	// fromRelease is set if the primary runs the release.
+	// fromRelease is set if the primary runs the older release, and the standby this version.
 	fromRelease bool
 }
 
@@ -81,7 +81,8 @@ type life struct {
 	picked   bool // delivered to the consumer that rejects messages
 }
 
-// evaluate applies the rules of a kind to a history.
+// evaluate checks the clients' history against the guarantees of the round's kind of switchover or
+// failover.
 func evaluate(t trial) verdict {
 	t.lives, t.batches = map[string]*life{}, map[int][]*message{}
 	t.verdict = verdict{Confirmed: t.h.confirmed, Faults: tally{}, Over: tally{}}

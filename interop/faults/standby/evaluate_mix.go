@@ -67,9 +67,9 @@ func (t *trial) torn() {
 	}
 }
 
-// thin describes the kinds of message that failed to cross the switch, which makes the round
-// vacuous. It returns "" if none is missing. Of the short-lived kinds, such as replies, any one
-// suffices.
+// thin describes the kinds of message that were never in flight while the standby took over, which
+// makes the round vacuous. It returns "" if none is missing. Of the short-lived kinds, such as
+// replies, any one suffices.
 func (v *verdict) thin() string {
 	for _, r := range []route{aged, later} {
 		if v.Over[string(r)] == 0 {

@@ -15,7 +15,7 @@ var (
 // at returns the time that is the given number of seconds after the last contact with the primary.
 func at(seconds float64) time.Time { return contact.Add(time.Duration(seconds * float64(time.Second))) }
 
-// scene is a history that is put together by hand.
+// scene is a history of publishes and deliveries that is put together by hand.
 type scene struct {
 	history
 	trial

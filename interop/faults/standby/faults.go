@@ -47,7 +47,7 @@ var faults = []fault{
 	}},
 }
 
-// faultsFor returns the faults that can be injected into such a round.
+// faultsFor returns the faults that can be injected into a round with the given set-up.
 func faultsFor(seeded, powered bool) []fault {
 	return slices.DeleteFunc(slices.Clone(faults), func(f fault) bool { return seeded && f.between || !powered && f.power })
 }

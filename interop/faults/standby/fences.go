@@ -73,7 +73,7 @@ func (f *fences) all() error {
 	return nil
 }
 
-// wait ends the watch.
+// wait ends the polling of whether the former primary's nodes are fenced.
 func (f *fences) wait() {
 	f.stop()
 	f.done.Wait()

@@ -20,7 +20,8 @@ const (
 	direct  route = "direct"  // a reply by direct reply-to, which is not acknowledged
 )
 
-// ends are the queues in which messages of a route end, as consumers name them in the history.
+// ends are the queues in which each kind of test message ends, as consumers name them in the
+// history.
 var ends = map[route][]string{
 	work: {"work"}, aged: {"dead"}, picky: {"dead"}, later: {"late"}, twins: {"tx-a", "tx-b"},
 	calls: {"calls"}, replies: {"replies"}, direct: {"direct"},

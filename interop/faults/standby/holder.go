@@ -15,7 +15,8 @@ const (
 	holderTimeout     = 2 * time.Minute
 )
 
-// holder keeps deliveries unsettled over the switch, and has an exclusive queue.
+// holder is a client that keeps deliveries unsettled while the standby takes over, and has an
+// exclusive queue.
 type holder struct {
 	client
 	conn *amqp.Connection // nil if the holder disconnects before the switch
@@ -73,7 +74,7 @@ func (h *holder) fill(ctx context.Context, ch *amqp.Channel) error {
 
 func heldID(i int) string { return fmt.Sprint("held-", i) }
 
-// hold consumes the held queue, a few at a time.
+// hold starts a consumer with a small prefetch on the queue "held".
 func hold(ch *amqp.Channel) (<-chan amqp.Delivery, error) {
 	if err := ch.Qos(held, 0, false); err != nil {
 		return nil, err

@@ -191,5 +191,5 @@ func (r *round) cast(i int) (publish, consume []func(context.Context)) {
 	return publish, consume
 }
 
-// endsIn reports whether messages of the route end in a queue.
+// endsIn reports whether messages of this kind end in a queue.
 func (x route) endsIn(queue string) bool { return slices.Contains(ends[x], queue) }

@@ -23,13 +23,13 @@ const (
 	vhosts = 4
 )
 
-// extent is the size of a round.
+// extent is the duration and message rate of a round's load.
 type extent struct {
 	load time.Duration // how long the load runs before the switch
 	rate int           // plain messages per second and vhost
 }
 
-// The kinds of round.
+// The kinds of switchover and failover that a round can test.
 var kinds = []kind{
 	{name: "planned", lossless: true, whole: true},
 	{name: "crash"},
@@ -40,18 +40,18 @@ var kinds = []kind{
 // versions is a planned switch between clusters of different versions, either way round.
 var versions = kind{name: "upgrade", lossless: true, whole: true, released: true}
 
-// turn offsets the random seed by the kind's index, so that different kinds get different faults
-// from the same seed.
+// turn offsets the random seed by the index of the kind of switchover or failover, so that
+// different kinds get different faults from the same seed.
 func (k kind) turn(seed uint64) uint64 {
 	return seed + uint64(slices.IndexFunc(kinds, func(x kind) bool { return x.name == k.name }))
 }
 
 // seeded reports whether the round's standby starts from a snapshot. For any seed, that holds for
-// one kind in four.
+// one in four kinds of switchover or failover.
 func (k kind) seeded(seed uint64) bool { return k.turn(seed)%uint64(len(kinds)) == 0 }
 
-// powered reports whether the round has power cuts. For any seed, that holds for two kinds in
-// three.
+// powered reports whether the round has power cuts. For any seed, that holds for two in three kinds
+// of switchover or failover.
 func (k kind) powered(seed uint64) bool { return k.turn(seed)%3 != 0 && !k.released }
 
 // binaries returns the binaries on which the primary and the standby start; "" means this version.
@@ -105,7 +105,7 @@ func (r *result) line() string {
 	return line
 }
 
-// met describes the faults during the switch.
+// met describes the faults during the switchover or failover.
 func (r *result) met() string {
 	if len(r.midst) == 0 {
 		return "nothing"
@@ -121,7 +121,7 @@ func (r *result) start() string {
 	return "empty"
 }
 
-// row is the round in the table that link/DESIGN.md keeps.
+// row formats the round's result for the table that link/DESIGN.md keeps.
 func (r *result) row() string {
 	over := 0
 	for _, n := range r.Over {
@@ -142,7 +142,7 @@ func (r *result) replay() string {
 	return fmt.Sprintf("make failover ONLY=%s RUNS=1 SEED=%d", r.kind.name, r.seed)
 }
 
-// round is one switch under load.
+// round is one switchover or failover under load.
 type round struct {
 	*harness.Pair
 	t       testing.TB
@@ -173,7 +173,7 @@ type round struct {
 	consumersDone                 sync.WaitGroup
 }
 
-// run does one round of a kind on clusters of its own.
+// run tests one switchover or failover of the given kind, on clusters of its own.
 func run(t testing.TB, k kind, seed uint64, much extent) result {
 	began := time.Now()
 	res := result{kind: k, seed: seed}
@@ -277,8 +277,8 @@ func (r *round) prepare(ctx context.Context) error {
 	return err
 }
 
-// populate starts the clients of vhost i, including the one that holds deliveries across the
-// switch.
+// populate starts the clients of vhost i, including the one that holds deliveries while the standby
+// takes over.
 func (r *round) populate(ctx context.Context, i int) error {
 	h := &holder{client: client{places: r.places, vhost: vhostName(i), session: fmt.Sprint("holder-", i), at: r.rng.IntN(3)}}
 	if err := h.begin(ctx, i%2 == 0); err != nil {
@@ -422,7 +422,8 @@ func named(k kind, report string) error {
 	return nil
 }
 
-// believe adds the claims of one node's report to the evidence. Every node's claims must hold.
+// believe records what one node's promotion report says was replicated, to be checked against the
+// clients' history. Every node's claims must hold.
 func (t *trial) believe(p harness.Promotion) {
 	for _, g := range p.Groups {
 		if g.LastContact != nil {

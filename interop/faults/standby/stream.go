@@ -13,11 +13,11 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// journal is a stream that receives a copy of a vhost's plain messages. Rounds with a release have
-// none.
+// journal is a stream that receives a copy of a vhost's plain messages. Rounds with an older
+// release have none.
 const journal = "journal"
 
-// journalEnd is the id of the message that a journal gets last.
+// journalEnd is the id of the message that marks the end of the test's stream.
 const journalEnd = "end"
 
 // kept is a message of a stream, with its offset.

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// takeOver has the standby take over as the round's kind and plan say.
+// takeOver performs the round's switchover or failover, with the faults planned for it.
 func (r *round) takeOver(ctx context.Context) error {
 	if err := r.lose(); err != nil {
 		return err

@@ -112,7 +112,7 @@ func (r *receipts) consume091(places []place, queue string) func(context.Context
 	}
 }
 
-// consume10 is consume091 over AMQP 1.0, without a named session.
+// consume10 consumes the queue, or reads the stream, over AMQP 1.0, without a named session.
 func (r *receipts) consume10(places []place, queue string) func(context.Context, string) {
 	return func(ctx context.Context, who string) {
 		for i := len(places)/2 - 1; ctx.Err() == nil; i++ {

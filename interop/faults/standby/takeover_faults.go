@@ -51,7 +51,8 @@ func stepOf(l harness.Link) step {
 	return begun // cancelled
 }
 
-// now queries the first responsive node of each cluster, and returns the later of their steps.
+// now queries the first responsive node of each cluster, and returns the furthest step of the
+// switchover or failover that either reports.
 func (r *round) now(ctx context.Context) (at step) {
 	for _, c := range []*harness.Cluster{r.Source, r.Standby} {
 		for _, n := range c.Running() {
@@ -70,7 +71,8 @@ func (r *round) now(ctx context.Context) (at step) {
 	return at
 }
 
-// await waits until the switch reaches a step or ctx ends, and returns the current step.
+// await waits until the switchover or failover reaches a step or ctx ends, and returns the current
+// step.
 func (r *round) await(ctx context.Context, want step) step {
 	for {
 		if at := r.now(ctx); at >= want || ctx.Err() != nil {
@@ -83,7 +85,8 @@ func (r *round) await(ctx context.Context, want step) step {
 	}
 }
 
-// upset is a temporary fault during the switch. It affects one node, a cluster or replication.
+// upset is a temporary fault during a switchover or failover. It affects one node, a cluster or
+// replication.
 type upset struct {
 	name      string
 	power     string // the name of its variant with a power cut; "" if there is none
@@ -91,7 +94,7 @@ type upset struct {
 	hit, heal func(*round, *harness.Node) error
 }
 
-// victim is the target of a fault during the switch.
+// victim is the target of a fault during a switchover or failover.
 type victim int
 
 const (
@@ -170,7 +173,7 @@ const (
 
 var endings = []ending{dead, alive, returning, mute, surfacing}
 
-// plan describes the faults of a round's switch.
+// plan describes the faults of a round's switchover or failover.
 type plan struct {
 	end    ending // how the primary is lost; "" in a switchover
 	upset  upset
@@ -202,15 +205,15 @@ func (r *round) planOf(turn uint64) plan {
 	return p
 }
 
-// note adds an event of the switch to the round's summary.
+// note adds an event of the switchover or failover to the round's summary.
 func (r *round) note(format string, args ...any) {
 	r.noting.Lock()
 	defer r.noting.Unlock()
 	r.res.midst = append(r.res.midst, fmt.Sprintf(format, args...))
 }
 
-// upsets injects the planned fault once the switch reaches the planned step. over ends with the
-// switch.
+// upsets injects the planned fault once the switchover or failover reaches the planned step. The
+// context named over ends when the switchover or failover does.
 func (r *round) upsets(over context.Context) error {
 	u := r.plan.upset
 	if u.hit == nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/programs"
 )
 
-// Program "stream" of a family reads from an offset up to a message, and prints the offset and the
-// body of each.
+// Each client library's test program "stream" reads from an offset up to a message, and prints the
+// offset and the body of each.
 func TestFiveReadersOfThreeLibrariesReadOneStreamAtOnce(t *testing.T) {
 	const old, all = 1000, 1500
 	c := harness.Start(t, harness.Options{Nodes: 3})

@@ -91,7 +91,7 @@ func wantOneTrace(t *testing.T, r *spans.Receiver, queue string) {
 	}
 }
 
-// table carries a context in a message's headers.
+// table carries a trace context in a message's headers.
 type table amqp.Table
 
 func (x table) Get(key string) string {

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// parent is the context that the tests' publisher sends along.
+// parent is the trace context that the tests' publisher sends along.
 const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
 // collect starts the OpenTelemetry Collector's receiver. It returns the store of received spans,

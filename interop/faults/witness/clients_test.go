@@ -28,7 +28,8 @@ import (
 const (
 	clientsDirectory = "../../clients/"
 	heldEach         = 20
-	// control names a consumer that the policy does not match, and its queue.
+	// control names a consumer and its queue. The policy that gives clients named sessions does not
+	// match it.
 	control       = "control"
 	sessionPolicy = `{"session":"connection-name","session-expiry":600,"session-dedup":"message-id","session-user":"^guest$"}`
 )
@@ -62,8 +63,8 @@ func TestFourLibrariesSurviveASiteLossByConfigurationAlone(t *testing.T) {
 	}
 	r.awaitProtected()
 
-	// The workers may reach the second site only after a rival consumer has connected there, and has
-	// received the one delivery that no session protects.
+	// The client programs may reach the promoted standby only after a competing consumer has connected
+	// there, and has received the one delivery that no session protects.
 	r.net.isolate(second, clients)
 	r.net.isolate(first, second, third, clients)
 	rival := r.observe(second)
@@ -108,7 +109,7 @@ func goWorker(t *testing.T) programs.Client {
 	return func(_ string, args ...string) *exec.Cmd { return exec.Command(binary, args...) }
 }
 
-// javaWorker compiles one class of a family's programs.
+// javaWorker compiles one class of a Java library's test programs.
 func javaWorker(t *testing.T, family, class string) programs.Client {
 	const quickStart = "-XX:TieredStopAtLevel=1"
 	sources, classes := clientsDirectory+family+"/programs/", t.TempDir()
@@ -226,7 +227,8 @@ func (r *rig) awaitGrowth(ch *amqp.Channel, queue string) {
 	})
 }
 
-// connect ends the isolation between two parties.
+// connect lets packets pass again between two parts of the test network, such as a site and the
+// clients.
 func (n *network) connect(a, b party) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -49,7 +49,8 @@ func (l traffic) awaitProgress() {
 	})
 }
 
-// awaitFailover follows the loss of the first site, and waits until the second serves the clients.
+// awaitFailover is called after the loss of the primary, and waits until the standby serves the
+// clients.
 func (l traffic) awaitFailover() {
 	l.rig.t.Helper()
 	lost := time.Now()

@@ -13,7 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// A party has the address 127.SUBNET.PARTY.1. A site's admin ports are on .2, which is never cut.
+// A party is one part of the test network: a site, the clients or the witness. It has the address
+// 127.SUBNET.PARTY.1. A site's admin ports are on .2, which is never cut.
 type party byte
 
 const (
@@ -95,7 +96,8 @@ ip route add 127.%[4]d.0.0/16 dev %[1]s src %[2]s`, name, n.address(p, 1), other
 	return n
 }
 
-// forward delivers the packets that a party sends, until its device is closed.
+// forward delivers the packets that one part of the test network, such as a site, sends, until its
+// device is closed.
 func (n *network) forward(p party) {
 	type packet struct {
 		due  time.Time
@@ -132,7 +134,7 @@ func (n *network) isCut(from, to party) bool {
 	return n.cut[[2]party{from, to}]
 }
 
-// isolate loses every packet between a party and the others.
+// isolate drops every packet between one part of the test network, such as a site, and the others.
 func (n *network) isolate(p party, others ...party) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

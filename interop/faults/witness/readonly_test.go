@@ -17,7 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// The simulation bounds the time. This test shows that each real store's refusal is noticed.
+// This test shows that nodes notice when each real witness store refuses writes. The simulation
+// checks how soon they do.
 func TestAStoreThatStopsAcceptingWritesIsReported(t *testing.T) {
 	for name, startStore := range map[string]func(*testing.T, string) (s store, refuse func()){
 		"full etcd": fillableEtcd, "consul token": revocableConsul, "s3 key": revocableMinIO,

@@ -47,7 +47,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// rig is a pair with its witness.
+// rig is a primary and a standby with their witness.
 type rig struct {
 	t       *testing.T
 	net     *network // nil without -long

@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// selfSigned returns the certificate of etcdWith for a host. It has no common name, because
-// etcd's JSON gateway refuses a client certificate with one while authentication is on.
+// selfSigned returns a self-signed certificate for an etcd server on a host. It has no common name,
+// because etcd's JSON gateway refuses a client certificate with one while authentication is on.
 func selfSigned(t *testing.T, host string) string {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	check(t, err)

@@ -18,7 +18,8 @@ var beforeFlag = flag.String("before", "", "compare with this binary instead of 
 
 const (
 	warmUpSteps = 20
-	// A count fails if it grows by more than its tolerance, and by more than slackPerStep.
+	// The test fails if a cost, such as the number of system calls, exceeds the last release's by more
+	// than its relative tolerance, and also by more than slackPerStep per batch of messages.
 	countTolerance       = 0.03
 	instructionTolerance = 0.05
 	slackPerStep         = 0.5
@@ -79,7 +80,8 @@ func compare(t *testing.T, l load, before, now counts) {
 	}
 }
 
-// measure returns a binary's counts per step, summed over its nodes.
+// measure returns a binary's costs, such as system calls, per batch of messages, summed over its
+// nodes.
 func measure(t *testing.T, l load, m meter, binary string) counts {
 	cluster := harness.Start(t, harness.Options{
 		Nodes: l.nodes, Binary: binary, Direct: true, Wrap: m.wrap, Args: []string{"--groups", "1"},

@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// instructionSteps is small, because callgrind becomes slower the longer a Go program runs.
+// instructionSteps is the number of message batches over which instructions are counted. It is
+// small, because callgrind becomes slower the longer a Go program runs.
 const instructionSteps = 20
 
 // Of Go's runtime, only the functions that work on the program's data are counted. The allocator
@@ -34,8 +35,9 @@ func callgrind(n *harness.Node) []string {
 	}
 }
 
-// openInstructions rounds each address down to whole executions per message. That removes the
-// timers, whose share grows on a slow host, but also the code that runs only once per batch.
+// openInstructions counts executed instructions. It rounds the count of each code address down to a
+// whole number per message. That removes the timers, whose share grows on a slow host, but also the
+// code that runs only once per batch.
 func openInstructions(t *testing.T, n *harness.Node) func() counts {
 	const messages = instructionSteps * fullBatch
 	return func() counts {

@@ -28,8 +28,8 @@ type load struct {
 // Replication uses two nodes, because their quorum needs both. A third could fall behind, and
 // would then store several batches with one sync.
 //
-// Instructions need a full batch, and one node: under valgrind, two nodes on a busy host take so
-// long for a step that their timers run as often as their messages.
+// Counting instructions needs a full batch, and one node: under valgrind, two nodes on a busy host
+// take so long for a batch that their timers run as often as their messages.
 var loads = []load{
 	{name: "single", nodes: 1, batch: 1, meters: []meter{allocations, systemCalls}},
 	{name: "batched", nodes: 1, batch: fullBatch, meters: []meter{instructions, allocations, systemCalls}},

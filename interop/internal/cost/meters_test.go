@@ -17,13 +17,14 @@ import (
 // counts are numbers of events, by their name in the report.
 type counts map[string]float64
 
-// A meter observes an unmodified binary. Meters would disturb each other, so each has its own run.
+// A meter counts one kind of cost, such as system calls, in an unmodified binary. Meters would
+// disturb each other, so each has its own run.
 type meter struct {
 	// wrap returns the command that runs a node. It may be nil.
 	wrap func(*harness.Node) []string
 	// open returns a function that counts the events since its previous call.
 	open func(*testing.T, *harness.Node) func() counts
-	// windows is the number of readings, and steps the number of steps between two of them.
+	// windows is the number of readings, and steps the number of message batches between two of them.
 	windows, steps int
 }
 
@@ -55,7 +56,8 @@ func openAllocations(t *testing.T, n *harness.Node) func() counts {
 	return func() counts { return counts{"allocations": read() - own} }
 }
 
-// timedCalls are made in numbers that depend on timing: by Go's runtime, and by read pacing.
+// timedCalls are the system calls whose number depends on timing: those of Go's runtime and of read
+// pacing.
 const timedCalls = "futex,nanosleep,sched_yield,epoll_pwait,madvise,mmap,setsockopt"
 
 // strace leaves out failed calls, because only timing decides whether a read finds a socket empty.

@@ -44,7 +44,7 @@ func (k *Keys) Rotate() {
 	k.Prepend(base64.StdEncoding.EncodeToString(secret[:]))
 }
 
-// Prepend puts a line first.
+// Prepend inserts a line at the start of the key file.
 func (k *Keys) Prepend(line string) { k.Write(slices.Insert(k.Lines, 0, line)...) }
 
 // Write replaces the file atomically.
@@ -101,7 +101,7 @@ type Status struct {
 	}
 }
 
-// StatusOf returns a node's own row.
+// StatusOf returns a node's own encryption status from /api/encryption.
 func StatusOf(t testing.TB, n *harness.Node) Status {
 	t.Helper()
 	var all struct{ Nodes []Status }
@@ -171,8 +171,8 @@ func read(path string, marker []byte) (f File, err error) {
 	}
 }
 
-// WantOnlyCiphertext fails the test if a node's file is plain, but for the two that must be, or
-// contains the marker. It returns the files.
+// WantOnlyCiphertext fails the test if a node's file contains the text marker, or is unencrypted
+// (except node.json and keyring.json). It returns the files.
 func WantOnlyCiphertext(t testing.TB, dir, marker string) map[string]File {
 	t.Helper()
 	all := Files(t, dir, marker)

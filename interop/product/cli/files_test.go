@@ -25,8 +25,8 @@ import (
 type variant struct {
 	save func(clean string) string
 
-	// cause is part of the message for a password file, if the variant changes the password. Every
-	// other kind of file must give the clean result.
+	// cause is part of the expected error message if this way of saving a password file changes the
+	// password. Every other kind of file must work as if it were unchanged.
 	cause string
 }
 
@@ -121,8 +121,9 @@ func TestEverySettingThatNamesAFileHasItsKind(t *testing.T) {
 	}
 }
 
-// Each variant starts one node with all its files saved that way, and runs the subcommands that
-// read files. A secret is always checked against its clean form, so that equal damage cannot match.
+// For each way in which an editor may alter a file, the test starts one node with all its files
+// saved that way, and runs the subcommands that read files. A secret is always checked against its
+// clean form, so that equal damage cannot match.
 func TestFilesAsPeopleSaveThemGiveTheCleanResultOrNameTheCause(t *testing.T) {
 	t.Parallel()
 	clean := cleanFiles(t)

@@ -70,7 +70,7 @@ const (
 	ownIssuer  = "own"
 )
 
-// ownKey is the static key of ownRules.
+// ownKey signs the tokens that the tests issue themselves, without a provider.
 var ownKey = oidc.Key{ID: "own", Algorithm: jose.ES256, Private: must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))}
 
 func ownRules() string {
@@ -81,7 +81,8 @@ func ownRules() string {
 	})
 }
 
-// ownToken returns a token for ownRules that is valid for an hour, unless it is given an expiry.
+// ownToken returns a token signed with the tests' own key. It is valid for an hour, unless it is
+// given an expiry.
 func ownToken(user, scope string, expiry ...time.Time) string {
 	claims := oidc.Claims{"iss": ownIssuer, "sub": user, "scope": scope}
 	for _, at := range expiry {
@@ -98,7 +99,7 @@ func setRules(t *testing.T, n *harness.Node, rules string) {
 	}
 }
 
-// nodeWith starts a single node with rules.
+// nodeWith starts a single node with the given OAuth 2 configuration.
 func nodeWith(t *testing.T, rules string, args ...string) *harness.Node {
 	t.Helper()
 	n := harness.Start(t, harness.Options{Nodes: 1, Args: append([]string{"--groups", "1"}, args...)}).Node(1)

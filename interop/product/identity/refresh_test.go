@@ -51,7 +51,7 @@ func (r refresher) each(t *testing.T, round func(token string)) {
 	}
 }
 
-// run runs the program refresh, which prints each round.
+// run runs a client library's test program "refresh", which prints a line for each token refresh.
 func (r refresher) run(t *testing.T, c programs.Client) {
 	p := c.Start(t, nil, "refresh", r.n.AMQP, r.provider.Issuer+"/token", r.ID, r.Secret, r.Scope, fmt.Sprint(r.rounds))
 	for i := range r.rounds {

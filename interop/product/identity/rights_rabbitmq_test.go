@@ -19,7 +19,8 @@ import (
 
 var record = flag.Bool("record", false, "write the rights that RabbitMQ gives to "+recorded)
 
-// settingsOf returns rules as lines of rabbitmq.conf. PEM texts become files in dir.
+// settingsOf returns an OAuth 2 configuration as lines of rabbitmq.conf. PEM texts become files in
+// dir.
 func settingsOf(t *testing.T, dir, key string, value any) (lines []string) {
 	switch v := value.(type) {
 	case object:

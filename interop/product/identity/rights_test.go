@@ -91,7 +91,8 @@ func (c *comparison) jsonKeys() object {
 
 type object = map[string]any
 
-// rules returns the parameter oauth2, without jsonKeys. RabbitMQ's settings are derived from it.
+// rules returns the OAuth 2 configuration, without the static keys that are not PEM files.
+// RabbitMQ's settings are derived from it.
 func (c *comparison) rules() object {
 	https := object{"ca_certificates": string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.provider.Certificate().Raw}))}
 	return object{
@@ -221,7 +222,7 @@ func (c *comparison) tokens() map[string]string {
 
 var probedQueues = []string{"orders", "orders.eu", "a/b", "a b", "alice-inbox", "shop-status"}
 
-// furnish creates the objects that rightsOf uses. admin is a URL.
+// furnish creates the objects on which each token's permissions are tried. admin is a URL.
 func furnish(t *testing.T, admin, address string) {
 	check(t, harness.MakeVhost(admin, "shop"))
 	for _, vhost := range []string{"/", "shop"} {
@@ -311,7 +312,7 @@ func rightsOf(admin, address, token string) string {
 	return strings.Join(parts, "; ")
 }
 
-// rightsOfAll returns rightsOf for each token, by name.
+// rightsOfAll returns what a broker lets each token do, by the token's name.
 func rightsOfAll(admin, address string, tokens map[string]string) map[string]string {
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -341,7 +342,8 @@ func readRecorded(t *testing.T) map[string]string {
 	return rights
 }
 
-// differences are the tokens to which Understudy gives other rights, with those rights.
+// differences are the tokens to which Understudy gives other rights than RabbitMQ does, with those
+// rights.
 var differences = map[string]string{
 	// Understudy validates these tokens more strictly than RabbitMQ.
 	"another issuer": "refused", "valid tomorrow": "refused", "no expiry": "refused", "no name": "refused",

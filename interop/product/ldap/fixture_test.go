@@ -34,7 +34,8 @@ var (
 		slapd.Groups, group("writers"), group("readers"))
 )
 
-// shop has alice in writers, and in readers by way of two other groups.
+// shop is the content of a test directory. The user alice is in the group writers, and in readers
+// by way of two other groups.
 var shop = slapd.Person("alice", password) + slapd.Person("bob", password) +
 	slapd.Group("writers", person("alice")) + slapd.Group("team", person("alice")) +
 	slapd.Group("department", group("team")) + slapd.Group("readers", group("department"))
@@ -51,7 +52,7 @@ func eventually(t testing.TB, condition func() error) {
 	must(t, harness.Await(harness.Patience, func(context.Context) error { return condition() }))
 }
 
-// start starts a node with the rules.
+// start starts a node with the given LDAP rules.
 func start(t *testing.T, args []string, rules ...string) *harness.Node {
 	t.Helper()
 	n := harness.Start(t, harness.Options{Args: append(args, "--log-level=debug", "--groups=1")}).Node(1)
@@ -92,7 +93,8 @@ func try(n *harness.Node, user, secret string) (*amqp.Connection, error) {
 	})
 }
 
-// dial logs a user in. It tries again, because on a busy host the directory may miss its 2 seconds.
+// dial logs a user in. It tries again, because on a busy host the directory may miss the node's
+// timeout of 2 seconds.
 func dial(t *testing.T, n *harness.Node, user string) (c *amqp.Connection) {
 	t.Helper()
 	eventually(t, func() (err error) {

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/interop/harness"
 )
 
-// deploymentPages build on each other, and are followed together.
+// deploymentPages are the pages of the manual whose commands build on each other, and so run in one
+// test.
 var deploymentPages = []string{"production", "backup", "standby"}
 
 // deployment runs the commands in sections of the deploymentPages.
@@ -71,12 +72,12 @@ func (d *deployment) blocks(name, heading string) []*block {
 	return blocks
 }
 
-// section follows the blocks under a heading.
+// section runs the code blocks under a heading of the manual, and checks their output.
 func (d *deployment) section(name, heading string) {
 	for _, b := range d.blocks(name, heading) {
 		d.done[b] = true
 		compare(d.t, b, func(suffix string) string {
-			// Exchanging the sites is its own inverse, so cast also restores the page's addresses.
+			// Swapping the two sites' addresses a second time restores those that the manual shows.
 			return d.cast(d.follow(b.language, strings.TrimSpace(b.text)+suffix+"\n"))
 		})
 	}

@@ -20,8 +20,8 @@ var rewrite = flag.Bool("rewrite", false, "update the expected output in the pag
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// elsewhere lists the blocks that do not run here, by a prefix of their first command, with the
-// test that covers each. Their flags are still checked.
+// elsewhere lists the manual's code blocks that do not run here, by a prefix of their first
+// command, with the test that covers each. Their flags are still checked.
 var elsewhere = map[string]string{
 	"make demo":                                     "cmd/understudy runs the demo",
 	"understudy link failover":                      "interop/faults/witness starts the stores",
@@ -40,8 +40,8 @@ var elsewhere = map[string]string{
 	"understudy parameters set federation-upstream": "cmd/internal/node federates two brokers",
 }
 
-// before lists commands that prepare the state that a block needs, by a prefix of its first
-// command.
+// before lists commands that prepare the state that a code block of the manual needs, by a prefix
+// of its first command.
 var before = map[string]string{
 	"understudy groups add":                 "understudy vhosts add shop",
 	"understudy queues move dead":           "understudy queues add dead",
@@ -49,7 +49,8 @@ var before = map[string]string{
 	"sudo -u understudy understudy recover": "kill $(jobs -p); wait; mkdir -p /var/lib/understudy; mv understudy-data /var/lib/understudy/data",
 }
 
-// samples lists the surroundings of the Go fragments, by a prefix of their first line.
+// samples lists the code needed around each Go snippet of the manual, by a prefix of their first
+// line.
 var samples = map[string]sample{
 	"s, err := resume.Dial": {
 		imports: []string{`"context"`, `amqp "github.com/rabbitmq/amqp091-go"`, `"github.com/understudy-mq/understudy/session/resume"`},
@@ -68,7 +69,7 @@ var samples = map[string]sample{
 	},
 }
 
-// lookup returns the entry of a list for a block.
+// lookup returns the table entry whose key is a prefix of a code block's first command.
 func lookup[T any](list map[string]T, b *block) (entry T) {
 	for prefix, entry := range list {
 		if strings.HasPrefix(b.first(), prefix) {
@@ -119,7 +120,7 @@ func save(t *testing.T, p *page) {
 	}
 }
 
-// follow carries out a page from its top, on one host.
+// follow runs the code blocks of a page of the manual from its top, on one host.
 func follow(t *testing.T, p *page, start prerequisite) {
 	var s *shell
 	if start != nil {
@@ -164,7 +165,7 @@ func follow(t *testing.T, p *page, start prerequisite) {
 	}
 }
 
-// query matches the blocks that only report a state, and may have to wait for it.
+// query matches the manual's code blocks that only report a state, and may have to wait for it.
 var query = regexp.MustCompile(
 	`^(export .*\n)?understudy (status|problems|members list|shovels list|groups plan|link status|link plan)\b.*\n$|understudy auth explain`)
 

@@ -11,7 +11,7 @@ import (
 // shell about them.
 type prerequisite func(*testing.T) func(*shell)
 
-// prerequisites are by the page's name.
+// prerequisites maps a page of the manual to the function that starts the servers that it needs.
 var prerequisites = map[string]prerequisite{"ldap": startDirectory}
 
 // keycloakPage runs only with the build tag interop. Without it, its flags are checked.

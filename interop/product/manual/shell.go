@@ -90,7 +90,7 @@ func (s *shell) showLogs() {
 	}
 }
 
-// localhost is the host of the blocks that name none.
+// localhost is the host on which a code block of the manual runs unless it names another.
 const localhost = "127.0.0.1"
 
 var portNumber = regexp.MustCompile(`:\d{4,5}\b`)
@@ -114,7 +114,8 @@ func (s *shell) localize(text, host string) string {
 	})
 }
 
-// generalize undoes localize for the ports and directories in a command's output.
+// generalize replaces the test's ports and directories in a command's output with those that the
+// manual shows.
 func (s *shell) generalize(text, host string) string {
 	pairs := []string{filepath.Join(s.dir, host, "etc"), "/etc/understudy", filepath.Join(s.dir, host, "var"), "/var/lib/understudy",
 		filepath.Join(s.dir, "backups"), "/mnt/backups/mq"}

@@ -52,7 +52,8 @@ func (s *sites) hostsOf(text string) []string {
 
 func loopbackOf(host string) string { return "127" + strings.TrimPrefix(host, "10") }
 
-// follow carries out a block on each of its hosts, and returns the output of the last.
+// follow runs a code block of the manual on each host that it names, and returns the output of the
+// last.
 func (s *sites) follow(language, text string) (output string) {
 	s.t.Helper()
 	hosts := s.hostsOf(text)

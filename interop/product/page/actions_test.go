@@ -294,7 +294,7 @@ func (o *operator) shovels() {
 	o.gone(path)
 }
 
-// federation federates an exchange from the vhost that shovels has created.
+// federation federates an exchange from the vhost that the earlier test of shovels has created.
 func (o *operator) federation() {
 	o.visit("federation")
 	o.press("", "Add upstream")

@@ -154,7 +154,8 @@ var places = []struct{ name, place, text string }{
 }
 
 // Every page must show names as text, not as markup, and pass axe-core's accessibility checks. Each
-// page is checked in one appearance here, and in all of them with -tags interop.
+// page is checked with one colour scheme and window size here, and with all of them with -tags
+// interop.
 func TestPagesEscapeNamesAndAreAccessible(t *testing.T) {
 	b := visitAll(t, oneAppearance)
 	b.seesLittle()
@@ -194,10 +195,12 @@ func (b *tab) seesLittle() {
 	}
 }
 
-// oneAppearance returns the appearance in which the nth page is checked.
+// oneAppearance returns the colour scheme and window size with which the nth page of the web UI is
+// checked.
 func oneAppearance(n int) []appearance { return appearances[n%len(appearances):][:1] }
 
-// visitAll checks every page in the appearances that in returns for it.
+// visitAll checks every page of the web UI, with the colour schemes and window sizes that the given
+// function selects for it.
 func visitAll(t testing.TB, in func(page int) []appearance) *tab {
 	t.Helper()
 	node := harness.Start(t, harness.Options{}).Node(1)
@@ -232,8 +235,8 @@ type violation struct {
 	} `json:"nodes"`
 }
 
-// check runs axe-core in each appearance: on the open dialog if there is one, otherwise on the
-// page.
+// check runs axe-core's accessibility checks with each colour scheme and window size: on the open
+// dialog if there is one, otherwise on the page.
 func (b *tab) check(name string, in []appearance) {
 	b.t.Helper()
 	if len(in) > 0 && !ask(b, chromedp.Evaluate[bool](`"axe" in window`)) {

@@ -18,7 +18,8 @@ import (
 
 var screenshot = flag.String("screenshot", "", "write the manual's screenshot to this file, after four minutes of traffic")
 
-// TestABusyPrimaryShowsItsStandbyAndIsHealthy is also the scene of `make screenshot`.
+// TestABusyPrimaryShowsItsStandbyAndIsHealthy also sets up the page that `make screenshot`
+// captures.
 func TestABusyPrimaryShowsItsStandbyAndIsHealthy(t *testing.T) {
 	pair := harness.StartPair(t, harness.PairOptions{Nodes: 3})
 	node := pair.Source.Node(1)

@@ -163,7 +163,8 @@ func (v *visitor) call(method, path, body string) (int, string) {
 	return answer.StatusCode, text
 }
 
-// expect repeats a call until every node has given the status and a text with the part.
+// expect repeats an HTTP request until the response has the given status and contains part. A GET
+// must get that response from every node.
 func (v *visitor) expect(status int, method, path, body, part string) (text string) {
 	v.t.Helper()
 	calls := 1

@@ -35,13 +35,13 @@ func (b *tab) notGreen(state, selector string) {
 	}
 }
 
-// awaitGreen waits for the healthy banner. It also proves that green detects the colour.
+// awaitGreen waits for the healthy banner. It also proves that the tests can detect green elements.
 func (b *tab) awaitGreen() {
 	b.t.Helper()
 	b.await("a green banner", func() bool { return len(b.green(".banner")) > 0 })
 }
 
-// role returns the role in the header.
+// role returns the cluster's role, such as standby, as the web UI's header shows it.
 func (b *tab) role() string {
 	b.t.Helper()
 	return ask(b, chromedp.Text(chromedp.CSS(`.top .role`)))

@@ -112,7 +112,7 @@ func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	ask(b, chromedp.Steps(actions...))
 }
 
-// ask is like do for one action, and returns its result.
+// ask runs one browser action, and returns its result. A timeout fails the test.
 func ask[T any](b *tab, action chromedp.Action[T]) T {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.ctx, timeout)
@@ -170,10 +170,10 @@ func (b *tab) follow(text string) {
 		`//*[self::a or self::button or self::summary][not(ancestor::dialog[not(@open)])][contains(normalize-space(.), %q)]`, text), chromedp.NodeVisible))
 }
 
-// visit goes to a place of the page, such as queues/%2F/orders.
+// visit navigates to a route of the web UI, such as queues/%2F/orders.
 func (b *tab) visit(place string) {
 	b.t.Helper()
-	// The second frame comes after the page has rendered the new place.
+	// The second animation frame comes after the web UI has rendered the new route.
 	const script = `location.hash = %q; new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(() => done(true))))`
 	ask(b, chromedp.Evaluate[bool](fmt.Sprintf(script, "#/"+place), chromedp.EvalAwaitPromise))
 }

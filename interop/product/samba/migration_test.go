@@ -30,7 +30,7 @@ const (
 )
 
 // configurations are the ways in which RabbitMQ's LDAP guide sets up Active Directory. Each has a
-// user who must log in, or a blocker.
+// user who must log in, or a problem that must be reported as blocking the migration.
 var configurations = []struct{ name, conf, user, blocker string }{
 	{name: "lookup after the bind", conf: passwordsOnly + byUPN, user: "carol@example.test"},
 	{name: "lookup after the bind, down-level name", conf: passwordsOnly + bySAM, user: `CORP\carol`},

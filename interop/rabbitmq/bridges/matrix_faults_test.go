@@ -14,11 +14,13 @@ import (
 const (
 	// outage is how long a fault lasts: several times a shovel's reconnect-delay.
 	outage = 4 * time.Second
-	// silence is longer than 20 times the reconnect-delay, and than the shovels' heartbeat timeouts.
+	// silence is how long a broker stays unresponsive. It is longer than 20 times the reconnect-delay,
+	// and than the shovels' heartbeat timeouts.
 	silence = 22 * time.Second
 )
 
-// fault injects a failure on one side while messages are published, and repairs it.
+// fault injects a failure at the shovels' source or destination while messages are published, and
+// repairs it.
 type fault struct {
 	name     string
 	restores bool // a restored cluster has no standby, so these scenarios run without sync
@@ -43,7 +45,7 @@ func fillUp(s *scenario, x *side) {
 	}
 }
 
-// block raises resource alarms. Ours can be raised only by a restart.
+// block raises resource alarms. Understudy's can be raised only by a restart.
 func block(s *scenario, x *side) {
 	alarm := func(diskFreeMin, watermark string) {
 		x.active.Kill9()
@@ -59,8 +61,9 @@ func block(s *scenario, x *side) {
 	})
 }
 
-// deleteQueues deletes a side's empty queues, and declares them again. Source exchanges are kept,
-// because a shovel cannot receive messages published while it is unbound.
+// deleteQueues deletes the empty queues at the shovels' source or destination, and declares them
+// again. Source exchanges are kept, because a shovel cannot receive messages published while it is
+// unbound.
 func deleteQueues(s *scenario, x *side) {
 	s.queues(x, func(ours bool, name, _ string) { x.call(s.t, ours, "DELETE", "/api/queues/VHOST/"+name, "") })
 	if x == s.to {

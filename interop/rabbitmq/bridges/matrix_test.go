@@ -26,7 +26,8 @@ var seed = flag.Uint64("seed", 1, "seed for the moments at which the matrix inje
 // batch is the number of messages that are published before, during and after a fault.
 const batch = 30
 
-// side is one end of the matrix's shovels: a primary of ours with its standby, and a RabbitMQ.
+// side is the source or the destination of the tested shovels: an Understudy primary with its
+// standby, and a RabbitMQ.
 type side struct {
 	pair   *harness.Pair
 	active *harness.Node
@@ -34,7 +35,7 @@ type side struct {
 	vhost  string // the scenario's vhost at RabbitMQ, which is shared between scenarios
 }
 
-// end is a broker of a side, and the protocol that a shovel speaks to it.
+// end is a shovel's source or destination broker, and the protocol that the shovel speaks to it.
 type end struct {
 	ours     bool
 	protocol string
@@ -46,7 +47,8 @@ func (e end) String() string {
 	return map[bool]string{true: "ours", false: "rabbit"}[e.ours] + "-" + e.protocol
 }
 
-// at returns one of the side's brokers, and its vhost as a part of a path.
+// at returns the Understudy or the RabbitMQ at this end of the shovels, and its vhost as a part of
+// a path.
 func (s *side) at(ours bool) (b broker, vhost string) {
 	if ours {
 		return broker{"http://" + s.active.Admin, s.active.URL()}, "%2F"
@@ -54,14 +56,16 @@ func (s *side) at(ours bool) (b broker, vhost string) {
 	return broker{s.rabbit.Admin, s.rabbit.URL + s.vhost}, s.vhost
 }
 
-// call sends a request to one of the side's brokers; VHOST in the path stands for its vhost.
+// call sends a request to the Understudy or the RabbitMQ at this end of the shovels; VHOST in the
+// path stands for its vhost.
 func (s *side) call(t *testing.T, ours bool, method, path, body string) {
 	t.Helper()
 	b, vhost := s.at(ours)
 	b.call(t, method, strings.Replace(path, "VHOST", vhost, 1), body)
 }
 
-// uris returns a shovel's URIs for an end. The short timeouts make a silent broker cause retries.
+// uris returns a shovel's URIs for its source or destination. The short timeouts make a silent
+// broker cause retries.
 func (s *side) uris(e end) []string {
 	query := map[string]string{"amqp091": "?heartbeat=3", "amqp10": "?idle_time_out=9000"}[e.protocol]
 	switch {
@@ -82,7 +86,8 @@ type cell struct {
 
 func (c *cell) name() string { return fmt.Sprintf("%s.%s.%s", c.kind, c.from, c.to) }
 
-// scenario runs all cells at once through one fault. The shovels run in the source's cluster.
+// scenario runs all tested shovels at once through one fault. The shovels run in the source's
+// cluster.
 type scenario struct {
 	t        *testing.T
 	from, to *side
@@ -185,7 +190,8 @@ func (c *cell) address(value map[string]any, prefix string, e end) {
 	value[prefix+"-queue"], value[prefix+"-predeclared"] = c.name(), true
 }
 
-// queues calls visit for each queue that the cells have on a side.
+// queues calls visit for each queue of the tested shovels, either at their source or at their
+// destination.
 func (s *scenario) queues(x *side, visit func(ours bool, name, kind string)) {
 	for _, c := range s.cells {
 		if x == s.to {
@@ -231,7 +237,8 @@ func (s *scenario) awaitRunning() {
 // It calls inject, if that is not nil, at a random message while publishing continues.
 func (s *scenario) publish(inject func()) { s.publishAround(1+s.random.IntN(batch/2), inject) }
 
-// publishAround is publish with the number of messages that precede the call of inject.
+// publishAround sends a batch to both source brokers, and calls inject after the given number of
+// messages.
 func (s *scenario) publishAround(before int, inject func()) {
 	first, moment := s.next, s.next+before
 	s.next += batch

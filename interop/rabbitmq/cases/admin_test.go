@@ -15,7 +15,7 @@ import (
 	"github.com/understudy-mq/understudy/interop/rawclient"
 )
 
-// otherAdmin names an environment variable with the URL of the other broker's HTTP API,
+// otherAdmin names an environment variable with the URL of the HTTP API of another broker to test,
 // http://HOST:PORT.
 const otherAdmin = "INTEROP_ADMIN_URL"
 

@@ -131,7 +131,7 @@ func TestADeadLetterPassesALongChainOfQueues(t *testing.T) {
 		if i == links-1 {
 			a = nil
 		}
-		// exclusive, so deleted with the connection
+		// The queue is exclusive, so it is deleted with the connection.
 		b = rawclient.AppendCall(b, 1, "queue.declare", link(i), false, false, true, false, false, a)
 	}
 	sent := make(chan error, 1)
@@ -343,7 +343,8 @@ func TestFieldsOfEveryTypeOutliveWhatTheBrokerWritesBesideThem(t *testing.T) {
 	wantFields(t, e)
 }
 
-// wantFields checks that each field is as it was, in whatever order.
+// wantFields checks that a message still has the test's header of each field type, unchanged, in
+// whatever order.
 func wantFields(t *testing.T, e *event) {
 	t.Helper()
 	for _, field := range fieldOfEachType {

@@ -48,7 +48,7 @@ func run(m *testing.M) (code int) {
 	return unusedDifferences(harness.Main(m))
 }
 
-// unusedDifferences fails a full run if no test used some entry of differences.
+// unusedDifferences fails a full run if no test used one of the listed differences from RabbitMQ.
 func unusedDifferences(code int) int {
 	if code != 0 || flag.Lookup("test.run").Value.String() != "" || flag.Lookup("test.list").Value.String() != "" {
 		return code
@@ -62,7 +62,7 @@ func unusedDifferences(code int) int {
 	return code
 }
 
-// used are the differences that a test has asked for.
+// used are the listed differences from RabbitMQ that some test has looked up.
 var used = map[string]bool{}
 
 // differs returns the reply expected from the broker under test, for a listed difference between

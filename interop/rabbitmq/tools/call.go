@@ -18,7 +18,7 @@ func call(admin, method, path, body string) (status int, answer string, err erro
 	return callAs(admin, "guest", "guest", method, path, body)
 }
 
-// callAs is call as another user.
+// callAs sends a request to an admin API as the given user.
 func callAs(admin, user, password, method, path, body string) (status int, answer string, err error) {
 	r, err := http.NewRequest(method, admin+path, strings.NewReader(body))
 	if err != nil {
@@ -37,7 +37,7 @@ func callAs(admin, user, password, method, path, body string) (status int, answe
 	return a.StatusCode, string(text), err
 }
 
-// mustCall is call for what has to succeed.
+// mustCall sends a request to an admin API as guest, and fails the test unless it succeeds.
 func mustCall(t testing.TB, admin, method, path, body string) string {
 	t.Helper()
 	status, answer, err := call(admin, method, path, body)

@@ -28,7 +28,7 @@ var shown = []string{
 // present are the gauges that must exist, but may be 0.
 var present = []string{"rabbitmq_raft_snapshot_index", "rabbitmq_raft_log_snapshot_index"}
 
-// moving are the counters that must increase when move runs.
+// moving are the counters that must increase when the test causes one event of every kind.
 var moving = []string{
 	"rabbitmq_global_messages_received_total", "rabbitmq_global_messages_received_confirm_total", "rabbitmq_global_messages_routed_total",
 	"rabbitmq_global_messages_confirmed_total", "rabbitmq_global_messages_unroutable_dropped_total",

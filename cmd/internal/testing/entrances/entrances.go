@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// List has, for each name that the tests use, the marks by which tidy finds it in the source.
+// List maps the name of each way into the broker, or of each login method, to the labels that
+// package tidy gives to the code that implements it.
 type List map[string][]string
 
 // Entrances are the ways in which commands of a user reach a vhost.

@@ -118,7 +118,7 @@ func (c *client) attach() error {
 	return c.callAndWait(&entry.ConfirmSelect{Ref: ref})
 }
 
-// ask records a change in the ledger before it is sent.
+// ask records a change to the client's queues, for later verification, before its command is sent.
 func (c *client) ask(x change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -48,14 +48,14 @@ func watch(c *cluster, seed uint64, p pace, limit int) *cutter {
 	return k
 }
 
-// watchOne is like watch, but cuts the power of one node, once.
+// watchOne arranges a single simulated power cut of one node, at one of its disk syncs.
 func watchOne(c *cluster, seed, victim uint64, p pace) *cutter {
 	k := &cutter{cluster: c, pace: p, limit: 1, victim: victim, rng: rand.New(rand.NewPCG(seed, 78))}
 	c.disks[victim].watch(k.atSync)
 	return k
 }
 
-// follow includes a client's ledger in all later images.
+// follow makes each later power cut save this record of a client's sent and confirmed commands.
 func (k *cutter) follow(l *ledger) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -69,7 +69,7 @@ func (k *cutter) enough() bool {
 	return len(k.images) >= k.limit
 }
 
-// stop ends the power cuts, and returns their images.
+// stop ends the power cuts, and returns the disk contents that survived each.
 func (k *cutter) stop() []image {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -93,7 +93,7 @@ func (k *cutter) atSync(file string) {
 	k.images = append(k.images, img)
 }
 
-// cut takes an image of all disks in one instant.
+// cut simulates a power cut by copying all disks at the same instant.
 func (k *cutter) cut(name string) image {
 	c, keep := k.cluster, keeps[len(k.images)%len(keeps)]
 	img := image{name: fmt.Sprintf("%s, %d %% of unsynced bytes kept", name, keep), disks: map[uint64]*vfs.MemFS{}, wrap: c.wrap}

@@ -107,7 +107,7 @@ func (f *fileSystem) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	return vfs.DiskUsage{TotalBytes: size, AvailBytes: size}, nil
 }
 
-// Create implements vfs.FS, as do the following.
+// Create implements vfs.FS.
 func (f *fileSystem) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	return f.wrap(name)(f.FS.Create(name, c))
 }
@@ -126,7 +126,7 @@ func (f *fileSystem) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vf
 	return f.wrap(to)(f.FS.ReuseForWrite(from, to, c))
 }
 
-// Sync implements vfs.File, as do the following.
+// Sync implements vfs.File.
 func (f *file) Sync() error { return f.sync(errorfs.OpFileSync, f.File.Sync) }
 
 func (f *file) SyncData() error { return f.sync(errorfs.OpFileSyncData, f.File.SyncData) }
@@ -201,8 +201,9 @@ func (d *disk) breakWith(f func(errorfs.Op) error) {
 	d.fault = f
 }
 
-// die fails the writes to a disk whose image has been taken. Pebble's manifest is spared: Pebble
-// expects the process to end after such a failure, and may panic if it continues.
+// die fails the writes to a disk whose content was already copied for a simulated power cut.
+// Pebble's manifest is spared: Pebble expects the process to end after such a failure, and may
+// panic if it continues.
 func (d *disk) die() {
 	d.breakWith(func(op errorfs.Op) error {
 		if strings.Contains(op.Path, "MANIFEST") {

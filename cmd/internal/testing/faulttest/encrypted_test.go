@@ -16,8 +16,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest/atresttest"
 )
 
-// rotation encrypts the disks of a run and of its images. On the first disk it keeps changing the
-// key and rewriting all files.
+// rotation encrypts a test's disks, including the copies made at power cuts. On the first disk it
+// keeps changing the key and rewriting all files.
 type rotation struct {
 	ledger    *atresttest.Ledger
 	first     chan *atrest.FS
@@ -38,7 +38,7 @@ func (r *rotation) wrap(disk vfs.FS) vfs.FS {
 	return fs
 }
 
-// run rotates until ctx ends, and returns the unexpected errors.
+// run keeps changing the encryption key until ctx ends, and returns the unexpected errors.
 func (r *rotation) run(ctx context.Context) (errs error) {
 	for fs := <-r.first; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
 		r.mu.Lock()

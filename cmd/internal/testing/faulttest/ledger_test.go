@@ -79,7 +79,7 @@ type ledger struct {
 	calls     []int // len(asked) just after each command that awaits its reply
 }
 
-// bounds is a snapshot of a ledger at a power cut.
+// bounds records which commands a client had sent at a power cut, and how many were confirmed.
 type bounds struct {
 	owner, vhost string
 	asked        []change
@@ -93,8 +93,8 @@ func (l *ledger) promises() int {
 	return l.promised
 }
 
-// bounds returns a snapshot of the ledger. Call it after a power cut, with the result of promises
-// from before the cut.
+// bounds returns a snapshot of the client's sent commands. Call it after a power cut, and pass the
+// number of commands that were confirmed before the cut.
 func (l *ledger) bounds(promised int) bounds {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -103,8 +103,8 @@ func (l *ledger) bounds(promised int) bounds {
 
 func (l *ledger) promise(asked int) { l.promised = max(l.promised, asked) }
 
-// validate returns "" if found is one of the states that the ledger allows, and otherwise the
-// differences.
+// validate returns "" if found is a queue state that the client's sent and confirmed commands can
+// explain, and otherwise the differences.
 func (b bounds) validate(found contents) string {
 	state := contents{}
 	for _, x := range b.asked[:b.promised] {

@@ -25,11 +25,11 @@ var livesFlag = flag.Uint64("lives", 0, "how many whole lives of a cluster to ru
 
 const (
 	// A full scenario has roundsOfALife rounds. Each injects faultsPerRound faults, and then checks
-	// the clients' ledgers.
+	// the queues against the clients' recorded commands.
 	roundsOfALife, faultsPerRound = 3, 3
 	// By default the test runs only the first rounds of the first few seeds.
 	shortLives, roundsOfAShortLife = 2, 2
-	// stepsOfACrew is how many steps clients take before others take their places.
+	// stepsOfACrew is how many operations a set of clients performs before a new set replaces it.
 	stepsOfACrew = 400
 	// segmentsLeft is how many segments a log without messages may have: the current one, one that
 	// awaits the checkpoint that the next write triggers, and followerLagBytes for followers. The last
@@ -113,7 +113,7 @@ func (l *life) end() {
 }
 
 // round injects faults under load, and then checks the cluster's content against the clients'
-// ledgers.
+// recorded commands.
 func (l *life) round(n int) error {
 	l.standby.hold(l.running())
 	stop := l.load()
@@ -183,7 +183,8 @@ func (l *life) someRegistered() error {
 	})
 }
 
-// takeBounds saves the ledgers of the clients that have started since the last call.
+// takeBounds saves the sent and confirmed commands of the clients that have started since the last
+// call.
 func (l *life) takeBounds() {
 	k := l.cutter
 	k.mu.Lock()
@@ -319,7 +320,7 @@ func (l *life) comeBack(id uint64, left *vfs.MemFS) error {
 	return err
 }
 
-// stayAway is like losePower, but keeps the node down until the others have discarded the log
+// stayAway cuts a node's power, and keeps the node down until the others have discarded the log
 // entries that it needs.
 func (l *life) stayAway() error {
 	victim := l.someNode(0).id
@@ -354,8 +355,8 @@ func (l *life) blackout() error {
 	}
 	l.crash()
 	l.prints.forget()
-	// Use the ledgers as of the power cut. Later confirms and later clients do not count, because the
-	// nodes restart from the disks of that instant.
+	// Use the clients' records of sent and confirmed commands as of the power cut. Later confirms and
+	// later clients do not count, because the nodes restart from the disks of that instant.
 	l.cutter.mu.Lock()
 	l.clients = append(l.clients, img.clients[l.checked:]...)
 	l.checked = len(l.cutter.ledgers)

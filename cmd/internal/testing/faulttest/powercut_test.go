@@ -32,8 +32,8 @@ func eachSeed(t *testing.T, n uint64, run func(t *testing.T, ctx context.Context
 	}
 }
 
-// crew runs two scripted clients on each node until enough returns true, and registers their
-// ledgers with k. A lost session is not an error.
+// crew runs two scripted clients on each node until enough returns true, and has k save their sent
+// and confirmed commands at each power cut. A lost session is not an error.
 func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough func() bool) error {
 	var wait sync.WaitGroup
 	var mu sync.Mutex
@@ -62,7 +62,8 @@ func crew(ctx context.Context, c *cluster, k *cutter, seed, first uint64, enough
 	return errors.Join(errs...)
 }
 
-// cutRun puts a new cluster under load, and returns the images of simulated power cuts.
+// cutRun puts a new cluster under load, and returns the disk contents that survive simulated power
+// cuts.
 func cutRun(t *testing.T, ctx context.Context, size int, seed uint64, p pace, cuts int, moved *atomic.Int64) ([]image, error) {
 	return newCluster(t, size, nil).cutRun(ctx, seed, p, cuts, moved)
 }
@@ -110,8 +111,8 @@ func expectMoved(t *testing.T) *atomic.Int64 {
 	return moved
 }
 
-// survives boots a cluster from an image, and validates its content. If again is not 0, the power
-// is cut once more during the boot.
+// survives boots a cluster from the disk contents that survived a power cut, and validates its
+// content. If again is not 0, the power is cut once more during the boot.
 func survives(t *testing.T, ctx context.Context, img image, again uint64) error {
 	c := newCluster(t, len(img.disks), img.disks)
 	c.wrap = img.wrap
@@ -223,7 +224,7 @@ func TestNodeThatLosesPowerRejoinsAndAllAgree(t *testing.T) {
 const stepsAfter = 40
 
 // loseOne cuts one node's power under load while the others continue, and boots it from the
-// surviving data. It returns the clients' ledgers.
+// surviving data. It returns the clients' records of sent and confirmed commands.
 func (c *cluster) loseOne(ctx context.Context, seed, victim, first uint64) ([]bounds, error) {
 	k := watchOne(c, seed, victim, pace{60, 30})
 	var after atomic.Int64

@@ -70,7 +70,8 @@ func (s *script) declare(q string) {
 	s.call(&entry.QueueDeclare{Ref: s.ref(), Name: q, Durable: true})
 }
 
-// bind binds a queue to the fanout exchange. The ledger records the binding as an empty queue.
+// bind binds a queue to the fanout exchange. The client's model of the expected state represents
+// the binding as an empty queue.
 func (s *script) bind(q string) {
 	s.change(change{what: declare, queues: []string{binding(s.fanout, q)}})
 	s.call(&entry.QueueBind{Binding: entry.Binding{Ref: s.ref(), Destination: q, Source: s.fanout}})

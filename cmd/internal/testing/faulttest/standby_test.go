@@ -143,7 +143,7 @@ type prints struct {
 type print struct{ node, print uint64 }
 
 // note records a fingerprint, and checks that it equals those of other nodes at the same entry. It
-// ignores one that was taken before the last forget.
+// ignores one that was taken before the recorded fingerprints were last discarded.
 func (p *prints) note(life int, node, group, index, value uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,7 +167,8 @@ func (p *prints) forget() {
 	p.life++
 }
 
-// present returns the current value of life, to be passed to note.
+// present returns a counter that rises whenever the recorded fingerprints are discarded. The method
+// note uses it to ignore samples from before that.
 func (p *prints) present() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -12,8 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// validate reads the cluster's content through node n, and checks each client's queues against its
-// ledger.
+// validate reads the cluster's content through node n, and checks each client's queues against the
+// commands that the client sent and had confirmed.
 func (c *cluster) validate(ctx context.Context, n *node, clients []bounds) error {
 	var errs []error
 	for vhost := range vhosts {

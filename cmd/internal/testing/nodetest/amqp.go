@@ -10,7 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// DialConfig is amqp.DialConfig on Host.
+// DialConfig is like amqp.DialConfig, but uses the simulated network if the test has one.
 func DialConfig(url string, config amqp.Config) (*amqp.Connection, error) {
 	config.Dial = func(network, address string) (net.Conn, error) {
 		conn, err := Connect(network, address)

@@ -1,6 +1,6 @@
 package nodetest
 
-// Definitions is a file with one thing of each kind, as RabbitMQ writes it.
+// Definitions is a definitions file with one object of each kind, as RabbitMQ writes it.
 const Definitions = `{"rabbit_version":"3.10.8","rabbitmq_version":"3.10.8","product_name":"RabbitMQ","product_version":"3.10.8",
 "users":[{"name":"u1","password_hash":"Y6v15nUO0Jd+1RtrdU6UP5lnkCHGBv67VT9OObmAsLzh/eoe","hashing_algorithm":"rabbit_password_hashing_sha256","tags":["management","policymaker"],"limits":{"max-connections":5}},
  {"name":"u2","password_hash":"","hashing_algorithm":"rabbit_password_hashing_sha256","tags":"","limits":{}}],

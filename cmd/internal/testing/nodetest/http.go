@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// WebClient returns an HTTP client on Host.
+// WebClient returns an HTTP client that uses the simulated network if the test has one.
 func WebClient() *http.Client {
 	if host := simulated.Load(); host != nil {
 		return &http.Client{Transport: &http.Transport{DialContext: host.DialContext, DisableKeepAlives: true}}
@@ -56,7 +56,7 @@ func Talk(t *testing.T, n Node, steps []Exchange) {
 	TalkAs(t, n, "guest:guest", steps)
 }
 
-// TalkAs is Talk as USER:PASSWORD.
+// TalkAs sends requests in order as USER:PASSWORD, and checks each response.
 func TalkAs(t *testing.T, n Node, who string, steps []Exchange) {
 	t.Helper()
 	for _, s := range steps {

@@ -55,7 +55,7 @@ func Host() platform.Host {
 	return host
 }
 
-// Connect is net.Dial on Host.
+// Connect is like net.Dial, but uses the simulated network if the test has one.
 func Connect(network, address string) (net.Conn, error) {
 	return Host().DialContext(context.Background(), network, address)
 }
@@ -72,7 +72,8 @@ func (fs sparseFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File
 	return sparseFile{f}, nil
 }
 
-// Unwrap lets the data directory take its usual lock.
+// Unwrap returns the underlying file system, so that the data directory is locked as on a real
+// disk.
 func (fs sparseFS) Unwrap() vfs.FS { return fs.FS }
 
 type sparseFile struct{ vfs.File }

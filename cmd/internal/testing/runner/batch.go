@@ -17,7 +17,7 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// batch runs the suites of one target.
+// batch runs the test suites of one make target.
 type batch struct {
 	*settings
 	target  string
@@ -140,7 +140,8 @@ func (b *batch) runSuite(ctx context.Context, s suite, r *result) error {
 	return errors.Join(append(errs, log.Close())...)
 }
 
-// install stays in the terminal's process group, where sudo can ask for a password.
+// install installs the tests' prerequisites. Its child stays in the terminal's process group, where
+// sudo can ask for a password.
 func (b *batch) install(ctx context.Context, needs string, log io.Writer) error {
 	if needs == "" {
 		return nil

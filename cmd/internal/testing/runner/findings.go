@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// findings are the result of a search.
+// findings are the result of running the simulation with many random seeds.
 type findings struct {
 	FirstSeed      uint64            `json:"first_seed"`
 	Passed         int               `json:"passed"`

@@ -32,7 +32,7 @@ func main() {
 	}
 }
 
-// settings are common to all targets.
+// settings are the options that all make targets share.
 type settings struct {
 	jobs     int
 	logs     string

@@ -178,7 +178,7 @@ func (s *search) shrinkSeed(ctx context.Context, f *failedSeed) error {
 	if err != nil {
 		return err
 	}
-	// The seed has failed already, whether or not it fails again here.
+	// Ignore the result of shrinking the schedule: the seed has already been recorded as failed.
 	_, _ = s.child(f.Seed, "-shrink").run(ctx, io.MultiWriter(log, s.progress))
 	return log.Close()
 }

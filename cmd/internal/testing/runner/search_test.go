@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// fakeSimulation dies at seed 12, and runs no test at seed 20. Only seed 11 executes block b.
+// fakeSimulation stands in for the simulation's test binary. It dies at seed 12, and runs no test
+// at seed 20. Only seed 11 reports coverage of the code block b.
 const fakeSimulation = `#!/bin/sh
 seed=${2#-seed=}
 [ "$3" = -shrink ] && echo "shrunk $seed" && exit 1

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// A suite is the unit that is selected, logged and resumed.
+// A suite is a named set of `go test` commands that are selected, logged and resumed together.
 type suite struct {
 	name      string
 	group     string // a second name that selects the suite

@@ -8,10 +8,12 @@ import (
 	"strings"
 )
 
-// options are passed on to the suites that have them. An empty one leaves the suite's default.
+// options are settings, such as the number of runs, that are passed to the test suites that accept
+// them. An empty one leaves the suite's default.
 type options struct{ runs, seed, state string }
 
-// rounds returns the arguments of a long test with rounds. runs is their default number.
+// rounds returns the arguments of a long test that injects faults in repeated rounds. runs is the
+// default number of rounds.
 func (o options) rounds(runs string, more ...string) []string {
 	return append([]string{"-long", "-runs=" + cmp.Or(o.runs, runs), "-seed=" + o.seed}, more...)
 }
@@ -44,7 +46,7 @@ func failoverSuites(o options) []suite {
 	}
 	return []suite{
 		{name: "witness", needs: "witness pika java", shared: true, tests: []goTest{
-			// The long form has no route to the package registries.
+			// Install the client libraries first: with -long, the tests cannot reach the package registries.
 			{dir: "interop/faults/witness", flags: "-tags=interop -run=TestTheClientLibrariesInstall"},
 			{dir: "interop/faults/witness", flags: "-tags=interop", args: []string{"-long", "-runs=" + o.runs}},
 		}},
@@ -99,7 +101,8 @@ func failoverSuites(o options) []suite {
 	}
 }
 
-// singleFaults returns longer forms of parts of the suites "faults", "standby" and "cut-sample".
+// singleFaults returns suites that each run a longer version of one part of the suites "faults",
+// "standby" and "cut-sample".
 func singleFaults(o options) []suite {
 	var suites []suite
 	add := func(name, group string, test goTest) {
@@ -125,14 +128,16 @@ func singleFaults(o options) []suite {
 	return suites
 }
 
-// interopDirs are below interop. A suite has the name of its directory.
+// interopDirs are the directories below interop that `make interop` tests. Each is one suite, named
+// after the directory.
 const interopDirs = `clients/amqp091go clients/goamqp clients/pika clients/amqplib clients/rhea clients/java clients/javav10
 	clients/aiopika clients/kombu clients/php clients/bunny clients/librabbitmq clients/lapin clients/watermill
 	clients/rabbithole clients/proton rabbitmq/tools rabbitmq/ansible rabbitmq/bridges differential
 	faults/tracing faults/streams faults/s3
 	product/page product/ldap product/identity product/release product/compose product/manual product/samba`
 
-// otherDirs are covered by other targets, but CLIENT may name them.
+// otherDirs are test directories that other make targets cover. `make interop` runs one only if
+// CLIENT names it.
 const otherDirs = `rabbitmq/cases product/cli upgrade faults/durability faults/encryption faults/failover faults/growth
 	faults/guards faults/health faults/long faults/pairing faults/sessions faults/standby faults/transactions`
 

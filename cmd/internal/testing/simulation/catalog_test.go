@@ -12,7 +12,8 @@ import (
 
 const (
 	rounds = 3
-	// harmsPerRound limits the faults and operations of a round. A prediction may follow them.
+	// harmsPerRound limits the faults and operator actions in one round of a scenario. One more fault,
+	// which the cluster has predicted to be harmless, may follow them.
 	harmsPerRound = 3
 	stepsPerRound = harmsPerRound + 1
 	workloadsMax  = 3
@@ -23,7 +24,8 @@ const (
 	noticeTime = 5 * time.Second
 )
 
-// Part is an entry of a Catalog.
+// Part is a workload, fault or check that a random scenario may choose, with the condition under
+// which it applies.
 type Part[T Workload | Fault | Check] struct {
 	Run  T
 	Fits func(*World) bool // called once the shape is ready, and for faults once the workloads run
@@ -35,7 +37,7 @@ func (p Part[T]) String() string {
 	return name
 }
 
-// sites returns the sites to which the part can be applied.
+// sites returns the sites to which this workload, fault or check can be applied.
 func (p Part[T]) sites(w *World) (sites []*Site) {
 	defer func() { w.target = nil }()
 	for _, w.target = range w.Sites {
@@ -46,15 +48,17 @@ func (p Part[T]) sites(w *World) (sites []*Site) {
 	return sites
 }
 
-// Catalog is a scenario in which the seed chooses among parts. Unlike those of a Plan, its faults
-// overlap and may cost a quorum.
+// Catalog is a scenario whose workloads and faults are chosen by the random seed. Its faults
+// overlap, and may cost a quorum.
 type Catalog struct {
 	Shapes    []Shape
 	Workloads []Part[Workload]
 	Faults    []Part[Fault]
-	// Operations begin among the faults, and must finish once those have ended.
+	// Operations are operator actions. They begin while faults are active, and must finish once those
+	// have ended.
 	Operations []Part[Fault]
-	// PairFaults and PairOperations are chosen separately, so that every pair gets some.
+	// PairFaults and PairOperations need a primary with a standby. They are chosen separately from the
+	// others, so that every run with two sites gets some.
 	PairFaults, PairOperations []Part[Fault]
 	// Predictions follow the other faults of a round. Each asks whether a failure would be
 	// harmless, causes it if so, and checks the answer.
@@ -62,7 +66,7 @@ type Catalog struct {
 	Checks      []Part[Check]
 }
 
-// Run is the catalog's scenario.
+// Run chooses workloads and faults at random, runs rounds of faults, and checks the result.
 func (c Catalog) Run(w *World) {
 	Pick(w.Random("shape"), c.Shapes)(w)
 	for _, p := range someOf(w, "workloads", fitting(w, c.Workloads), workloadsMax) {
@@ -71,7 +75,8 @@ func (c Catalog) Run(w *World) {
 	}
 	w.awaitProgress()
 
-	// With few kinds in a run, a rare combination is repeated instead of being crowded out.
+	// Use only a few kinds of fault in each run, so that a rare combination is repeated instead of
+	// being crowded out.
 	c.Faults = someOf(w, "faults", fitting(w, c.Faults), 6)
 	c.Operations = someOf(w, "operations", fitting(w, c.Operations), 3)
 	c.Faults = append(c.Faults, someOf(w, "faults of a pair", fitting(w, c.PairFaults), 4)...)
@@ -94,8 +99,8 @@ func (c Catalog) Run(w *World) {
 	w.Check(checks...)
 }
 
-// runRound runs one round of faults, whose steps are numbered from first, and waits until the world
-// has recovered by itself.
+// runRound runs one round of faults, whose steps are numbered from first, and waits until the
+// simulated system has recovered by itself.
 func (c Catalog) runRound(w *World, first int) {
 	var faults, operations []func()
 	gap := stepGap
@@ -142,7 +147,8 @@ func (c Catalog) runRound(w *World, first int) {
 	w.awaitProgress()
 }
 
-// beginStep begins one of the parts, unless the flag -faults leaves the step out.
+// beginStep begins one of the given faults or operator actions, unless the flag -faults leaves the
+// step out.
 func beginStep(w *World, number int, random *rand.Rand, parts []Part[Fault]) (end func()) {
 	if len(parts) == 0 || !stepSelected(number) {
 		return nothing
@@ -165,7 +171,7 @@ func fitting[T Workload | Fault | Check](w *World, parts []Part[T]) []Part[T] {
 	return slices.DeleteFunc(slices.Clone(parts), func(p Part[T]) bool { return len(p.sites(w)) == 0 })
 }
 
-// someOf returns between one and limit of the parts, if there are any.
+// someOf returns between one and limit randomly chosen elements of the list, if there are any.
 func someOf[T any](w *World, purpose string, parts []T, limit int) []T {
 	random := w.Random(purpose)
 	count := 1 + random.IntN(limit)

@@ -73,7 +73,7 @@ func Settled(w *World) error {
 				return fmt.Errorf("%s reports the problem %s: %s. %s", n.Name, p.ID, p.What, p.Why)
 			}
 		}
-		// A node hands over one leadership in 30 s, so evening them can outlast Timeout.
+		// A node hands over one leadership in 30 s, so spreading the leaders evenly can outlast Timeout.
 		movesReplica := func(m api.ReplicaMove) bool { return m.Kind != "leader" }
 		if len(placement.Moves) > 0 || slices.ContainsFunc(placement.Plan, movesReplica) {
 			return fmt.Errorf("%s reports the moves %+v, and the plan %+v", n.Name, placement.Moves, placement.Plan)

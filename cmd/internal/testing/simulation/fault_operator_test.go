@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/internal/atrest"
 )
 
-// A command is one step of an operation. It may be sent to any node, and may be repeated.
+// A command is one step of a simulated operator's task, such as draining a node. It may be sent to
+// any node, and may be repeated.
 type command func(at *Node) error
 
 // request returns the command that sends one request.
@@ -56,10 +57,11 @@ func operate(w *World, random *rand.Rand, name string, nodes []*Node, commands .
 	return func() { w.Await("the operator has managed to "+name, func() error { return *state.Load() }) }
 }
 
-// anyNode returns a copy of the target site's nodes, for an operation.
+// anyNode returns a copy of the target site's nodes, to which the simulated operator may send
+// commands.
 func anyNode(w *World) []*Node { return slices.Clone(w.Target().Nodes) }
 
-// alone runs an operation unless another of its kind is under way.
+// alone runs an operator's task, such as a drain, unless another of its kind is under way.
 func alone(w *World, kind string, begin func(*Site) (end func())) (end func()) {
 	s := w.Target()
 	if s.busy[kind] {
@@ -141,7 +143,8 @@ func ReplaceNode(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// onSomeGroup returns a command that is tried once, with a group as the node reports it.
+// onSomeGroup returns an operator command that picks a random Raft group from the node's listing,
+// and calls do with it. A failure is not retried.
 func onSomeGroup(random *rand.Rand, do func(at *Node, g api.Group) error) command {
 	return once(func(at *Node) error {
 		var groups []api.Group
@@ -181,7 +184,8 @@ func TransferLeader(w *World, random *rand.Rand) (end func()) {
 	}))
 }
 
-// ChangeReplicas is the operation that switches the default rule between three and five replicas.
+// ChangeReplicas is the operation that switches the default placement rule between three and five
+// replicas.
 func ChangeReplicas(w *World, random *rand.Rand) (end func()) {
 	return alone(w, "placement", func(s *Site) func() {
 		rule := placementRule{Replicas: 5}
@@ -192,7 +196,8 @@ func ChangeReplicas(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// AddGroup is the operation that adds groups to the default rule, unless it has enough already.
+// AddGroup is the operation that adds Raft groups to the default placement rule, unless it has
+// enough already.
 func AddGroup(w *World, random *rand.Rand) (end func()) {
 	groups := api.NewGroups{Total: 3 + random.IntN(2)}
 	return operate(w, random, "add groups", primaryNodes(w), once(request(http.MethodPost, "/api/groups", groups)))

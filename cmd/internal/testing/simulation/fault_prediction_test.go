@@ -8,8 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/cluster/placement"
 )
 
-// StopNodeThatMayStop is the fault in which a node is stopped if may-stop allows that. The clients
-// must then be served.
+// StopNodeThatMayStop is the fault in which a node is stopped if the cluster's may-stop check calls
+// that safe. The clients must then be served.
 func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
 	return harmNode(w, random, func(n *Node) func() {
 		var health api.Health
@@ -22,8 +22,9 @@ func StopNodeThatMayStop(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// coveredByMayStop returns the workloads, without those that already lack a quorum in groups where
-// the node has no vote. Its stop cannot harm these groups, so may-stop says nothing about them.
+// coveredByMayStop returns the workloads that must keep working if the may-stop check lets a node
+// stop. It omits those that already lack a quorum in a group where the node has no vote, because
+// the check ignores such groups.
 func coveredByMayStop(n *Node) []Clients {
 	w := n.world
 	views := n.Site.views()
@@ -48,8 +49,9 @@ func LoseNodeThatIsTolerated(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// loseHarmlessly ends a node's process, and waits for the progress of the workloads. Both
-// predictions leave out groups of the single class, so their clients need a quorum as usual.
+// loseHarmlessly ends a node's process, and waits for the progress of the workloads. The cluster's
+// claims of failure tolerance exclude groups with the durability class "single", so their clients
+// must progress only while they have a quorum.
 func loseHarmlessly(n *Node, how func(*Node), workloads []Clients) (end func()) {
 	var groups []api.Group
 	for _, v := range n.Site.views() { // a node that is still joining has no view

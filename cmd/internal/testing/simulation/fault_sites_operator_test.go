@@ -16,7 +16,8 @@ func failoverCommand(verb string, change api.FailoverChange) command {
 	return request(http.MethodPost, "/api/link/failover/"+verb, change)
 }
 
-// changeRoles runs an operation on the pair, unless another is under way or no primary answers.
+// changeRoles runs operator commands that may exchange the roles of primary and standby, unless
+// other such commands are under way or no primary answers.
 func changeRoles(w *World, begin func(primary *Site) (end func())) (end func()) {
 	primary, _, err := w.FindPrimary()
 	if err != nil {
@@ -48,8 +49,8 @@ func SwitchOver(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// SwitchOverAndBack is SwitchOver, and a second switchover as soon as the former primary allows it.
-// A node that is down meanwhile misses a whole generation.
+// SwitchOverAndBack requests a switchover, and a second one as soon as the former primary allows
+// it. A node that is down meanwhile misses a whole generation.
 func SwitchOverAndBack(w *World, random *rand.Rand) (end func()) {
 	return changeRoles(w, func(primary *Site) func() {
 		former := slices.Clone(primary.Nodes)
@@ -79,7 +80,8 @@ func MissSwitchover(w *World, random *rand.Rand) (end func()) {
 	return inTurn(start, SwitchOver(w, random))
 }
 
-// InterruptRejoin is SwitchOver, followed by the failure of a node that has just begun its rejoin.
+// InterruptRejoin requests a switchover, and then fails a node of the former primary that has just
+// begun to rejoin as a standby.
 func InterruptRejoin(w *World, random *rand.Rand) (end func()) {
 	return changeRoles(w, func(former *Site) func() {
 		switchover := operate(w, random, "switch over and rejoin", slices.Clone(former.Other().Nodes),

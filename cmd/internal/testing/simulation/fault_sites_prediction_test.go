@@ -19,7 +19,8 @@ const (
 	statusDelay = 10 * time.Second
 	// takeoverTime is the time within which a protected pair's standby serves, with a fast witness.
 	takeoverTime = 6 * time.Second
-	// quorumTakeoverTime replaces takeoverTime if the primary has lost only a quorum.
+	// quorumTakeoverTime is the time within which the standby must serve if the primary still runs,
+	// but has lost a quorum.
 	quorumTakeoverTime = takeoverTime + 7*time.Second
 )
 
@@ -29,8 +30,8 @@ func LosePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, func(primary *Site) func() { return primary.lose(random) })
 }
 
-// FadePrimaryThatIsProtected is LosePrimaryThatIsProtected, but the standby's nodes first lose
-// contact with the primary one by one.
+// FadePrimaryThatIsProtected is the fault in which the standby's nodes lose contact with a
+// protected primary one by one, and the primary is then lost. The standby must take over in time.
 func FadePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, func(primary *Site) func() {
 		if w.sitesConnected() && w.hasQuorum(nil, primary.Other().views()) {
@@ -40,14 +41,14 @@ func FadePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	})
 }
 
-// IsolatePrimaryThatIsProtected is LosePrimaryThatIsProtected with a primary that is cut off, but
-// keeps its clients.
+// IsolatePrimaryThatIsProtected is the fault in which a protected primary is cut off, but keeps its
+// clients. The standby must take over in time.
 func IsolatePrimaryThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, takeoverTime, (*Site).isolate)
 }
 
-// LoseQuorumThatIsProtected is LosePrimaryThatIsProtected with a primary that loses only the quorum
-// of one group.
+// LoseQuorumThatIsProtected is the fault in which a protected primary loses the quorum of one
+// group. The standby must take over in time.
 func LoseQuorumThatIsProtected(w *World, random *rand.Rand) (end func()) {
 	return ifProtected(w, random, quorumTakeoverTime, func(primary *Site) func() {
 		voters := Pick(random, Pick(random, primary.views()).groups).Voters
@@ -181,8 +182,8 @@ func (w *World) awaitTakeoverWithin(standby *Site, limit time.Duration) {
 	}
 }
 
-// StopNodeOfPairThatMayStop is the fault in which a node of either site is stopped if may-stop
-// allows that. Clients that were served before must still be served.
+// StopNodeOfPairThatMayStop is the fault in which a node of either site is stopped if the cluster's
+// may-stop check calls that safe. Clients that were served before must still be served.
 func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 	time.Sleep(statusDelay - noticeTime)
 	if !w.pairMustServe() {
@@ -207,7 +208,8 @@ func StopNodeOfPairThatMayStop(w *World, random *rand.Rand) (end func()) {
 type loss struct{ from, until time.Time }
 
 // lossCanBeChecked reports whether the pair replicates asynchronously, and each workload has plain
-// queues in one log. The manual bounds no loss by time for the others.
+// queues in one log. Only then does the manual promise that messages confirmed before the recovery
+// point survive.
 func lossCanBeChecked(w *World) bool {
 	return twoSites(w) && !withWitness(w) && !slices.ContainsFunc(w.workloads, func(clients Clients) bool {
 		t, ok := clients.(*Traffic)

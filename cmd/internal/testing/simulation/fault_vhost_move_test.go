@@ -36,7 +36,8 @@ func MoveVhost(w *World, random *rand.Rand) (end func()) {
 	return operate(w, random, fmt.Sprintf("move /%s: %+v", name, move), primaryNodes(w), commands...)
 }
 
-// SlowlyMoveVhost is MoveVhost on a slow network, so that the next fault falls between two steps.
+// SlowlyMoveVhost moves a vhost over a slow network, so that the next fault falls between two steps
+// of the move.
 func SlowlyMoveVhost(w *World, random *rand.Rand) (end func()) {
 	for _, s := range w.Sites {
 		setDelayWithin(s, 20*time.Millisecond)

@@ -81,7 +81,7 @@ func (x *Witness) record() (r failover.Record) {
 // roundTrip returns the time that a request takes.
 func (x *Witness) roundTrip() time.Duration { return 2 * time.Duration(x.delay.Load()) }
 
-// serves reports whether a node can read and write in time for its lease.
+// serves reports whether a node can read and write the witness fast enough to renew its lease.
 func (x *Witness) serves(n *Node) bool {
 	faults := x.down.Load() + x.readOnly.Load() + x.mute.Load()
 	return faults == 0 && x.roundTrip() < 400*time.Millisecond && x.world.Network.Reaches(n.Name, WitnessName)

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// loggedLines is the number of the newest log lines that a journal always keeps.
+// loggedLines is the number of the newest log lines that are always kept for the report of a failed
+// run.
 const loggedLines = 2000
 
 // journal records a run for the report of its failure.
@@ -46,7 +47,7 @@ func (j *journal) String() string {
 		j.title, strings.Join(j.schedule, "\n"), j.omitted, strings.Join(j.lines, "\n"))
 }
 
-// journalWriter adds the lines of a log to a world's journal.
+// journalWriter adds the lines of a log to the record that is printed if the run fails.
 type journalWriter struct {
 	world  *World
 	source string

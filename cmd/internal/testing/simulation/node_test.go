@@ -70,7 +70,7 @@ func (n *Node) Kill() {
 	n.process = nil
 }
 
-// Crash is Kill and a reboot, after which only synced data is left.
+// Crash kills the node's process and reboots its machine, after which only synced data is left.
 func (n *Node) Crash() {
 	if !n.Running() {
 		return
@@ -80,8 +80,8 @@ func (n *Node) Crash() {
 	n.reboot(0)
 }
 
-// PowerOff is Crash without resets: the machine is silent until its next start. The disk also keeps
-// a random part of the data that was not synced.
+// PowerOff cuts the node's power. Its peers get no TCP resets: the machine is silent until its next
+// start. The disk also keeps a random part of the data that was not synced.
 func (n *Node) PowerOff() {
 	if !n.Running() {
 		return

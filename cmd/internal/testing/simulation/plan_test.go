@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A Shape builds and starts the sites of a world, and returns when they are ready.
+// A Shape builds and starts the clusters of a simulation, and returns when they are ready.
 type Shape func(w *World)
 
 // A Workload starts clients.
@@ -20,15 +20,16 @@ type Clients interface {
 	Finish()
 }
 
-// A Fault harms a world, and returns the function that ends the harm. It makes its choices with
-// random, and records them with World.Eventf.
+// A Fault injects a failure into a simulation, and returns the function that ends the failure. It
+// makes its choices with random, and records them with World.Eventf.
 type Fault func(w *World, random *rand.Rand) (end func())
 
-// A Check returns nil if a world without faults and clients is in order. It is asked repeatedly,
-// for up to Timeout.
+// A Check returns nil if the simulated clusters are in order after all faults and clients have
+// ended. It is asked repeatedly, for up to Timeout.
 type Check func(w *World) error
 
-// Plan is a scenario that is made of parts. Its faults come one after the other.
+// Plan is a scenario with a fixed cluster layout, workloads, faults and checks. Its faults come one
+// after the other.
 type Plan struct {
 	Shape     Shape
 	Workloads []Workload
@@ -37,8 +38,8 @@ type Plan struct {
 	Checks    []Check
 }
 
-// Run is the plan's scenario. Every fault must leave a quorum connected, because the clients must
-// make progress while it lasts.
+// Run runs the workloads, and injects the faults one at a time. Every fault must leave a quorum
+// connected, because the clients must make progress while it lasts.
 func (p Plan) Run(w *World) {
 	p.Shape(w)
 	var all []Clients

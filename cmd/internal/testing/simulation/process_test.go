@@ -107,8 +107,8 @@ func (p *process) abandon(disconnect func()) {
 	p.terminate()
 }
 
-// betweenRuns is the error of a node that starts, or stops for a rejoin. Only then may a full disk
-// end the process.
+// betweenRuns marks an error that occurred while a node was starting, or stopping to rejoin as a
+// standby. Only then may a full disk end the process.
 type betweenRuns struct{ error }
 
 // exit ends the process after a fatal error, which fails the run unless a fault explains it.

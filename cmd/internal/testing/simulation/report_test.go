@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// plantedVariable makes the test binary run the scenario of the named entry of planted.
+// plantedVariable is the environment variable that names a deliberately failing scenario for the
+// test binary to run.
 const plantedVariable = "SIMULATION_PLANTED"
 
 // planted are scenarios that must fail, with a text that their report must have.

@@ -36,7 +36,8 @@ var (
 	canRun        = regexp.MustCompile(`(?m)^goroutine [^[]*\[(running|runnable|syscall|preempted|copystack|semacquire|GC )`)
 )
 
-// Run runs a scenario once for each seed, in a new world. The flag -seeds overrides the number.
+// Run runs a scenario once for each seed, in a new simulation. The flag -seeds overrides the
+// number.
 func Run(t *testing.T, seeds int, scenario func(*World)) {
 	if *seedsFlag > 0 {
 		seeds = *seedsFlag
@@ -68,7 +69,7 @@ func replayCommand(t *testing.T, seed uint64, faults string) string {
 	return command
 }
 
-// runSeed runs one world, and returns the simulated time that its scenario took.
+// runSeed runs the simulation with one seed, and returns the simulated time that its scenario took.
 func runSeed(t *testing.T, seed uint64, replay string, scenario func(*World)) (simulated time.Duration) {
 	j := &journal{title: fmt.Sprintf("seed %d; replay it with\n\t%s", seed, replay)}
 	var seconds atomic.Int64
@@ -101,7 +102,8 @@ func onlyFailedFilesAreLeft(j *journal) bool {
 }
 
 // emptyPools drops the content of every sync.Pool, which takes two collections. Pebble pools
-// objects with channels, and the runtime ends a process that uses a channel of an earlier bubble.
+// objects with channels, and the runtime ends a process that uses a channel of an earlier synctest
+// bubble.
 func emptyPools() {
 	runtime.GC()
 	runtime.GC()
@@ -113,12 +115,12 @@ func countSeconds(seconds *atomic.Int64) (stop func()) {
 }
 
 // watchClock ends the process with a report if simulated time stops or runs out. Call it outside
-// the bubble.
+// the synctest bubble.
 func watchClock(j *journal, seconds *atomic.Int64) (stop func()) {
 	last, moved := int64(-1), time.Now()
 	used := processorTime()
 	// A simulated second may take slowSecond on a busy host. One sample of the stacks proves no
-	// deadlock, because a goroutine leaves its bubble while it helps the garbage collector.
+	// deadlock, because a goroutine leaves its synctest bubble while it helps the garbage collector.
 	const slowSecond, blockedSamples = 5 * time.Second, 5
 	blocked := 0
 	return every(time.Second, func() {
@@ -169,7 +171,8 @@ func every(interval time.Duration, f func()) (stop func()) {
 	return func() { close(done) }
 }
 
-// bubbleStacks returns the stacks of the goroutines in bubbles.
+// bubbleStacks returns the stacks of the goroutines that run in simulated time (in synctest
+// bubbles).
 func bubbleStacks() string {
 	all := make([]byte, 16<<20)
 	var stacks []string

@@ -18,7 +18,8 @@ func makeLeader(n *Node, group uint64) {
 	n.world.Await(fmt.Sprintf("%s leads group %d", n.Name, group), func() error { return transfer(n) })
 }
 
-// stopBalancing keeps the planner from undoing the moves of a scenario.
+// stopBalancing turns automatic balancing off, so that it does not undo a scenario's moves of
+// replicas or leaders.
 func stopBalancing(w *World) {
 	off := request(http.MethodPut, "/api/cluster/balance", api.Balance{On: new(false)})
 	w.Await("balancing is off", func() error { return off(w.Nodes()[0]) })

@@ -53,7 +53,8 @@ func TestHigherPrioritiesPrecedeTheBacklogInEveryFragment(t *testing.T) {
 					hangUp(c.conn)
 				}
 				got := n.openInFragment(jobsName, fragment).take(queue, prefetch, 40)
-				// Lower priorities than the fragment's own come by later pulls, which run side by side.
+				// Check the order only down to the priorities stored in the consumer's own fragment. Lower ones
+				// are fetched later from several fragments concurrently, so their order varies.
 				if ahead := 10 * (jobFragments - fragment); !slices.Equal(got[:ahead], slices.Sorted(slices.Values(got))[:ahead]) {
 					w.Errorf("%s: the order is %v", queue, got)
 				}

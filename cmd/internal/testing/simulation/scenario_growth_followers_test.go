@@ -53,8 +53,8 @@ func TestAStandbyAndABackupFollowWhileEveryGroupMoves(t *testing.T) {
 			}
 		}
 
-		// The standby has compared its fingerprints with the primary's entry by entry, and so does
-		// the restore. The backup must also have come beyond the moves.
+		// The standby has compared its fingerprints with the primary's entry by entry, and so does the
+		// restore. The backup must also contain entries from after the replicas moved.
 		stopBackup()
 		w.Must("stop the backup", nextFrom(w, "the end of the backup", ended))
 		target := w.AddSite("c", 1).Nodes[0]
@@ -96,8 +96,8 @@ func replaceEveryReplica(s *Site) {
 	}
 }
 
-// restoreOnlyBackup restores the backup that backUp has written. A second one would mean that the
-// first could not continue.
+// restoreOnlyBackup restores the backup that the scenario has taken. A second backup in its
+// directory would mean that the first could not continue.
 func restoreOnlyBackup(disk *pagecache.Disk, target *Node) standby.Restored {
 	w := target.world
 	ctx := context.Background()

@@ -71,7 +71,8 @@ func (s *Site) sumOf(metric string) (sum float64) {
 	return sum
 }
 
-// Finish allows the loss of exactly the writes of the last memoryLoss.
+// The final check of this test allows only the writes within memoryLoss before the crash to be
+// lost.
 func TestTheMemoryClassLosesOnlyItsLastWritesWhenAllHostsCrash(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s, random := startSiteOfGroups(w, 3, 1), w.Random("scenario")

@@ -124,7 +124,8 @@ func TestALostZoneIsReplacedAndItsLeadersReturn(t *testing.T) {
 	})
 }
 
-// Each round kills the origin, the target or the system group's leader at some point of a move.
+// Each round moves a replica, and at some point kills the node that it leaves, the node that
+// receives it, or the leader of group 0.
 func TestAMoveEndsOrIsCancelledWhicheverNodeIsKilled(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		s, random := w.addSiteOfGroups("a", 4, 1), w.Random("scenario")
@@ -148,7 +149,7 @@ func TestAMoveEndsOrIsCancelledWhicheverNodeIsKilled(t *testing.T) {
 			victim.Start()
 			w.AwaitReady()
 			if g := n.awaitLayout()[0]; victim == s.Nodes[to-1] && slices.Contains(g.Voters, to) && slices.Contains(g.Learners, from) {
-				// The old replica was kept while the new voter was lost.
+				// The cluster kept the old replica because the node with the new one was down. Remove it now.
 				n.awaitSubmit(http.MethodPost, "/api/cluster/moves", fmt.Sprintf(`{"group":1,"from":%d}`, from))
 			}
 			voters = s.awaitLeaderOf(1).awaitLayout(threeAmong(s.Nodes))[0].Voters

@@ -42,7 +42,7 @@ func startJobQueue(w *World) *jobQueue {
 	return q
 }
 
-// addClient connects to the fragments in turn.
+// addClient connects one more client. Successive clients use the vhost's fragments in turn.
 func (q *jobQueue) addClient() scriptedClient {
 	c := q.proxy.openInFragment(jobsName, len(q.clients)%jobFragments)
 	q.clients = append(q.clients, c)
@@ -85,7 +85,7 @@ func (q *jobQueue) subscribe(prefetch int) <-chan amqp.Delivery {
 	return c.subscribe(jobsName, false)
 }
 
-// consume is subscribe for a consumer that records and acknowledges its messages.
+// consume starts a consumer in the next fragment, which records and acknowledges its messages.
 func (q *jobQueue) consume(prefetch int) {
 	deliveries, record := q.subscribe(prefetch), q.history.Consumer(false)
 	q.consuming.Go(func() {

@@ -80,7 +80,7 @@ func TestBothSitesShowThatConfirmsAreBlockedOrDegraded(t *testing.T) {
 }
 
 // relayLink puts a relay between the sites. It fetches log entries from the machine "entries", so
-// that a cut can hold them back while heartbeats pass.
+// that cutting that machine off holds them back while heartbeats pass.
 func (p linkedSites) relayLink() {
 	files := p.Certificate("relay")
 	secure, err := standby.ClientTLS(files, slog.New(slog.DiscardHandler))

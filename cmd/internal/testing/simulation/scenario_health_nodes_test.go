@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/pagecache"
 )
 
-// withoutNode is the state of a pair in which one node is unreachable.
+// withoutNode is the health status expected of primary and standby while one node is unreachable.
 func (p linkedSites) withoutNode(lost *Node) shownBy {
 	says := memberName(lost) + " is unreachable"
 	peers := shown{problem: api.ProblemNodeSilent, says: says, alert: "NodeUnreachable", down: []*Node{lost}}
@@ -69,7 +69,8 @@ func TestBothSitesShowAPartialPartitionAWrongClockAndAFullDisk(t *testing.T) {
 		n := p.primary.Nodes[2]
 		inPrimary := func(state shown) shownBy { return p.relayed(p.primary, state, state.says) }
 
-		// Whether the two nodes still serve depends on the leaders.
+		// Whether the two nodes that cannot reach each other still serve clients depends on which nodes
+		// lead the groups.
 		split := shown{
 			problem: api.ProblemPartition,
 			says:    "between understudy@2 and understudy@3",

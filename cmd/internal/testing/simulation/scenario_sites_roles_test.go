@@ -59,7 +59,8 @@ func TestASwitchoverWhoseNodeDiesLeavesOnePrimary(t *testing.T) {
 		a, b := w.AddSite("a", 3), w.AddSite("b", 1)
 		ByToken(w, a, b)
 		w.AwaitPair()
-		// The first node carries the request out, and is the last to see the system group's fence.
+		// The first node will execute the switchover request. Make it a delayed follower, so that it is
+		// the last to see that group 0 is fenced.
 		w.Await("the second node leads", func() error {
 			return request(http.MethodPost, "/api/cluster/transfer-leader", api.Transfer{ID: 2})(a.Nodes[0])
 		})
@@ -110,8 +111,8 @@ func (t *Traffic) medianConfirmTime() time.Duration {
 	return waits[len(waits)/2]
 }
 
-// A primary that loses power forgets the last entries of the memory class. A standby that had them
-// could neither continue nor fence that primary.
+// A primary that loses power forgets the last entries of groups with the durability class "memory".
+// A standby that had them could neither continue nor fence that primary.
 func TestAStandbyNeverGetsEntriesThatItsPrimaryCanForget(t *testing.T) {
 	Run(t, 2, func(w *World) {
 		a, b := w.AddSite("a", 1), w.AddSite("b", 1)
@@ -147,7 +148,8 @@ func TestAProxyThatMissesTheFenceRejoins(t *testing.T) {
 	})
 }
 
-// The group of the single class keeps replicating on its node, but would not hear of a promotion.
+// The group with the durability class "single" keeps replicating on its node, but would not hear of
+// a promotion.
 func TestAPartitionedStandbyIsNotCalledProtected(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		primary, standby, _ := busyPair(w, 1, 3)

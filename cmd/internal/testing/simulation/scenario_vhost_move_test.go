@@ -46,7 +46,8 @@ func (n *Node) storeBacklog() {
 	n.world.Must("get a message", err)
 }
 
-// checkBacklog takes the messages of storeBacklog, which must be there once and in order.
+// checkBacklog consumes the queue "backlog". Each message stored there earlier must arrive once and
+// in order.
 func (n *Node) checkBacklog() {
 	n.world.Await("the vhost admits clients", n.admitsClient)
 	n.awaitText("/api/queues/%2F/backlog", fmt.Sprintf(`"messages_ready":%d,`, backlogLength))
@@ -132,7 +133,7 @@ func TestAVhostsMoveSurvivesAFaultAtEveryStep(t *testing.T) {
 	})
 }
 
-// The standby misses the end of the move in one group, and has it in the others.
+// The standby misses the end of the vhost's move in one group, and has it in the others.
 func TestAPromotionDuringAVhostsMoveLeavesOneCopy(t *testing.T) {
 	runCases(t, map[string]uint64{"system group": 0, "origin": 1, "destination": 2}, func(w *World, behind uint64) {
 		p := addLinkedSites(w, 1, 3, 2).start()
@@ -239,7 +240,8 @@ func TestAMoveThatCannotSucceedIsRefused(t *testing.T) {
 		n.openInFragment("", 0)
 		n.mustRefuse(http.MethodPost, defaultMovePath, intoFragments, "named session")
 
-		// An obstacle may also appear during the move.
+		// Something that forbids moving a vhost, here a stream, may also be created after the move has
+		// begun.
 		n.storeBacklog()
 		n.mustSubmit(http.MethodPost, defaultMovePath, toSecondGroup)
 		w.Must("list the move at once", n.shows("/api/vhosts", true, `"move":`))

@@ -71,8 +71,8 @@ func TestConfirmsContinueWithoutTheWitnessAndThenWithoutTheStandby(t *testing.T)
 	})
 }
 
-// After an exposure the link must be sound for 10 s, and after the next for 20 s. So only the first
-// two cuts find the pair protected.
+// To be protected again, the pair needs 10 s of working replication after the first outage, and 20
+// s after the next. So only the first two network cuts find it protected.
 func TestAFlappingLinkCausesNoFailoverAndFewExposures(t *testing.T) {
 	Run(t, 1, func(w *World) {
 		p, random := startWitnessedSites(w, oneOrThree(w)), w.Random("scenario")

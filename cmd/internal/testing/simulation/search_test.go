@@ -21,19 +21,21 @@ var (
 
 const (
 	noFaults = "none"
-	// shrinkTries is the number of runs that must pass before a schedule counts as harmless.
+	// shrinkTries is the number of runs that must pass before a shortened schedule of faults counts as
+	// not reproducing a failure.
 	shrinkTries = 4
 	stepFormat  = "fault %d: %v"
 )
 
-// stepLine matches stepFormat in a schedule.
+// stepLine matches the line that announces a numbered fault in a run's printed schedule.
 var stepLine = regexp.MustCompile(`(?m)^ *[0-9.]+  fault (\d+): (.*)$`)
 
 func stepSelected(number int) bool {
 	return *faultsFlag == "" || slices.Contains(strings.Split(*faultsFlag, ","), strconv.Itoa(number))
 }
 
-// Search is Run with the flags -for and -shrink.
+// Search runs a scenario with several seeds. With -for it tries new seeds for that long, and with
+// -shrink it minimizes the faults of a failing seed.
 func Search(t *testing.T, seeds int, scenario func(*World)) {
 	switch {
 	case *forFlag > 0:
@@ -67,7 +69,8 @@ func runFor(t *testing.T, duration time.Duration, scenario func(*World)) (failed
 	return failed
 }
 
-// shrink fails the test with the shortest schedule in which a seed fails, if it fails at all.
+// shrink fails the test with the shortest schedule of faults in which a seed fails, if it fails at
+// all.
 func shrink(t *testing.T, seed uint64) {
 	report, failed := failsInChild(t, seed, *faultsFlag)
 	if !failed {
@@ -90,8 +93,8 @@ func shrink(t *testing.T, seed uint64) {
 		report, seed, len(steps), replayCommand(t, seed, faultList(steps)))
 }
 
-// fewest removes steps, in ever smaller portions, until no single one can go without ending the
-// failure.
+// fewest removes faults from a failing schedule, in ever smaller portions, until no single one can
+// go without ending the failure.
 func fewest(steps []string, fails func([]string) bool) []string {
 	for size := len(steps); size > 0; {
 		before := len(steps)
@@ -116,8 +119,8 @@ func faultList(steps []string) string {
 	return strings.Join(steps, ",")
 }
 
-// failsInChild runs a schedule up to shrinkTries times in another process, because some failures
-// end the process.
+// failsInChild runs a schedule of faults up to shrinkTries times in another process, because some
+// failures end the process.
 func failsInChild(t *testing.T, seed uint64, faults string) (output string, failed bool) {
 	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run", "^"+t.Name()+"$", "-test.failfast",
 		"-test.count", fmt.Sprint(shrinkTries), "-seed", fmt.Sprint(seed), "-seeds", "1", "-faults", faults,

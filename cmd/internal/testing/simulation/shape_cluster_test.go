@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/replication/durable"
 )
 
-// Cluster is the shape of one site, "a", with a number of nodes.
+// Cluster returns a function that builds one site, "a", with a number of nodes.
 func Cluster(nodes int) Shape {
 	return func(w *World) {
 		w.AddSite("a", nodes).Start()
@@ -21,8 +21,8 @@ func Cluster(nodes int) Shape {
 	}
 }
 
-// AnyCluster is the shape of one site whose size and settings the seed chooses: 1 to 7 nodes with
-// replicas, up to two proxies, zones, encryption and a link port.
+// AnyCluster builds one site whose size and settings the seed chooses: 1 to 7 nodes with replicas,
+// up to two proxies, zones, encryption and a link port.
 func AnyCluster(w *World) {
 	random := w.Random("cluster")
 	size := Pick(random, []int{1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7})

@@ -21,8 +21,8 @@ const (
 // A Link configures the sites of a pair to replicate, and starts them.
 type Link func(w *World, primary, standby *Site)
 
-// ProtectedPair is the shape of a primary "a" and a standby "b", each with a number of nodes, and
-// automatic failover.
+// ProtectedPair returns a function that builds a primary "a" and a standby "b", each with a number
+// of nodes, and automatic failover.
 func ProtectedPair(nodes int, link Link) Shape {
 	return func(w *World) { protectedSites(w, nodes, nodes, link) }
 }
@@ -41,7 +41,7 @@ func (w *World) EnableFailover(primary *Site) {
 	w.AwaitProtected(primary)
 }
 
-// ByInvitation is the link of sites that pin each other's keys.
+// ByInvitation sets up replication between sites that pin each other's keys.
 func ByInvitation(w *World, primary, standby *Site) {
 	primary.Start()
 	w.Await("the primary is ready", func() error { return w.Operator.Ready(primary.Nodes...) })
@@ -53,7 +53,7 @@ func ByInvitation(w *World, primary, standby *Site) {
 	standby.Start()
 }
 
-// ByToken is the link of sites that share a token and a certificate authority.
+// ByToken sets up replication between sites that share a token and a certificate authority.
 func ByToken(w *World, primary, standby *Site) {
 	for _, n := range w.Nodes() {
 		n.ServeLink()

@@ -14,7 +14,7 @@ import (
 
 var sitesFlag = flag.Int("sites", 0, "give every world of TestEverything 1 or 2 sites; with 0 the seed chooses")
 
-// AnySites is AnyCluster or AnyPair.
+// AnySites builds either a single cluster or a primary with a standby, with random settings.
 func AnySites(w *World) {
 	if *sitesFlag == 2 || *sitesFlag == 0 && w.Random("sites").IntN(5) < 2 {
 		AnyPair(w)
@@ -23,9 +23,9 @@ func AnySites(w *World) {
 	}
 }
 
-// AnyPair is the shape of a primary "a" and a standby "b". The seed chooses each site's size and
-// settings, the link, and whether failover is automatic. Large sites are rare, because every node
-// of the standby calls every node of the primary.
+// AnyPair builds a primary "a" and a standby "b". The seed chooses each site's size and settings,
+// how the sites authenticate each other, and whether failover is automatic. Large sites are rare,
+// because every node of the standby calls every node of the primary.
 func AnyPair(w *World) {
 	random := w.Random("pair")
 	for _, name := range []string{"a", "b"} {
@@ -60,8 +60,9 @@ func AnyPair(w *World) {
 // Other returns the other site of a pair.
 func (s *Site) Other() *Site { return s.world.Sites[1-slices.Index(s.world.Sites, s)] }
 
-// FindPrimary returns a sound node of the site that has the primary's role, and its report. It
-// returns an error if only standbys, fenced clusters or superseded clusters answer.
+// FindPrimary returns a running node, with a working disk, of the site that has the primary's role,
+// and its replication status. It returns an error if only standbys, fenced clusters or superseded
+// clusters answer.
 func (w *World) FindPrimary() (primary *Node, newest api.Link, err error) {
 	for _, n := range w.Nodes() {
 		var l api.Link

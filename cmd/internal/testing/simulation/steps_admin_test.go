@@ -20,7 +20,7 @@ func (n *Node) submit(method, path, body string) error {
 	return n.world.Operator.Call(n, method, path, json.RawMessage(body), nil)
 }
 
-// mustSubmit is submit for a request that must succeed at the first attempt.
+// mustSubmit sends an HTTP request to the node, which must succeed at the first attempt.
 func (n *Node) mustSubmit(method, path, body string) {
 	n.world.t.Helper()
 	n.world.Eventf("%s gets %s %s %s", n.Name, method, path, body)

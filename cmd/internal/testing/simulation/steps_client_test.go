@@ -42,10 +42,11 @@ type scriptedClient struct {
 	world *World
 }
 
-// openClient connects a client that stays until the world ends.
+// openClient connects a client that stays until the simulation ends.
 func (n *Node) openClient(vhost string) scriptedClient { return n.openClientWith(vhost, nil) }
 
-// openClientWith is openClient with client properties.
+// openClientWith connects a client with the given client properties. It stays until the simulation
+// ends.
 func (n *Node) openClientWith(vhost string, properties amqp.Table) scriptedClient {
 	w := n.world
 	conn, err := n.dialAMQP(vhost, properties)
@@ -114,7 +115,7 @@ func trickle(queue string) load.Options {
 	return load.Options{Queues: []load.Queue{{Name: queue, Producers: 1, Consumers: 1}}, Rate: 5, Window: 20, Bytes: 64}
 }
 
-// startTrafficAt is StartTraffic for clients that know only some nodes.
+// startTrafficAt starts producers and consumers that know only some nodes.
 func startTrafficAt(nodes []*Node, vhost string, o load.Options) *Traffic {
 	w := nodes[0].world
 	for _, n := range nodes {
@@ -157,7 +158,8 @@ func (t *Traffic) slowestConfirm() (longest time.Duration) {
 	return longest
 }
 
-// finishUnbroken is Finish for clients that must have kept their connections.
+// finishUnbroken stops the clients and checks their messages. It also fails the run if any lost its
+// connection.
 func (t *Traffic) finishUnbroken() {
 	t.world.t.Helper()
 	t.AwaitProgress()

@@ -37,8 +37,8 @@ func (s *Site) replaceQuickly() {
 // A layout returns nil if the data groups are placed as it requires.
 type layout func(groups []api.Group) error
 
-// awaitLayout waits until the node knows of no running or planned move, and the groups have the
-// layouts. It returns the data groups.
+// awaitLayout waits until the node knows of no running or planned move, and the groups pass the
+// given placement checks. It returns the data groups.
 func (n *Node) awaitLayout(layouts ...layout) (groups []api.Group) {
 	n.world.t.Helper()
 	n.world.Await("the placement is at rest", func() error {
@@ -55,7 +55,7 @@ func (n *Node) awaitLayout(layouts ...layout) (groups []api.Group) {
 	return groups
 }
 
-// threeAmong is the layout in which each group has a leader, and three voters among the nodes.
+// threeAmong returns a check that each group has a leader, and three voters among the nodes.
 func threeAmong(nodes []*Node) layout {
 	outside := func(id uint64) bool {
 		return !slices.ContainsFunc(nodes, func(n *Node) bool { return n.Config.NodeID == id })
@@ -70,7 +70,8 @@ func threeAmong(nodes []*Node) layout {
 	}
 }
 
-// sharedBy is threeAmong, with each node's replicas and leaders within 1 of its share.
+// sharedBy returns a check that each group has a leader and three voters among the nodes, and that
+// each node's numbers of replicas and leaders are within 1 of an even share.
 func sharedBy(nodes []*Node) layout {
 	return func(groups []api.Group) error {
 		replicas, leaders := map[uint64]float64{}, map[uint64]float64{}

@@ -34,7 +34,7 @@ type shownBy func(*Node) shown
 
 func allWell(*Node) shown { return shown{} }
 
-// bySite expects one state of the primary's nodes, and another of the standby's.
+// bySite expects one health status of the primary's nodes, and another of the standby's.
 func (p linkedSites) bySite(primary, standby shown) shownBy {
 	return func(n *Node) shown {
 		if n.Site == p.standby {
@@ -44,8 +44,8 @@ func (p linkedSites) bySite(primary, standby shown) shownBy {
 	}
 }
 
-// relayed expects the state own at the site s, and expects the other site to report that problem
-// with the text says.
+// relayed expects the nodes of site s to report the given health status, and those of the other
+// site to mention that problem with the given text.
 func (p linkedSites) relayed(s *Site, own shown, says string) shownBy {
 	if s == p.standby {
 		return p.bySite(shown{problem: api.ProblemStandbyUnhealthy, says: says, alert: "OtherSiteUnhealthy"}, own)
@@ -53,7 +53,7 @@ func (p linkedSites) relayed(s *Site, own shown, says string) shownBy {
 	return p.bySite(own, shown{problem: api.ProblemPrimaryUnhealthy, says: says, alert: "OtherSiteUnhealthy"})
 }
 
-// except expects another state of one node.
+// except returns the same expected health statuses, but with a different one for one node.
 func (expect shownBy) except(odd *Node, state shown) shownBy {
 	return func(n *Node) shown {
 		if n == odd {
@@ -78,7 +78,8 @@ func (p linkedSites) startHealthy() linkedSites {
 	return p
 }
 
-// showsUntil requires a state to be shown, to stay, and to end after its repair.
+// showsUntil checks that the nodes report the expected problem and keep reporting it. It then calls
+// repair, and checks that all report good health.
 func (w *World) showsUntil(expect shownBy, repair func()) {
 	w.t.Helper()
 	w.awaitShown(expect)
@@ -116,7 +117,7 @@ func (w *World) awaitShown(expect shownBy) {
 	w.Must("find the alert rules", onEach(func(_ int, n *Node) error { return expect(n).inAlertRule() }))
 }
 
-// inStatus reads a node's status into s, and compares it.
+// inStatus reads a node's status into s, and compares it with the expected health.
 func (want shown) inStatus(n *Node, s *api.Status) error {
 	if want.noUsers {
 		return n.shows("/api/status", false, want.problem, want.says)
@@ -142,7 +143,7 @@ func (want shown) inStatus(n *Node, s *api.Status) error {
 	return nil
 }
 
-// inRoutes compares the other routes and the metrics with a node's status.
+// inRoutes checks that a node's health routes and metrics agree with its /api/status.
 func (want shown) inRoutes(n *Node, s *api.Status) error {
 	id := want.problem
 	failures := []error{n.shows("/health/cluster", id == "", id)}

@@ -10,7 +10,7 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/api"
 )
 
-// addSiteOfGroups is AddSite with a number of data groups.
+// addSiteOfGroups adds a cluster, not yet started, with the given number of data groups.
 func (w *World) addSiteOfGroups(name string, nodes, groups int) *Site {
 	s := w.AddSite(name, nodes)
 	for _, n := range s.Nodes {
@@ -54,7 +54,7 @@ func (s *Site) createVhost(name, settings string) {
 	}
 }
 
-// linkedSites are a world's two sites, in the roles with which they began.
+// linkedSites are a simulation's two sites, in the roles with which they began.
 type linkedSites struct {
 	*World
 	primary, standby *Site
@@ -114,7 +114,7 @@ func linkPolicy(definition string) string {
 	return `{"pattern":".*","apply-to":"vhost","definition":` + definition + `}`
 }
 
-// linkPolicyPath is the place of the default vhost's linkPolicy.
+// linkPolicyPath is the API path of the policy that configures the default vhost's replication.
 const linkPolicyPath = "/api/policies/%2F/link"
 
 // oneOrThree returns the size of a site: the cheaper one for odd seeds, which include the default.

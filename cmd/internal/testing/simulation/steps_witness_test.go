@@ -19,7 +19,8 @@ const (
 
 	// failoverBound is the time from the loss of a primary to its standby's first confirm.
 	failoverBound = 5 * time.Second
-	// slowFailoverBound replaces it if a node of the primary still responds, without a quorum.
+	// slowFailoverBound is the time limit for the standby's first confirm if a node of the failed
+	// primary still responds, without a quorum.
 	slowFailoverBound = 12 * time.Second
 	// replyTime is the time in which clients receive the replies that are under way.
 	replyTime = 100 * time.Millisecond
@@ -114,8 +115,8 @@ func (p linkedSites) staysStandby(duration time.Duration) {
 	}
 }
 
-// awaitFailover follows the loss of the primary. The standby must confirm a message within the
-// bound, and then serve the clients. They finish, and must have had no later confirm from the
+// awaitFailover is called after the loss of the primary. The standby must confirm a message within
+// the bound, and then serve the clients. They finish, and must have had no later confirm from the
 // primary.
 func (p linkedSites) awaitFailover(bound time.Duration, clients ...*Traffic) {
 	p.t.Helper()

@@ -11,8 +11,9 @@ import (
 
 var themeFlag = flag.String("theme", "", "give every world of TestEverything this theme; without it the seed chooses")
 
-// themes are small catalogs for the mechanisms that need one shape, one workload and one fault at
-// the same time. The whole catalog seldom makes such a choice.
+// themes are small selections of workloads and faults. Each targets a mechanism that runs only if a
+// certain cluster layout, workload and fault coincide, which a random choice among all seldom
+// achieves.
 var themes = map[string]Catalog{
 	"moves": movesTheme, "feeds": feedsTheme, "pulls": pullsTheme, "quorums": quorumsTheme, "rejoins": rejoinsTheme,
 	"vhosts": vhostsTheme, "witness": witnessTheme,
@@ -98,7 +99,8 @@ func sessionsAtLastNode(w *World) Clients {
 	return startSessions(w, addVhost(w, "named", placementRule{}, api.NewVhost{}), nodes[len(nodes)-1:])
 }
 
-// everythingOrTheme gives every fourth seed a theme, unless a flag chooses the theme or the shape.
+// everythingOrTheme lets most seeds choose among all workloads and faults, and restricts every
+// fourth to a small selection (a theme), unless a flag chooses the theme or the cluster layout.
 func everythingOrTheme(w *World) {
 	names := slices.Sorted(maps.Keys(themes))
 	switch {

@@ -59,7 +59,7 @@ func FollowingBackup(w *World) Clients {
 	return &backedUp{Traffic: queuesIn(w, addVhost(w, "saved", placementRule{}, api.NewVhost{})), place: place}
 }
 
-// Finish implements Clients.
+// Finish stops the clients, and checks that the backup catches up and can be restored.
 func (b *backedUp) Finish() {
 	w := b.world
 	var newest *backup.Backup

@@ -28,14 +28,16 @@ type Traffic struct {
 // keeps its messages until the end, so that they must survive every fault.
 func Queues(w *World) Clients { return StartTraffic(w, QueueOptions()) }
 
-// QueuesByBothProtocols is Queues, with go-amqp for about half of the clients.
+// QueuesByBothProtocols is a workload on two queues in which about half of the clients use AMQP
+// 1.0, and the rest 0-9-1.
 func QueuesByBothProtocols(w *World) Clients {
 	o := QueueOptions()
 	o.BothProtocols = true
 	return StartTraffic(w, o)
 }
 
-// QueueOptions returns the options of Queues.
+// QueueOptions returns the options for a load on two queues: one with a consumer, and one that
+// keeps its messages.
 func QueueOptions() load.Options {
 	return load.Options{
 		Queues: []load.Queue{{Name: "consumed", Producers: 2, Consumers: 1}, {Name: "kept", Producers: 1}},
@@ -48,7 +50,8 @@ func QueueOptions() load.Options {
 // StartTraffic starts a load on the machine "clients". It sets the URLs, the network and the seed.
 func StartTraffic(w *World, o load.Options) *Traffic { return startTrafficIn(w, api.Vhost{}, o) }
 
-// startTrafficIn is StartTraffic for any vhost. The zero value stands for the default vhost.
+// startTrafficIn starts producers and consumers in the given vhost. The zero value stands for the
+// default vhost.
 func startTrafficIn(w *World, vhost api.Vhost, o load.Options) *Traffic {
 	for _, n := range w.Nodes() {
 		o.URLs = append(o.URLs, n.AMQPURL()+vhost.Name)
@@ -64,10 +67,10 @@ func startTrafficIn(w *World, vhost api.Vhost, o load.Options) *Traffic {
 	return &Traffic{Load: l, vhost: vhost, world: w}
 }
 
-// Groups implements confined.
+// Groups returns the data groups that these clients need, or nil for all.
 func (t *Traffic) Groups() []uint64 { return t.world.groupsNeededBy(t.vhost) }
 
-// AwaitProgress implements Clients.
+// AwaitProgress waits for new confirms and deliveries.
 func (t *Traffic) AwaitProgress() { t.awaitProgress(t.History.Delivered) }
 
 // awaitProgress waits for new confirms, and for new deliveries as the function counts them.

@@ -20,7 +20,8 @@ import (
 
 const (
 	sessionQueue = "numbers"
-	// burstMax exceeds the consumer's prefetch, so that some bodies come from a backlog.
+	// burstMax is the most messages that are published in one burst. It exceeds the consumer's
+	// prefetch, so that some bodies come from a backlog.
 	burstMax = 6
 )
 
@@ -35,13 +36,14 @@ type resumed struct {
 	stopPublisher       func()
 }
 
-// NamedSessions is the workload of session/resume.
+// NamedSessions is the workload of a publisher and a consumer that resume their named sessions with
+// package session/resume.
 func NamedSessions(w *World) Clients {
 	return startSessions(w, addVhost(w, "named", placementRule{}, api.NewVhost{}), w.Nodes())
 }
 
-// NamedSessionsInFragments is NamedSessions in three fragments. A named session stays at its
-// fragment, so the order must hold too.
+// NamedSessionsInFragments runs a publisher and a consumer with named sessions in a vhost of three
+// fragments. A named session stays at its fragment, so the order must hold too.
 func NamedSessionsInFragments(w *World) Clients {
 	return startSessions(w, addVhost(w, "named-wide", placementRule{Groups: 3}, api.NewVhost{Fragments: new(3)}), w.Nodes())
 }
@@ -61,7 +63,8 @@ func startSessions(w *World, vhost api.Vhost, nodes []*Node) *resumed {
 	return r
 }
 
-// runUntilStopped runs a client until stop is called or the world ends. stop waits for the client.
+// runUntilStopped runs a client until stop is called or the simulation ends. stop waits for the
+// client.
 func runUntilStopped(w *World, client func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -179,7 +182,7 @@ func (r *resumed) consume(c *resume.Consumer) {
 	r.world.Eventf("the consumer in /%s ends: %v", r.vhost.Name, c.Err())
 }
 
-// Groups implements confined.
+// Groups returns the data groups that these clients need, or nil for all.
 func (r *resumed) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 
 // AwaitProgress implements Clients.
@@ -210,7 +213,8 @@ func (r *resumed) Finish() {
 }
 
 // checkThatMovesEndNoConnection moves the leaders and replicas of the clients' groups. During
-// faults a broken feed would go unnoticed, because the sessions resume.
+// faults a break in the leader's event stream to a node without a replica would go unnoticed,
+// because the sessions resume.
 func (r *resumed) checkThatMovesEndNoConnection() {
 	w := r.world
 	if !severalNodesAtOneSite(w) {

@@ -29,7 +29,7 @@ func Shovel(w *World) Clients {
 	return s
 }
 
-// Groups implements confined.
+// Groups returns the data groups that these clients need, or nil for all.
 func (s shovelled) Groups() []uint64 { return slices.Concat(s.source.Groups(), s.destination.Groups()) }
 
 // AwaitProgress implements Clients.

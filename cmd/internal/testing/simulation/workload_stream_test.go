@@ -19,7 +19,7 @@ import (
 
 const (
 	streamName = "events"
-	// promotionGap is the number of offsets that a promotion leaves out.
+	// promotionGap is the number of stream offsets that are skipped when a standby is promoted.
 	promotionGap = 1 << 40
 	// streamIdle is the time without a message after which a reader tries another node.
 	streamIdle = 3 * time.Second

@@ -57,7 +57,8 @@ func channelUntil(ctx context.Context, w *World, url string) (*amqp.Channel, err
 	return conn.Channel()
 }
 
-// takeTurn returns an error if a fault may have interrupted it. A wrong answer fails the run.
+// takeTurn declares a queue, passes a message through it and deletes it. It returns an error if a
+// fault may have interrupted it. A wrong answer fails the run.
 func (r *redeclared) takeTurn(ctx context.Context, queue, ownerURL, publisherURL string) error {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
@@ -125,7 +126,7 @@ func (r *redeclared) getOnce(ch *amqp.Channel, queue string) error {
 	return err
 }
 
-// Groups implements confined.
+// Groups returns the data groups that these clients need, or nil for all.
 func (r *redeclared) Groups() []uint64 { return r.world.groupsNeededBy(r.vhost) }
 
 // AwaitProgress implements Clients.

@@ -80,7 +80,8 @@ func (w *World) Nodes() (all []*Node) {
 	return all
 }
 
-// Target returns the site that the next fault strikes: the first, unless a Catalog chooses.
+// Target returns the site that the next fault strikes: the first, unless a random scenario has
+// chosen another.
 func (w *World) Target() *Site { return cmp.Or(w.target, w.Sites[0]) }
 
 // Eventf adds a line to the schedule that a failure prints.
@@ -126,7 +127,7 @@ func (w *World) Certificate(machine string) certs.Files {
 	return files
 }
 
-// Serve runs an HTTP server on a machine, such as a witness, until the world ends.
+// Serve runs an HTTP server on a machine, such as a witness, until the simulation ends.
 func (w *World) Serve(machine, address string, handler http.Handler) {
 	l, err := w.Network.Host(machine).Listen("tcp", address)
 	w.Must("start a server on "+machine, err)
@@ -144,7 +145,7 @@ func (w *World) dialAsClient(ctx context.Context, network, address string) (net.
 	return w.Clients.DialContext(ctx, network, address)
 }
 
-// Cleanup registers a function that runs when the world ends, before those registered earlier.
+// Cleanup registers a function that runs when the simulation ends, before those registered earlier.
 func (w *World) Cleanup(f func()) { w.cleanups = append(w.cleanups, f) }
 
 func (w *World) close() {

@@ -17,8 +17,8 @@ var update = flag.Bool("surface", false, "add new names to the records in "+dire
 
 const directory = "cmd/internal/testing/tidy/testdata"
 
-// Check fails the test unless the record holds exactly the given lines. With -surface it adds the
-// lines that the record lacks.
+// Check fails the test unless the record, a file of public names in tidy/testdata, holds exactly
+// the given lines. With -surface it adds the lines that the record lacks.
 func Check(t testing.TB, record string, lines []string) {
 	t.Helper()
 	if err := check(pathOf(t, record), lines, *update); err != nil {
@@ -26,7 +26,7 @@ func Check(t testing.TB, record string, lines []string) {
 	}
 }
 
-// Read returns the lines of a record.
+// Read returns the lines of a file of public names in tidy/testdata.
 func Read(t testing.TB, record string) []string {
 	t.Helper()
 	lines, err := read(pathOf(t, record))

@@ -39,14 +39,15 @@ func TestTheIndexOfCoreListsEveryFilePrefix(t *testing.T) {
 	}
 }
 
-// viewedKinds are the effects that reuse fields of core.Effect, and therefore have views.
+// viewedKinds are the kinds of effect that give some fields of core.Effect another meaning, and
+// therefore have accessor methods.
 var viewedKinds = []string{"EffectAttached", "EffectNode", "EffectReading"}
 
-// reusedFields are the fields of core.Effect that mean something else in those kinds.
+// reusedFields are the fields of core.Effect whose meaning depends on the kind of effect.
 var reusedFields = []string{"Request", "Incarnation", "Tag", "Number", "Record", "Count", "Messages", "Name"}
 
-// The test finds the code that handles an effect of viewedKinds: a case or an if that names the
-// kind, or a function that calls the effect's view.
+// The test finds the code that handles a kind of effect whose fields must be read through an
+// accessor method: a case or an if that names the kind, or a function that calls the accessor.
 func TestEffectsWithAViewAreReadThroughIt(t *testing.T) {
 	var dirs []string
 	for _, f := range allSources(t) {

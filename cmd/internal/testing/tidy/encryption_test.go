@@ -70,7 +70,8 @@ func TestNoCodeWritesPastTheEncryption(t *testing.T) {
 	}
 }
 
-// A rewrite encrypts only the names that datadir lists.
+// Re-encrypting a data directory covers only the file names that package datadir lists, so that
+// list must be complete.
 func TestDatadirKnowsEveryNameInADataDirectory(t *testing.T) {
 	values := map[string]ast.Expr{} // by package and name
 	for _, f := range allSources(t) {

@@ -109,7 +109,7 @@ func isOwn(literal *ast.CompositeLit) bool {
 // portion of a listing, and not loop over all of them.
 func TestNoViewReadsAllPortionsOfAListing(t *testing.T) {
 	for _, f := range allSources(t) {
-		// A rehearsal reads a copy that no client waits for.
+		// A failover drill is exempt: it reads a copy of the state that no client waits for.
 		if f.test || !strings.HasPrefix(f.dir, "cmd/internal/") || f.dir == "cmd/internal/node/rehearsal" {
 			continue
 		}

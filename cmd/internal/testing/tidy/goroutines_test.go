@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// outsideTheNode run in a command's own process, or handle the signals and memory of a whole
-// process.
+// outsideTheNode lists the packages whose goroutines need not recover from panics. They run in a
+// command's own process, or handle the signals and memory of a whole process.
 var outsideTheNode = []string{"cmd/internal/site/backup", "cmd/internal/host/process"}
 
 // isGuarded reports whether a directory's code runs in a serving node.
@@ -24,7 +24,8 @@ func isGuarded(dir string) bool {
 	}, dir)
 }
 
-// unguarded are the functions that may start goroutines without a guard, each with its reason.
+// unguarded are the functions that may start goroutines that do not recover from panics, each with
+// its reason.
 var unguarded = map[string]string{
 	"amqp/endpoint.signal":               "it starts Conn.write, which is guarded",
 	"amqp/endpoint.awaitSecret":          "the timer only receives from a channel",
@@ -45,7 +46,7 @@ var unguarded = map[string]string{
 	"replication.env":                    "the timers only wake a group",
 }
 
-// harmless are calls that run none of our logic.
+// harmless are calls that run none of our logic, and so need no recovery from panics.
 var harmless = []string{"Close", "CloseDeadline", "SetDeadline", "Kill", "Wait", "Now", "close", "cancel", "stop"}
 
 func TestEveryGoroutineAndTimerIsGuardedAgainstPanics(t *testing.T) {
@@ -87,7 +88,8 @@ func TestUnguardedGoroutinesAreFound(t *testing.T) {
 // functions are the bodies of a package's functions and methods, by name.
 type functions map[string][]*ast.BlockStmt
 
-// unguardedStarts returns the unguarded goroutines and timers, each with its function's name.
+// unguardedStarts returns the goroutines and timers that do not recover from panics, each with its
+// function's name.
 func unguardedStarts(files []*ast.File) map[ast.Node]string {
 	all, found := functions{}, map[ast.Node]string{}
 	for _, f := range files {
@@ -127,7 +129,8 @@ func lastName(e ast.Expr) string {
 	return text[strings.LastIndexByte(text, '.')+1:]
 }
 
-// guarded reports whether f recovers from panics, or calls only functions that do, to a depth.
+// guarded reports whether f recovers from panics, or calls only functions that do. It follows calls
+// only to a limited depth.
 func (all functions) guarded(f ast.Expr, depth int) bool {
 	bodies := all[lastName(f)]
 	if literal, ok := f.(*ast.FuncLit); ok {

@@ -47,7 +47,8 @@ func TestOnlyPackageGroupsLooksUpAGroup(t *testing.T) {
 // replica.
 var readsTheState = regexp.MustCompile(`\.State\.(View|TryView)$`)
 
-// mayReadTheState lists the exceptions, each with its reason.
+// mayReadTheState lists the code that may read a state machine without checking that the node has
+// the replica, each with its reason.
 var mayReadTheState = map[string]string{
 	"n.groups.System().State.View": "every node has a replica of the system group",
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/testing/manual"
 )
 
-// An operator searches for the field's terms. Each must lead to a section that is about the term,
-// because its heading or a bold definition has it, and that gives the answer.
+// An operator searches for standard messaging terms in the manual. Each must lead to a section that
+// is about the term, because its heading or a bold definition has it, and that gives the answer.
 func TestASearchOfTheManualFindsTheAnswer(t *testing.T) {
 	pages := manual.Pages(t)
 	for _, c := range []struct{ term, page, answer string }{

@@ -98,8 +98,8 @@ func TestNoHandWrittenLineExceeds140Columns(t *testing.T) {
 	}
 }
 
-// A new suite goes below clients, faults, product or rabbitmq. The other nine are released
-// packages; new libraries go below internal.
+// In interop, a new test suite goes below clients, faults, product or rabbitmq. The other nine
+// directories are released packages; new libraries go below internal.
 func TestInteropIsSortedByKind(t *testing.T) {
 	entries, err := os.ReadDir(filepath.Join(rootDir, "interop"))
 	if err != nil {

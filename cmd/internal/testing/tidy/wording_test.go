@@ -20,8 +20,9 @@ type houseWord struct {
 	unless   string // if this matches the same passage, the word has its standard sense there
 }
 
-// The word "group" is missing because "Raft group" is standard, and the glossary defines the short
-// form. "Frozen" is missing because it is the standard word for a process after SIGSTOP.
+// The word "group" is not among the banned words because "Raft group" is standard, and the glossary
+// defines the short form. "Frozen" is allowed because it is the standard word for a process after
+// SIGSTOP.
 var houseWords = []houseWord{
 	{`sources?`, "primary", `shovel|bridge|upstream|federat|binding|exchange|terminus|target|destination|AMQP 1\.0|source (code|file|tree|address)|(open|data|from|only) source|built|build`},
 	{`take-overs?`, "failover", ``},
@@ -68,7 +69,8 @@ var houseWords = []houseWord{
 	{`for good|unsaid`, "permanently; silently", ``},
 }
 
-// wordingExceptions allow a word below a path, in the passages that contain a text.
+// wordingExceptions allow an otherwise banned word below a path, in the passages that contain a
+// text.
 var wordingExceptions = []struct{ path, text, word, reason string }{
 	{"amqp", "", "source", "the source terminus of an AMQP 1.0 link"},
 	{"cmd/internal/bridge", "", "source", "the source of a shovel"},

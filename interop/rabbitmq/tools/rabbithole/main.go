@@ -250,8 +250,9 @@ func (r *run) health() {
 	r.want(err == nil && !port.Ok() && port.Missing == 1 && len(port.Ports) > 0, "no listener on port 1", port, err)
 }
 
-// olderHealth has the checks that this version of rabbit-hole cannot make on RabbitMQ 4.2, which
-// lacks the first and has changed the response to the second. Understudy still serves both.
+// olderHealth makes the two health checks that this version of rabbit-hole cannot make on RabbitMQ
+// 4.2, which lacks the first and has changed the response to the second. Understudy still serves
+// both.
 func (r *run) olderHealth() {
 	if o, err := r.Overview(); err == nil && !strings.HasPrefix(o.Node, "understudy@") {
 		return

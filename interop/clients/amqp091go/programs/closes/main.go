@@ -17,7 +17,7 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		// Without a buffer, an error that nobody reads blocks Close of 1.10.
+		// Without a buffer, an error that nobody reads blocks Close in amqp091-go 1.10.
 		closed := conn.NotifyClose(make(chan *amqp.Error, i%2))
 		hung := time.AfterFunc(time.Minute, func() { log.Fatalf("close %d hangs", i) })
 		if conn.Close() != nil || <-closed != nil {

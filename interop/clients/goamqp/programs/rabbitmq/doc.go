@@ -1,5 +1,5 @@
-// Command rabbitmq runs the programs of the package programs with RabbitMQ's Go client for AMQP
-// 1.0.
+// Command rabbitmq runs the client scenarios that interop/programs specifies, with RabbitMQ's Go
+// client for AMQP 1.0.
 //
 // Guarantees: the client is the pinned release, used as its examples show.
 //

@@ -7,7 +7,7 @@ import (
 	"github.com/elastic/go-elasticsearch/v9/esapi"
 )
 
-// Config has what Jaeger sets.
+// Config is a stub with only the fields that Jaeger sets.
 type Config struct {
 	Addresses                                 []string
 	Username, Password                        string
@@ -16,7 +16,7 @@ type Config struct {
 	Transport                                 http.RoundTripper
 }
 
-// Client has what Jaeger reads.
+// Client is a stub with only the fields that Jaeger reads.
 type Client struct{ Indices *esapi.Indices }
 
 // NewClient always returns an error.

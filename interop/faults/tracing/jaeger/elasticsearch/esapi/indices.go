@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// Indices has what Jaeger calls.
+// Indices is a stub with only the functions that Jaeger calls.
 type Indices struct {
 	PutIndexTemplate func(name string, body io.Reader) (*http.Response, error)
 }
