@@ -40,7 +40,7 @@ func published(channel uint16, exchange, key, body string, properties ...byte) [
 	return b
 }
 
-// run plays steps over one connection with channel 1 open.
+// run sends each step's bytes over one connection with channel 1 open, and checks the replies.
 func (c *rawClient) run(steps ...step) {
 	c.t.Helper()
 	_ = c.nc.SetReadDeadline(time.Now().Add(timeout))
@@ -237,7 +237,8 @@ func everyType() []byte {
 	return message.AppendProperties(nil, &p)
 }
 
-// refusedBy returns the channel.close for an unknown tag 7 in a method of class basic.
+// refusedBy returns, as text, the channel.close with which the broker refuses the unknown delivery
+// tag 7. method is the id of the basic method that used the tag.
 func refusedBy(method int) string {
 	return fmt.Sprintf("1 ChannelClose ReplyCode=406 ReplyText=\"PRECONDITION_FAILED - unknown delivery tag 7\" ClassID=60 MethodID=%d", method)
 }

@@ -27,7 +27,7 @@ func TestDeprecatedSessionMethodsForward(t *testing.T) {
 	}
 }
 
-// ownSession has only the methods that a session needed in 0.1.0.
+// ownSession is a session with only the methods that release 0.1.0 required of one.
 type ownSession struct{ v091.Session }
 
 func TestAServerWithTheDeprecatedOptionsPassesAMessage(t *testing.T) {

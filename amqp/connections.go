@@ -129,8 +129,8 @@ func (s *Server) CloseConnectionsOf(user, reason string) {
 	}
 }
 
-// CloseConnectionsOfPrincipal is CloseConnectionsOf for one of the users with a name: see
-// auth.Principal.
+// CloseConnectionsOfPrincipal closes a user's connections with reply code 320 and reason. It spares
+// other users of the same name, such as those of another login backend; see auth.Principal.
 func (s *Server) CloseConnectionsOfPrincipal(user, principal, reason string) {
 	for _, c := range s.endpoints() {
 		if c.User() == user && auth.Principal(user, c.Info().Owner) == principal {

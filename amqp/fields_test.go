@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// fieldCase gives a field a value that is not its default.
+// fieldCase is a test case that sets one field of an AMQP 1.0 attach, source or target to a
+// non-default value, with the broker's expected response.
 type fieldCase struct {
 	value   any
 	with    map[string]any // other fields of the same struct
@@ -22,8 +23,8 @@ type fieldCase struct {
 	answer  any            // the field's value in the broker's attach, if it differs from value
 }
 
-// fieldRule says how a field is treated. effect is the test that shows it being honoured; it is nil
-// where the cases show all that there is.
+// fieldRule describes how the broker must treat one protocol field. effect is the test that shows
+// the field being honoured; it is nil if checking the broker's reply to each value is enough.
 type fieldRule struct {
 	effect func(*testing.T)
 	cases  []fieldCase
@@ -48,7 +49,8 @@ func lifetime10(code uint64) []byte {
 	return nodeProperty10("lifetime-policy", amqp10.Described{Descriptor: code, Value: amqp10.List{}})
 }
 
-// terminusRules are for the fields that sources and targets share.
+// terminusRules describe how the broker must treat the fields that AMQP 1.0 sources and targets
+// share.
 func terminusRules() map[string]fieldRule {
 	dynamic := map[string]any{"Dynamic": true, "Address": []byte(nil)}
 	return map[string]fieldRule{
@@ -168,7 +170,8 @@ func TestEveryFieldOfALinkIsHonouredOrRefused(t *testing.T) {
 	}
 }
 
-// check attaches a link with the case's values in the struct of that type.
+// check attaches a link with the test value in a field of its attach, source or target, as typ
+// selects, and checks the broker's response.
 func (x fieldCase) check(c *raw10, typ reflect.Type, field string) {
 	source := &wire.Source{Address: address10("q")}
 	target := &wire.Target{Address: address10("q")}

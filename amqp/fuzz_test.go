@@ -47,8 +47,8 @@ func conversation10(value any) (links, messages []byte) {
 	return links, frame(messages, &wire.Transfer{Handle: 2, DeliveryID: wire.Some(1), DeliveryTag: []byte{1}, Settled: true}, request)
 }
 
-// converse opens a session of AMQP 1.0 to a new broker in memory, sends the bursts, and returns the
-// broker's answers and its panics. wrap replaces the broker's end of the connection.
+// converse opens an AMQP 1.0 session to a new in-memory broker, sends each chunk of bytes, and
+// returns the broker's replies and its panics. wrap replaces the broker's end of the connection.
 func converse(t *testing.T, wrap func(net.Conn) net.Conn, bursts ...[]byte) (answers []byte, recovered map[panics.Scope]panics.Summary) {
 	log := panics.Recording(slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})))
 	synctest.Test(t, func(t *testing.T) {

@@ -92,7 +92,8 @@ func (m *memory) apply(incarnation, seq uint64, commands []byte) error {
 	return m.apply(0, 0, read)
 }
 
-// View lets sessions look for objects that an earlier version stored.
+// View calls f with the state machine. Sessions use it to find queues, exchanges and bindings that
+// an earlier release created.
 func (m *memory) View(f func(*core.Machine)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

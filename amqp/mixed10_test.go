@@ -7,8 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// mixed10 is an AMQP 1.0 client. Link 0 consumes its idle queue, link 1 is a sender without a
-// target, and the further links are consumers.
+// mixed10 is the AMQP 1.0 client of the randomized test. Link 0 consumes from a queue that stays
+// empty, link 1 is a sender without a target, and the further links are consumers.
 type mixed10 struct {
 	*raw10
 	name      string
@@ -79,7 +79,7 @@ func (c *mixed10) barrier() {
 	c.until(&f, func() bool { return f.Handle == wire.Some(0) })
 }
 
-// until decodes frames into x until meant returns true.
+// until reads frames, and decodes those of x's type into x, until the callback meant returns true.
 func (c *mixed10) until(x wire.Composite, meant func() bool) {
 	c.t.Helper()
 	for {

@@ -44,7 +44,8 @@ func TestMixedProtocolsAgreeWithTheModel(t *testing.T) {
 	}
 }
 
-// mixed is one random walk: a broker, its model, and clients of both protocols.
+// mixed is one run of the randomized test: a broker, a reference model of it, and clients of both
+// protocols.
 type mixed struct {
 	*mixedModel
 	t       *testing.T
@@ -205,7 +206,8 @@ func (x *mixed) destination() (exchange, key string) {
 		"later", "hashed", "spread", "any"), pick(x.rng, keys...)
 }
 
-// settles removes the unsettled deliveries that which selects, and passes each to do.
+// settles removes the unsettled deliveries that the predicate selects from the model, and calls do
+// for each.
 func (x *taker) settles(which func(holding) bool, do func(holding)) {
 	held := x.held
 	x.held = nil

@@ -176,7 +176,7 @@ func (x *content091) over091() look {
 	return l
 }
 
-// addProperties adds all properties except the headers to l.
+// addProperties adds all message properties except the headers to l, the fields that a client sees.
 func addProperties(l look, p *message.Properties) {
 	for which, value := range map[message.Property]any{
 		message.PropContentType:     p.ContentType,
@@ -641,8 +641,8 @@ func seen10(h *amqp10.Head, whole []byte) (l look, err error) {
 	return l, err
 }
 
-// unlike is like differs, but compares either the bare message's raw bytes, if want has them, or
-// its decoded fields.
+// unlike describes how a received message differs from want, or returns "". It compares the AMQP
+// 1.0 bare message by its raw bytes if want has them, and otherwise by its decoded fields.
 func (l look) unlike(want look) string {
 	l = maps.Clone(l)
 	if _, octets := want["bare"]; !octets {

@@ -506,7 +506,7 @@ func leads(exchange, key, queue string, headers map[string]any) bool {
 	return false
 }
 
-// mixedQueues returns the queues that each random walk declares.
+// mixedQueues returns the queues that each run of the randomized test declares.
 func mixedQueues() []*mixedQueue {
 	letters := func(q *mixedQueue, exchange, key string) *mixedQueue {
 		q.deadLetters = true

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Messages with a common prefix share the section cache, but each must be delivered as it was sent.
+// Messages whose encodings begin with the same bytes share a cached parse of their sections, but
+// each must be delivered as it was sent.
 func TestMessagesThatBeginAlikeComeAsTheyWereSent(t *testing.T) {
 	head := func(durable bool, id any) []byte {
 		b := amqp10.AppendSection(nil, amqp10.SectionHeader, amqp10.List{durable})

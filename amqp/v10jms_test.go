@@ -14,7 +14,7 @@ import (
 
 var noLocal10 = pairs10(amqp10.Symbol("no-local"), amqp10.Described{Descriptor: uint64(0x468C00000003), Value: "NoLocalFilter{}"})
 
-// sendsOver attaches a sender and returns the address in effect.
+// sendsOver attaches a sending link, and returns the target address in the broker's reply.
 func (c *raw10) sendsOver(handle uint32, target *wire.Target) string {
 	c.t.Helper()
 	c.send(0, &wire.Attach{Name: string(rune('A' + handle)), Handle: handle, Target: terminus(target)})

@@ -343,7 +343,8 @@ func TestATransactionOfTooManySettlementsSaysSo(t *testing.T) {
 	c.coordinates(0)
 	c.consumes(1, "q")
 	id := c.declare(0, 0)
-	// alternating outcomes, because equal consecutive ones count as one settlement
+	// The outcomes alternate, because consecutive equal ones count only once towards a transaction's
+	// limit on settlements.
 	how := [][]byte{terminus(&wire.Accepted{}), terminus(&wire.Released{})}
 	for got := uint32(0); got < n; {
 		c.credit(1, got, 1000, func(f *wire.Flow) { f.NextIncomingID = wire.Some(got) })

@@ -31,7 +31,7 @@ func durableTopic(topic string) *wire.Source {
 	}
 }
 
-// receivesFrom attaches a receiver and returns the source in effect.
+// receivesFrom attaches a receiving link, and returns the source in the broker's reply.
 func (c *raw10) receivesFrom(handle uint32, name string, source *wire.Source) *wire.Source {
 	c.t.Helper()
 	c.send(0, &wire.Attach{Name: name, Handle: handle, Receiver: true, Source: terminus(source), Target: terminus(&wire.Target{})})

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/mod/zip"
 )
 
-// find looks up the commit.
+// find looks up the full hash and the time of the Git commit to be released.
 func (r *release) find(ctx context.Context) error {
 	out, err := r.git(ctx, "log", "-1", "--format=%H %cI", r.commit)
 	if err != nil {

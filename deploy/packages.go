@@ -10,7 +10,7 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
-// packages writes what files/package.yaml describes.
+// packages builds the Debian and RPM packages that files/package.yaml describes.
 func (r *release) packages(b build) error {
 	text, err := os.Open("files/package.yaml")
 	if err != nil {

@@ -12,12 +12,13 @@ import (
 const endingEvery = 50 * time.Millisecond
 
 // pause blocks a session's further commands while the state machine has a backlog of them. The
-// submitter's window cannot do that, because it counts a command in the backlog as applied.
+// submitter's limit on commands in flight cannot do that, because it counts a command in the
+// backlog as applied.
 type pause struct {
 	over atomic.Pointer[chan struct{}] // closed when the pause ends; nil if there is none
 }
 
-// set begins or ends the pause.
+// set blocks or unblocks the session's further commands.
 func (p *pause) set(on bool) {
 	if on {
 		over := make(chan struct{})
@@ -27,7 +28,7 @@ func (p *pause) set(on bool) {
 	}
 }
 
-// await returns once the pause is over, or the endpoint is ending.
+// await returns once the session may submit commands again, or its connection is closing.
 func (p *pause) await(e Endpoint) {
 	for over := p.over.Load(); over != nil && !e.Ending(); over = p.over.Load() {
 		select {

@@ -27,7 +27,8 @@ func ClientDigest(id string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:16])
 }
 
-// identify returns the command that attaches s.
+// identify returns the command that attaches session s, with its client id if the feature level
+// supports that.
 func (s *Session) identify(a Attach, cmd entry.Attach) *entry.AttachClient {
 	x := &entry.AttachClient{Attach: cmd}
 	if s.grant.Identified = a.Client != nil; s.grant.Identified && s.level != nil {

@@ -19,7 +19,8 @@ type Fetcher interface {
 	FetchContents(contents []message.Part) ([][]byte, error)
 }
 
-// The bounds of reading ahead. Beyond them a session only needs more round trips.
+// Limits on the message bodies that are fetched in advance from other nodes. Reaching them only
+// costs a session more round trips.
 const (
 	fetchBytes        = 1 << 20  // bytes per batch
 	fetchContents     = 4096     // contents per batch
@@ -67,8 +68,8 @@ func (s *Session) Expect(events []Event) {
 	}
 }
 
-// Content returns a delivery's record and, for a fragmented body, the parts that precede the
-// record's own. It is safe from any goroutine.
+// Content returns a delivery's encoded message. For a large body that is stored in several parts,
+// it also returns the earlier parts; the last is in the message. It is safe from any goroutine.
 func (s *Session) Content(e *Event) (record []byte, parts [][]byte, err error) {
 	if record = e.Record; record == nil {
 		if record, err = s.content(message.Part{Loc: e.Loc, Size: e.Size}); err != nil {
@@ -119,15 +120,16 @@ func (s *Session) content(c message.Part) ([]byte, error) {
 	return list[0], nil
 }
 
-// fetch releases a.mu while it waits for a replica, which may take seconds.
+// fetch reads messages from another node's replica. It releases a.mu meanwhile, because that may
+// take seconds.
 func (a *readAhead) fetch(from Fetcher, batch []message.Part) ([][]byte, error) {
 	a.mu.Unlock()
 	defer a.mu.Lock()
 	return from.FetchContents(batch)
 }
 
-// batch returns c and up to room bytes of the contents that follow it in a.expected, and removes
-// them from that list.
+// batch returns the messages to fetch together: c, and up to room bytes of those that will be
+// delivered after it. It removes them from a.expected.
 func (a *readAhead) batch(c message.Part, room int) []message.Part {
 	from := slices.Index(a.expected, c)
 	if from < 0 {
@@ -147,7 +149,8 @@ func (a *readAhead) batch(c message.Part, room int) []message.Part {
 	return batch
 }
 
-// keepAhead stores fetched contents until they are asked for. s.ahead.mu is held.
+// keepAhead stores messages that were fetched in advance until the connection asks for them.
+// s.ahead.mu is held.
 func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
 	a := &s.ahead
 	if len(contents) == 0 {
@@ -176,8 +179,8 @@ func (s *Session) keepAhead(contents []message.Part, data [][]byte) {
 	})
 }
 
-// dropAhead frees the fetched contents. They are expected again, since a slow client may still want
-// them. s.ahead.mu is held.
+// dropAhead frees the messages that were fetched in advance. It puts them back on the list of those
+// to fetch, since a slow client may still want them. s.ahead.mu is held.
 func (s *Session) dropAhead() {
 	a := &s.ahead
 	var again []message.Part

@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// remoteContents is a Fetcher whose contents begin with the low byte of their location.
+// remoteContents is a fake store of messages on another node. Each message begins with the low byte
+// of its position in the log.
 type remoteContents struct {
 	fetches int
 	gone    message.Loc

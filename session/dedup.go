@@ -90,7 +90,8 @@ func (d *recogniser) recognise(rec *message.Record) (wrong string) {
 	return d.wrong
 }
 
-// withoutEmptyHeaders removes a table that held only a bridge's own headers.
+// withoutEmptyHeaders removes the headers property if it is empty, as it is when a message had only
+// the headers that a bridge added for the broker.
 func withoutEmptyHeaders(properties []byte) []byte {
 	p, err := message.ParseProperties(properties)
 	if err != nil || len(p.Headers) > 0 {

@@ -12,8 +12,9 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// external is the part of a session that only an external user has. Scopes without a routing key
-// allow no key of a topic exchange, so the type of an exchange matters for most publishes.
+// external is the additional state of a session whose user logged in with OAuth 2 or LDAP. A
+// token's scopes without a routing key allow no key of a topic exchange, so the type of an exchange
+// matters for most publishes.
 type external struct {
 	lease   *auth.Lease
 	unwatch func()
@@ -26,12 +27,13 @@ type external struct {
 }
 
 const (
-	// plainInterval is the time for which an exchange is taken not to be a topic exchange, so that
-	// publishes do not wait for the group's state.
+	// plainInterval is how long a session caches that an exchange is not a topic exchange, so that
+	// publishes need not wait to read the group's state.
 	plainInterval = 250 * time.Millisecond
 	declaredMax   = 1024 // exchanges that a session remembers; their declarations are soon applied
-	// unreadableBytesMax bounds the names in one attach. The deliveries of further queues return
-	// when the time to adopt them has passed.
+	// unreadableBytesMax limits an attach command's list of the queues that the user may no longer
+	// read. Unsettled deliveries from queues that do not fit are requeued later, when the time for
+	// resuming their consumers has passed.
 	unreadableBytesMax = 64 << 10
 )
 
@@ -113,7 +115,8 @@ func (b *Broker) useLease(ctx context.Context, s *Session, lease *auth.Lease) er
 	return nil
 }
 
-// watchLease arranges for the session to be reauthorized when its lease is renewed or expires.
+// watchLease arranges for the session's permissions to be checked again when its external user's
+// credential is refreshed or expires.
 func (s *Session) watchLease(log *slog.Logger) {
 	if s.external == nil {
 		return
@@ -125,7 +128,8 @@ func ended(why error) *Error {
 	return &Error{Code: core.CodeConnectionForced, Text: why.Error(), Credential: true}
 }
 
-// owner returns entry.AttachOwned.Owner.
+// owner returns the id that tells the session's external user from others of the same name, or ""
+// for a local user.
 func (s *Session) owner() string {
 	if s.external == nil {
 		return ""

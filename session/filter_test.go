@@ -7,7 +7,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// someMessages has messages with a filter value each, "-" for none.
+// someMessages is a fake stream, given as each message's filter value; "-" is a message without
+// one.
 type someMessages struct {
 	Reader
 	values []string

@@ -51,7 +51,7 @@ func (f *Flow) All() string {
 	return ""
 }
 
-// Vhosts returns the number of vhosts that SetVhosts has blocked.
+// Vhosts returns the number of vhosts whose publishers are blocked individually, by SetVhosts.
 func (f *Flow) Vhosts() int {
 	if w := f.waits.Load(); w != nil {
 		return len(w.vhosts)
@@ -66,12 +66,12 @@ func (f *Flow) SetAll(reason string) { f.change(func(w *waits) { w.all = reason 
 // Flow takes ownership of it.
 func (f *Flow) SetVhosts(reasons map[string]string) { f.change(func(w *waits) { w.vhosts = reasons }) }
 
-// SetAlarmed is SetVhosts for the vhosts whose replicas are on nodes with alarms. Vhosts does not
-// count them.
+// SetAlarmed replaces the set of vhosts whose publishers are blocked because a node with one of
+// their replicas has a resource alarm. Flow.Vhosts does not count them.
 func (f *Flow) SetAlarmed(reasons map[string]string) { f.change(func(w *waits) { w.alarms = reasons }) }
 
-// change applies set to a copy of the reasons. If they differ, it stores them and calls the
-// watchers.
+// change calls set on a copy of the reasons for blocking publishers. If that changes them, it
+// stores the copy and calls the watchers.
 func (f *Flow) change(set func(*waits)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

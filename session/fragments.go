@@ -28,27 +28,28 @@ type Fragmented struct {
 // Fragments does the work that concerns all fragments of a vhost. Its methods may block until ctx
 // ends, and are safe from any goroutine.
 type Fragments interface {
-	// Choose returns the group for an anonymous session.
+	// Choose returns the Raft group of the fragment that a new unnamed session should use.
 	Choose(ctx context.Context, v Fragmented) uint64
-	// Use returns the clients of each available fragment, by group.
+	// Use returns, by Raft group, how many connections each available fragment has and whether
+	// clientID is in use there.
 	Use(ctx context.Context, v Fragmented, clientID string) map[uint64]core.FragmentUse
 	// Queue returns a queue's counts, summed over the available fragments.
 	Queue(ctx context.Context, v Fragmented, name string) (core.QueueInfo, bool)
 	// CatchUp returns once the available fragments have the newest topology, and at least the given
 	// version. It returns their version.
 	CatchUp(ctx context.Context, v Fragmented, version uint64) (uint64, error)
-	// Change carries out commands in all fragments, and returns the core.EffectTopology of the last
-	// one. A refusal is an *Error.
+	// Change applies commands that change queues, exchanges or bindings in all fragments, and returns
+	// the result of the last one, a core.EffectTopology. A refusal is an *Error.
 	Change(ctx context.Context, v Fragmented, user string, commands ...entry.Addressed) (Event, error)
 }
 
-// FragmentOfSession returns the group that has the named session with a key. Stored sessions depend
-// on the result, so it must never change.
+// FragmentOfSession returns the Raft group of the fragment that stores the named session with this
+// key. Stored sessions depend on the result, so it must never change.
 func FragmentOfSession(fragments entry.Fragments, key string) uint64 {
 	return fragments.Groups()[xxhash.Sum64String(key)%uint64(fragments.Len())]
 }
 
-// fragmentFor returns the group of a new attachment to a fragmented vhost.
+// fragmentFor returns the Raft group that will serve a new connection to a fragmented vhost.
 func (b *Broker) fragmentFor(ctx context.Context, a Attach, home Home) (uint64, error) {
 	switch {
 	case b.o.Fragments == nil || a.Group != 0 && home.Fragments.Index(a.Group) < 0:
@@ -99,7 +100,7 @@ func (s *Session) admitToFragment(ctx context.Context, a Attach) error {
 		return nil
 	}
 	if s.Detach(); fresh && s.grant.Named { // End would not remove a session with KeepOnClose
-		// after an error the session expires
+		// If the close cannot be submitted, the session expires by itself.
 		_ = s.group.submitter.Submit(entry.Append(nil, &entry.SessionClose{Session: s.id, Text: refusal.Text}), 1)
 	}
 	return refusal
@@ -183,8 +184,8 @@ func (s *Session) changeFragments(cmd entry.Addressed) error {
 	return err
 }
 
-// probe waits until the session's earlier commands are applied, and returns the answer to an
-// entry.TopologyProbe.
+// probe waits until the session's earlier commands are applied. Its result says whether cmd's
+// channel is still open, and whether cmd would change the session's fragment.
 func (s *Session) probe(ctx context.Context, cmd entry.Addressed) (Event, error) {
 	answers, err := s.group.request(ctx, 1, func(first uint64) error {
 		s.encode(&entry.TopologyProbe{Ref: s.ref(channelOf(cmd)), Request: first, Command: entry.Append(nil, cmd)})
@@ -199,7 +200,8 @@ func (s *Session) probe(ctx context.Context, cmd entry.Addressed) (Event, error)
 	return answers[0], nil
 }
 
-// replyTopology returns the reply to a command, with the name of its queue if the reply has counts.
+// replyTopology returns the client's reply to a change of topology. If the reply must carry a
+// queue's message or consumer counts, it also returns the queue's name.
 func replyTopology(cmd entry.Addressed) (reply *entry.TopologyReply, noWait bool) {
 	reply = &entry.TopologyReply{Command: cmd.Kind()}
 	switch x := cmd.(type) {
@@ -291,7 +293,8 @@ func (g *group) request(ctx context.Context, n int, send func(first uint64) erro
 	return answers, nil
 }
 
-// answered passes a core.EffectTopology to its request. g.mu is held.
+// answered passes the result of a topology request to the goroutine that waits for it. g.mu is
+// held.
 func (g *group) answered(e *Event) {
 	if answer := g.asking[e.Request]; answer != nil && e.Node == g.o.Node {
 		delete(g.asking, e.Request)

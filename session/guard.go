@@ -28,9 +28,10 @@ func channelOf(cmd entry.Addressed) uint16 {
 	return 0
 }
 
-// checkAccess returns "", or why the user may not issue a command. Validate has normalised its
-// names. Only the state machine knows which queues hold reports, so an entry.Bar may be encoded for
-// that part.
+// checkAccess returns why the user may not issue a command, or "" if the user may. Validate has
+// normalised its names. Only the state machine knows which queues hold the broker's own reports,
+// such as events, so checkAccess may first send it an entry.Bar with the reports that the user may
+// not read.
 func (s *Session) checkAccess(cmd entry.Addressed) string {
 	s.barBefore(cmd)
 	a := s.access
@@ -88,8 +89,9 @@ func (s *Session) authorizeConsumer(cmd entry.Addressed) string {
 	return ""
 }
 
-// authorizeDeclare checks the permissions for a declare. If the named arguments forward messages,
-// the user must be allowed to read them from the object and to publish them to their destination.
+// authorizeDeclare checks the permissions for a declare. If its arguments set a dead-letter or
+// alternate exchange, the user must also be allowed to read from the declared object and to publish
+// to that exchange.
 func (s *Session) authorizeDeclare(kind, name string, passive bool, arguments []byte, exchangeArgument, keyArgument string) string {
 	if passive {
 		return s.access.May(auth.Any, kind, name)

@@ -33,8 +33,8 @@ func newUsage(o *Options) *usage {
 	return &usage{elsewhere: elsewhere, byPrincipal: map[string]*used{}}
 }
 
-// add adds more to the counts of the session's user, or returns false if that would exceed a limit.
-// A negative limit means unlimited.
+// add raises the connection and channel counts of the session's user, or returns false if that
+// would exceed a limit. A negative limit means unlimited.
 func (u *usage) add(s *Session, limits, more used) bool {
 	var others used
 	if limits.connections >= 0 || limits.channels >= 0 {
@@ -91,8 +91,8 @@ func (s *Session) takeConnection(u *usage) *Error {
 	return nil
 }
 
-// release stops watching the session's lease, and subtracts its connection and channels from the
-// user's counts. It is idempotent.
+// release stops watching for the expiry of the session's login, and subtracts its connection and
+// channels from the user's counts. It is idempotent.
 func (s *Session) release() {
 	if s.external != nil {
 		s.external.unwatch()

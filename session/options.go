@@ -22,7 +22,8 @@ type Submitter interface {
 
 // Joiner is an optional interface of a Submitter that saves a copy of large bodies.
 type Joiner interface {
-	// SubmitJoined is SubmitLater for the concatenation of pieces.
+	// SubmitJoined submits commands whose encoding is split over several slices. As with SubmitLater,
+	// they may be delayed by a few milliseconds.
 	SubmitJoined(pieces [][]byte, n int) error
 }
 
@@ -75,19 +76,21 @@ type Options struct {
 	// ExchangeType returns the type of an exchange, for the topic permissions of external users.
 	// May be nil. Safe from any goroutine.
 	ExchangeType func(vhost, exchange string) (kind string, known bool)
-	// HeldFrom is core.Machine.HeldFrom; an error refuses the client. May be nil. Safe from any
-	// goroutine.
+	// HeldFrom returns the queues from which a named session has unsettled deliveries. An error
+	// refuses the client. May be nil. Safe from any goroutine.
 	HeldFrom func(vhost, user, owner, key string) ([]string, error)
-	// Denied receives refusals, except consecutive repeats within a session. May be nil. Safe from
-	// any goroutine.
+	// Denied is called for each operation that is refused for lack of permission, except consecutive
+	// repeats within a session. May be nil. Safe from any goroutine.
 	Denied func(user, vhost, text string)
-	// DeniedTo, if set, replaces Denied. principal is that of auth.Principal.
+	// DeniedTo is called for operations that are refused for lack of permission, with the user's
+	// auth.Principal. If it is set, it replaces Denied.
 	DeniedTo func(user, principal, vhost, text string)
 	// Elsewhere counts a user's connections and channels on other nodes; nil means none. Safe from
 	// any goroutine.
 	Elsewhere func(user string) (connections, channels int)
-	// OwnedElsewhere, if set, replaces Elsewhere. It leaves out other users of the same name. owner
-	// is auth.Identity.Owner, which is "" for a local user.
+	// OwnedElsewhere counts a user's connections and channels on other nodes, without those of other
+	// users of the same name. If it is set, it replaces Elsewhere. owner is auth.Identity.Owner, which
+	// is "" for a local user.
 	OwnedElsewhere func(user, owner string) (connections, channels int)
 	// Admit returns nil if clients may connect now, and otherwise an *Error. It may block until ctx
 	// ends. A nil Admit admits everyone. Safe from any goroutine.
@@ -101,7 +104,8 @@ type Options struct {
 	// Policy returns the session policy of a connection; nil means NoPolicy. Safe from any
 	// goroutine.
 	Policy func(vhost, user, connectionName string) core.SessionPolicy
-	// FindPolicy, if set, replaces Policy. An error refuses the client.
+	// FindPolicy returns the session policy of a connection, or an error that refuses the client. If
+	// it is set, it replaces Policy.
 	FindPolicy func(vhost, user, connectionName string) (core.SessionPolicy, error)
 	// ExpiryMax caps a session's expiry, in seconds. SessionsMax limits the named sessions of a
 	// user in a vhost. 0 is unlimited.
@@ -111,14 +115,16 @@ type Options struct {
 	// are nil if tracing is off, and safe from any goroutine.
 	Trace     func(vhost string, group uint64, r *message.Record) []byte
 	Published func(client string, e *Event)
-	// Fragments may be nil if no vhost is fragmented.
+	// Fragments does the work that spans all fragments of a vhost. It may be nil if no vhost is
+	// fragmented.
 	Fragments Fragments
 	// AwaitVhost delays an attach while its vhost is paused for a move. It may be nil.
 	AwaitVhost func(ctx context.Context, vhost string)
-	// Pull moves the messages that a command will take at once into the session's fragment, and blocks
-	// meanwhile. May be nil. Safe from any goroutine.
+	// Pull moves messages from a vhost's other fragments into the session's own, so that a get,
+	// consume or drain finds them there. It blocks meanwhile. May be nil. Safe from any goroutine.
 	Pull func(cmd entry.Command, v core.Fragment, group uint64)
-	// Reports may be nil.
+	// Reports connects sessions to the node's event exchange, log exchange and firehose. It may be
+	// nil.
 	Reports Reports
 	// Logger receives reports of limits that refuse no client; may be nil.
 	Logger *slog.Logger
@@ -149,7 +155,8 @@ func (o *Options) ensureDefaults() {
 	}
 }
 
-// Hooks are the Options of the same names, for parts of a node that themselves need the Broker.
+// Hooks are the Options that can be set after the Broker is created, because the parts of a node
+// that supply them need the Broker first.
 type Hooks struct {
 	Admit     func(ctx context.Context) error
 	Enter     func(ctx context.Context, group uint64) error
@@ -158,7 +165,8 @@ type Hooks struct {
 	Fragments Fragments
 }
 
-// SetHooks replaces those Options. It must be called before any session attaches.
+// SetHooks replaces the Broker's Options that have the same names as the fields of Hooks. It must
+// be called before any session attaches.
 func (b *Broker) SetHooks(h Hooks) {
 	b.o.Admit = h.Admit
 	b.o.Enter = h.Enter

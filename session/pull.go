@@ -5,8 +5,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// pullFor fetches messages from the other fragments if cmd is a get, a consume or a drain, which is
-// served at once from the session's own.
+// pullFor moves messages from the vhost's other fragments into the session's own before a get, a
+// consume or a drain, because those commands see only that fragment.
 func (s *Session) pullFor(cmd entry.Command) {
 	credit, isCredit := cmd.(*entry.Credit)
 	if s.pinned || cmd.Kind() != entry.KindGet && cmd.Kind() != entry.KindConsume && !(isCredit && credit.Drain) {

@@ -16,8 +16,8 @@ type reading struct {
 	cleared   auth.Revision                   // the last revision of the permissions that revoked no consumer
 }
 
-// consumer is one basic.consume or link. A later one with the same channel and tag is another
-// value.
+// consumer is one basic.consume or AMQP 1.0 receiving link. It is distinct from a later consumer
+// that reuses its channel and tag.
 type consumer struct {
 	channel    uint16
 	tag, queue string
@@ -46,8 +46,8 @@ func (r *reading) admit(channel uint16, tag, queue string, may func() string) st
 	}
 }
 
-// add records a consumer. It returns false instead if a search for revoked consumers has begun
-// since the caller read searches.
+// add records a consumer. It returns false instead if a search for consumers that lost their read
+// permission has begun since the caller read the counter r.searches.
 func (r *reading) add(c *consumer, searches uint64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -82,11 +82,11 @@ const (
 	nameSuffix = ";session="
 )
 
-// wishes are the requested values by canonical name. They are text, because some libraries can send
-// nothing else.
+// wishes are the session settings that a client requests, by canonical property name. They are
+// text, because some libraries can send nothing else.
 type wishes map[string]string
 
-// NoPolicy is the policy of a connection that matches none.
+// NoPolicy is the session policy of a connection to which no configured policy applies.
 var NoPolicy = core.SessionPolicy{Expiry: -1}
 
 // ParseRequest parses a client's properties. clientID is its container-id (AMQP 1.0) or "", and is
@@ -126,9 +126,9 @@ func ParseRequest(properties message.Table, clientID string, policy core.Session
 	return r, r.read(w, name)
 }
 
-// IsBridge reports whether a client's properties are those of a shovel or another bridge. Its
-// publishes are ordered and identified by x-opt-dedup-id alone, and its deliveries name their
-// origin.
+// IsBridge reports whether a client's properties are those of a shovel or another bridge. A
+// bridge's publishes are ordered and identified by x-opt-dedup-id alone, and its deliveries carry a
+// unique id of each message.
 func IsBridge(properties message.Table) bool {
 	v, _ := properties.Get("x-session-bridge")
 	return v == true
@@ -248,7 +248,7 @@ func textOf(value any) (string, bool) {
 	return "", false
 }
 
-// read parses all requested values except the id.
+// read parses all session settings that the client requested, except the session id.
 func (r *Request) read(w wishes, name string) error {
 	var keepInFlight, keepOnClose, numbers, expect, dedup, scope int
 	for _, choice := range []struct {
@@ -286,7 +286,8 @@ func (r *Request) read(w wishes, name string) error {
 	return r.readFree(w)
 }
 
-// readFree parses the values that are not from a fixed list.
+// readFree parses the requested session settings that are numbers or free text, and not one of a
+// fixed set of keywords.
 func (r *Request) readFree(w wishes) error {
 	r.Incarnation = w[keyIncarnation]
 	if err := printable(keyIncarnation, r.Incarnation, 0, SessionIncarnationMax); err != nil {

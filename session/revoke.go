@@ -79,10 +79,11 @@ func (b *Broker) eachSession(visit func(*Session)) {
 	}
 }
 
-// Reauthorize closes the sessions that the registry no longer allows: the client gets the reason
-// and no further event, and the session leaves the state machine without waiting for the client.
-// With Client.Links, a consumer that may no longer read ends alone. Call Reauthorize after each
-// change of the registry, the login rules or the vhosts. It delays no other client.
+// Reauthorize closes the sessions whose users have lost the necessary permissions: the client gets
+// the reason and no further event, and the session leaves the state machine without waiting for the
+// client. If each consumer has its own channel (Client.Links), a lost read permission ends only
+// that consumer. Call Reauthorize after each change of the users, permissions, login rules or
+// vhosts. It delays no other client.
 func (b *Broker) Reauthorize() {
 	// Local users come first, because their checks parse nothing. However many tokens must be read
 	// again, a deleted user is disconnected at once.
@@ -150,8 +151,8 @@ func (g *group) expel(s *Session, why *Error) {
 	go g.submitter.Submit(detach, 1) //nolint:errcheck // losing the registration ends the session too
 }
 
-// closed releases an ended attachment, and closes its endpoint unless that has been done. The
-// caller holds group.mu.
+// closed releases the resources of a session that is no longer attached, and closes its connection
+// unless that has been done. The caller holds group.mu.
 func (s *Session) closed(why *Error) {
 	s.pause.set(false)
 	s.release()

@@ -123,8 +123,9 @@ func consume(s *Session, channel uint16, tag, queue string) {
 	s.Do(&entry.Consume{Ref: entry.Ref{Channel: channel}, Tag: tag, Queue: queue})
 }
 
-// Each change is checked without the locks, costs one verdict for each queue however many consumers
-// the queue has, and closes the connection exactly if it takes a permission away.
+// Each change of a user's rights must be checked without the apply goroutine's locks, cost one
+// permission check per queue however many consumers the queue has, and close the connection exactly
+// if it takes a permission away.
 func TestChangesOfRightsAreCheckedOutsideTheLocks(t *testing.T) {
 	for name, c := range map[string]struct {
 		change   func(x *backend, lease *auth.Lease)
@@ -191,7 +192,8 @@ func TestEachChannelWithARevokedConsumerIsRefusedOnce(t *testing.T) {
 	})
 }
 
-// The verdict on a consumer must not hit a later consumer that has the same channel and tag.
+// Revoking a consumer's read permission must not end a later consumer that reuses its channel and
+// tag.
 func TestAVerdictThatIsOvertakenIsDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newBackend(t)
@@ -240,7 +242,7 @@ func TestALocalUserIsRevokedBeforeAnyTokenIsChecked(t *testing.T) {
 	})
 }
 
-// countingLock counts the values that are read each time that it is locked.
+// countingLock is a lock that counts how many elements are visited each time that it is locked.
 type countingLock struct{ read, longest int }
 
 func (l *countingLock) Lock()   { l.read = 0 }

@@ -8,18 +8,19 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Stored names a queue, an exchange or a binding that an earlier version may have stored.
+// Stored names a queue, an exchange or a binding that validation now refuses, but that an earlier
+// release may have created.
 type Stored struct {
 	Vhost string
 	Name  string // of the queue or exchange, which is a binding's destination
 	Queue bool
-	// The rest is set for a binding only.
+	// The following fields are set only for a binding.
 	Binding     bool
 	Source, Key string
 	Arguments   []byte
 }
 
-// In reports whether the object exists.
+// In reports whether the queue, exchange or binding exists in the state machine.
 func (x Stored) In(m *core.Machine) (there bool) {
 	switch {
 	case x.Binding:
@@ -34,10 +35,12 @@ func (x Stored) In(m *core.Machine) (there bool) {
 	return there
 }
 
-// Finder is an optional interface of Contents. Without it, a session looks in the state machine if
-// its Contents have a method View, as those of core/store do.
+// Finder is an optional interface of Contents, which checks whether a queue, exchange or binding
+// exists. Without it, a session looks in the state machine if its Contents have a method View, as
+// those of core/store do.
 type Finder interface {
-	// Has reports whether the group has an object. It may wait for another node.
+	// Has reports whether a queue, exchange or binding exists in the group. It may wait for another
+	// node.
 	Has(Stored) bool
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// Validation is the first stage of the guard. It normalises a command's names and checks its names,
-// keys and arguments before any permission is checked, whichever protocol the command came from.
+// Validation normalises a command's names and checks its names, keys and arguments before any
+// permission is checked, whichever protocol the command came from.
 
 const (
 	// nameBytesMax is the longest name or routing key: a short string of AMQP 0-9-1.
@@ -75,7 +75,8 @@ func Validate(cmd entry.Addressed) *Error {
 	return nil
 }
 
-// ValidatePolicy applies the rules for arguments to a policy's definition. Its name must be UTF-8.
+// ValidatePolicy checks a policy's definition by the same rules as the arguments of a queue or
+// exchange. The policy's name must be UTF-8.
 func ValidatePolicy(p *entry.PolicySet) *Error {
 	if !utf8.ValidString(p.Name) {
 		return invalid("invalid policy name %.100q: invalid UTF-8 is not allowed", p.Name)
@@ -137,8 +138,8 @@ func checkBinding(b *entry.Binding) *Error {
 	return checkLength("the table of arguments", len(b.Arguments), argumentsBytesMax)
 }
 
-// checkArguments checks the size of a table, and the exchange and routing key to which the named
-// arguments forward messages. The state machine checks types and all other arguments.
+// checkArguments checks the size of an arguments table, and any dead-letter or alternate exchange
+// and routing key in it. The state machine checks types and all other arguments.
 func checkArguments(arguments []byte, exchangeArgument, keyArgument string) *Error {
 	if err := checkLength("the table of arguments", len(arguments), argumentsBytesMax); err != nil {
 		return err
@@ -167,8 +168,9 @@ type forwarding struct {
 	hasKey        bool
 }
 
-// forwardingOf reads the named arguments as the state machine does, and reports whether they name
-// an exchange. The state machine refuses a malformed table and values that are not strings.
+// forwardingOf reads the dead-letter or alternate exchange from an arguments table as the state
+// machine does, and reports whether one is set. The state machine refuses a malformed table and
+// values that are not strings.
 func forwardingOf(arguments []byte, exchangeArgument, keyArgument string) (to forwarding, ok bool) {
 	table, _ := message.ParseTable(arguments)
 	if key, there := table.Get(keyArgument); there && keyArgument != "" {
@@ -217,8 +219,9 @@ func objectsOf(cmd entry.Addressed) [2]object {
 	return [2]object{}
 }
 
-// validate is Validate, except that objects which an earlier version stored stay usable. It also
-// keeps long names of missing objects away from the permission patterns and their cache.
+// validate checks a command's names and arguments with Validate, but lets it pass if an earlier
+// release has already created the object. It also refuses overlong names of missing objects, before
+// they reach the permission patterns and their cache.
 func (s *Session) validate(cmd entry.Addressed) *Error {
 	if err := Validate(cmd); err != nil && !s.stored(cmd) {
 		return err

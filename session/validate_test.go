@@ -62,7 +62,7 @@ func TestUnreadableNamesAreRefusedBeforePermissionsAreChecked(t *testing.T) {
 	}
 }
 
-// oldReplica is a group's replica whose queue an earlier version has declared.
+// oldReplica is a fake replica that holds a queue that an earlier release has declared.
 type oldReplica struct {
 	Contents
 	machine *core.Machine

@@ -7,9 +7,10 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// Body converts the body of a FormSections record for an AMQP 0-9-1 client. Data sections are
-// concatenated, and the type TypeSections is removed. Other sections stay encoded and keep that
-// type. parts are the pieces of the body that precede r.Body.
+// Body converts the body of a message that was published over AMQP 1.0 (FormSections) for an AMQP
+// 0-9-1 client. Data sections are concatenated, and the type property TypeSections is removed.
+// Other sections stay encoded and keep that type. parts are the pieces of a large body that precede
+// r.Body.
 func Body(r *message.Record, parts [][]byte) {
 	var h amqp10.Head
 	if amqp10.ParseSections(r.Sections, &h) != nil {

@@ -9,12 +9,13 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// arrayPrefix begins the key of a field that holds the AMQP 1.0 encoding of the array in the field
-// with the rest of the key. A table of AMQP 0-9-1 cannot tell an array from a list.
+// arrayPrefix marks an extra table field: the field arrayPrefix+K holds the AMQP 1.0 encoding of
+// the array in field K. It is needed because an AMQP 0-9-1 table cannot tell an array from a list.
 const arrayPrefix = "x-amqp-1.0-array:"
 
-// Remarks returns the annotations of a modified outcome as a table, from which Sections restores
-// their arrays. The copies that this needs take at most room bytes; other arrays become lists.
+// Remarks converts the annotations of an AMQP 1.0 modified outcome to a field table. A table cannot
+// tell arrays from lists, so each array is also stored in its AMQP 1.0 encoding, in at most room
+// bytes altogether. Arrays that do not fit are later delivered as lists.
 func Remarks(m amqp10.Map, room int) message.Table {
 	t := Table(m)
 	for _, p := range m {
@@ -29,7 +30,8 @@ func Remarks(m amqp10.Map, room int) message.Table {
 	return t
 }
 
-// withArrays restores the arrays that Remarks copied, unless a later outcome changed their values.
+// withArrays restores the AMQP 1.0 arrays in a consumer's annotations from the encoded copies that
+// Remarks stored, unless a later modified outcome changed their values.
 func withArrays(own amqp10.Map) amqp10.Map {
 	var arrays map[string]amqp10.Array
 	own = slices.DeleteFunc(own, func(p amqp10.Pair) bool {

@@ -73,7 +73,7 @@ func header(dst []byte, x *message.Handling, d Delivery) []byte {
 	return amqp10.Finish(amqp10.AppendUint(amqp10.AppendBool(dst, d.First), d.Failed), at, 5)
 }
 
-// milliseconds reads an expiration of AMQP 0-9-1.
+// milliseconds parses the expiration property of an AMQP 0-9-1 message.
 func milliseconds(text []byte) (uint32, bool) {
 	if len(text) == 0 {
 		return 0, false
@@ -101,8 +101,8 @@ func ofBroker(headers message.Table) (told message.Table) {
 	return told
 }
 
-// remarked merges the fields of said into the publisher's annotations, replacing those with the
-// same key.
+// remarked merges said, the annotations that consumers added with modified outcomes, into the
+// publisher's annotations, replacing those with the same key.
 func remarked(own amqp10.Map, said message.Table) amqp10.Map {
 	if len(said) == 0 {
 		return own

@@ -42,8 +42,9 @@ func (c *Conn) CallAPI(x APIRequest, done func(APIResponse)) (stop func()) {
 	}, func() { done(response) })
 }
 
-// Look returns Options.Look for this connection. A lookup that fails closes the connection, because
-// its result would pass for a missing object.
+// Look returns the functions with which this connection looks up queues, exchanges and bindings. A
+// lookup that fails closes the connection, because its result would be mistaken for a missing
+// object.
 func (c *Conn) Look() Look {
 	if c.opts.LookFor == nil {
 		return c.opts.Look

@@ -58,8 +58,9 @@ func (c *Conn) Login(with sasl.Credentials) (string, error) {
 	return name, err
 }
 
-// Refresh takes a new secret of the attached client. After an error, whose text is for the client,
-// the caller must close the connection. Only the reading goroutine may call it.
+// Refresh checks a new secret, such as a renewed token, of a client that is logged in. After an
+// error, whose text is for the client, the caller must close the connection. Only the reading
+// goroutine may call it.
 func (c *Conn) Refresh(secret string) error {
 	if c.opts.Refresh == nil {
 		return nil
@@ -78,8 +79,9 @@ func (c *Conn) attachTo(ctx context.Context, a session.Attach, e session.Endpoin
 	return s, err
 }
 
-// Join attaches e, a part of the connection, to its own session, which the caller must detach. Only
-// the reading goroutine may call it.
+// Join attaches an additional session for a part of the connection, such as a resumable AMQP 1.0
+// link. e receives its events, and the caller must detach it. Only the reading goroutine may call
+// Join.
 func (c *Conn) Join(a session.Attach, e session.Endpoint) (Session, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), c.opts.HandshakeTimeout)
 	defer cancel()

@@ -22,8 +22,8 @@ type Protocol struct {
 	Name     string // shown in connection listings
 	Receiver Receiver
 	Sender   Sender
-	// Close returns the notice that sends the client a close frame with the given error. It is safe
-	// from any goroutine.
+	// Close returns a value that, once queued in the Outbox, makes the Sender write a close frame with
+	// the given error. It is safe from any goroutine.
 	Close func(*session.Error) any
 }
 
@@ -51,10 +51,11 @@ type Receiver interface {
 	Leave()
 }
 
-// Sender encodes events and notices as frames, and passes them to Conn.Write. It belongs to the
-// writing goroutine.
+// Sender encodes the state machine's events and the connection's own replies (notices) as frames,
+// and passes them to Conn.Write. It belongs to the writing goroutine.
 type Sender interface {
-	// Send writes a batch of events and notices from the Outbox, in order.
+	// Send writes a batch of the state machine's events and the connection's own replies (notices) to
+	// the client, in order.
 	Send(events []session.Event, notices []Notice) error
 	// Heartbeat writes a heartbeat frame.
 	Heartbeat() error

@@ -358,8 +358,8 @@ func TestDeliveriesAreReportedAsWrittenOnATick(t *testing.T) {
 	})
 }
 
-// A writer with a deadline that stays due would spin. Simulated time would then stop, and this test
-// would hang.
+// If a deadline of the writing goroutine stayed in the past, that goroutine would loop without
+// sleeping. Simulated time would then stop, and this test would hang.
 func TestNothingIsDueOnceAConnectionIsClosed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := connect(t, func(x *toy) { x.recv.silence, x.recv.beat = time.Minute, time.Second })

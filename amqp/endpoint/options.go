@@ -22,7 +22,7 @@ type Session interface {
 	Do(entry.Addressed)
 	Publish(channel uint16, mandatory, fragmented bool, rec *message.Record)
 	Fragment(channel uint16, piece []byte)
-	// FragmentOf is Fragment for a piece that consists of several slices.
+	// FragmentOf encodes one part of a large message body, given as several slices.
 	FragmentOf(channel uint16, pieces [][]byte)
 	Settle(channel uint16, outcome entry.Outcome, multiple bool, first, last uint64)
 	Flush() error
@@ -31,7 +31,7 @@ type Session interface {
 	// Progress reports that a stream's consumer has settled all messages before offset.
 	Progress(channel uint16, consumer string, offset uint64)
 	Content(*session.Event) (record []byte, parts [][]byte, err error)
-	// Read returns a reader of the stream that a core.EffectReading names.
+	// Read returns a reader for the stream consumer that the event, a core.EffectReading, starts.
 	Read(*session.Event) session.Reader
 	// Impersonates reports whether the user may publish with another user's user-id.
 	Impersonates() bool
@@ -39,7 +39,8 @@ type Session interface {
 	Forbids(rec *message.Record) string
 	// PublishKnown is Publish with a deduplication id. first marks a message that is not a resend.
 	PublishKnown(channel uint16, fragmented bool, rec *message.Record, id []byte, first bool)
-	// Attachment returns the reference that identifies this attachment in the state machine.
+	// Attachment returns the reference by which the state machine identifies the session and its
+	// current connection.
 	Attachment() entry.Ref
 	Grant() session.Grant
 	Answered()
@@ -69,9 +70,11 @@ type Look struct {
 	Bindings func(vhost, source, destination string, toQueue bool) []core.BindingInfo
 	// BindingsTo returns up to 100 of the bindings to a queue.
 	BindingsTo func(vhost, queue string) []core.BindingInfo
-	// Lineage is core.Machine.Lineage; may be nil.
+	// Lineage returns the data from which the messages of a stream, or of the vhost's queues if stream
+	// is 0, get ids that stay unique across restores and promotions. It may be nil.
 	Lineage func(vhost string, stream uint64) (core.Lineage, bool)
-	// FragmentLineage is Lineage for the queues of a vhost's fragment in a group; may be nil.
+	// FragmentLineage returns the data from which the queued messages of one fragment of a vhost get
+	// ids that stay unique across restores and promotions. It may be nil.
 	FragmentLineage func(vhost string, group uint64) core.Lineage
 }
 
@@ -91,11 +94,12 @@ type Options struct {
 	// authentication is unavailable at present. The client gets that error when it opens a vhost,
 	// because an earlier close would look like a wrong password.
 	Authenticate func(user, password string, peer net.Addr) (name string, err error)
-	// Identify replaces Authenticate if it is set. It also admits external users, and an empty user
-	// name. Errors are as Authenticate's.
+	// Identify checks a login, and replaces Authenticate if it is set. It also admits OAuth 2 and LDAP
+	// users, and an empty user name. Errors are as Authenticate's.
 	Identify func(user, password string, peer net.Addr) (*auth.Identity, error)
-	// Refresh checks the new secret of a connected user, and renews the lease, which is nil for a
-	// local user. Its error is for the client. A nil Refresh accepts every secret.
+	// Refresh checks the new secret of a connected user, and stores the resulting rights and expiry in
+	// the lease, which is nil for a local user. Its error is for the client. A nil Refresh accepts
+	// every secret.
 	Refresh func(user string, lease *auth.Lease, secret string, peer net.Addr) error
 	// Certified logs a client in by its verified certificate. Errors are as for Authenticate. If it is
 	// nil, the mechanism EXTERNAL is not offered.
@@ -108,7 +112,8 @@ type Options struct {
 
 	// Look looks up queues, exchanges and bindings.
 	Look Look
-	// LookFor replaces Look if it is set. Its lookups call failed if a vhost cannot be read.
+	// LookFor returns functions that look up queues, exchanges and bindings, and that call failed if a
+	// vhost cannot be read. If it is set, it replaces Look.
 	LookFor func(failed func(error)) Look
 	// API answers the requests to /api/ of AMQP 1.0's /management; may be nil. It may block.
 	API func(context.Context, APIRequest) APIResponse
@@ -129,7 +134,7 @@ type Options struct {
 	// Announce asynchronously publishes a message from the broker to a queue. It must not block, and
 	// may be nil.
 	Announce func(vhost, queue string, properties, body []byte)
-	// Watcher may be nil.
+	// Watcher is notified of logins, and of opened and closed connections. It may be nil.
 	Watcher Watcher
 	// Delivered is called for each traced message after it is written, and must not block. It is nil
 	// if tracing is off.

@@ -8,10 +8,12 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// HeaderOrigin is the header or annotation in which a bridge gets a message's core.Lineage name.
+// HeaderOrigin is the header or annotation in which a bridge receives a message's unique id (see
+// core.Lineage).
 const HeaderOrigin = "x-bridge-origin"
 
-// originStamper gives the deliveries of a bridge's connection their origins.
+// originStamper adds each message's unique id (HeaderOrigin) to the deliveries on a bridge's
+// connection.
 type originStamper struct {
 	session.Endpoint
 	lineage core.Lineage
@@ -39,7 +41,8 @@ func stampOrigins(events []session.Event, lineage core.Lineage) {
 	}
 }
 
-// endpointFor returns the connection's side of its session, which for a bridge adds origins.
+// endpointFor returns the recipient of the session's events. For a bridge, it also adds each
+// message's unique id (HeaderOrigin) to deliveries.
 func (c *Conn) endpointFor(a *session.Attach) session.Endpoint {
 	if !session.IsBridge(a.Properties) {
 		return c

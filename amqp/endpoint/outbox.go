@@ -26,7 +26,8 @@ type Notice struct {
 	Frame any // specific to the protocol, whose Sender encodes it
 }
 
-// Outbox queues the events and notices for one connection. It is safe from any goroutine.
+// Outbox queues the output of one connection: the state machine's events, and the connection's own
+// frames (notices). It is safe from any goroutine.
 type Outbox struct {
 	wake    chan struct{} // capacity 1: the writer has work
 	resting atomic.Bool   // no writer runs; signal starts one
@@ -57,8 +58,8 @@ func (o *Outbox) signal() {
 	}
 }
 
-// rest reports whether the writer must exit. If it must, it may not touch the connection again,
-// because another writer may already be running.
+// rest reports whether the idle writing goroutine must exit. If it must, it may not touch the
+// connection again, because its successor may already be running.
 func (o *Outbox) rest() bool {
 	o.mu.Lock()
 	if len(o.events)+len(o.notices) == 0 {

@@ -111,8 +111,8 @@ func TestNoEventIsStrandedWhenAWriterExits(t *testing.T) {
 	})
 }
 
-// With real concurrency, an event may also arrive during Outbox.rest. Exactly one writer must take
-// it.
+// With real concurrency, an event may arrive while an idle writing goroutine is inside Outbox.rest,
+// deciding whether to exit. Exactly one writer must take the event.
 func TestConcurrentEventsAreTakenByOneWriterAtATime(t *testing.T) {
 	const events = 20_000
 	synctest.Test(t, func(t *testing.T) {

@@ -55,7 +55,8 @@ func (c *Conn) read() error {
 	return nil
 }
 
-// follow carries out a pacing plan.
+// follow applies the pacer's decisions after a read: it sets the socket's low-water mark, submits
+// the buffered commands and pauses, as far as plan asks for each.
 func (c *Conn) follow(plan pacing.Plan) {
 	c.in.bulk = plan.Bulk
 	if plan.LowWater > 0 {
@@ -69,8 +70,9 @@ func (c *Conn) follow(plan pacing.Plan) {
 	}
 }
 
-// burst ends a read burst and submits its commands. It blocks, so that the client is not read,
-// while too many replies wait for the socket or too many frames are withheld.
+// burst submits the commands from the latest run of socket reads. It blocks, so that the client is
+// not read, while too many replies wait for the socket or too many received frames wait to be
+// processed.
 func (c *Conn) burst() {
 	receiver := c.protocol.Receiver
 	for {
@@ -114,7 +116,8 @@ func (c *Conn) interrupt() {
 	}
 }
 
-// interrupted reports whether a read failed because of interrupt.
+// interrupted reports whether a socket read failed because another goroutine woke the reader with
+// Conn.interrupt.
 func (c *Conn) interrupted(err error) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +130,7 @@ func (c *Conn) answerCalls() {
 	c.makeCalls()
 }
 
-// makeCalls runs the functions that were passed to Call.
+// makeCalls runs the functions that Conn.Call has scheduled on the reading goroutine.
 func (c *Conn) makeCalls() {
 	for _, f := range c.takeCalls() {
 		f()
@@ -144,7 +147,8 @@ func (c *Conn) takeCalls() []func() {
 
 // setReadDeadline sets the deadline of the next read: the handshake's, else the pacing timeout if
 // there is one, else two heartbeats from now. So time in which the broker did not read does not
-// count against the client. If the reader has been called, it reports that and sets no deadline.
+// count against the client. If another goroutine has work for the reader, it returns true and sets
+// no deadline.
 func (c *Conn) setReadDeadline(timeout time.Duration) (called bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -39,7 +39,8 @@ type Readers struct {
 	wake func()
 	log  *slog.Logger // may be nil
 	some atomic.Bool  // the connection has had a stream consumer
-	// lineage is set for a bridge, before it has a reader.
+	// lineage supplies the unique ids of a stream's messages. It is set only on a bridge's connection,
+	// before its first stream consumer starts.
 	lineage func(stream uint64) (core.Lineage, bool)
 
 	named  map[readerKey]*reader
@@ -91,8 +92,8 @@ type reader struct {
 	told    uint64 // offset last reported to the state machine
 }
 
-// batch is the deliveries of one turn of a reader, while any is unsettled. Their tags are
-// consecutive.
+// batch is the deliveries that were sent to a stream consumer in one go. It is kept while any of
+// them is unsettled. Their tags are consecutive.
 type batch struct {
 	reader    *reader
 	element   *list.Element // this batch's element of reader.batches
@@ -115,7 +116,7 @@ type lent struct {
 	to     *batch // nil once the delivery is settled
 }
 
-// Any reports whether the connection has had a reader.
+// Any reports whether the connection has ever had a stream consumer.
 func (r *Readers) Any() bool { return r != nil && r.some.Load() }
 
 // Change starts, replaces or ends a stream consumer as a core.EffectReading requests. sent is the
@@ -156,7 +157,7 @@ func (r *Readers) Change(e *session.Event, s Session, sent uint64, to Taker) {
 	r.wake()
 }
 
-// End ends a reader, if there is one of that name.
+// End ends the stream consumer of that name, if there is one.
 func (r *Readers) End(channel uint16, name string) {
 	if x := r.named[readerKey{channel, name}]; x != nil {
 		r.remove(x)
@@ -225,7 +226,8 @@ func (r *Readers) Report(now bool, s Session) (some bool) {
 	return false
 }
 
-// noteMoved adds a reader to those that the next Report checks. r.mu is held.
+// noteMoved marks a stream consumer as possibly having progress to report to the state machine.
+// r.mu is held.
 func (r *Readers) noteMoved(x *reader) {
 	if !x.moved {
 		x.moved = true
@@ -248,7 +250,7 @@ func (r *Readers) settledUpTo(x *reader) uint64 {
 	return c.lent[at].offset
 }
 
-// turnMessages is how many messages a reader gets in its turn.
+// turnMessages is the most messages that one stream consumer gets before the next one is served.
 const turnMessages = 1000
 
 // Next returns the next batch of deliveries for one stream consumer, and whether there is more
@@ -261,8 +263,8 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 			continue
 		}
 		limit := r.due(x)
-		// A Taker does not announce its room, so it is asked each turn. Other readers leave the
-		// queue until a message or a settlement brings them back.
+		// An AMQP 1.0 consumer does not signal new credit, so it is polled in every round. Other
+		// consumers without credit are not polled until a message or a settlement wakes them.
 		if limit > 0 || x.to != nil {
 			r.turns.add(x)
 		}
@@ -320,7 +322,7 @@ func (r *Readers) Next() (events []session.Event, more bool, failed *session.Eve
 	return nil, more, nil, nil
 }
 
-// due returns how many messages a reader may be sent in its turn.
+// due returns how many messages a stream consumer may be sent in its next batch.
 func (r *Readers) due(x *reader) int {
 	room := turnMessages
 	if x.to != nil {

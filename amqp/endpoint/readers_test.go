@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// toyStream has the messages from next to end.
+// toyStream is a fake stream whose unread messages have the offsets from next to end.
 type toyStream struct {
 	next, end uint64
 	wake      func()

@@ -11,12 +11,14 @@ import (
 // sockets.
 const (
 	secretsAtOnce = 8
-	// secretHold is the time after which a connection no longer counts, so that neither a client
-	// that stops sending nor a slow login backend keeps the others waiting.
+	// secretHold is the time after which a connection no longer counts towards the limit on large
+	// tokens being read at once. So neither a client that stops sending nor a slow login backend keeps
+	// the others waiting.
 	secretHold = 200 * time.Millisecond
 )
 
-// SecretReceiver is an optional interface of a Receiver.
+// SecretReceiver is a Receiver that can recognise frames that may carry a login token, so that only
+// a few large ones are read at once.
 type SecretReceiver interface {
 	// MayHoldSecret reports whether the incomplete frame at the start of b can be a login or a
 	// refresh. FrameSize already knows its size.
@@ -47,7 +49,8 @@ func (c *Conn) awaitSecret(frame int) {
 	}
 }
 
-// finishSecret lets the next connection read its token.
+// finishSecret frees this connection's slot for reading a large login token, so that a waiting
+// connection can read its own.
 func (c *Conn) finishSecret() {
 	if c.releaseSecret == nil {
 		return

@@ -42,7 +42,8 @@ func (r *tokenReceiver) Input(b []byte) int {
 	return toyTokenBytes
 }
 
-// tokenClients returns clients of one node, and the number of their frames that it has taken.
+// tokenClients returns n client connections to one node, and a counter of the frames that the node
+// has processed from them.
 func tokenClients(t *testing.T, n int) (clients []net.Conn, checked *atomic.Int32) {
 	opts, checking := &Options{}, new(atomic.Int32)
 	opts.EnsureDefaults()

@@ -24,7 +24,7 @@ type Opener interface {
 // Log returns the connection's logger.
 func (c *Conn) Log() *slog.Logger { return c.log }
 
-// Outbox returns the queue of events and notices for the Sender.
+// Outbox returns the queue of output that waits to be written to the client.
 func (c *Conn) Outbox() *Outbox { return c.out }
 
 // Readers returns the connection's consumers of streams.

@@ -39,10 +39,11 @@ type Traced struct {
 	list    []Delivery
 }
 
-// Traced returns a new Traced for the connection's Sender.
+// Traced returns a new collector of the traced messages that this connection delivers.
 func (c *Conn) Traced() Traced { return c.opts.Traced(addressOf(c.nc.RemoteAddr())) }
 
-// Traced returns a new Traced for the client at the given host:port.
+// Traced returns a new collector of the traced messages that are delivered to the client at the
+// given host:port.
 func (o *Options) Traced(client string) Traced {
 	return Traced{tell: o.Delivered, context: o.Context, id: o.TraceID, client: client}
 }
@@ -78,7 +79,8 @@ func (t *Traced) Logger(log *slog.Logger, e *session.Event) *slog.Logger {
 	return log.With("trace_id", t.id(e.Extra.Step.Trace))
 }
 
-// Written passes the deliveries that Add has recorded to Options.Delivered.
+// Written reports the collected traced deliveries to Options.Delivered, once they have been written
+// to the client.
 func (t *Traced) Written() {
 	if len(t.list) == 0 {
 		return

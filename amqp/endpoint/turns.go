@@ -2,14 +2,14 @@ package endpoint
 
 import "sync"
 
-// turns is the queue of readers that may have something to send. It has its own lock, which is
-// never held during a call, so a stream may add a reader from any goroutine.
+// turns is the round-robin queue of stream consumers that may have messages to be sent. It has its
+// own lock, which is never held during a call, so a stream may add a consumer from any goroutine.
 type turns struct {
 	mu    sync.Mutex
 	queue []*reader
 }
 
-// add queues a reader unless it is queued already.
+// add appends a stream consumer to the round-robin queue, unless it is queued already.
 func (t *turns) add(x *reader) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -25,7 +25,7 @@ func (t *turns) len() int {
 	return len(t.queue)
 }
 
-// take removes the first reader. The queue must not be empty.
+// take removes and returns the stream consumer that is served next. The queue must not be empty.
 func (t *turns) take() *reader {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -28,7 +28,7 @@ func (c *Conn) tlsState() *tls.ConnectionState {
 	return &state
 }
 
-// watched returns the connection as a Watcher sees it.
+// watched returns the description of the connection for reports of its login, opening and closing.
 func (c *Conn) watched() Info {
 	x := c.Info()
 	x.TLS = c.tlsState()
@@ -48,7 +48,8 @@ func (c *Conn) reportLogin(with sasl.Credentials, name string, err error) {
 	c.opts.Watcher.LoggedIn(x, err)
 }
 
-// reportConnection calls one of the Watcher's methods, if the connection has entered its vhost.
+// reportConnection tells Options.Watcher that the connection was opened or closed. It does nothing
+// if the client never opened a vhost.
 func (c *Conn) reportConnection(report func(Watcher, Info)) {
 	if c.opts.Watcher != nil && c.attached {
 		report(c.opts.Watcher, c.watched())

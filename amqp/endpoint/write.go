@@ -68,7 +68,8 @@ func (c *Conn) isOver() bool {
 	}
 }
 
-// expecter is an optional interface of a Session: see session.Session.Expect.
+// expecter is a Session that can be notified of upcoming deliveries, so that it fetches their
+// bodies from another node in one batch.
 type expecter interface{ Expect([]session.Event) }
 
 // turn does one round of the writer. A round must not allocate: during a garbage collection, each
@@ -169,7 +170,7 @@ func (p *pace) heartbeatDue(interval time.Duration) bool {
 
 func (p *pace) reportDue() bool { return !p.report.IsZero() && !p.now.Before(p.report) }
 
-// reports notes whether deliveries are unreported after a round.
+// reports records whether some written deliveries still have to be reported to the state machine.
 func (p *pace) reports(some bool) {
 	switch {
 	case !some:

@@ -39,9 +39,9 @@ type Credentials struct {
 	Mechanism      string
 }
 
-// Parse reads the initial response of a mechanism; certified is as for Mechanisms. Like RabbitMQ it
-// ignores the response of EXTERNAL, where clients send arbitrary data. Errors: ErrMechanism,
-// ErrResponse.
+// Parse reads the initial response of a mechanism. certified says that the client has a verified
+// certificate, which EXTERNAL requires. Like RabbitMQ, Parse ignores the response of EXTERNAL,
+// where clients send arbitrary data. Errors: ErrMechanism, ErrResponse.
 func Parse(mechanism string, response []byte, certified bool) (Credentials, error) {
 	switch mechanism {
 	case External:

@@ -45,7 +45,8 @@ type answers struct {
 	learners map[uint16]func() // by channel; called when a pending name arrives or its declare fails
 }
 
-// expect queues the handling of a channel's next reply.
+// expect records what the sender must do with the state machine's reply to a channel's latest
+// request.
 func (a *answers) expect(channel uint16, w wanted) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -57,8 +58,8 @@ func (a *answers) expect(channel uint16, w wanted) {
 	a.expected[channel] = append(a.expected[channel], w)
 }
 
-// take removes and returns the handling of a channel's oldest pending reply. name is the queue name
-// in the reply.
+// take removes and returns the instructions for a channel's oldest pending reply from the state
+// machine. name is the queue name in the reply.
 func (a *answers) take(channel uint16, name string) (w wanted, ok bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -176,7 +176,8 @@ func TestWhatWaitsBehindADeclarationIsBounded(t *testing.T) {
 	}
 }
 
-// vacating returns an Options change by which "mine" is occupied until freed is closed.
+// vacating returns an option under which the queue "mine" is exclusive to another connection until
+// freed is closed.
 func vacating(freed <-chan struct{}) func(*endpoint.Options) {
 	return func(o *endpoint.Options) {
 		o.Occupied = func(_, queue string) func(context.Context) {
@@ -224,8 +225,8 @@ func TestOtherChannelsAreServedWhileADeclarationWaits(t *testing.T) {
 	})
 }
 
-// The connection must still be read while a declare waits, even if much data follows on that
-// channel.
+// The connection must still be read while a declare waits for another connection's exclusive queue,
+// even if much data follows on that channel.
 func TestAConnectionIsReadWhileADeclarationWaits(t *testing.T) {
 	much := bytes.Repeat(published(1, strings.Repeat("x", 100_000)), blockedBytesMax/100_000+1)
 	for name, c := range map[string]struct {
@@ -301,8 +302,8 @@ func TestAClientThatPublishesOnAndOnBehindAWaitingDeclarationEndsTheWait(t *test
 	})
 }
 
-// However a connection ends, its waits must end too: Serve returns, and synctest finds no leaked
-// goroutine.
+// However a connection ends, its declares must stop waiting for other connections' exclusive
+// queues: Serve returns, and synctest finds no leaked goroutine.
 func TestAConnectionThatEndsWhileDeclarationsWaitLeavesNothingBehind(t *testing.T) {
 	for name, end := range map[string]func(*peer){
 		"the client is gone": func(p *peer) { _ = p.nc.Close() },

@@ -6,9 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/amqp/v091/wire"
 )
 
-// blockedBytesMax limits the bytes of frames that one connection withholds. It leaves room for the
-// publishes that a client sends before it sees connection.blocked. Beyond it the connection is no
-// longer read.
+// blockedBytesMax limits the bytes of received frames that one connection buffers unprocessed while
+// its channels are blocked. It leaves room for the publishes that a client sends before it sees
+// connection.blocked. Beyond it the connection is no longer read.
 const blockedBytesMax = 1 << 20
 
 // blocked tracks the frames that a connection withholds, in order, for channels that must wait.
@@ -26,7 +26,7 @@ type blocked struct {
 	closing  *wire.ConnectionClose // the client's close, if it waits for withheld frames
 }
 
-// full reports whether so many bytes are withheld that reading must pause.
+// full reports whether blocked channels have buffered so many bytes that reading must pause.
 func (b *blocked) full() bool { return b.bytes > 0 && (b.allFull || b.bytes > blockedBytesMax) }
 
 // waiting is a deferred method, which also holds up the later frames of its channel.
@@ -36,23 +36,25 @@ type waiting struct {
 	published bool   // a publish has followed the deferred method
 }
 
-// hurry ends a declare's wait because the client is closing, unless the client has since published
-// a message, which may depend on the queue.
+// hurry stops a declare from waiting for another connection's exclusive queue, because the client
+// is closing. The wait continues if the client has since published a message, which may depend on
+// the queue.
 func (w *waiting) hurry() {
 	if w != nil && !w.published {
 		w.end()
 	}
 }
 
-// end makes a waiting declare resume at once. A wait for a queue name continues, because the state
-// machine will reply.
+// end stops a declare from waiting for another connection's exclusive queue. A method that waits
+// for a server-generated queue name keeps waiting, because the state machine will reply.
 func (w *waiting) end() {
 	if w != nil && w.stop != nil {
 		w.stop()
 	}
 }
 
-// follow records a method that arrives after the waiting declare.
+// follow notes a method that arrives while a declare on its channel waits for an exclusive queue. A
+// channel.close ends the wait, unless a publish came before it.
 func (w *waiting) follow(id wire.ID) {
 	switch id {
 	case wire.IDBasicPublish:
@@ -62,7 +64,8 @@ func (w *waiting) follow(id wire.ID) {
 	}
 }
 
-// keepBack withholds a frame of an open channel if it must wait, and reports whether it did.
+// keepBack buffers a received frame for later if its channel is blocked, and reports whether it
+// did.
 func (r *receiver) keepBack(ch *channel, f *wire.Frame) bool {
 	switch {
 	case ch.waits != nil:
@@ -142,11 +145,11 @@ func (r *receiver) wait(w *waiting, m wire.Method) {
 	r.keep(w.channel, wire.AppendMethod(w.channel.blocked, w.channel.number, m))
 }
 
-// Full reports whether so many bytes are withheld that reading must pause.
+// Full reports whether blocked channels have buffered so many bytes that reading must pause.
 func (r *receiver) Full() bool { return r.blocked.full() }
 
-// keep replaces a channel's withheld frames with frames, which has one more, and updates the byte
-// counts.
+// keep stores frames, a blocked channel's buffer to which one frame was just appended, and updates
+// the counts of buffered bytes.
 func (r *receiver) keep(ch *channel, frames []byte) {
 	if len(ch.blocked) == 0 {
 		r.blocked.channels = append(r.blocked.channels, ch)
@@ -211,7 +214,8 @@ func (r *receiver) release(ch *channel) {
 	}
 }
 
-// closeLate handles a deferred connection.close once no frames are withheld.
+// closeLate processes the client's postponed connection.close once no blocked channel has
+// unprocessed frames.
 func (r *receiver) closeLate() {
 	if m := r.blocked.closing; m != nil && r.blocked.bytes == 0 && r.phase == running {
 		r.closedByClient(m)

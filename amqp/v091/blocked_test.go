@@ -204,7 +204,7 @@ func TestWhatIsHeldBackIsBounded(t *testing.T) {
 	}
 }
 
-// blocking returns an Options change that sets Flow.
+// blocking returns an option that lets the test block and unblock publishers, through Options.Flow.
 func blocking(flow *session.Flow) func(*endpoint.Options) {
 	return func(o *endpoint.Options) { o.Flow = flow }
 }

@@ -2,7 +2,7 @@ package v091
 
 import "github.com/understudy-mq/understudy/amqp/v091/wire"
 
-// bulk submits the large body frames at the start of b as one fragment, without copying them, and
+// bulk submits the large body frames at the start of b as one command, without copying them, and
 // returns the bytes consumed. It leaves a body's last frame, and any frame that may be invalid, to
 // the normal path.
 func (r *receiver) bulk(number uint16, b []byte) (n int) {

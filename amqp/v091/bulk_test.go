@@ -12,7 +12,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// joining is a session that puts bodies together as the state machine does.
+// joining is a fake session that reassembles large bodies from their parts, as the state machine
+// does.
 type joining struct {
 	endpoint.Session
 	parts, bodies [3][]byte // by channel
@@ -95,7 +96,8 @@ func TestBigFramesKeepEveryBound(t *testing.T) {
 	}
 }
 
-// counting is a session that counts the bytes of each channel's fragments and publishes.
+// counting is a fake session that counts the bytes published on each channel, including the parts
+// of large bodies.
 type counting struct {
 	endpoint.Session
 	bytes     map[uint16]int

@@ -180,7 +180,8 @@ func (r *receiver) methodFrame(ch *channel, payload []byte) *fault {
 	return r.method(ch, m)
 }
 
-// method handles all other methods, by a command or by a direct reply.
+// method processes a channel's methods other than publishes and acknowledgements, by a command to
+// the state machine or by a direct reply.
 func (r *receiver) method(ch *channel, m wire.Method) *fault {
 	ref := entry.Ref{Channel: ch.number}
 	switch m := m.(type) {

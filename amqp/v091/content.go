@@ -11,10 +11,12 @@ const (
 	classBasic = 60
 	// fragmentBytes is the largest body, or piece of one, in a single command.
 	fragmentBytes = 512 << 10
-	// assemblies limits a connection's incomplete messages, in multiples of the maximum size. Most
-	// of their bytes are in the log, as fragments.
+	// assemblies limits the total size of a connection's partly received messages, in multiples of the
+	// maximum message size. Most of their bytes are already in the log.
 	assemblies = 50
-	// assembliesBuffered is the part of assemblies above which channels buffer no whole fragments.
+	// assembliesBuffered is the size of a connection's partly received messages, in multiples of the
+	// maximum message size, above which channels pass body data on without first collecting
+	// fragmentBytes of it.
 	assembliesBuffered = 4
 	// emptyFramesMax limits the empty body frames of one message, which make no progress.
 	emptyFramesMax = 16
@@ -45,7 +47,8 @@ type assembly struct {
 	body       []byte // received and not yet encoded as a fragment
 }
 
-// expects returns a fault unless the message is in state due. The texts are RabbitMQ's.
+// expects returns a protocol error unless due is the kind of frame that the channel's incomplete
+// message needs next. The texts are RabbitMQ's.
 func (a *assembly) expects(due assemblyState) *fault {
 	if a.state == due {
 		return nil
@@ -180,7 +183,8 @@ func (r *receiver) bodyFrame(ch *channel, piece []byte) *fault {
 	return r.gather(ch, piece)
 }
 
-// gather buffers a piece of a body until the message is complete or a fragment is full.
+// gather buffers body bytes until the message is complete, or there are enough to submit as one
+// command.
 func (r *receiver) gather(ch *channel, piece []byte) *fault {
 	a := &ch.content
 	n := uint64(len(piece))

@@ -28,7 +28,7 @@ const (
 	directBytes  = 16 << 20
 )
 
-// replies is a channel's direct reply-to.
+// replies is a channel's state for RabbitMQ's direct reply-to feature.
 type replies struct {
 	queue string // name of the reply queue; "" for none
 	tag   string // tag of the reply consumer
@@ -56,7 +56,8 @@ func (r *receiver) consumeReplies(ch *channel, m *wire.BasicConsume) *fault {
 	return nil
 }
 
-// direct reports, without parsing, whether a property list's reply-to may be directQueue.
+// direct reports, without parsing, whether a message's reply-to property may name the pseudo-queue
+// of direct reply-to.
 func direct(properties []byte) bool {
 	return message.HasAny(properties, message.PropReplyTo) && bytes.Contains(properties, []byte("\x15"+directQueue))
 }

@@ -47,8 +47,8 @@ type shared struct {
 	// failed has a bit for each channel on which the state machine refused a command. The sender sets
 	// it before channel.close, and the receiver clears it at the client's reply.
 	failed bits
-	// gone has a bit for each closed channel. The messages of its queued deliveries need not be
-	// readable.
+	// gone has a bit for each closed channel. It is no error if the body of a delivery that is still
+	// queued for such a channel can no longer be read.
 	gone         bits
 	delivered    atomic.Uint64 // deliveries sent that the client is to settle
 	cancelNotify atomic.Bool   // the client declared consumer_cancel_notify
@@ -373,7 +373,8 @@ func checkTable(id wire.ID, table []byte) *fault {
 	return nil
 }
 
-// refusal converts a session's error to a hard fault of method id.
+// refusal converts a session's error to an error that closes the connection, and names method id as
+// its cause.
 func refusal(err error, id wire.ID) *fault {
 	var e *session.Error
 	if errors.As(err, &e) {

@@ -45,7 +45,7 @@ func (f *fakeSession) say(format string, args ...any) {
 	f.log = append(f.log, fmt.Sprintf(format, args...))
 }
 
-// told returns the calls recorded since forget.
+// told returns the calls that the fake session has recorded since its list was last cleared.
 func (f *fakeSession) told() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -191,7 +191,7 @@ func opened(t testing.TB, channels ...uint16) *rig {
 	return g
 }
 
-// told records an announcement.
+// told records a status message that the broker would publish to a queue.
 func (g *rig) told(queue string, properties, body []byte) {
 	g.announced = append(g.announced, fmt.Sprintf("%s %q %s", queue, properties, body))
 }
@@ -226,7 +226,8 @@ func (g *rig) Await(_ time.Duration, _ func(context.Context), then func()) (stop
 	return func() { g.stopped = append(g.stopped, n) }
 }
 
-// resume continues a waiting declare, and returns the resulting frames.
+// resume continues a declare that waits for another connection's exclusive queue, and returns the
+// resulting frames.
 func (g *rig) resume(wait func()) []string {
 	g.t.Helper()
 	wait()

@@ -30,7 +30,8 @@ type socket interface {
 	io.ReaderFrom
 }
 
-// sender encodes events and notices as frames. It belongs to the writing goroutine.
+// sender encodes the state machine's events and the connection's own replies (notices) as frames.
+// It belongs to the writing goroutine.
 type sender struct {
 	log      *slog.Logger
 	shared   *shared
@@ -41,8 +42,9 @@ type sender struct {
 
 	buf []byte
 	err error // the first write error
-	// ahead is buf[:aheadEnd] interleaved with large bodies, which total aheadBodies bytes. They
-	// are written from the log's memory, without a copy.
+	// ahead is the output for the next vectored write: the encoded frames in buf[:aheadEnd],
+	// interleaved with large bodies that total aheadBodies bytes. The bodies are written from the
+	// log's memory, without a copy.
 	ahead                 net.Buffers
 	aheadEnd, aheadBodies int
 
@@ -82,7 +84,8 @@ func (s *sender) channel(number uint16) *outChannel {
 	return &s.channels[number]
 }
 
-// Send encodes events and notices in order, and writes them.
+// Send encodes the state machine's events and the connection's own replies in order, and writes
+// them.
 func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	if s.grant == nil {
 		s.grant = s.shared.grant.Load()
@@ -103,7 +106,8 @@ func (s *sender) Send(events []session.Event, notices []endpoint.Notice) error {
 	return s.err
 }
 
-// tellTags shares the highest encoded tags with the receiver, before the client can settle them.
+// tellTags passes each channel's highest encoded delivery tag to the reading goroutine, before the
+// client can acknowledge it.
 func (s *sender) tellTags() {
 	if len(s.advanced) > 0 {
 		s.shared.tags.advance(s.channels, s.advanced)
@@ -162,7 +166,7 @@ func (s *sender) method(channel uint16, m wire.Method) {
 	s.room()
 }
 
-// notice sends a frame of the endpoint's own.
+// notice sends a frame that originates in the connection itself, not in the state machine.
 func (s *sender) notice(frame any) {
 	m, ok := frame.(wire.Method)
 	if s.closed || !ok {

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// place is the queue, exchange or special node that an address names.
+// place is a parsed link address: a queue, an exchange, or a special destination such as
+// /management.
 type place struct {
 	exchange, key string
 	selector      string // selector of the binding to the exchange
@@ -26,11 +27,12 @@ type place struct {
 	coordinator   bool   // the transaction coordinator
 }
 
-// managementAddress is the node that requests go to, and their responses come from.
+// managementAddress is the link address to which clients send management requests, and from which
+// they receive the responses.
 const managementAddress = "/management"
 
-// ownQueue returns a place with a new queue for one link, to be bound to exchange unless that is
-// "".
+// ownQueue returns a parsed link address that names a new, randomly named queue for the use of one
+// link. If exchange is not empty, the queue is to be bound to it with key.
 func ownQueue(exchange, key string) place {
 	name := "amq.gen-" + endpoint.RandomName()
 	if exchange == "" {

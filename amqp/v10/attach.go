@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// inLink is the receiver's state of a link.
+// inLink is the state of a link that the connection's reading goroutine keeps.
 type inLink struct {
 	*link
 	session     *inSession
@@ -124,7 +124,8 @@ func (r *receiver) refuseLink(s *inSession, l *inLink, f *fault) {
 	r.drop(s, l)
 }
 
-// lead resolves a link's source or target, and sets the effective terminus in answer.
+// lead resolves a link's source or target, and puts the values that take effect into answer, the
+// broker's attach frame.
 func (r *receiver) lead(l *inLink, x, answer *wire.Attach) *fault {
 	if l.publisher {
 		if f := l.leadTo(x, answer); f != nil {
@@ -178,7 +179,8 @@ func (l *inLink) leadTo(x *wire.Attach, answer *wire.Attach) *fault {
 	return f
 }
 
-// find resolves a terminus's address into l.at. A dynamic terminus gets the address of a new node.
+// find resolves the address of a link's source or target into l.at. If the client asks for a
+// dynamic one, it gets the address of a new temporary queue or topic.
 func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	text, f := textOf(*n.address)
 	if f == nil {
@@ -201,7 +203,8 @@ func (l *inLink) find(n node, read func(string) (place, *fault)) *fault {
 	return f
 }
 
-// makeNode assigns the link a new dynamic node, and returns its address.
+// makeNode assigns the link a new temporary queue or topic (a dynamic node), and returns its
+// address.
 func (l *inLink) makeNode(n node) string {
 	l.at = ownQueue("", "")
 	switch name := l.at.queue; {
@@ -250,9 +253,10 @@ func (r *receiver) start(l *inLink) {
 	}
 }
 
-// started passes on the credit that arrived before a consumer's attach was answered. Deliveries
-// therefore follow the answer by a commit, as with RabbitMQ. If both arrive together, Proton calls
-// the application's handler before the call that creates the receiver has returned.
+// started submits the credit that arrived before the broker replied to a consumer's attach. The
+// first delivery thus follows that reply by one Raft commit, as with RabbitMQ. If both arrive
+// together, Qpid Proton calls the application's handler before the call that creates the receiver
+// has returned.
 func (r *receiver) started(attached *link) {
 	l := r.attached.find(attached)
 	if l == nil || !l.starting {

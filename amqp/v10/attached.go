@@ -35,7 +35,7 @@ func (a *attached) remove(l *inLink) {
 	a.bytes -= l.attachBytes
 }
 
-// find returns the receiver's part of a link, or nil if the link has ended.
+// find returns the reading goroutine's state of a link, or nil if the link has ended.
 func (a *attached) find(l *link) *inLink {
 	if in := a.byChannel[l.channel]; in != nil && in.link == l {
 		return in
@@ -43,7 +43,8 @@ func (a *attached) find(l *link) *inLink {
 	return nil
 }
 
-// reserve gives a new link its channel, or returns the limit that the connection has reached.
+// reserve allocates a channel number in the state machine to a new link. It returns an error if the
+// connection has reached a limit on its links.
 func (r *receiver) reserve(l *inLink, name string) *fault {
 	if r.attached.bytes+l.attachBytes > attachedBytesMax {
 		return refuse(limitExceeded, "the attach frames of a connection's links may total %d bytes: use shorter names and filters, or another connection", attachedBytesMax)

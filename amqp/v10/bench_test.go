@@ -73,7 +73,7 @@ func newRig(t testing.TB) *rig {
 	return g
 }
 
-// exchange passes the receiver's queued notices to the sender.
+// exchange passes the output that the connection's reading half has queued to its writing half.
 func (g *rig) exchange(t testing.TB) {
 	events, notices, _ := g.out.Take(nil, nil)
 	if err := g.Send(events, notices); err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// browsedMax is how many unsettled deliveries a session may have when a browser gets another.
-	// They hold no message in the state machine, so nothing else bounds them.
+	// browsedMax limits a session's unsettled deliveries when it browses a queue. The state machine
+	// does not track browsed copies, so nothing else bounds them.
 	browsedMax = 1 << 20
 	// watchInterval is the time between checks for new messages for browsers at the end of their
 	// queue, and watchBatch how many of a connection's are checked each time.
@@ -60,7 +60,8 @@ func (n browseNotice) send(s *sender) {
 	s.pump(l.session)
 }
 
-// answered handles the reply that ends a page. The first such reply completes the attach.
+// answered continues browsing once the state machine has returned a whole batch (page) of the
+// queue's messages. The first such reply completes the attach.
 func (b *browsing) answered() {
 	b.more = b.more || len(b.page) == b.asked
 	b.asked = 0
@@ -68,7 +69,9 @@ func (b *browsing) answered() {
 	b.s.pump(b.l.session)
 }
 
-// advance takes the next step that credit allows. The caller pumps the session.
+// advance takes a queue browser's next step, as its credit allows: it queues fetched messages,
+// fetches more, completes a drain or waits for new messages. The caller must then send the
+// session's queued output.
 func (b *browsing) advance() {
 	switch {
 	case b.l.ended || b.l.answer != nil || b.asked > 0 || b.queued || b.l.session.current.link == b.l:
@@ -95,7 +98,7 @@ func (b *browsing) dropPage() {
 	b.page = nil
 }
 
-// ask requests the next page.
+// ask requests the next batch of messages to browse from the state machine.
 func (b *browsing) ask() {
 	b.asked = core.BrowsePageMax
 	if !b.sparse {
@@ -115,7 +118,8 @@ func (b *browsing) ask() {
 	})
 }
 
-// turn starts the next message of the page that the client wants, and reports whether there is one.
+// turn starts sending the next fetched message that passes the browser's filter, and reports
+// whether there is one.
 func (b *browsing) turn() bool {
 	for b.queued = false; len(b.page) > 0 && b.left() > 0; {
 		e := b.page[0]
@@ -165,8 +169,9 @@ func (b *browsing) load(e *session.Event) (wanted bool, err error) {
 	return wanted, nil
 }
 
-// cannotRead asks for the page again, since a message that was consumed meanwhile may be gone from
-// the disk. If the state machine names the message a second time, it is damaged.
+// cannotRead fetches the list of messages to browse again after one could not be read, since it may
+// have been consumed and deleted meanwhile. If the state machine lists it a second time, it is
+// damaged.
 func (b *browsing) cannotRead(number uint64, err error) {
 	if b.dropPage(); b.unreadable == number {
 		b.s.log.Error("cannot read a message", "channel", b.l.channel, "number", number, "error", err)

@@ -14,7 +14,8 @@ import (
 // connection with its container-id.
 const soleConnection amqp10.Symbol = "sole-connection-for-container"
 
-// reconnectGrace is the time that the end of a client's former connection gets to reach the log.
+// reconnectGrace is how long a client whose id is in use waits before a second attempt, so that the
+// end of its former connection can reach the log.
 const reconnectGrace = 250 * time.Millisecond
 
 func clientIDTaken(err error) bool {
@@ -51,7 +52,8 @@ func vhostRefused(err error) bool {
 	return errors.As(err, &e) && e.Code == core.CodeNotAllowed && !e.Named
 }
 
-// needsLevel3 refuses a feature that the cluster did not have yet when the connection was opened.
+// needsLevel3 refuses a feature of feature level 3, which the cluster had not reached when the
+// connection was opened.
 func (r *receiver) needsLevel3(feature string) *fault {
 	if r.session.Grant().Identified {
 		return nil

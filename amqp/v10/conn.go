@@ -28,12 +28,12 @@ const (
 	creditMax    = 1000
 )
 
-// New returns the AMQP 1.0 Protocol for a connection that began with Header.
+// New returns the AMQP 1.0 Protocol for a connection whose protocol header skips SASL.
 func New(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	return speak(c, opts, awaitOpen)
 }
 
-// NewSASL returns the AMQP 1.0 Protocol for a connection that began with HeaderSASL.
+// NewSASL returns the AMQP 1.0 Protocol for a connection whose protocol header asks for SASL.
 func NewSASL(c *endpoint.Conn, opts *endpoint.Options) endpoint.Protocol {
 	return speak(c, opts, awaitInit)
 }

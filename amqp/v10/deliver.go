@@ -31,7 +31,7 @@ type outgoing struct {
 // headKept is the largest buffer of encoded sections that is reused for the next message.
 const headKept = 4 << 10
 
-// pop removes and returns the session's first waiting entry.
+// pop removes and returns the first delivery or flow reply in the session's send queue.
 func (x *outSession) pop() (h held) {
 	h, x.waiting[x.first] = x.waiting[x.first], h
 	switch x.first++; {
@@ -48,7 +48,8 @@ func (x *outSession) pop() (h held) {
 	return h
 }
 
-// pump sends a session's waiting entries, as far as the client's window allows.
+// pump sends a session's queued deliveries and flow replies, as far as the client's incoming window
+// allows.
 func (s *sender) pump(x *outSession) {
 	for {
 		o := &x.current
@@ -115,8 +116,8 @@ func (s *sender) next(x *outSession) bool {
 	return false
 }
 
-// start makes e the session's current message. It returns false if the message is unreadable or too
-// large.
+// start makes delivery e the message that the session is sending. It returns false if the message
+// is unreadable or too large.
 func (s *sender) start(x *outSession, l *outLink, e *session.Event) bool {
 	o := &x.current
 	o.event = *e

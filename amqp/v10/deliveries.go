@@ -16,11 +16,12 @@ type delivery struct {
 // nothing.
 const browsedTag = 0
 
-// pageSize is how many deliveries are kept, and forgotten, together.
+// pageSize is the number of consecutive deliveries in a page, the block in which the table of
+// unsettled deliveries is allocated and freed.
 const pageSize = 256
 
-// sparesMax is how many empty pages are kept: deliveries that are settled as they come use two in
-// turn.
+// sparesMax is how many empty blocks of the table of unsettled deliveries are kept for reuse. A
+// client that settles promptly alternates between two.
 const sparesMax = 2
 
 type page struct {
@@ -62,7 +63,7 @@ func (d *deliveries) add(channel uint16, tag uint64) (id uint32) {
 	return uint32(n)
 }
 
-// open adds an empty page.
+// open adds an empty block (page) to the table of unsettled deliveries.
 func (d *deliveries) open(number int64) {
 	var p *page
 	if n := len(d.spare); n > 0 {
@@ -76,8 +77,9 @@ func (d *deliveries) open(number int64) {
 	d.recent = 0
 }
 
-// use records that a channel has a delivery in the last page. Numbers of pages that are gone are
-// dropped whenever the list is full, and the list then has room for as many again.
+// use adds the newest block (page) of unsettled deliveries to the list of blocks in which a channel
+// has deliveries. When that list is full, freed blocks are removed from it, and it gets room for as
+// many entries again.
 func (d *deliveries) use(channel uint16, number int64) {
 	d.recent = channel
 	list := d.used[channel]
@@ -97,13 +99,15 @@ func (d *deliveries) use(channel uint16, number int64) {
 	d.used[channel] = append(list, number)
 }
 
-// find returns the index of the first page with at least this number, and whether it is equal.
+// find returns the index of the first block of unsettled deliveries with at least this number, and
+// whether its number is equal.
 func (d *deliveries) find(number int64) (at int, there bool) {
 	return slices.BinarySearchFunc(d.pages, number, func(p *page, n int64) int { return cmp.Compare(p.number, n) })
 }
 
-// checkRoom refuses a further browsed copy if the pages take the memory of browsedMax deliveries. A
-// page stays whole until its last delivery is settled.
+// checkRoom refuses to send a queue browser another message once the table of unsettled deliveries
+// has grown to browsedMax slots. A block of slots is freed only when all its deliveries are
+// settled.
 func (d *deliveries) checkRoom() *fault {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -143,7 +147,7 @@ func (d *deliveries) settle(first, last uint32, each func(uint32, delivery)) {
 	}
 }
 
-// tidy removes the page at an index if it is empty.
+// tidy frees the block of deliveries at an index if all of them are settled.
 func (d *deliveries) tidy(at int) {
 	p := d.pages[at]
 	if p.left > 0 {

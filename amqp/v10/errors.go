@@ -63,10 +63,10 @@ func refuse(condition amqp10.Symbol, format string, args ...any) *fault {
 	return &fault{condition: condition, text: fmt.Sprintf(format, args...)}
 }
 
-// malformed wraps a decoding error in a fault.
+// malformed converts a decoding error to an AMQP 1.0 error for the client.
 func malformed(err error) *fault { return refuse(decodeError, "%v", err) }
 
-// refusal converts a session's error to a fault.
+// refusal converts a session's error to an AMQP 1.0 error for the client.
 func refusal(err error) *fault {
 	var e *session.Error
 	if errors.As(err, &e) {

@@ -13,7 +13,7 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// expressionKind is a filter expression of streams.
+// expressionKind describes one kind of AMQP filter expression that a stream's consumer may use.
 type expressionKind struct {
 	name  amqp10.Symbol
 	code  uint64
@@ -26,7 +26,8 @@ var expressionKinds = []expressionKind{
 	{"amqp:sql-filter", 0x120, expression.SQL},
 }
 
-// expressionCapabilities are offered on links from streams.
+// expressionCapabilities are the capabilities with which the broker announces filter expressions on
+// links that consume a stream.
 var expressionCapabilities = []amqp10.Symbol{"AMQP_FILTEX_PROP_V1_0", "AMQP_FILTEX_SQL_V1_0"}
 
 func (l *inLink) addExpression(kind expressionKind, value any) *fault {
@@ -38,8 +39,9 @@ func (l *inLink) addExpression(kind expressionKind, value any) *fault {
 	return nil
 }
 
-// requireStream gives a consumer with expressions the default offset as an argument. The state
-// machine then refuses it if its queue, which this node may not know yet, is not a stream.
+// requireStream makes sure that filter expressions are used only on a stream, even if this node
+// does not know the queue yet. It adds the default stream offset to the consumer's arguments, which
+// the state machine refuses for any other queue.
 func (l *inLink) requireStream() {
 	const offset = "x-stream-offset"
 	if l.expressions != nil && !slices.ContainsFunc(l.asks, func(f message.Field) bool { return f.Key == offset }) {
@@ -65,10 +67,12 @@ type filteringReader struct {
 	head []byte // scratch buffer for the encoded sections
 }
 
-// skippedPerTurn is how many messages a reader skips before others get their turn.
+// skippedPerTurn is how many non-matching messages a filtered stream consumer skips before other
+// consumers are served.
 const skippedPerTurn = 256
 
-// Next implements session.Reader. It may return none before the end, which Await then reports.
+// Next implements session.Reader. It may return no messages before the end of the stream, if all
+// that it examined were filtered out. Await then reports that there are more.
 func (r *filteringReader) Next(limit int) ([]message.Numbered, error) {
 	r.list = r.list[:0]
 	for seen := 0; len(r.list) == 0 && seen < skippedPerTurn; {

@@ -27,7 +27,8 @@ var (
 	consumerProperties = map[string]string{"rabbitmq:priority": "x-priority", "rabbitmq:consumer-timeout": "x-consumer-timeout"}
 )
 
-// readAttach handles the fields of an attach other than its termini.
+// readAttach validates an attach frame's settle modes, maximum message size and properties, and
+// stores them in the link.
 func (l *inLink) readAttach(x *wire.Attach) *fault {
 	if x.SenderSettleMode > modeMixed || x.ReceiverSettleMode > modeSecond {
 		return refuse(invalidField, "snd-settle-mode %d with rcv-settle-mode %d: the modes are 0 to 2 and 0 to 1",
@@ -94,7 +95,8 @@ func (n node) check(address string) *fault {
 	return n.checkProperties()
 }
 
-// checkProperties refuses dynamic-node-properties that do not describe the node that we make.
+// checkProperties refuses dynamic-node-properties that the broker's temporary queues and topics do
+// not satisfy.
 func (n node) checkProperties() *fault {
 	if n.properties == nil {
 		return nil
@@ -190,7 +192,8 @@ func (r *receiver) readSource(l *inLink, source *wire.Source) *fault {
 	return f
 }
 
-// readOutcomes handles a source's default-outcome and outcomes.
+// readOutcomes refuses a link whose source lists an unsupported outcome. It stores the source's
+// default-outcome, which applies to deliveries for which the client gives none.
 func (l *inLink) readOutcomes(source *wire.Source) *fault {
 	for _, o := range source.Outcomes {
 		if !slices.Contains(knownOutcomes, o) {

@@ -33,8 +33,8 @@ func (l *inLink) arguments() []byte {
 	return message.AppendTable(nil, l.asks)
 }
 
-// filter handles the filters of a source. Clients do not check which ones our answer lists, so a
-// filter that would have no effect refuses the link.
+// filter applies the filters of a link's source. Clients do not check which ones the broker's
+// attach confirms, so a filter that would have no effect refuses the link.
 func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 	seen := map[string]bool{}
 	for _, p := range source.Filter {
@@ -47,7 +47,7 @@ func (r *receiver) filter(l *inLink, source *wire.Source) *fault {
 			f = refuse(invalidField, "the source has more than one %s: combine them", kind)
 		}
 		if seen[kind] = true; f != nil {
-			// The first words are those of the error that RabbitMQ's libraries raise.
+			// This error text begins like the one that RabbitMQ's client libraries raise.
 			f.text = fmt.Sprintf("the filters do not match those that the source can apply: filter %.64q: %s", fmt.Sprint(p.Key), f.text)
 			return f
 		}
@@ -83,7 +83,8 @@ func (r *receiver) applyFilter(l *inLink, x amqp10.Described) (kind string, f *f
 	return "", refuse(notImplemented, "it is not implemented: the filters are JMS selectors, no-local and those of streams")
 }
 
-// readSelector handles a JMS selector: for the binding of a subscriber, or for a browser.
+// readSelector applies a link's JMS selector, which filters either a topic subscriber's binding or
+// the messages of a queue browser.
 func (l *inLink) readSelector(value any) *fault {
 	text, isText := value.(string)
 	switch {

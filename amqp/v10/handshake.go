@@ -40,7 +40,7 @@ func (r *receiver) Start() {
 	r.out.Notify(frameNotice{kind: wire.TypeSASL, body: &wire.Mechanisms{Names: names}})
 }
 
-// login handles sasl-init.
+// login authenticates the client with the credentials in its sasl-init frame.
 func (r *receiver) login(code wire.Code, list []byte) *fault {
 	if code != wire.CodeInit {
 		return refuse(notAllowed, "expected sasl-init, got %v", code)
@@ -79,7 +79,7 @@ func (r *receiver) header(b []byte) *fault {
 	return nil
 }
 
-// open attaches the connection.
+// open processes the client's open frame, and attaches the connection to a session in its vhost.
 func (r *receiver) open(code wire.Code, list []byte) *fault {
 	if code != wire.CodeOpen {
 		return refuse(notAllowed, "expected open, got %v", code)

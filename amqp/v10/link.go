@@ -9,7 +9,7 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// shared is the state that both the receiver and the sender use.
+// shared is the state that a connection's reading and writing goroutines both use.
 type shared struct {
 	*endpoint.Status
 	readers *endpoint.Readers
@@ -34,7 +34,7 @@ func (s *shared) freed() (list []uint16) {
 	return list
 }
 
-// link is the state of a link that both the receiver and the sender use.
+// link is the state of a link that the connection's reading and writing goroutines both use.
 type link struct {
 	name      string
 	handle    uint32 // both sides use the client's handle
@@ -50,7 +50,7 @@ type link struct {
 	browses      bool                // the link is a queue browser, and gets copies of messages
 	selector     *selector.Selector  // a browser's selector; may be nil
 	expressions  []expression.Filter // a stream consumer's filters
-	// The following fields are for a link whose terminus outlives it.
+	// The following fields are for a resumable link, whose state the broker keeps after a detach.
 	kept   endpoint.Session // the terminus's own session; nil for other links
 	mapped bool             // the client sent an unsettled map, and expects one in reply
 	holds  map[uint64]bool  // tags of the deliveries that a consumer still has
@@ -69,8 +69,8 @@ type run struct {
 	settled      bool // pre-settled, so the client expects no disposition
 }
 
-// transfers are a publisher's messages that the state machine has not answered, in order. Safe from
-// any goroutine.
+// transfers lists, in order, a publisher's messages that the state machine has not yet confirmed or
+// refused. It is safe from any goroutine.
 type transfers struct {
 	mu   sync.Mutex
 	runs []run

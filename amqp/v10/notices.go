@@ -9,8 +9,8 @@ import (
 // events.
 type notice interface{ send(*sender) }
 
-// caller handles the events of a channel that belongs to no link: that of a transaction or a
-// management request.
+// caller receives the state machine's events for a channel that serves a transaction or a
+// management request instead of a link.
 type caller interface {
 	hear(*sender, *session.Event)
 }
@@ -26,7 +26,7 @@ type (
 	}
 	// closeNotice is the last frame of the connection.
 	closeNotice struct{ body *wire.Close }
-	// beginNotice answers a begin.
+	// beginNotice makes the writing goroutine reply to the client's begin frame.
 	beginNotice struct {
 		channel uint16
 		window  uint32
@@ -51,8 +51,8 @@ type (
 		next    uint32
 		shut    bool
 	}
-	// attachNotice registers a link with the sender, which sends answer once the state machine has set
-	// the link up.
+	// attachNotice registers a link with the writing goroutine, which sends the broker's attach frame
+	// (answer) once the state machine has set the link up.
 	attachNotice struct {
 		session uint16
 		*link
@@ -89,7 +89,8 @@ type (
 
 func (n callNotice) send(s *sender) { s.calls[n.channel] = n.caller }
 
-// hangUp unregisters a channel's caller, and frees the channel number.
+// hangUp unregisters the event handler of a transaction's or management request's channel, and
+// frees the channel number.
 func (s *sender) hangUp(channel uint16) {
 	delete(s.calls, channel)
 	s.shared.release(channel)

@@ -67,7 +67,7 @@ func (r *reading) Progress(offset uint64) {
 	r.s.get().Progress(r.l.channel, consumerTag, offset)
 }
 
-// sent counts a delivery whose last frame has gone.
+// sent counts a delivery against the link's credit, once its last frame has been sent.
 func (r *reading) sent() {
 	if r.given++; r.draining && r.left() == 0 {
 		r.drained()

@@ -89,7 +89,8 @@ func (r *receiver) FrameSize(b []byte) (octets, limit int) {
 	return wire.FrameBytes(b), frameMax
 }
 
-// addressBytes is the start of a frame in which a management request is expected to have its path.
+// addressBytes is how many bytes at the start of a frame are searched for a management request's
+// path, to recognise a token refresh.
 const addressBytes = 512
 
 var _ endpoint.SecretReceiver = (*receiver)(nil)
@@ -164,7 +165,8 @@ func (r *receiver) Full() bool { return false }
 // Finished implements endpoint.Receiver.
 func (r *receiver) Finished() bool { return r.phase == finished }
 
-// Leave implements endpoint.Receiver: termini outlive the connection.
+// Leave implements endpoint.Receiver. It detaches the sessions of resumable links without ending
+// them, so that a later connection can resume the links.
 func (r *receiver) Leave() {
 	if r.session == nil {
 		return

@@ -38,7 +38,8 @@ type request struct {
 	then  func(*session.Event) (management.Response, *management.Step)
 }
 
-// request handles a message to /management. Its response goes to the receiver of the same name.
+// request starts the management request in a message to /management. The response goes to the
+// client's receiving link that has the same name as the sending link.
 func (r *receiver) request(s *inSession, l *inLink, h *amqp10.Head, body []byte) *fault {
 	to := r.attached.byName[linkName{l.name, false}]
 	if to == nil || to.session != s || !to.at.management {
@@ -96,7 +97,7 @@ func (r *receiver) refresh(token string) error {
 	return nil
 }
 
-// step carries out a part of a request on a channel of its own.
+// step submits one command of a management request, on a channel of its own.
 func (r *receiver) step(q *request, step *management.Step) {
 	ref := entry.Ref{Channel: r.channels.take("")}
 	if ref.Channel == 0 {
@@ -110,8 +111,8 @@ func (r *receiver) step(q *request, step *management.Step) {
 	r.session.Do(&entry.ChannelClose{Ref: ref, Reply: true})
 }
 
-// hear handles the state machine's events for one step of a request. The last event is the close of
-// the step's channel.
+// hear processes the state machine's events for one command of a management request. The last event
+// is the close of that command's channel.
 func (q *request) hear(s *sender, e *session.Event) {
 	switch {
 	case e.Kind == core.EffectReply && e.Command == entry.KindChannelOpen:

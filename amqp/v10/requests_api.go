@@ -55,7 +55,8 @@ func (r *receiver) runAPI() {
 	})
 }
 
-// nextAPI runs once the sender has taken a response, so that responses cannot pile up before it.
+// nextAPI starts the next queued request to the admin API. It is called only once the writing
+// goroutine has taken the previous response, so that responses cannot pile up.
 func (r *receiver) nextAPI() {
 	if len(r.api.waiting) == 0 {
 		return

@@ -99,14 +99,15 @@ var workloads = map[string]func(w *workload, n int){
 	},
 }
 
-// workload drives both halves of a connection, with sessions on channels 0 and 8.
+// workload drives the reading and the writing half of a connection, with AMQP 1.0 sessions on
+// channels 0 and 8.
 type workload struct {
 	*rig
 	t *testing.T
 }
 
-// flushable is a fake session that ignores commands, and can also serve as the session of a
-// terminus.
+// flushable is a fake session that ignores commands. It can also serve as the separate session of a
+// resumable link.
 type flushable struct{ silentSession }
 
 func (flushable) Attachment() entry.Ref { return entry.Ref{Session: 1} }
@@ -135,7 +136,7 @@ func newWorkload(t *testing.T) *workload {
 	return w
 }
 
-// input feeds one frame as a read burst of its own.
+// input feeds the connection one frame, as if it had arrived alone in a socket read.
 func (w *workload) input(channel uint16, x wire.Composite, payload []byte) {
 	b, at := wire.BeginFrame(nil, wire.TypeAMQP, channel)
 	w.Input(append(wire.FinishFrame(wire.Append(b, x), at, len(payload)), payload...))

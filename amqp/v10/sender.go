@@ -16,7 +16,7 @@ import (
 // windowMax is the outgoing window that the broker announces, which is effectively unlimited.
 const windowMax = 1<<31 - 1
 
-// outSession is the sender's state of an AMQP 1.0 session.
+// outSession is the state of an AMQP 1.0 session that the connection's writing goroutine keeps.
 type outSession struct {
 	channel uint16
 	next    uint32 // id of the next transfer
@@ -30,7 +30,7 @@ type outSession struct {
 	links   map[uint16]*outLink // by channel of the state machine
 }
 
-// outLink is the sender's state of a link.
+// outLink is the state of a link that the connection's writing goroutine keeps.
 type outLink struct {
 	*link
 	session   *outSession
@@ -52,7 +52,8 @@ type outLink struct {
 	responded uint64     // credit that responses and drains have used
 }
 
-// sender encodes events and notices as frames. It belongs to the writing goroutine.
+// sender encodes the state machine's events and the connection's own replies (notices) as frames.
+// It belongs to the writing goroutine.
 type sender struct {
 	log    *slog.Logger
 	shared *shared
@@ -257,8 +258,9 @@ func (s *sender) attached(l *outLink, e *session.Event) {
 	}
 }
 
-// credited sends a flow frame with a consumer's credit, after the deliveries that used it. A drain
-// that is stalled by the socket is requested again once more has been written.
+// credited sends a flow frame with a consumer's credit, after the deliveries that used it. If the
+// state machine could not finish a drain because earlier deliveries are still unwritten, the drain
+// is requested again once more has been written.
 func (s *sender) credited(l *outLink, q *creditQuestion, e *session.Event) {
 	if l.reading != nil {
 		l.reading.asked(q.drain)
@@ -287,7 +289,7 @@ func activity(active bool) []byte {
 	return amqp10.Append(nil, amqp10.Map{{Key: amqp10.Symbol("rabbitmq:active"), Value: active}})
 }
 
-// refuse detaches a link with an error, and tells the receiver to remove it.
+// refuse detaches a link with an error, and tells the reading goroutine to remove it.
 func (s *sender) refuse(l *outLink, f *fault) {
 	s.tellOutcomes()
 	s.detach(l, &wire.Detach{Handle: l.handle, Closed: true, Error: encoded(f)})

@@ -9,13 +9,13 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// counts is the state of an AMQP 1.0 session that both the receiver and the sender use.
+// counts is the state of an AMQP 1.0 session that the reading and writing goroutines both use.
 type counts struct {
 	deliveries deliveries    // deliveries to the client
 	told       atomic.Uint32 // the next-incoming-id that the client was last sent
 }
 
-// inSession is the receiver's state of an AMQP 1.0 session.
+// inSession is the state of an AMQP 1.0 session that the connection's reading goroutine keeps.
 type inSession struct {
 	*counts
 	channel  uint16
@@ -331,7 +331,8 @@ type answers struct {
 	runs     map[uint16][]wire.Disposition
 }
 
-// add adds a delivery, whose id is above all others.
+// add includes a delivery in the dispositions to be sent. Its id must be above all those added
+// before.
 func (a *answers) add(id uint32, channel uint16) {
 	if a.runs == nil {
 		a.runs = map[uint16][]wire.Disposition{}

@@ -9,8 +9,8 @@ import "github.com/understudy-mq/understudy/core/entry"
 // sizeUnlimited is larger than any message; some clients write "no limit" as a huge number.
 const sizeUnlimited = 1 << 30
 
-// fits reports whether the client takes a message. If not the link ends, which returns the
-// delivery to its queue without counting it as failed.
+// fits reports whether a message is within the link's max-message-size. If not, the link ends,
+// which returns the delivery to its queue without counting it as failed.
 func (s *sender) fits(l *outLink, pieces [][]byte) bool {
 	if l.sizeMax == 0 {
 		return true
@@ -25,7 +25,8 @@ func (s *sender) fits(l *outLink, pieces [][]byte) bool {
 	return size <= l.sizeMax
 }
 
-// acknowledge asks the receiver to accept a link's deliveries up to tag.
+// acknowledge makes the reading goroutine acknowledge a link's deliveries up to tag on behalf of
+// the client, which received them pre-settled.
 func (s *sender) acknowledge(l *link, tag uint64) {
 	if l.sentUpTo.Swap(tag) != 0 {
 		return // a call is pending

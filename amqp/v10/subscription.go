@@ -24,8 +24,9 @@ import (
 const (
 	// queueNameMax is the longest queue name in bytes.
 	queueNameMax = 255
-	// argumentSubscription is the queue argument that holds the subscription's digest. The name
-	// alone is ambiguous: client "a.b" with link "c" and client "a" with link "b.c" share it.
+	// argumentSubscription is the queue argument that holds a hash of a durable subscription's
+	// container-id and link name. The queue's name alone is ambiguous: client "a.b" with link "c" and
+	// client "a" with link "b.c" share it.
 	argumentSubscription = "x-subscription"
 )
 
@@ -35,9 +36,10 @@ func digest(parts ...string) string {
 	return hex.EncodeToString(sum[:16])
 }
 
-// subscriptionQueue returns the name of the queue of a link's subscription, and whether it exists.
-// The plain name is used unless it is invalid or belongs to another subscription. An existing
-// queue without a digest was made by an earlier release and keeps its name, however long.
+// subscriptionQueue returns the name of the queue of a link's durable subscription, and whether it
+// exists. The name joins the container-id and the link name; a hashed name is used if that is
+// invalid or belongs to another subscription. An existing queue without argumentSubscription was
+// made by an earlier release and keeps its name, however long.
 func (r *receiver) subscriptionQueue(l *inLink) (name string, exists bool) {
 	own := digest(r.container, l.name)
 	plain := "subscription." + r.container + "." + l.name
@@ -63,8 +65,8 @@ func validName(name string) bool {
 
 func unprintable(r rune) bool { return !unicode.IsPrint(r) }
 
-// hashedName returns a valid queue name that ends with sum. It keeps the start of plain, which
-// permissions and policies match.
+// hashedName returns a valid queue name that ends with the hash sum. It keeps the start of the
+// readable name plain, so that the patterns of permissions and policies still match.
 func hashedName(plain, sum string) string {
 	start := strings.ToValidUTF8(plain[:min(len(plain), queueNameMax-len(sum)-1)], "")
 	return strings.Map(func(r rune) rune {
@@ -114,10 +116,10 @@ func (r *receiver) subscribe(l *inLink, ref entry.Ref) {
 	r.bind(at, ref)
 }
 
-// unsubscribe deletes the subscription of a link that its client closes. The state machine refuses
-// that, as it refuses to replace one, while another connection with the same container-id receives
-// from it. A sole connection has no such other, but its named session may still hold a former
-// consumer.
+// unsubscribe deletes the durable subscription of a link that its client closes. The state machine
+// refuses that while another connection with the same container-id consumes from it. The check is
+// skipped for a connection that has its container-id exclusively, because any remaining consumer is
+// then a leftover of its own named session.
 func (r *receiver) unsubscribe(l *inLink) {
 	ref := entry.Ref{Channel: l.channel}
 	r.settleByDefault(l.session, l)
@@ -125,9 +127,9 @@ func (r *receiver) unsubscribe(l *inLink) {
 	r.session.Do(&entry.QueueDelete{Ref: ref, Name: l.at.queue, IfUnused: !r.sole, NoWait: true})
 }
 
-// queueArguments returns the arguments of the queue that is made for a link. A named session's has
-// a unique one, or the state machine would take the declaration for that of a queue of an earlier
-// connection.
+// queueArguments returns the arguments of the queue that is created for a link. In a named session
+// they include a unique value. Otherwise the state machine would mistake the declare for a repeat
+// of an earlier connection's, and reuse that queue.
 func (r *receiver) queueArguments(l *inLink) []byte {
 	var t message.Table
 	if l.at.subscription {

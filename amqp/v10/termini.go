@@ -24,7 +24,7 @@ type terminus struct {
 	listed  bool // the terminus is in commands.unflushed
 }
 
-// terminusChannel is the channel of a terminus in its own session.
+// terminusChannel is the channel number that a resumable link uses in its own named session.
 const terminusChannel = 1
 
 // neverSeconds is how long unsettled deliveries are kept for a receiver with the expiry policy
@@ -62,8 +62,8 @@ func (t *terminus) Closed(why *session.Error) {
 // Ending implements session.Endpoint.
 func (t *terminus) Ending() bool { return t.of.shared.Closing.Load() }
 
-// commands routes each command to the connection's session, or to the session of the terminus that
-// owns its channel.
+// commands routes each command to the connection's session or, if its channel belongs to a
+// resumable link, to that link's own named session.
 type commands struct {
 	*endpoint.Commands
 	termini   map[uint16]*terminus
@@ -74,7 +74,8 @@ func newCommands(own *endpoint.Commands) *commands {
 	return &commands{Commands: own, termini: map[uint16]*terminus{}}
 }
 
-// of returns the terminus of a channel, or nil, and marks it for the next Flush.
+// of returns the state of the resumable link on a channel, or nil. The next Flush then submits that
+// link's commands too.
 func (c *commands) of(channel uint16) *terminus {
 	t := c.termini[channel]
 	if t != nil && !t.listed {
@@ -114,7 +115,8 @@ func (c *commands) Settle(channel uint16, o entry.Outcome, multiple bool, first,
 	c.Commands.Settle(channel, o, multiple, first, last)
 }
 
-// Flush submits the encoded commands of the termini and of the connection.
+// Flush submits the encoded commands of the resumable links' sessions and of the connection's
+// session.
 func (c *commands) Flush() error {
 	for _, t := range c.unflushed {
 		if t.listed = false; c.termini[t.channel] != t {
@@ -285,11 +287,13 @@ func (r *receiver) dispossessed(t *terminus, why *session.Error) {
 	if l := r.attached.byChannel[t.channel]; l != nil {
 		r.refuseLink(l.session, l, f)
 	}
-	// The terminus's session gets no more events, so the reply to the close is made up here.
+	// The resumable link's own session gets no more events, so the state machine's reply to the
+	// channel close is simulated here.
 	r.out.Push([]session.Event{{Kind: core.EffectReply, Command: entry.KindChannelClose, Channel: t.channel}})
 }
 
-// part ends or detaches the terminus of a link that has ended.
+// part releases the named session of a resumable link that has ended. It ends the session if the
+// link was closed, and otherwise detaches it so that the link can resume.
 func (r *receiver) part(l *link) {
 	t := r.session.termini[l.channel]
 	if t == nil {

@@ -33,7 +33,8 @@ type transaction struct {
 	rollbackCause string // why the transaction must roll back; "" if it may commit
 }
 
-// ending is the sender's state of a transaction, from which it builds the reply to the discharge.
+// ending is the writing goroutine's state of a transaction, from which it builds the reply to the
+// client's commit or rollback (discharge).
 type ending struct {
 	link      *link // the link on which the discharge arrived; nil for none
 	delivery  uint32
@@ -43,7 +44,8 @@ type ending struct {
 	settles   []entry.Modify
 }
 
-// control handles a message to the coordinator.
+// control processes a message to the transaction coordinator, which begins, commits or rolls back a
+// transaction.
 func (r *receiver) control(l *inLink, body []byte) *fault {
 	id := l.message.id
 	section, err := amqp10.Parse(body)
@@ -95,8 +97,8 @@ func (r *receiver) declare(l *inLink, delivery uint32) *fault {
 	return nil
 }
 
-// discharge commits or rolls back a transaction. A nil end rolls back without a reply to the
-// client.
+// discharge commits or rolls back a transaction. If the argument end is nil, it rolls back without
+// a reply to the client.
 func (r *receiver) discharge(t *transaction, end *ending) {
 	ref := entry.Ref{Channel: t.channel}
 	if end == nil {

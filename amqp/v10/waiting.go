@@ -12,8 +12,8 @@ import (
 // Limits on the data that one connection queues while its sessions' windows are closed. The state
 // machine limits the number of queued deliveries, since it learns which were written.
 const (
-	// heldBytes is how much of the deliveries' records is kept. Further ones are read again when their
-	// turn comes.
+	// heldBytes limits the message bytes that are kept in memory for deliveries that wait for the
+	// client's window. Further messages are read again when they are sent.
 	heldBytes = 4 << 20
 	// answersMax limits the flow replies that are queued after deliveries.
 	answersMax = 10000
@@ -63,7 +63,7 @@ func (s *sender) enqueue(l *outLink, question *creditQuestion, e *session.Event)
 	s.count(l, h.load(), 1)
 }
 
-// load measures entries of outSession.waiting.
+// load is the size of a send queue's contents: the numbers of entries, bytes and flow replies.
 type load struct{ entries, bytes, answers int }
 
 func (a *load) add(b load, sign int) {
@@ -80,14 +80,16 @@ func (h *held) load() load {
 	return x
 }
 
-// count adds (sign 1) or subtracts (sign -1) waiting entries of a link that has not ended.
+// count adds (sign 1) or subtracts (sign -1) a live link's queued deliveries and flow replies in
+// the totals that limit the send queues.
 func (s *sender) count(l *outLink, x load, sign int) {
 	l.waiting.add(x, sign)
 	s.held += sign * x.bytes
 	s.answers += sign * x.answers
 }
 
-// letGo subtracts an entry that has left the send queue from the counters.
+// letGo subtracts a delivery or flow reply that has left the send queue from the totals that limit
+// the queue.
 func (s *sender) letGo(h *held) {
 	if h.link.ended {
 		h.link.session.stale.add(h.load(), -1)
@@ -108,7 +110,8 @@ func (s *sender) silence(l *outLink) {
 	}
 	x.stale.add(l.waiting, 1)
 	s.count(l, l.waiting, -1)
-	// Stale entries are skipped in their turn. Removing them for each link would be quadratic.
+	// The queued deliveries of an ended link are skipped when they reach the front of the send queue.
+	// Removing them for each link would take quadratic time.
 	if 2*x.stale.entries > len(x.waiting)-x.first || x.stale.bytes > heldBytes/4 {
 		x.waiting = slices.DeleteFunc(x.waiting[x.first:], func(h held) bool { return h.link.ended })
 		x.first = 0
@@ -116,7 +119,8 @@ func (s *sender) silence(l *outLink) {
 	}
 }
 
-// asked handles the state machine's answer to the oldest question about a consumer's credit.
+// asked processes the state machine's reply to a consumer's oldest credit command. It sends the
+// dispositions, or queues the flow frame, that waited for the reply.
 func (s *sender) asked(l *outLink, e *session.Event) {
 	if len(l.questions) == 0 || e.Command != entry.KindCredit {
 		return

@@ -40,7 +40,8 @@ func Check(t testing.TB, file, now string) {
 	}
 }
 
-// Missing returns the first line of before that does not appear in now in the same order.
+// Missing returns the first line of the old text, before, that the new text, now, lacks or has out
+// of order.
 func Missing(before, now string) (line string, gone bool) {
 	left := slices.Collect(strings.Lines(now))
 	for line := range strings.Lines(before) {
@@ -53,7 +54,8 @@ func Missing(before, now string) (line string, gone bool) {
 	return "", false
 }
 
-// first returns the first line of now that differs from the same line of before.
+// first returns the first line of the new text, now, that differs from the same line of the old
+// text, before.
 func first(now, before string) string {
 	old := slices.Collect(strings.Lines(before))
 	for i, line := range slices.Collect(strings.Lines(now)) {

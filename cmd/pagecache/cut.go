@@ -53,8 +53,8 @@ func cloneAll(in []map[string]*node) (out []map[string]*node) {
 	return out
 }
 
-// copy returns a new disk, in which each file and directory is copied once by the function of. d.mu
-// is held.
+// copy returns a copy of the disk. It calls the given function once to copy each file and
+// directory. d.mu is held.
 func (d *Disk) copy(of func(*node) *node) *Disk {
 	out := New(d.rng.Uint64())
 	out.Keep = d.Keep

@@ -82,7 +82,7 @@ func (d *Disk) do(kind errorfs.OpKind, name string, f func() error) error {
 	return nil
 }
 
-// find returns the node at a path, or nil. d.mu is held.
+// find returns the file or directory at a path, or nil. d.mu is held.
 func (d *Disk) find(name string) *node {
 	n := d.root
 	for part := range strings.SplitSeq(name, "/") {
@@ -104,7 +104,7 @@ func (d *Disk) parent(name string) (folder *node, base string, err error) {
 	return folder, path.Base(name), nil
 }
 
-// put links a node at a path, or unlinks the path if n is nil. d.mu is held.
+// put links the file or directory n at a path, or unlinks the path if n is nil. d.mu is held.
 func (d *Disk) put(name string, n *node) error {
 	folder, base, err := d.parent(name)
 	if err != nil {

@@ -14,7 +14,7 @@ type node struct {
 	dirty, unregistered map[int]bool
 
 	names map[string]*node // a directory's entries; nil for a file
-	// past has the earlier versions of names, starting with that of the directory's last sync.
+	// past has the earlier versions of a directory's entries, starting with that of its last sync.
 	past []map[string]*node
 }
 
@@ -22,7 +22,8 @@ func newFile() *node { return &node{dirty: map[int]bool{}, unregistered: map[int
 
 func newFolder() *node { return &node{names: map[string]*node{}} }
 
-// change changes a directory's names in one step, of which a power cut leaves all or nothing.
+// change changes a directory's entries atomically: a power cut keeps either all of the change or
+// none.
 func (n *node) change(f func(names map[string]*node)) {
 	n.past = append(n.past, maps.Clone(n.names))
 	f(n.names)

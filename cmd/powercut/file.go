@@ -151,8 +151,9 @@ func (n *inode) settle() error {
 	return n.record.Truncate(0)
 }
 
-// noteBytes is the size of a note's header: the write's offset, the file's previous length, the
-// write's length, and the number of overwritten bytes. Those bytes follow the header.
+// noteBytes is the size of the header of one write in a file's undo record: the write's offset, the
+// file's previous length, the write's length, and the number of overwritten bytes. Those bytes
+// follow the header.
 const noteBytes = 8 + 8 + 4 + 4
 
 // note saves the bytes that a write is about to overwrite in the undo record. The inode's mu is
@@ -184,7 +185,8 @@ func (f *file) note(at int64, length int) error {
 	return nil
 }
 
-// open opens the undo record, and drops any incomplete note that a killed process left at its end.
+// open opens the file's undo record, and drops any incomplete entry that a killed process left at
+// its end.
 func (n *inode) open() error {
 	if n.record != nil {
 		return nil
@@ -221,7 +223,8 @@ func (n note) before(from, to int64) []byte {
 	return b
 }
 
-// readNotes parses an undo record. whole is its length without any incomplete note at the end.
+// readNotes parses the writes in a file's undo record. whole is the record's length without any
+// incomplete entry at the end.
 func readNotes(r io.Reader) (notes []note, whole int64, err error) {
 	b, err := io.ReadAll(r)
 	for err == nil && len(b[whole:]) >= noteBytes {

@@ -150,7 +150,8 @@ func (s *FS) RemoveAll(name string) error {
 	return nil
 }
 
-// drop moves a file or a directory tree to the trash. s.names is held.
+// drop removes a file or a directory tree by moving it to the trash directory, from which a
+// simulated power cut can restore it. s.names is held.
 func (s *FS) drop(name string) error {
 	if _, err := os.Lstat(name); err != nil {
 		return err

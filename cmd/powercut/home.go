@@ -97,8 +97,8 @@ func (h home) purge(as string, forget func(ino uint64) error) error {
 	return os.RemoveAll(h.trash(as))
 }
 
-// sweep cleans up after a process that was killed during an operation. It returns the highest
-// number in the trash.
+// sweep cleans up after a process that was killed during an operation. Removed files are kept under
+// numeric names in the trash directory, and it returns the highest of those.
 func (h home) sweep() (last uint64, err error) {
 	needed := map[string]bool{}
 	lists, err := os.ReadDir(filepath.Join(h.path, "names"))

@@ -291,7 +291,8 @@ func same(files map[string]found, n map[string]*content, keep int) bool {
 	return true
 }
 
-// possible reports whether each block of b equals that block in one of the versions.
+// possible reports whether each block of the file content b equals that block at the file's last
+// sync or after one of the later writes.
 func possible(b []byte, versions [][]byte, keep int) bool {
 	switch keep {
 	case 0:

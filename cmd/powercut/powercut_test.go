@@ -159,7 +159,7 @@ func TestACutOfWhatWasNotWrittenThroughItIsAnError(t *testing.T) {
 	}
 }
 
-// A process may die between writing down what it is about to do and doing it.
+// A process may die after it has written a change's undo record, but before it makes the change.
 func TestAChangeThatDidNotHappenIsNotUndone(t *testing.T) {
 	for name, c := range map[string]change{
 		"create":               {Name: "new"},

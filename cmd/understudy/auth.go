@@ -20,7 +20,8 @@ import (
 	"github.com/understudy-mq/understudy/session/auth"
 )
 
-// authInputBytesMax bounds a secret or a file of rules. The node has lower limits, and names them.
+// authInputBytesMax limits the size of a password, token or file of login rules that the command
+// reads. The node has lower limits, which its errors state.
 const authInputBytesMax = 512 << 10
 
 func authCommand() *cobra.Command {
@@ -133,7 +134,8 @@ func printExplanation(out io.Writer, e *api.Explanation) error {
 	return err
 }
 
-// rulesVerb returns a subcommand whose first argument is a backend. run gets the path of its rules.
+// rulesVerb returns a subcommand whose first argument is a login backend. run gets the API path of
+// that backend's login rules.
 func rulesVerb(use, short string, count int, run func(c *client, path string, args []string) error) *cobra.Command {
 	check := func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 && args[0] != "oauth2" && args[0] != "ldap" {

@@ -164,7 +164,8 @@ func backupAge(seconds *float64) string {
 	return fmt.Sprintf("%v ago", time.Duration(*seconds)*time.Second)
 }
 
-// fromFlag declares --from, and returns a function that opens that place and lists its backups.
+// fromFlag declares --from, and returns a function that opens the backup location that it names and
+// lists the backups there.
 func fromFlag(cmd *cobra.Command) func(ctx context.Context) (backup.Place, []*backup.Backup, error) {
 	from := cmd.Flags().String("from", "", "directory with the backups, or s3://BUCKET/PATH")
 	open := placeFlags(cmd)
@@ -252,7 +253,7 @@ Without --identity-file only the ciphertext of an encrypted backup is checked. -
 	return cmd
 }
 
-// verified is a backup with its faults, as backup verify --json prints it.
+// verified is a backup and the problems found in it, as backup verify --json prints it.
 type verified struct {
 	*backup.Backup
 	Faults []backup.Fault `json:"faults"`

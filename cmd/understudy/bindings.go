@@ -31,8 +31,8 @@ func bindingsCommand() *cobra.Command {
 		bindingVerb("delete", "Delete the binding with this routing key and these arguments", deleteBinding))
 }
 
-// bindingVerb is a subcommand for one binding. run gets the path of the bindings between its two
-// ends.
+// bindingVerb returns a subcommand for one binding. run gets the API path of the bindings between
+// the given source and destination.
 func bindingVerb(name, short string, run func(c *client, path string, b api.NewBinding) error) *cobra.Command {
 	const example = `'{"x-match":"all","format":"pdf"}'`
 	var arguments string

@@ -68,7 +68,8 @@ func (c *client) get(path string, v any) (printed bool, err error) {
 	return c.call(http.MethodGet, path, nil, v)
 }
 
-// call is like get, for any method and request body.
+// call sends a request with any method and body, and decodes the response. With --json it prints
+// the response instead, and reports that it did.
 func (c *client) call(method, path string, body, v any) (printed bool, err error) {
 	b, err := c.Do(method, path, body)
 	if err != nil {
@@ -96,7 +97,7 @@ func (c *client) attach(cmd *cobra.Command) {
 	c.Status = reporterFor(cmd)
 }
 
-// result calls printResult with the command's output and its --json flag.
+// result prints a command's result: as JSON with --json, and otherwise as formatted text.
 func (c *client) result(v any, format string, args ...any) error {
 	return printResult(c.out, c.json, v, format, args...)
 }

@@ -64,7 +64,8 @@ func runCopy() error {
 	return rehearsal.Run(context.Background(), os.Stdin, os.Stdout, o)
 }
 
-// drillReport prints the node's last report, which must have the given id unless that is empty.
+// drillReport prints the report of the node's last failover drill. If id is not empty, the report
+// must have that id.
 func (c *client) drillReport(id string) error {
 	b, err := c.Get("/api/link/drill/report")
 	if err != nil {

@@ -140,7 +140,8 @@ node's restart, run it again. The exit code is 1 unless every member has finishe
 	return cmd
 }
 
-// unfinished returns an error unless every member has finished, or with detach has started.
+// unfinished returns an error unless every node has finished re-encrypting its files. If detach is
+// set, it is enough that each has started.
 func unfinished(e api.Encryption, detach bool) error {
 	var failed, keyless []string
 	encrypting := false

@@ -79,8 +79,8 @@ func (c *client) printFailover(f *api.Failover) {
 	}
 }
 
-// confirmForce returns an error unless the operator names the other site, by the flag or when
-// asked.
+// confirmForce makes the operator confirm --force by giving the other cluster's name, in a flag or
+// at a prompt. It returns an error otherwise.
 func (c *client) confirmForce(in io.Reader, named string) error {
 	var l api.Link
 	if err := c.Fetch("/api/link", &l); err != nil || l.Failover == nil {

@@ -67,7 +67,8 @@ migrate back, swap the addresses.`
 	return cmd
 }
 
-// follow runs f until it has finished or is interrupted.
+// follow keeps moving messages from RabbitMQ until the migration has finished or is interrupted,
+// and prints how many were moved.
 func follow(c *client, f *migrate.Follow) error {
 	ctx, stop := console.Interruptible(context.Background())
 	defer stop()

@@ -18,7 +18,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// acceptCommonForms makes the flags of every subcommand take the same forms as settings do.
+// acceptCommonForms makes the flags of every subcommand accept values in the same notations as a
+// node's settings do.
 func acceptCommonForms(cmd *cobra.Command) {
 	cmd.Flags().VisitAll(config.AcceptCommonForms)
 	for _, sub := range cmd.Commands() {

@@ -12,12 +12,14 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// listVerb lists the items at path, or with --vhost those at path/VHOST.
+// listVerb returns a list subcommand that prints the items at an API path, or with --vhost those at
+// path/VHOST.
 func listVerb[T any](short, path string, titles []string, row func(T) []any) *cobra.Command {
 	return clientListVerb(short, path, titles, func(item T, _ func(string) string) []any { return row(item) })
 }
 
-// clientListVerb is listVerb for rows that show the name of a connection's client.
+// clientListVerb returns a list subcommand whose rows can show the name that a connection's client
+// gave itself.
 func clientListVerb[T any](short, path string, titles []string, row func(T, func(string) string) []any) *cobra.Command {
 	var vhost string
 	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
@@ -31,7 +33,8 @@ func clientListVerb[T any](short, path string, titles []string, row func(T, func
 	return cmd
 }
 
-// filteredListVerb is listVerb for a path without a route per vhost. A row begins with its vhost.
+// filteredListVerb returns a list subcommand for an API path that cannot select a vhost. It applies
+// --vhost itself, to the first column of each row.
 func filteredListVerb[T any](short, path string, titles []string, row func(T) []any) *cobra.Command {
 	var vhost string
 	cmd := verb("list", short, cobra.NoArgs, func(c *client, _ []string) error {
@@ -82,7 +85,8 @@ func tableOf[T any](out io.Writer, titles []string, items []T, row func(T) []any
 	return table(out, titles, rowsOf(items, row))
 }
 
-// printWaiting prints, below a table, why one of its objects waits. An empty reason prints nothing.
+// printWaiting prints, below a table, why one of the listed objects is held up, for example by a
+// limit. An empty reason prints nothing.
 func printWaiting(out io.Writer, object, reason string) {
 	if reason != "" {
 		fmt.Fprintf(out, "%s waits: %s\n", console.Cell(object), console.Cell(reason))

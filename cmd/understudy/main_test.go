@@ -505,7 +505,8 @@ func openSilently(t *testing.T, c net.Conn) {
 	}
 }
 
-// awaitRefusal waits until nothing listens on an address: the drain has begun.
+// awaitRefusal waits until nothing listens on an address, which shows that the node has begun its
+// graceful shutdown.
 func awaitRefusal(t *testing.T, address string) {
 	t.Helper()
 	for end := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {

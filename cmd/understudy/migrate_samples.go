@@ -82,7 +82,8 @@ func readSample(from io.Reader, path string, isToken bool) (string, error) {
 	return secret, nil
 }
 
-// logins returns the configuration for the samples. translated is nil if there are no samples.
+// logins returns the login configuration against which migrate check tries the operator's sample
+// token and password. translated, the settings from rabbitmq.conf, is nil if neither was given.
 func (f *sampleFlags) logins(translated *rabbitconf.Translation) (migrate.Logins, error) {
 	if translated == nil {
 		return migrate.Logins{}, nil

@@ -17,7 +17,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/offline"
 )
 
-// offlineRejoinFlags select the rejoin of a stopped node.
+// offlineRejoinFlags are the flags that make link rejoin work on a stopped node's data directory,
+// instead of on a running cluster.
 var offlineRejoinFlags = []string{"data", "source", "seed", "link-token-file", "link-tls-ca", "link-tls-cert", "link-tls-key"}
 
 func rejoinCommand() *cobra.Command {

@@ -63,8 +63,8 @@ it immediately.`,
 	return cmd
 }
 
-// serve runs a node until a signal stops it. It first logs the warnings, and execErr, the result of
-// process.KeepSysmonAwake.
+// serve runs a node until a signal stops it. It first logs the warnings, and execErr, any error
+// from tuning the Go runtime with process.KeepSysmonAwake.
 func serve(cfg config.Config, warnings []string, execErr error) error {
 	logger, err := telemetry.NewLogger(os.Stderr, cfg.LogLevel, cfg.LogFormat)
 	if err != nil {

@@ -38,7 +38,8 @@ func commandLines(cmd *cobra.Command) []string {
 	return lines
 }
 
-// A setting is a key of the file, a flag of serve and an environment variable.
+// Each setting has three public names: a key in the configuration file, a flag of serve and an
+// environment variable.
 func TestSurfaceOfSettings(t *testing.T) {
 	var lines []string
 	flags := serveCommand().Flags()

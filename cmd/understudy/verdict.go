@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/cmd/internal/tools/console"
 )
 
-// printVerdict prints the problems, or else what is not known, or else that all is well.
+// printVerdict prints the cluster's health: its problems, or else what could not be checked, or
+// else "all is well".
 func (c *client) printVerdict(s *api.Status) {
 	for _, p := range s.Problems {
 		fmt.Fprintf(c.out, "%s: %s (%s, since %s)\n  %s\n  %s\n",

@@ -128,7 +128,8 @@ func awaitVhostMove(c *client, name string, cancelled bool) error {
 	return c.result(m, "vhost '%s' is in group %s%s", name, console.Joined(m.To), reason)
 }
 
-// vhostMoveActivity describes a move, or returns "" once the operator need not wait for it.
+// vhostMoveActivity describes the progress of a vhost's move to another Raft group, or returns ""
+// once the operator need not wait for it.
 func vhostMoveActivity(m *api.VhostMove) string {
 	switch {
 	case !m.Running(), m.Step == api.VhostMoveCleaning && m.Reason != "":

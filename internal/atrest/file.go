@@ -10,8 +10,9 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// inode is an open file. All handles of a path share one, so that a rewrite moves them together.
-// The order of locks is writing, the claim of the path, swap, FS.mu.
+// inode is an open file. All handles of a path share one, so that they all switch to the new copy
+// when the file is re-encrypted. The lock order is inode.writing, the path's lock (FS.claim),
+// inode.swap, FS.mu.
 type inode struct {
 	fs      *FS
 	path    string // empty once the file has no name
@@ -58,7 +59,8 @@ type File struct {
 
 var _ vfs.File = (*File)(nil)
 
-// makeWritable replaces a read-only descriptor. The caller has claimed the path.
+// makeWritable replaces a read-only file descriptor with a writable one. The caller has locked the
+// path with FS.claim.
 func (n *inode) makeWritable(open func() (vfs.File, error)) error {
 	n.swap.RLock()
 	writable := n.writable
@@ -126,7 +128,8 @@ func (n *inode) ReadAt(b []byte, offset int64) (int, error) {
 	return read, err
 }
 
-// header returns the zero header for an empty file. The caller holds swap or writing.
+// header returns the file's encryption header, which is zero for an empty file. The caller holds
+// the lock n.swap or n.writing.
 func (n *inode) header() header {
 	if n.codec == nil {
 		return header{}

@@ -22,7 +22,8 @@ type FS struct {
 	released sync.Cond
 	claimed  []string          // the paths that calls are working on
 	open     map[string]*inode // by path
-	// ends has the closed files that this process may continue, by path.
+	// ends records, by path, the offset at which this process may append to a closed file without
+	// reusing keystream.
 	ends map[string]fileEnd
 
 	rewriting sync.Mutex
@@ -157,14 +158,15 @@ func (fs *FS) Open(name string, options ...vfs.OpenOption) (vfs.File, error) {
 	return fs.handle(name, readOnly, options, func() (vfs.File, error) { return fs.FS.Open(name) })
 }
 
-// OpenReadWrite implements vfs.FS. The handle appends only. If the file cannot be continued under
-// its key, the first write rewrites the file, unless NoRewrite is among the options.
+// OpenReadWrite implements vfs.FS. The handle appends only. If appending under the file's present
+// key is not allowed, the first write re-encrypts the whole file, unless NoRewrite is among the
+// options.
 func (fs *FS) OpenReadWrite(name string, category vfs.DiskWriteCategory, options ...vfs.OpenOption) (vfs.File, error) {
 	return fs.handle(name, appending, options, func() (vfs.File, error) { return fs.FS.OpenReadWrite(name, category) })
 }
 
-// NoRewrite makes a write fail with ErrOverwrite where it would rewrite the file. It is for
-// callers that can start another file instead. Other file systems ignore it.
+// NoRewrite makes a write fail with ErrOverwrite where it would first have to re-encrypt the whole
+// file. It is for callers that can start another file instead. Other file systems ignore it.
 var NoRewrite vfs.OpenOption = noRewrite{}
 
 type noRewrite struct{}
@@ -203,7 +205,7 @@ func (fs *FS) handle(name string, m mode, options []vfs.OpenOption, open func() 
 	return f, nil
 }
 
-// load opens a file that has no handle. The caller has claimed the path.
+// load opens a file that is not open yet. The caller has locked the path with FS.claim.
 func (fs *FS) load(path string, writable bool, open func() (vfs.File, error)) (*inode, error) {
 	raw, err := open()
 	if err != nil {
@@ -229,7 +231,8 @@ func (fs *FS) load(path string, writable bool, open func() (vfs.File, error)) (*
 	return n, nil
 }
 
-// readCodec returns nil for an empty file.
+// readCodec reads a file's header and returns the cipher state for its content, or nil for an empty
+// file.
 func (fs *FS) readCodec(raw vfs.File) (*codec, error) {
 	h, empty, err := readHeader(raw)
 	if err != nil || empty {
@@ -254,7 +257,8 @@ func (fs *FS) ReuseForWrite(from, to string, category vfs.DiskWriteCategory) (vf
 	return fs.Create(to, category)
 }
 
-// Link implements vfs.FS. It waits for a rewrite's rename, during which the call could fail.
+// Link implements vfs.FS. It waits while a re-encrypted copy is renamed over the file, because
+// linking could fail at that moment.
 func (fs *FS) Link(from, to string) error {
 	defer fs.claim(filepath.Clean(from))()
 	return fs.FS.Link(from, to)

@@ -244,7 +244,8 @@ func TestWritersAndReadersContinueThroughRewrites(t *testing.T) {
 	}
 }
 
-// Each call of a rewrite fails in turn, or the power does. Whatever was synced afterwards survives.
+// While a file is re-encrypted, each file system call in turn fails or is hit by a power cut.
+// Whatever was synced afterwards must survive.
 func TestNoFaultOfARewriteLosesSyncedBytes(t *testing.T) {
 	old, key := atrest.NewKey(), atrest.NewKey()
 	for nth, reached := int64(1), true; reached; nth++ {

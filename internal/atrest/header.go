@@ -93,7 +93,7 @@ func codecOf(k Key, h header) *codec {
 	return &codec{h, k.Cipher(h.salt[:], "understudy file")}
 }
 
-// newCodec returns a codec that has never been used.
+// newCodec returns the cipher state for a new file, with a keystream that has never been used.
 func newCodec(k Key) *codec {
 	if k.IsZero() {
 		return &codec{}

@@ -17,15 +17,18 @@ var ErrBusy = errors.New("the file is in use")
 
 const (
 	temporaryPrefix = ".rewrite-"
-	// stepBytes are copied between two syncs, so that the log never waits behind a large one.
+	// stepBytes is how many bytes are re-encrypted between two syncs, so that the Raft log never waits
+	// behind a large sync.
 	stepBytes = 4 << 20
 )
 
-// IsTemporary reports whether a file is the copy of a rewrite. After a crash it can be removed.
+// IsTemporary reports whether a file is the temporary copy that is made while re-encrypting a file.
+// After a crash it can be removed.
 func IsTemporary(name string) bool { return strings.HasPrefix(filepath.Base(name), temporaryPrefix) }
 
-// Rewrite replaces a stale file by a copy under the current key, while it is read and appended to.
-// step is called with the size of each copied part; its error ends the rewrite.
+// Rewrite replaces a file that has an outdated key by a copy under the current key. The file may be
+// read and appended to meanwhile. step is called with the size of each copied part; its error ends
+// the rewrite.
 func (fs *FS) Rewrite(name string, step func(bytes int64) error) error {
 	fs.rewriting.Lock()
 	defer fs.rewriting.Unlock()
@@ -68,7 +71,7 @@ func (fs *FS) Rewrite(name string, step func(bytes int64) error) error {
 	return c.finish()
 }
 
-// renew rewrites a file in one go. The caller holds writing.
+// renew re-encrypts a whole file in one go. The caller holds the lock inode.writing.
 func (n *inode) renew() error {
 	c, err := n.beginCopy()
 	if err != nil {
@@ -107,7 +110,7 @@ func (n *inode) beginCopy() (c *fileCopy, err error) {
 	return c, err
 }
 
-// extend copies up to an offset, and syncs the copy.
+// extend continues the re-encrypted copy of a file up to an offset, and syncs the copy.
 func (c *fileCopy) extend(end int64) error {
 	chunk := chunks.Get().(*[chunkBytes]byte)
 	defer chunks.Put(chunk)
@@ -121,10 +124,11 @@ func (c *fileCopy) extend(end int64) error {
 	return c.to.Sync()
 }
 
-// finish copies the rest, and puts the copy in the file's place. The caller holds writing.
+// finish completes the re-encrypted copy of a file, and renames it over the original. The caller
+// holds the lock inode.writing.
 //
-// The handles move only after the rename is durable. Until then a power loss may bring back the old
-// file, so the owner's syncs must still reach that.
+// Open handles switch to the new copy only after the rename is durable. Until then a power loss may
+// bring back the old file, so syncs must still go to the old file.
 func (c *fileCopy) finish() error {
 	n := c.from
 	to := c.to.inode
@@ -179,9 +183,10 @@ func (fs *FS) syncParent(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Relink makes name a hard link of rewritten again, after a rewrite has separated the two. It is
-// for files that never change. same confirms that name is still the file that the caller has seen.
-// Errors: ErrBusy if name is open or another file; Rewrite works then.
+// Relink makes the path name a hard link of the path rewritten again, after re-encryption has
+// replaced the latter with a copy. It is for files that never change. The callback same confirms
+// that name is still the file that the caller has seen. Errors: ErrBusy if name is open or is
+// another file; use Rewrite then.
 func (fs *FS) Relink(rewritten, name string, same func(vfs.FileInfo) bool) error {
 	path := filepath.Clean(name)
 	temporary := fs.temporaryFor(path)

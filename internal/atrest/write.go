@@ -102,7 +102,7 @@ func (f *File) admit(pieces [][]byte, offset int64) error {
 	return f.renew()
 }
 
-// start gives the file a new salt, and so a new keystream. The caller holds writing.
+// start gives the file a new salt, and so a new keystream. The caller holds the lock inode.writing.
 func (n *inode) start(k Key) {
 	c := newCodec(k)
 	n.swap.Lock()
@@ -164,9 +164,9 @@ func (f *File) Reserve(size int64, allocate func(raw vfs.File, size int64) error
 	return err
 }
 
-// Recycle lets a reserved file be written from offset 0 again. The file gets a new salt, and its
-// old content reads as random bytes. It keeps its data key, so that the header stays true of the
-// old bytes too. Rewrite leaves the file alone until Seal.
+// Recycle lets a file that was preallocated with Reserve be written from offset 0 again. The file
+// gets a new salt, and its old content reads as random bytes. It keeps its data key, so that the
+// header names the key of the old bytes too. Rewrite leaves the file alone until Seal.
 func (f *File) Recycle() {
 	f.writing.Lock()
 	defer f.writing.Unlock()
@@ -175,7 +175,8 @@ func (f *File) Recycle() {
 	f.lowest = -1
 }
 
-// Seal declares that a recycled file is complete.
+// Seal declares that a file that was reused with Recycle is completely written, so that it may be
+// re-encrypted again.
 func (f *File) Seal() {
 	f.writing.Lock()
 	defer f.writing.Unlock()

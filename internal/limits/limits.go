@@ -13,7 +13,7 @@ type Limit struct {
 	Ongoing bool
 }
 
-// The limits that raise a problem.
+// The limits that appear as a health problem of the node when they are reached.
 var (
 	PatternSteps = &Limit{
 		Name: "backtracking of a pattern on one name, in instructions", Value: "50,000",
@@ -127,7 +127,8 @@ func (l *Limit) Report(log *slog.Logger, subject string) {
 	}
 }
 
-// Reason returns the text for the status of an object that waits because of the limit.
+// Reason returns the explanation that is shown in the status of an object, such as a queue, that
+// the limit holds up.
 func (l *Limit) Reason() string {
 	return fmt.Sprintf("%s: %s (%s). %s %s", message, l.Name, l.Value, l.Effect, l.Remedy)
 }

@@ -73,7 +73,8 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 	return h.next.Handle(ctx, r)
 }
 
-// reported returns the arguments of Report, or nil for any other record.
+// reported returns the limit and the affected object from a log record that Limit.Report wrote, or
+// nil for any other record.
 func reported(r slog.Record) (l *Limit, subject string) {
 	if r.Message != message {
 		return nil, ""

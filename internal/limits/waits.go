@@ -1,6 +1,7 @@
 package limits
 
-// The limits that are never reported, and show only in the status of the object that waits.
+// The limits that only delay work. They are never logged, and appear only in the status of the
+// queue, vhost or move that they hold up.
 var (
 	NodeMoves = &Limit{
 		Name: "moves of a node at once", Value: "2",
@@ -29,7 +30,8 @@ var (
 	}
 )
 
-// ReasonIf returns Reason if the object waits, and "" otherwise.
+// ReasonIf returns the limit's explanation for an object's status if the limit is holding the
+// object up, and "" otherwise.
 func (l *Limit) ReasonIf(waits bool) string {
 	if !waits {
 		return ""

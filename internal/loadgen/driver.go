@@ -12,7 +12,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// StampBytes is the size of the stamp that begins every body.
+// StampBytes is the size of the publish timestamp that begins every message body.
 const StampBytes = 8
 
 // At full speed, one message in sampledOneOf has its latency recorded. At a fixed rate, all do.
@@ -48,7 +48,7 @@ func Dial(url string) (*amqp.Connection, *amqp.Channel, error) {
 }
 
 // Examine checks a body's size, and that it was not published before the previous one. It returns
-// the body's stamp.
+// the publish timestamp in the body.
 func (x Traffic) Examine(body []byte, previous int64) (int64, error) {
 	if len(body) != x.Bytes {
 		return 0, fmt.Errorf("a message has %d bytes instead of %d", len(body), x.Bytes)

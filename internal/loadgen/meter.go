@@ -44,7 +44,8 @@ func (m *Meter) Pause() { m.pause.Store(new(make(chan struct{}))) }
 // Resume ends a Pause.
 func (m *Meter) Resume() { close(*m.pause.Swap(nil)) }
 
-// Await is called by a producer before each publish. It calls idle first if it must wait.
+// Await blocks while the producers are paused. A producer calls it before each publish. It calls
+// idle first if it must wait.
 func (m *Meter) Await(ctx context.Context, idle func()) {
 	if over := m.pause.Load(); over != nil {
 		idle()

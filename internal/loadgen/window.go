@@ -23,7 +23,8 @@ func NewWindow(size int) *Window {
 	return w
 }
 
-// Enter waits for room, and calls idle first if it must wait. It returns false after End.
+// Enter waits until the producer may have another unconfirmed publish, and calls idle first if it
+// must wait. It returns false once End has been called.
 func (w *Window) Enter(idle func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -39,7 +40,7 @@ func (w *Window) Enter(idle func()) bool {
 	return !w.ended
 }
 
-// Leave frees the room of n confirmed publishes.
+// Leave records that n publishes were confirmed, so that the producer may send n more.
 func (w *Window) Leave(n uint64) {
 	w.mu.Lock()
 	w.open -= min(n, w.open)
@@ -67,5 +68,5 @@ var epoch = time.Now()
 // wall clock does not look like reordered messages.
 func Stamp(t time.Time) int64 { return epoch.UnixNano() + int64(t.Sub(epoch)) }
 
-// Age returns the time since a Stamp.
+// Age returns the time that has passed since a timestamp that Stamp returned.
 func Age(stamp int64) time.Duration { return time.Duration(Stamp(time.Now()) - stamp) }

@@ -9,7 +9,7 @@ import (
 // Scope is the kind of work that a panic ends. It is a label of a metric.
 type Scope string
 
-// The scopes.
+// The kinds of work to which a panic can be confined.
 const (
 	Connection Scope = "connection" // an AMQP connection
 	Request    Scope = "request"    // a request to the admin or metrics port
@@ -21,7 +21,7 @@ const (
 	Apply      Scope = "apply"      // the state machine of a group
 )
 
-// Scopes lists every scope.
+// Scopes lists every kind of work to which a panic can be confined.
 func Scopes() []Scope { return []Scope{Connection, Request, Peer, Link, Bridge, Exporter, Task, Apply} }
 
 // Error is a recovered panic.

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// Summary describes the panics of one scope.
+// Summary describes the recovered panics in one kind of work, such as connections or background
+// tasks.
 type Summary struct {
 	Count uint64
 	Last  time.Time
@@ -18,8 +19,8 @@ type Summary struct {
 // Recording returns a logger that writes to log and counts the panics that are logged to it.
 func Recording(log *slog.Logger) *slog.Logger { return slog.New(handler{log.Handler(), new(recorder)}) }
 
-// Recorded returns the summary of each scope that has had a panic. It returns nil unless log
-// derives from Recording.
+// Recorded returns a summary of the recovered panics for each kind of work that has had one. It
+// returns nil unless log derives from a logger that Recording returned.
 func Recorded(log *slog.Logger) map[Scope]Summary {
 	h, ok := log.Handler().(handler)
 	if !ok {

@@ -109,7 +109,8 @@ func (c *conn) CloseWrite() error {
 	})
 }
 
-// Close sends the written data and then an end. As in TCP, that is a reset if input is unread.
+// Close sends the written data and then the end of the stream. As in TCP, the peer gets a reset
+// instead if this end has unread input.
 func (c *conn) Close() error {
 	return c.change("close", func() {
 		if c.failure == nil {

@@ -56,8 +56,8 @@ func (h *Host) SetSendBuffer(bytes int) {
 // process's goroutines may still use the Host, but they reach nobody.
 func (h *Host) Crash() { h.end(false) }
 
-// PowerOff is like Crash, but sends no resets: peers receive nothing until the machine has a Host
-// again.
+// PowerOff ends the process without resetting its connections: peers receive nothing until a new
+// process starts on the machine.
 func (h *Host) PowerOff() { h.end(true) }
 
 func (h *Host) end(off bool) {
@@ -176,7 +176,8 @@ func (h *Host) Listen(network, address string) (net.Listener, error) {
 	return l, nil
 }
 
-// DialContext implements platform.Network. It takes a round trip, and waits during a cut.
+// DialContext implements platform.Network. It takes a round trip, and waits while the network
+// between the two machines is cut.
 func (h *Host) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	h.network.mu.Lock()
 	defer h.network.mu.Unlock()
@@ -224,7 +225,8 @@ func (h *Host) dialTCP(ctx context.Context, address string) (*conn, error) {
 	return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
 }
 
-// roundTrip waits until both directions to a machine have been open for their delays.
+// roundTrip waits for the simulated time that a packet takes to a machine and back, and longer
+// while either direction is cut.
 func (h *Host) roundTrip(ctx context.Context, to *machine) error {
 	n := h.network
 	there := n.path(h.machine, to)

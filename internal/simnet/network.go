@@ -17,7 +17,7 @@ type Network struct {
 	delay    time.Duration        // the initial delay of new paths
 }
 
-// machine outlasts the Hosts that run on it.
+// machine is a simulated computer. It outlasts the processes (Hosts) that run on it.
 type machine struct {
 	ip       netip.Addr
 	host     *Host // nil while nothing runs
@@ -70,7 +70,8 @@ func (n *Network) path(from, to *machine) *path {
 	return p
 }
 
-// SetDelay sets the time that data takes in one direction. Data under way keeps its time.
+// SetDelay sets the network latency in one direction. Data that is already under way keeps its
+// arrival time.
 func (n *Network) SetDelay(from, to string, delay time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -124,8 +125,8 @@ func (n *Network) Reset(a, b string) {
 	}
 }
 
-// changePaths opens or closes paths. Data that has arrived before the change stays readable, and
-// data on a path that opens is sent again.
+// changePaths cuts or restores traffic between machines. Data that has arrived before the change
+// stays readable, and data that was held up is sent again when its direction is restored.
 func (n *Network) changePaths(change func()) {
 	now := time.Now()
 	var stalled []*stream

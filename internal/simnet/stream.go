@@ -31,7 +31,7 @@ type stream struct {
 	read           int   // bytes that were read, but whose acknowledgement a cut holds back
 }
 
-// segment is data, or else the end of a stream.
+// segment is a chunk of data in transit on a connection, or the marker of the stream's end.
 type segment struct {
 	due  time.Time
 	data []byte
@@ -62,7 +62,8 @@ func (s *stream) send(x segment) {
 	}
 }
 
-// awaitArrival is Network.wait for a reader.
+// awaitArrival blocks a reader until the stream changes or the given time comes; a zero time never
+// comes. It releases the network's mutex meanwhile.
 func (s *stream) awaitArrival(until time.Time) {
 	if until.IsZero() {
 		s.alarm.Stop()
@@ -92,7 +93,8 @@ func (s *stream) finish(end error) {
 	s.receiver.out.changed.notify() // a writer there learns of it too
 }
 
-// advance delivers the segments that are due, in order. It returns when the next one is, or zero.
+// advance delivers, in order, the data whose arrival time has come. It returns the next arrival
+// time, or zero if there is none.
 func (s *stream) advance(now time.Time) (next time.Time) {
 	for len(s.underWay) > 0 && s.path.open() {
 		x := s.underWay[0]
@@ -112,7 +114,7 @@ func (s *stream) advance(now time.Time) (next time.Time) {
 	return time.Time{}
 }
 
-// resend starts the segments that a cut has held back.
+// resend sends again the data that was held up while the network was cut.
 func (s *stream) resend(now time.Time) {
 	for i := range s.underWay {
 		s.underWay[i].due = now.Add(s.path.delay)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// defaultFallback is the time after which a task that waits for a change takes a step anyway.
+	// defaultFallback is the time after which a task that waits for a state change runs anyway.
 	defaultFallback = 30 * time.Second
 	// The pause after a failure doubles from the task's Interval to slowestRetry. After a panic it
 	// doubles from slowestRetry to slowestRestart, because each panic logs a stack.
@@ -127,8 +127,8 @@ func (r *Runner) run(t Task) {
 	}
 }
 
-// wait returns at a wake-up, at the next tick of limit, or after a change once the task's present
-// interval is over.
+// wait blocks until a task should run again: when it is woken, at the next multiple of limit, or
+// after a state change once the task's current interval is over.
 func (r *Runner) wait(t *Task, changed <-chan struct{}, limit time.Duration) {
 	earliest := time.Now().Add(min(UntilTick(r.ctx, t.Interval), UntilTick(r.ctx, limit)))
 	timer := time.NewTimer(UntilTick(r.ctx, limit))

@@ -14,12 +14,13 @@ import (
 type Task struct {
 	// Name appears in the log and in the status.
 	Name string
-	// Step does the work. Besides nil and failures, it may return Again, After or ErrDone.
+	// Step does one round of the work. Besides nil or a failure, it may return Again or After to be
+	// called again soon, or ErrDone to end the task.
 	Step func(context.Context) error
 	// Interval is the time between steps.
 	Interval time.Duration
-	// On, if set, suspends the task after a step that returns nil, until a change. Interval then
-	// limits the rate of steps while changes keep coming.
+	// On, if set, signals changes of the state that the task reads. After Step returns nil, the task
+	// sleeps until such a change. Interval then limits the rate of calls while changes keep coming.
 	On *Changes
 	// Wake, if set, starts the next step at once.
 	Wake Signal
@@ -29,17 +30,19 @@ type Task struct {
 	Scope panics.Scope
 }
 
-// After is the result of a step that wants the next step within that time, even without a change.
-// It is not a failure.
+// After is returned by a task's Step function to be called again within that time, even if no state
+// changes. It is not a failure.
 type After time.Duration
 
 // Error implements error.
 func (a After) Error() string { return "another step is due" }
 
-// Again is After with the task's Interval.
+// Again is returned by a task's Step function to be called again within the task's Interval, even
+// if no state changes.
 const Again = After(0)
 
-// AgainIf returns Again if pending is true, and otherwise nil.
+// AgainIf returns Again, which makes a task run again after its interval, if work is pending, and
+// otherwise nil.
 func AgainIf(pending bool) error {
 	if pending {
 		return Again
@@ -47,7 +50,7 @@ func AgainIf(pending bool) error {
 	return nil
 }
 
-// ErrDone is the result of a task's last step.
+// ErrDone is returned by a task's Step function to end the task.
 var ErrDone = errors.New("the task is done")
 
 // Every returns a Task that calls step at each interval.
@@ -69,7 +72,8 @@ func Once(name string, scope panics.Scope, run func(context.Context)) Task {
 	}}
 }
 
-// Restart is Once in the caller's goroutine, for work that has no Runner.
+// Restart calls run in the caller's goroutine, and calls it again after each panic. It is for work
+// that has no Runner.
 func Restart(ctx context.Context, log *slog.Logger, scope panics.Scope, run func(context.Context)) {
 	(&Runner{log: log, ctx: ctx}).run(Once("", scope, run))
 }
@@ -80,8 +84,8 @@ type Workers[K comparable] struct {
 	all     sync.WaitGroup
 }
 
-// Set cancels the goroutines whose keys are not listed, and calls run for each new key, as Restart
-// does. The keys must be distinct.
+// Set cancels the goroutines whose keys are not listed, and starts run for each new key. run is
+// restarted after a panic. The keys must be distinct.
 func (w *Workers[K]) Set(ctx context.Context, log *slog.Logger, keys []K, run func(context.Context, K)) {
 	next := make(map[K]context.CancelFunc, len(keys))
 	for _, key := range keys {

@@ -27,7 +27,8 @@ func (s Signal) Wake() {
 	}
 }
 
-// Sleep is the function Sleep, but also returns at a wake-up.
+// Sleep waits until the time has passed, the signal is woken or ctx ends, and reports whether ctx
+// is still live.
 func (s Signal) Sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -61,13 +62,14 @@ func (c *Changes) next() <-chan struct{} {
 
 type originKey struct{}
 
-// WithOrigin returns a context in which UntilTick counts intervals from origin.
+// WithOrigin returns a context that carries the time from which periodic timers count their
+// intervals (see UntilTick), so that they expire together.
 func WithOrigin(ctx context.Context, origin time.Time) context.Context {
 	return context.WithValue(ctx, originKey{}, func() time.Time { return origin })
 }
 
-// UntilTick returns the time until the next multiple of interval since the origin of ctx. The
-// context of every Task has an origin. Without an origin, the result is interval.
+// UntilTick returns the time until the next multiple of interval, counted from the start time that
+// WithOrigin stored in ctx. The context of every Task has one. Without one, the result is interval.
 func UntilTick(ctx context.Context, interval time.Duration) time.Duration {
 	origin, known := ctx.Value(originKey{}).(func() time.Time)
 	if !known || origin().IsZero() || interval <= 0 {
@@ -76,7 +78,8 @@ func UntilTick(ctx context.Context, interval time.Duration) time.Duration {
 	return interval - time.Since(origin())%interval
 }
 
-// Tick is Sleep for the time that UntilTick returns.
+// Tick sleeps until the next multiple of interval (see UntilTick), and reports whether ctx is still
+// live.
 func Tick(ctx context.Context, interval time.Duration) bool {
 	return Sleep(ctx, UntilTick(ctx, interval))
 }

@@ -57,7 +57,8 @@ func ReadPEM(path string) ([]byte, error) {
 	return DecodePEM(raw), err
 }
 
-// DecodePEM is ReadPEM for content that has been read already.
+// DecodePEM converts the content of a certificate or key file to UTF-8 with LF line ends, and
+// removes the indentation of each line.
 func DecodePEM(raw []byte) (text []byte) {
 	for line := range bytes.Lines(Decode(raw)) {
 		line = bytes.TrimSpace(bytes.TrimLeft(line, "\ufeff")) // each of several concatenated files may have a byte order mark

@@ -29,7 +29,7 @@ const (
 	Exchange = "exchange"
 )
 
-// decidedMax bounds the decisions that an Access remembers.
+// decidedMax limits the permission decisions that are cached for one session.
 const decidedMax = 1024
 
 type decision struct {
@@ -72,8 +72,8 @@ func (r *Registry) Enter(user, vhost string, isTopic func(exchange string) bool)
 	return &Access{registry: r, source: &r.current, user: user, vhost: vhost, id: p.id, isTopic: isTopic}, true
 }
 
-// grantIn returns the user's permissions in a snapshot. It returns nil if the user has been
-// deleted, even if the name was reused.
+// grantIn returns the user's permissions in a snapshot of all users. It returns nil if the user has
+// been deleted, even if the name was reused.
 func (a *Access) grantIn(s *snapshot) *grant {
 	if s.external != nil {
 		return s.external.grantIn(a.vhost)
@@ -85,7 +85,7 @@ func (a *Access) grantIn(s *snapshot) *grant {
 	return p.vhosts[a.vhost]
 }
 
-// refresh clears the cached decisions if the snapshot has changed.
+// refresh clears the cached permission decisions if the users or permissions have changed.
 func (a *Access) refresh() {
 	s := a.source.Load()
 	if s == a.of {
@@ -131,7 +131,7 @@ func (a *Access) decide(op Operation, kind, name string) verdict {
 }
 
 // MayTopic authorises a routing key by the topic permission of a topic exchange, if there is one.
-// Its result is that of May.
+// It returns "" if the key is allowed, and otherwise the text of the refusal.
 func (a *Access) MayTopic(op Operation, exchange, key string) string {
 	a.refresh()
 	if a.grant != nil && a.grant.rights != nil {
@@ -196,7 +196,7 @@ func (a *Access) cacheExchange(exchange []byte) {
 // Standing says whether a session's user still has access to its vhost.
 type Standing uint8
 
-// The values of Standing.
+// The possible results of checking whether a session's user still has access to its vhost.
 const (
 	Stands  Standing = iota
 	Gone             // the user was deleted
@@ -220,7 +220,8 @@ func (a *Access) Standing() Standing {
 // revision that has been replaced never becomes current again.
 type Revision struct{ of *snapshot }
 
-// Revision returns the current revision. It is safe from any goroutine.
+// Revision returns a value that identifies the current state of the user's permissions. It is safe
+// from any goroutine.
 func (a *Access) Revision() Revision { return Revision{a.source.Load()} }
 
 // StillReads returns "" if a queue may be read now, or the text of a refusal.

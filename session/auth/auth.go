@@ -84,8 +84,8 @@ type Options struct {
 	Users Users
 	Now   func() time.Time // defaults to time.Now
 	Limit Limit
-	// Iterations is the cost of the decoy hash that a refusal computes if the user has no slow hash. 0
-	// means the iterations of HashSlowly.
+	// Iterations is the PBKDF2 cost of the dummy hash that a refused login computes if the user has no
+	// PBKDF2 hash, so that all refusals take equally long. 0 means the cost that HashSlowly uses.
 	Iterations int
 }
 

@@ -24,12 +24,13 @@ type Rights interface {
 	AllowsEveryKey(op Operation, exchange string) bool
 }
 
-// Origin is the backend's knowledge of one external login.
+// Origin ties an external user's login to the backend, OAuth 2 or LDAP, that granted it and can
+// check it again.
 type Origin interface {
 	// Backend returns the backend's name, such as "oauth2".
 	Backend() string
-	// Current returns who itself if nothing has changed, or else the same user with new rights. An
-	// error ends the login, and its text is for the client. Current must not block.
+	// Current returns the given identity if nothing has changed, or else the same user with new
+	// rights. An error ends the login, and its text is for the client. Current must not block.
 	Current(who *Identity) (*Identity, error)
 	// Record returns JSON without a secret, from which the backend rebuilds the identity on
 	// another node.
@@ -42,8 +43,8 @@ var ErrExpired = errors.New("credential expired")
 // External reports whether the user's rights come from a token or a directory.
 func (who *Identity) External() bool { return who != nil && who.Grants != nil }
 
-// Current returns the identity as it is now: who itself, or the same user with new rights.
-// Errors: ErrExpired; those of Origin.Current.
+// Current returns the identity as it is now: unchanged, or the same user with new rights. Errors:
+// ErrExpired; those of Origin.Current.
 func (who *Identity) Current() (*Identity, error) {
 	if !who.Expires.IsZero() && !time.Now().Before(who.Expires) {
 		return nil, ErrExpired

@@ -12,7 +12,7 @@ import (
 	"github.com/understudy-mq/understudy/internal/panics"
 )
 
-// ErrOtherOwner refuses the renewal of a Lease with another user's credential.
+// ErrOtherOwner means that a connection tried to refresh its login with another user's credential.
 var ErrOtherOwner = errors.New("the new credential belongs to another user")
 
 // Lease is the identity of one connection of an external user, which a refresh or the backend may
@@ -26,7 +26,7 @@ type Lease struct {
 	timer    *time.Timer // for the expiry; runs only while there are watchers
 }
 
-// term is one state of a Lease.
+// term is the state of an external user's login between two changes, such as token refreshes.
 type term struct {
 	who   *Identity
 	ended error // why nothing is allowed any more
@@ -54,7 +54,8 @@ func (t *term) grantIn(vhost string) *grant {
 	return x.grant
 }
 
-// NewLease returns a Lease for an external user, and nil for a local user or for nil.
+// NewLease returns a Lease, which tracks the rights and the expiry of an external user's login. It
+// returns nil for a local user or a nil identity.
 func NewLease(who *Identity) *Lease {
 	if !who.External() {
 		return nil
@@ -64,16 +65,17 @@ func NewLease(who *Identity) *Lease {
 	return l
 }
 
-// Identity returns the latest identity, also after the end of the Lease.
+// Identity returns the user's latest identity, even after the login has expired or been revoked.
 func (l *Lease) Identity() *Identity { return l.current.Load().external.who }
 
-// set replaces the state. The caller holds l.mu.
+// set replaces the current state of the login. The caller holds l.mu.
 func (l *Lease) set(who *Identity, ended error) {
 	l.current.Store(&snapshot{external: &term{who: who, ended: ended}})
 	l.arm()
 }
 
-// arm starts or stops the timer, as the state requires. The caller holds l.mu.
+// arm starts or stops the timer that notifies the watchers of the login's expiry. The caller holds
+// l.mu.
 func (l *Lease) arm() {
 	if l.timer != nil {
 		l.timer.Stop()
@@ -100,8 +102,8 @@ func (l *Lease) due() {
 	l.arm()
 }
 
-// Check brings the identity up to date, and returns an error if the Lease has ended. An end is
-// final.
+// Check brings the user's rights up to date, and returns an error if the login has expired or been
+// revoked. Such an error is final.
 func (l *Lease) Check() error {
 	for {
 		// The backend may have to parse a token, so it is asked without l.mu. Ending a watch takes
@@ -117,8 +119,8 @@ func (l *Lease) Check() error {
 	}
 }
 
-// update stores the result of Identity.Current, and returns false instead if the state that was
-// checked has been replaced.
+// update stores the result of rechecking the login with its backend. It returns false instead if
+// the login's state was replaced during the check.
 func (l *Lease) update(checked *snapshot, who *Identity, err error) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -133,8 +135,9 @@ func (l *Lease) update(checked *snapshot, who *Identity, err error) bool {
 	return true
 }
 
-// Renew replaces the identity with that of a new credential, and calls the watchers.
-// Errors: ErrOtherOwner; that of Check, if it has reported the end.
+// Renew replaces the identity with that of a new credential, and calls the watchers. It returns
+// ErrOtherOwner for another user's credential, and Check's error if Check has already found the
+// login ended.
 func (l *Lease) Renew(who *Identity) error {
 	if err := l.replace(who); err != nil {
 		return err
@@ -186,8 +189,9 @@ func (l *Lease) notify() {
 	}
 }
 
-// EnterWith is Enter for an external user. The local user of the same name lends no permission;
-// only that user's limits apply.
+// EnterWith returns the permission checker of an external user for a vhost, or false if the user
+// has no access to it. A local user of the same name contributes only connection and channel
+// limits, no permissions.
 func (r *Registry) EnterWith(l *Lease, vhost string, isTopic func(exchange string) bool) (*Access, bool) {
 	if isTopic == nil {
 		isTopic = func(string) bool { return true }

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// prefix grants everything in vhost / whose name or routing key begins with it.
+// prefix is a fake set of permissions that allows everything in vhost / on the names and routing
+// keys that begin with this string.
 type prefix string
 
 func (p prefix) In(vhost string) Rights {

@@ -52,9 +52,10 @@ type attempt struct {
 	byUser  bool // charged to the user as well as the source
 }
 
-// begin charges an attempt, and reports whether it is allowed. byUser is false for a user who
-// cannot log in from this address anyway, and for an unknown user, because invented names would
-// evict the accounts of real users.
+// begin counts a login attempt towards the rate limits, and reports whether it is allowed. byUser
+// says whether the per-user limit applies. It is false for a user who cannot log in from this
+// address anyway, and for an unknown user, because invented names would evict the counters of real
+// users.
 func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,12 +74,14 @@ func (l *limiter) begin(from netip.Addr, user string, byUser bool) (attempt, boo
 	return a, true
 }
 
-// knows reports whether an attempt is charged only to its pair of source and user. l.mu is held.
+// knows reports whether a login comes from loopback or from an address where the user has logged in
+// before. Such an attempt counts only towards the rate limit of that pair of address and user. l.mu
+// is held.
 func (l *limiter) knows(p pair, from netip.Addr, byUser bool) bool {
 	return byUser && (from.IsLoopback() || l.pairs.has(p))
 }
 
-// spent reports whether begin would refuse an attempt now. It charges nothing.
+// spent reports whether the rate limit would refuse a login attempt now, without counting one.
 func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -90,7 +93,8 @@ func (l *limiter) spent(from netip.Addr, user string, byUser bool) bool {
 	return l.sources.spent(p.source, now) || byUser && l.users.spent(user, now)
 }
 
-// succeeded refunds the attempt, and remembers that the user has logged in from this source.
+// succeeded takes a successful login back out of the rate limit's counts, and remembers that the
+// user has logged in from this address.
 func (a attempt) succeeded() {
 	l := a.limiter
 	l.mu.Lock()
@@ -125,8 +129,8 @@ type accounts[K comparable] struct {
 	recent list.List           // most recently used first
 }
 
-// account is one key's debt, expressed as the time at which it is paid off. Each failure adds
-// Limit.Every. A time in the past means no debt.
+// account is the failed-login counter of one address, user or pair of both, expressed as the time
+// at which it is back at zero. Each failure moves that time on by Limit.Every.
 type account[K comparable] struct {
 	key  K
 	owes time.Time
@@ -138,7 +142,7 @@ func newAccounts[K comparable](l Limit) *accounts[K] {
 
 func (s *accounts[K]) has(key K) bool { return s.byKey[key] != nil }
 
-// open returns the account of a key, and creates it if necessary.
+// open returns the failed-login counter of a key, and creates it if necessary.
 func (s *accounts[K]) open(key K) *account[K] {
 	if e := s.byKey[key]; e != nil {
 		s.recent.MoveToFront(e)
@@ -152,7 +156,7 @@ func (s *accounts[K]) open(key K) *account[K] {
 	return a
 }
 
-// pay charges one attempt to a key's account, or returns false if the account is exhausted.
+// pay counts one login attempt for a key, or returns false if the key has reached its rate limit.
 func (s *accounts[K]) pay(key K, now time.Time) bool {
 	a := s.open(key)
 	if a.owes.Before(now) {
@@ -165,7 +169,8 @@ func (s *accounts[K]) pay(key K, now time.Time) bool {
 	return true
 }
 
-// spent reports whether pay would refuse. It marks an existing account as recently used.
+// spent reports whether a key has reached its limit of failed logins. It marks an existing counter
+// as recently used.
 func (s *accounts[K]) spent(key K, now time.Time) bool {
 	return s.byKey[key] != nil && s.exhausted(s.open(key), now)
 }

@@ -31,7 +31,7 @@ func CheckPattern(text string) error {
 	return nil
 }
 
-// PatternLevel returns the feature level that the system group needs for a pattern.
+// PatternLevel returns the feature level that group 0 needs to store a permission pattern.
 func PatternLevel(text string) uint64 {
 	p, err := pattern.Compile(text)
 	if err != nil {
@@ -51,7 +51,8 @@ type Registry struct {
 
 var _ Users = (*Registry)(nil)
 
-// snapshot is one state of the registry, or of a Lease.
+// snapshot is an immutable state of all local users and their permissions, or of one external
+// user's login.
 type snapshot struct {
 	version  uint64
 	users    map[string]*profile
@@ -187,7 +188,8 @@ func (r *Registry) compile(old map[string]*pattern.Pattern, text string) *patter
 // verdict is the result of matching a name against a permission.
 type verdict uint8
 
-// The order lets max combine the verdicts of permissions of which any one suffices.
+// The results are ordered from denied to allowed, so that max combines those of several permissions
+// of which any one suffices.
 const (
 	denied    verdict = iota
 	undecided         // denied, because the pattern reached its backtracking limit
@@ -208,14 +210,16 @@ func (g *grant) check(op Operation, name string) verdict {
 	case g.patterns[op].MatchString(name):
 		return allowed
 	}
-	// A limit of 0 stops a linear pattern at once. A backtracking one ignores it, and runs again.
+	// Find out whether the match failed only because it reached the backtracking limit. With a step
+	// limit of 0, a pattern that needs no backtracking stops at once; any other runs again.
 	if _, steps := g.patterns[op].Evaluate(name, 0); g.patterns[op].GaveUp(steps) {
 		return undecided
 	}
 	return denied
 }
 
-// refusal returns RabbitMQ's text for a refused operation, and adds the limit if that caused it.
+// refusal returns RabbitMQ's text for a refused operation. If the permission pattern reached its
+// backtracking limit, the text says so.
 func (v verdict) refusal(op Operation, object, vhost, user string) string {
 	text := fmt.Sprintf("%s access to %s in vhost '%s' refused for user '%s'", op, object, vhost, user)
 	if v == undecided {

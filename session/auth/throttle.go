@@ -26,7 +26,8 @@ func (t *Throttle) Failed(user string, peer net.Addr) {
 	t.limiter.begin(addressOf(peer), user, user != "")
 }
 
-// Succeeded remembers the user's address, which the failures of others then do not lock out.
+// Succeeded remembers the address of a successful login, so that other clients' failed logins do
+// not lock the user out there.
 func (t *Throttle) Succeeded(user string, peer net.Addr) {
 	t.limiter.mu.Lock()
 	defer t.limiter.mu.Unlock()

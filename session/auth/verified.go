@@ -31,10 +31,11 @@ func newVerifier(rounds int) *verifier {
 	}
 }
 
-// matches checks a password if pay allows the attempt; paid is the result of pay. A wrong password
-// costs one slow hash whatever the algorithm, so that timing reveals nothing. An attempt that
-// queues for a slow hash calls pay only when its turn comes, so that a reconnect storm does not
-// exhaust the rate limit. It then checks the cache again, which an earlier attempt may have filled.
+// matches checks a password if the rate limit, the callback pay, allows the attempt; paid reports
+// whether it did. A wrong password costs one slow hash whatever the algorithm, so that timing
+// reveals nothing. An attempt that queues for a slow hash calls pay only when its turn comes, so
+// that a reconnect storm does not exhaust the rate limit. It then checks the cache again, which an
+// earlier attempt may have filled.
 func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (ok, paid bool) {
 	key := cacheKey(v.secret, algorithm+hash, password)
 	if algorithm == AlgorithmSlow && !v.knows(key) {
@@ -57,8 +58,8 @@ func (v *verifier) matches(hash, algorithm, password string, pay func() bool) (o
 	return ok, true
 }
 
-// slow verifies a password against a slow hash, or against the decoy if the hash is empty or
-// malformed.
+// slow verifies a password against a PBKDF2 hash. If the hash is empty or malformed, it spends the
+// same time on a dummy hash.
 func (v *verifier) slow(hash, password string) bool {
 	if hash == "" || CheckHash(hash, AlgorithmSlow) != nil {
 		hash = v.decoy
@@ -66,7 +67,8 @@ func (v *verifier) slow(hash, password string) bool {
 	return v.verify(hash, AlgorithmSlow, password)
 }
 
-// refused spends the time of a slow hash after a fast hash did not match. It always returns false.
+// refused computes a dummy PBKDF2 hash after a cheap hash did not match, so that all refusals take
+// equally long. It always returns false.
 func (v *verifier) refused(password string) bool {
 	v.turns <- struct{}{}
 	defer func() { <-v.turns }()

@@ -10,14 +10,16 @@ import (
 )
 
 const (
-	// mergeAbove is the length of a backlog above which consecutive confirms of a channel are merged.
+	// mergeAbove is the number of a session's effects waiting for the standby above which consecutive
+	// confirms of a channel are merged.
 	mergeAbove = 1024
-	// surplusMax is how many effects of a session may be held beyond its deliveries in flight and the
-	// results of its publishes. Prefetch bounds the former, and link-max-lag the latter.
+	// surplusMax limits a session's effects that wait for the standby, not counting deliveries and the
+	// results of publishes. Prefetch bounds the deliveries, and link-max-lag the publishes.
 	surplusMax = 1 << 16
 )
 
-// backlog is the held effects of one session's present connection, in order.
+// backlog lists, in order, the effects for one session's current connection that wait for the
+// standby.
 type backlog struct {
 	vhost    string
 	items    []item
@@ -90,8 +92,9 @@ func (g *group) pass() {
 	}
 }
 
-// waits reports whether an effect waits for the standby even on a channel that has nothing held. In
-// mode sync every kind does that is not listed here.
+// waits reports whether an effect must itself wait for the standby, even if no earlier effect on
+// its channel does. With synchronous replication, all kinds wait except those listed in this
+// function.
 func waits(e *core.Effect, mode core.ConfirmMode) bool {
 	switch e.Kind {
 	case core.EffectRefused, core.EffectPublished:
@@ -119,7 +122,8 @@ func isDelivery(e *core.Effect) bool {
 	return e.Kind == core.EffectDelivered || e.Kind == core.EffectGot
 }
 
-// count records that an effect joins the backlog (n is 1) or leaves it (n is -1).
+// count updates a session's counters when an effect starts (n is 1) or stops (n is -1) waiting for
+// the standby.
 func (b *backlog) count(e *core.Effect, n int) {
 	b.channels[e.Channel] += n
 	switch e.Kind {
@@ -128,7 +132,7 @@ func (b *backlog) count(e *core.Effect, n int) {
 	}
 }
 
-// has reports whether an effect of the channel is held. b may be nil.
+// has reports whether any effect of the channel is waiting for the standby. b may be nil.
 func (b *backlog) has(channel uint16) bool { return b != nil && b.channels[channel] > 0 }
 
 // hold appends an effect to its session's backlog. A delivery drops its record, which would keep a
@@ -150,8 +154,9 @@ func (g *group) hold(e *core.Effect, vhost string, at position) {
 	b.count(e, 1)
 }
 
-// merge adds a confirm to the channel's last item if the backlog is long and that item is a confirm
-// too. Only recent items grow: an old one would delay all that follow it again and again.
+// merge combines a confirm with the channel's last waiting effect, if that is a confirm too and
+// many effects wait for the standby. It extends only recent confirms, because extending an old one
+// would keep delaying all effects behind it.
 func (b *backlog) merge(e *core.Effect, at position) bool {
 	if e.Kind != core.EffectConfirmed || len(b.items) <= mergeAbove {
 		return false
@@ -221,8 +226,8 @@ func (g *group) overfull(id uint64, b *backlog) bool {
 	return surplus > surplusMax
 }
 
-// withHeld calls f with a group's backlogs, under the group's lock. It does nothing if the group's
-// gate is off.
+// withHeld calls f, under the group's lock, with each session's effects that wait for the standby.
+// It does nothing if the group's gate is off.
 func (x *Gate) withHeld(id uint64, f func(held map[uint64]*backlog)) {
 	if g := x.group(id); g != nil && g.on.Load() {
 		g.mu.Lock()
@@ -241,7 +246,8 @@ func (x *Gate) Held(id uint64) (effects int) {
 	return effects
 }
 
-// Contents visits the contents that the held effects of a group refer to: the store must keep them.
+// Contents visits the messages to which a group's effects refer while they wait for the standby.
+// The store must keep those messages.
 func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
 	x.withHeld(id, func(held map[uint64]*backlog) {
 		for _, b := range held {
@@ -258,7 +264,8 @@ func (x *Gate) Contents(id uint64, visit func(loc message.Loc, size uint32)) {
 	})
 }
 
-// Withheld implements session.Options.Withheld. It leaves out deliveries that need no settlement.
+// Withheld returns a session's deliveries that wait for the standby, except those that need no
+// acknowledgement. It implements session.Options.Withheld.
 func (x *Gate) Withheld(id, of uint64, on func(channel uint16) bool) (list []session.Delivery) {
 	x.withHeld(id, func(held map[uint64]*backlog) {
 		b := held[of]

@@ -6,13 +6,14 @@ import (
 	"github.com/understudy-mq/understudy/core"
 )
 
-// While the failover guard holds (entry.Guard.Holds), the standby may be promoted at any time, and
-// reports the loss that its own copy of the policies allows. So a policy that allows loss counts
-// only once the standby has it. Until then the vhost is in group.relaxed, with the position that
-// the standby must reach, and waits as in mode sync. A node that has just started cannot know how
-// old a policy is, and treats all as new.
+// While automatic failover makes confirms wait (entry.Guard.Holds), the standby may be promoted at
+// any time, and then reports the possible message loss according to its own copy of the policies.
+// So a policy that allows loss takes effect only once the standby has it. Until then the vhost
+// replicates synchronously, and is listed in group.relaxed with the position that the standby must
+// reach. A node that has just started cannot know how old a policy is, and treats all as new.
 
-// noteRelaxed records the vhosts whose policy allows loss and differs from before. g.mu is held.
+// noteRelaxed records the vhosts with a changed policy that allows message loss at a failover. They
+// stay synchronous until the standby has that policy. g.mu is held.
 func (g *group) noteRelaxed(before []core.Confirm) {
 	if !g.link.Guard.Holds() { // the standby may not take over before it has the next guard
 		g.relaxed = nil
@@ -34,8 +35,8 @@ func (g *group) noteRelaxed(before []core.Confirm) {
 	}
 }
 
-// dropRelaxed forgets the policies that the standby has, and reports whether there were any. g.mu
-// is held.
+// dropRelaxed lets policies that allow message loss take effect once the standby has them, and
+// reports whether there were any. g.mu is held.
 func (g *group) dropRelaxed(covered position) bool {
 	before := len(g.relaxed)
 	maps.DeleteFunc(g.relaxed, func(_ string, at position) bool { return at.within(covered) })

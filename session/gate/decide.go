@@ -101,8 +101,8 @@ func (g *group) evaluate(now time.Time) (state entry.GateState, standby, why str
 	return l.Confirms, l.ConfirmsFor, ""
 }
 
-// shortestTimeout returns the smallest lag at which a vhost's policy degrades the gate. ok is false
-// if no policy degrades it.
+// shortestTimeout returns the smallest replication lag at which some vhost's policy gives up
+// waiting for the standby. ok is false if no policy ever gives up.
 func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	for _, c := range g.confirms {
 		if d := time.Duration(c.Degrade) * time.Millisecond; c.Degrade >= 0 && (!ok || d < shortest) {
@@ -112,8 +112,8 @@ func (g *group) shortestTimeout() (shortest time.Duration, ok bool) {
 	return shortest, ok
 }
 
-// candidate returns a reachable standby whose lag is below caughtUp. Of several it returns the
-// first by name.
+// candidate returns a standby that can become the synchronous one, because it is reachable and has
+// caught up. Of several it returns the first by name.
 func (g *group) candidate(now time.Time) (string, bool) {
 	applied := g.index()
 	x := g.gate

@@ -4,9 +4,10 @@ import "github.com/understudy-mq/understudy/core"
 
 // FedGroup is an optional interface of a Group whose effects may come from other nodes' replicas.
 type FedGroup interface {
-	// Feed reports whether the effects currently come from another node. It then returns the last
-	// entry whose effects have arrived, and the summary as of that entry, or nil. It may be called
-	// within View. Each change other than of the index must be followed by Effects.Linked or Refresh.
+	// Feed reports whether the group's effects currently come from another node's replica. If so, it
+	// returns the last entry whose effects have arrived, and a summary of the policies and replication
+	// state at that entry, or nil. It may be called within View. When anything but the index changes,
+	// the gate must be notified, by Effects.Linked or Refresh.
 	Feed() (fed bool, index uint64, summary *core.Summary)
 }
 
@@ -26,7 +27,8 @@ func (g *group) index() uint64 {
 	return index
 }
 
-// read takes the gate's state and the policies from the source of the effects. g.mu is held.
+// read loads the gate's state and the vhosts' policies from the local replica, or from the summary
+// that another node's replica has sent. g.mu is held.
 func (g *group) read() {
 	g.g.View(func(m *core.Machine) { // the state machine is not replaced meanwhile
 		var s *core.Summary
@@ -53,8 +55,9 @@ func (g *group) sessionVhost(e *core.Effect) (name string) {
 	return name
 }
 
-// fedDeliveries is the maximum number of a session's held deliveries that a node without a replica
-// counts as in flight.
+// fedDeliveries caps how many of a session's deliveries are exempt from the limit on effects that
+// wait for the standby. It applies on a node without a replica, which cannot look up the number of
+// unsettled deliveries.
 const fedDeliveries = 1 << 20
 
 // inFlight returns how many deliveries of a session are not settled. g.mu is held.

@@ -34,7 +34,8 @@ type Options struct {
 	Connected func(group, session uint64) bool
 	// Disconnect closes the connection of a session with too many held effects; may be nil.
 	Disconnect func(group, session uint64, reason string)
-	// VhostOf is Broker.VhostOf, for a FedGroup. Without it, all vhosts wait as the strictest one.
+	// VhostOf returns the vhost of an effect's session, on a node without a replica of the group. If
+	// it is nil, the group's strictest replication policy applies to all vhosts there.
 	VhostOf func(group uint64, e *core.Effect) string
 }
 
@@ -62,7 +63,8 @@ type group struct {
 
 	source FedGroup // g if it implements FedGroup, otherwise nil
 
-	// strict is set while a vhost is in mode sync, so that its streams' positions are tracked.
+	// strict is set while any vhost of the group replicates synchronously. The gate then tracks which
+	// stream messages the standby has.
 	strict  atomic.Bool
 	streams horizons
 
@@ -84,14 +86,15 @@ type group struct {
 	decided  decision
 }
 
-// unknownVhost is the vhost of a session or stream that the state machine has already removed. It
-// waits as the strictest vhost of the group does.
+// unknownVhost stands for the vhost of a session or stream that the state machine has already
+// removed. The group's strictest replication policy applies to it.
 const unknownVhost = ""
 
 // position is a point in the log of a data group and in the log of the system group.
 type position struct{ index, system uint64 }
 
-// within reports whether p is at or before limit in both logs.
+// within reports whether p is at or before limit, both in the data group's log and in that of group
+// 0.
 func (p position) within(limit position) bool {
 	return p.index <= limit.index && p.system <= limit.system
 }
@@ -192,13 +195,15 @@ func (x *Gate) Covered(name string, id, index uint64) (more bool) {
 	return true
 }
 
-// Beyond standbysMax names, standbys that have been unreachable for silentAfter are forgotten.
+// Once the gate tracks standbysMax standbys, it forgets those that have been unreachable for
+// silentAfter.
 const (
 	standbysMax = 64
 	silentAfter = 2 * time.Second
 )
 
-// forgetSilent makes room for a name. x.mu is held.
+// forgetSilent forgets standbys that have long been unreachable, to make room for a new one. x.mu
+// is held.
 func (x *Gate) forgetSilent() {
 	if len(x.standbys) < standbysMax {
 		return
@@ -241,7 +246,8 @@ func (g *group) applied() (p position) {
 	return p
 }
 
-// visible is like applied, but includes an entry in progress whose changes a View already shows.
+// visible returns how far this node has applied the group and group 0. It includes an entry that is
+// still being applied, because queries can already see its changes.
 func (g *group) visible() position {
 	at := g.applied()
 	g.g.View(func(m *core.Machine) { at.index = max(at.index, m.Applying()) })
@@ -290,8 +296,9 @@ func (g *group) refresh() {
 	}
 }
 
-// set determines which vhosts wait: those in mode sync, and those in mode bounded while the lag is
-// over their limit. It reports whether that has changed. g.mu is held.
+// set determines which vhosts wait for the standby: those in confirm mode "sync", and those in mode
+// "bounded" while the replication lag is over their limit. It reports whether that has changed.
+// g.mu is held.
 func (g *group) set(now time.Time) (changed bool) {
 	modes := map[string]core.ConfirmMode{}
 	behind := map[string]bool{}
@@ -322,9 +329,9 @@ func (g *group) set(now time.Time) (changed bool) {
 	return changed
 }
 
-// mode returns a vhost's current confirm mode. While the failover guard holds, a vhost that is not
-// listed is in mode sync: it may have been deleted by an entry that the standby lacks. g.mu is
-// held.
+// mode returns a vhost's current confirm mode. While automatic failover makes confirms wait, an
+// unknown vhost is in mode "sync": it may have been deleted by an entry that the standby lacks.
+// g.mu is held.
 func (g *group) mode(vhost string) core.ConfirmMode {
 	if mode, listed := g.modes[vhost]; listed || !g.link.Guard.Holds() && !g.unknown {
 		return mode
@@ -332,15 +339,16 @@ func (g *group) mode(vhost string) core.ConfirmMode {
 	return core.ConfirmSync
 }
 
-// holds reports whether a vhost's policy is in force, which needs a synchronous standby.
+// holds reports whether a vhost's policy of waiting for the standby is in force. That requires a
+// synchronous standby.
 func (g *group) holds(c *core.Confirm) bool {
 	return g.link.Role != core.RoleStandby &&
 		(g.link.Confirms == entry.GateUp || g.link.Confirms == entry.GateDegraded && c.Degrade < 0)
 }
 
-// lagSlack is how much the real lag can exceed the measured one, because Decide notices both an
-// entry and its age only at its next call. While the failover guard holds, the lag limit bounds a
-// loss of data, so it is lowered by this much.
+// lagSlack is how much the real replication lag can exceed the measured one, which is only sampled
+// periodically. While automatic failover makes confirms wait, the lag limit bounds a loss of data,
+// so it is lowered by this much.
 const lagSlack = 200 * time.Millisecond
 
 // late reports whether the replication lag exceeds a vhost's limit. Once it has, it must fall to
@@ -374,8 +382,8 @@ func (g *group) vhostOf(id uint64, cache map[uint64]string, find func() string) 
 	return name
 }
 
-// release passes on everything that the standby has, and everything of vhosts that no longer wait.
-// g.mu is held.
+// release dispatches the waiting effects whose entries the standby now has, and those of vhosts
+// that no longer wait for it. g.mu is held.
 func (g *group) release() {
 	covered := g.covered()
 	if n := slices.IndexFunc(g.samples, func(s sample) bool { return s.index > covered.index }); n < 0 {
@@ -416,8 +424,8 @@ func (x *Gate) Await(ctx context.Context, id uint64, vhost string) error {
 	}
 }
 
-// nextRelease returns a channel that the next release closes, or nil if a read of the vhost at that
-// position need not wait.
+// nextRelease returns nil if data of the vhost that was read at that log position need not wait for
+// the standby. Otherwise it returns a channel that is closed when the caller should check again.
 func (g *group) nextRelease(vhost string, at position) <-chan struct{} {
 	g.mu.Lock()
 	defer g.mu.Unlock()

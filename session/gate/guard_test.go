@@ -52,7 +52,8 @@ func TestUnderAnOddGuardAnAsyncVhostConfirmsUntilItsLagIsTooLong(t *testing.T) {
 	r.wantHeard("at the bound")
 }
 
-// Every change of a vhost's policies, from every state, by the user or the operator.
+// The test tries every change from one replication policy to another, as a user policy and as an
+// operator policy.
 func TestUnderAnOddGuardAPolicyAllowsLossOnlyOnceTheStandbyHasIt(t *testing.T) {
 	policies := map[string][]any{
 		"none":        nil,

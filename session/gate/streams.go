@@ -11,14 +11,16 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// marksMax bounds the marks of a stream. Beyond it the newest mark stands for all later entries.
+// marksMax limits how many pairs of stream offset and log position (marks) are kept for a stream's
+// unreplicated messages. Beyond it the newest pair covers all later entries too.
 const marksMax = 4096
 
 // horizons records how far the streams of a group may be read. Readers take messages from this
 // node's files without effects, so holding effects does not stop them.
 //
-// Messages from before the gate went up, or from before a restart, have no marks. They need none: a
-// new reader starts with an effect, which waits until the standby has all of them.
+// Messages from before synchronous replication began, or from before a restart, are not tracked.
+// That is safe: a new consumer starts with an effect, which waits until the standby has all of
+// them.
 type horizons struct {
 	count atomic.Int64 // len(streams)
 
@@ -39,8 +41,9 @@ type mark struct {
 	at     position
 }
 
-// Kept marks the messages that entry index adds to the streams of vhosts in mode sync. It must be
-// called from the apply goroutine before readers can see them.
+// Kept records the messages that the log entry at index adds to the streams of synchronously
+// replicated vhosts, so that consumers get them only once the standby has them. It must be called
+// from the apply goroutine before readers can see them.
 func (x *Gate) Kept(id, index uint64, kept []core.Kept) {
 	g := x.group(id)
 	if g == nil || !g.strict.Load() {
@@ -70,9 +73,10 @@ func (g *group) streamVhost(stream uint64) (name string) {
 	return name
 }
 
-// Marked reports whether Reader stops before every message of a stream that has to wait, wherever
-// the reader begins. It is for readers that started at another replica. Messages that this replica
-// got from a snapshot or before a restart have no marks, so the standby must have those first.
+// Marked reports whether this replica can keep a consumer from all messages of a stream that the
+// standby lacks, wherever the consumer begins. It is for consumers that started at another replica.
+// Messages from a snapshot or from before a restart are not tracked, so the standby must have those
+// first.
 func (x *Gate) Marked(id, stream uint64) bool {
 	g := x.group(id)
 	if g == nil {
@@ -106,8 +110,8 @@ func (s *horizons) add(stream uint64, vhost string, m mark) {
 	h.marks = append(h.marks, m)
 }
 
-// release removes the marks that are covered or whose vhost no longer waits, and wakes their
-// readers.
+// release makes stream messages readable once the standby has them or their vhost no longer waits
+// for it, and wakes their readers.
 func (s *horizons) release(covered position, mode func(vhost string) core.ConfirmMode) {
 	var wakes []func()
 	s.mu.Lock()
@@ -143,7 +147,8 @@ func (s *horizons) limit(stream uint64) uint64 {
 	return math.MaxUint64
 }
 
-// Reader wraps a reader of a group's stream so that it stops before the messages that have to wait.
+// Reader wraps a reader of a group's stream so that it stops before the messages that must first
+// reach the standby.
 func (x *Gate) Reader(id, stream uint64, from session.Reader) session.Reader {
 	g := x.group(id)
 	if g == nil {

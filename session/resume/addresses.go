@@ -46,8 +46,8 @@ func address(url string) string {
 }
 
 // tlsOf returns the TLS configuration for a URL, or nil if the URL is not amqps. The session runs
-// TLS itself, so that its tap sees plaintext. As in amqp091-go, the URL's certificate parameters
-// apply only if given is nil.
+// TLS itself, so that it can inspect the decrypted frames. As in amqp091-go, the URL's certificate
+// parameters apply only if the application gave no configuration.
 func tlsOf(url string, given *tls.Config) (*tls.Config, error) {
 	u, err := amqp.ParseURI(url)
 	if err != nil || u.Scheme != "amqps" {

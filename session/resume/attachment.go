@@ -191,8 +191,9 @@ func (s *Session) restore(a *attachment) (how EventKind, err error) {
 	return how, nil
 }
 
-// compare classifies a new attachment as Attached, Resumed or Promoted. It returns an error for a
-// former primary that does not yet know that its standby was promoted.
+// compare reports whether a new connection has started a new session (Attached), resumed the old
+// one (Resumed), or reached a promoted standby (Promoted). It returns an error for a former primary
+// that does not yet know that its standby was promoted.
 func (s *Session) compare(now status) (EventKind, error) {
 	switch {
 	case now.generation < s.generation:
@@ -206,7 +207,7 @@ func (s *Session) compare(now status) (EventKind, error) {
 	return Resumed, nil
 }
 
-// ask reads the session's state.
+// ask fetches the session's status from the broker.
 func ask(ch *amqp.Channel) (status, error) {
 	d, ok, err := ch.Get("amq.session", true)
 	if err == nil && !ok {
@@ -219,8 +220,8 @@ func ask(ch *amqp.Channel) (status, error) {
 	return status{new: d.Headers["x-session-state"] == "new", generation: generation}, nil
 }
 
-// open opens a channel for a role. Session.mu is held, because the tap could not tell the numbers
-// of concurrently opened channels apart.
+// open opens a channel for a Publisher or Consumer. Session.mu is held, because the channel's
+// number is read from the incoming frames, where concurrent opens could not be told apart.
 func (a *attachment) open(r role, how EventKind) error {
 	ch, err := a.conn.Channel()
 	if err != nil {
@@ -230,7 +231,8 @@ func (a *attachment) open(r role, how EventKind) error {
 	return r.attach(ch, how)
 }
 
-// do calls f with the general channel, which it reopens first if an error has closed it.
+// do calls f with the channel that belongs to no Publisher or Consumer. It first reopens that
+// channel if an error has closed it.
 func (a *attachment) do(s *Session, f func(*amqp.Channel) error) error {
 	a.busy.Lock()
 	defer a.busy.Unlock()
@@ -277,7 +279,7 @@ func (a *attachment) reason() error {
 // lost reports whether the connection is over.
 func (a *attachment) lost(ctx context.Context) bool { return a.conn.IsClosed() || ctx.Err() != nil }
 
-// gone waits until the session has left the attachment.
+// gone waits until the session has stopped using this connection.
 func (a *attachment) gone(ctx context.Context, s *Session) error {
 	select {
 	case <-a.ended:

@@ -21,7 +21,8 @@ const (
 	headerMark = "x-resume-mark"
 )
 
-// ErrNotHeld means that a delivery is settled already, or that its number was never handed out.
+// ErrNotHeld means that a delivery is settled already, or that the Consumer never issued its
+// delivery tag.
 var ErrNotHeld = errors.New("delivery is not held")
 
 // settling is the part of *amqp.Channel that a Consumer uses.

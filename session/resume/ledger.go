@@ -80,9 +80,9 @@ func (l *ledger) delivered(number, tag uint64, mark string) (_ *record, fresh bo
 	return r, true
 }
 
-// known returns the record of a message, or nil. A mark matches only a message that was delivered
-// before a promotion and not since. At any other time, a known mark means that an application has
-// republished the message with its headers.
+// known returns the record of an earlier delivery of a message, or nil. The publisher's id
+// (headerMark) matches only a message that was delivered before a promotion and not since. At any
+// other time, a known id means that an application has republished the message with its headers.
 func (l *ledger) known(number uint64, mark string) *record {
 	if r := l.byNumber[number]; r != nil {
 		return r
@@ -142,8 +142,8 @@ func (l *ledger) settle(handle uint64, multiple bool, o outcome, now time.Time) 
 // mark returns the number of remembered settlements.
 func (l *ledger) mark() int { return len(l.done) }
 
-// arrived records that the broker has received those of the first n settlements that were sent on
-// ch.
+// arrived marks settlements as received by the broker: among the n oldest remembered ones, those
+// that were sent on channel ch.
 func (l *ledger) arrived(n int, ch settling) {
 	for _, r := range l.done[:n] {
 		r.arrived = r.arrived || r.sent == ch

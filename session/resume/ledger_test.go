@@ -104,8 +104,8 @@ func TestLedgerKeepsSettlementsUntilTheyAreInAndOld(t *testing.T) {
 	}
 }
 
-// A message that is published again after a promotion has a new number, and must be recognised by
-// its mark.
+// A message that is published again after a promotion gets a new number from the broker, and must
+// be recognised by the id that its Publisher put in a header.
 func TestLedgerKnowsAMessageThatIsPublishedAgainAfterAPromotion(t *testing.T) {
 	now := time.Unix(1000, 0)
 	deliver := func(l *ledger) *record {

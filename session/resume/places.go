@@ -16,9 +16,9 @@ type place struct {
 	ch     *amqp.Channel
 }
 
-// openAll opens a new connection's channels: each role's under its former number, and the general
-// channel under the first free number. amqp091-go numbers channels consecutively, so gaps are
-// filled with temporary channels.
+// openAll opens a new connection's channels: that of each Publisher and Consumer under its former
+// number, and the one for Session.Do under the first free number. amqp091-go numbers channels
+// consecutively, so gaps are filled with temporary channels.
 func (a *attachment) openAll(roles []role) ([]*place, error) {
 	list := places(roles)
 	var gaps []*amqp.Channel
@@ -40,8 +40,8 @@ func (a *attachment) openAll(roles []role) ([]*place, error) {
 	return slices.DeleteFunc(list, func(p *place) bool { return p.role == nil }), err
 }
 
-// places returns the channels to open, sorted by number: one for each role, and the general
-// channel.
+// places returns the channels to open, sorted by number: one for each Publisher and Consumer, and
+// one for Session.Do.
 func places(roles []role) []*place {
 	list := make([]*place, 0, len(roles)+1)
 	for _, r := range roles {

@@ -49,7 +49,7 @@ func (p *Publisher) put(t *testing.T, keys ...string) (list []*Receipt) {
 	return list
 }
 
-// on begins to use a channel, as attach does.
+// on makes the publisher use a fake channel, as it would use a new one after a reconnect.
 func (p *Publisher) on(l *line, how EventKind) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -38,13 +38,13 @@ type role interface {
 	attach(ch *amqp.Channel, how EventKind) error
 	// detach says that the channel is lost.
 	detach()
-	// fail ends the role.
+	// fail ends the Publisher or Consumer with an error.
 	fail(err error)
 	channelNumber() uint16
 	setChannelNumber(uint16)
 }
 
-// numbered is the channel number of a role, guarded by Session.mu.
+// numbered is the channel number of a Publisher or Consumer, guarded by Session.mu.
 type numbered struct{ number uint16 }
 
 func (n *numbered) channelNumber() uint16     { return n.number }
@@ -97,8 +97,9 @@ func (s *Session) run(a *attachment) {
 	}
 }
 
-// final is like fatal, but tolerates a takeover that one of the session's own unanswered attempts
-// may have caused. If it was another process after all, the broker refuses the next attempt.
+// final returns an error if the session must stop reconnecting. It tolerates a takeover that one of
+// the session's own unanswered connection attempts may have caused. If it was another process after
+// all, the broker refuses the next attempt.
 func (s *Session) final(err error) error {
 	if s.unanswered > 0 && errors.Is(err, ErrTakenOver) && !strings.Contains(err.Error(), "newer incarnation") {
 		s.unanswered--
@@ -266,7 +267,7 @@ func (s *Session) enterOn(a *attachment, r role) error {
 	return nil
 }
 
-// reopen gives a role a new channel on the same connection, its own having failed.
+// reopen gives a Publisher or Consumer whose channel has failed a new one on the same connection.
 func (s *Session) reopen(r role) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -9,12 +9,12 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-// The methods that a tap listens for: class and method of AMQP 0-9-1.
+// The class and method ids of the AMQP 0-9-1 methods that are picked out of the server's frames.
 const (
 	methodOpenOk        = 10<<16 | 41
 	methodClose         = 10<<16 | 50
 	methodChannelOpenOk = 20<<16 | 11
-	// listenBytes is the longest prefix of a frame's payload that a tap needs.
+	// listenBytes is the most bytes of each incoming frame's payload that are kept for inspection.
 	listenBytes = 4 + 2 + 1 + 255
 )
 

@@ -43,7 +43,8 @@ func TestTapHearsHostsAndRefusalHoweverTheOctetsCome(t *testing.T) {
 	}
 }
 
-// No input from a server may make a tap panic, or buffer more than the start of a frame.
+// No input from a server may make the socket wrapper that inspects frames panic, or buffer more
+// than the start of a frame.
 func FuzzTap(f *testing.F) {
 	f.Add(methodFrame(0, 10, 50, 1, 0x94, 3, 'w', 'h', 'y'))
 	f.Add(methodFrame(0, 10, 41, 255, 'x'))

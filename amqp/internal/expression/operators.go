@@ -5,7 +5,7 @@ import (
 	"math"
 )
 
-// operator combines two values of the types that the function plain returns. Nil is SQL's unknown.
+// operator is a binary SQL operator on int64, float64, bool or string values. Nil is SQL's unknown.
 type operator func(a, b any) any
 
 var operators = map[string]operator{

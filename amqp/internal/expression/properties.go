@@ -62,7 +62,8 @@ func All(filters []Filter) Filter {
 	return func(m *Message) bool { return !slices.ContainsFunc(filters, func(f Filter) bool { return !f(m) }) }
 }
 
-// reference returns the test for a field's value. Null matches any value.
+// reference returns a function that matches a message's field against the value given in a property
+// filter. A null in the filter matches any value.
 func reference(value any) (func(any) bool, error) {
 	affix := func(has func(string, string) bool, part string) func(any) bool {
 		return func(v any) bool {

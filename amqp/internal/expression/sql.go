@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/selector"
 )
 
-// The limits of an SQL filter, as in RabbitMQ. The second also limits its depth.
+// The limits of an SQL filter, as in RabbitMQ. The limit on tokens also bounds its nesting depth.
 const (
 	charactersMax = 4096
 	tokensMax     = 200
@@ -28,7 +28,7 @@ var token = regexp.MustCompile(`^(?:` + strings.Join([]string{
 // reserved are the words that are not names, in any case.
 var reserved = strings.Fields("AND OR NOT LIKE IN IS NULL ESCAPE TRUE FALSE EXISTS NAN INF LOWER UPPER LEFT RIGHT SUBSTRING UTC DATE")
 
-// term evaluates a part of an expression, to one of the types that the function plain returns.
+// term evaluates a part of an SQL expression to an int64, float64, bool, string or nil.
 type term func(*Message) any
 
 // SQL returns the filter of an amqp:sql-filter.
@@ -172,7 +172,7 @@ func (p *parser) in(x term) term {
 	}
 }
 
-// like leaves the matching to core/selector, which limits its work.
+// like parses an SQL LIKE. The matching is done by core/selector, which limits its work.
 func (p *parser) like(x term) term {
 	quoted := func() string { return "'" + strings.ReplaceAll(p.text(), "'", "''") + "'" }
 	text := "x LIKE " + quoted()
@@ -235,7 +235,7 @@ func (p *parser) primary() term {
 	return constant(nil)
 }
 
-// number returns a number, or the bytes of a hexadecimal constant.
+// number parses a numeric literal. A hexadecimal literal yields its bytes.
 func (p *parser) number(t string) any {
 	if digits, ok := strings.CutPrefix(t, "0x"); ok {
 		b, _ := hex.DecodeString(digits) // the tokenizer has validated the digits
@@ -251,7 +251,8 @@ func (p *parser) number(t string) any {
 	return f
 }
 
-// name returns the field with a name, which by default is an application property.
+// name resolves an SQL identifier to a field of the message. An unqualified identifier means an
+// application property.
 func (p *parser) name(t string) term {
 	section, key, qualified := strings.Cut(t, ".")
 	switch index := slices.Index(propertyNames, strings.ReplaceAll(key, "_", "-")); {

@@ -57,7 +57,8 @@ func (l *linger) due(now time.Time) bool {
 		(l.published-l.submitted)*lingerWindowShare >= window || now.Sub(l.since) >= l.delay
 }
 
-// delayAt returns the longest wait at a rate in publishes a second.
+// delayAt returns how long publishes may be delayed for batching, at a given rate in publishes per
+// second.
 func (l *linger) delayAt(rate float64, now time.Time) time.Duration {
 	switch {
 	case rate >= lingerBusyRate:
@@ -68,7 +69,8 @@ func (l *linger) delayAt(rate float64, now time.Time) time.Duration {
 	return 0
 }
 
-// submit records an urgent burst. waited is true if the burst before it was deferred.
+// submit records that the waiting publishes are submitted now, and updates the average time between
+// submissions. waited is true if the previous read's commands were delayed for batching.
 func (l *linger) submit(now time.Time, waited bool) {
 	var sample time.Duration
 	if waited {

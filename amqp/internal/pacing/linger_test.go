@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// largestBatch publishes one message every gap for 100 ms, for a client that once had window
-// publishes unconfirmed. Submitted publishes are confirmed at once.
+// largestBatch returns the most publishes that are submitted together when a client publishes one
+// message every gap for 100 ms. The client once had window publishes unconfirmed. Submitted
+// publishes are confirmed at once.
 func largestBatch(p *Pacer, window uint64, gap time.Duration) (largest uint64) {
 	now, l := epoch, &p.linger
 	l.published = window

@@ -2,9 +2,9 @@ package pacing
 
 import "time"
 
-// lowWater computes the socket's low-water mark (SO_RCVLOWAT, see socket(7)), so that a busy
-// client wakes the reader once per span and not once per write. A wake-up costs both sides more
-// than a small message does.
+// lowWater computes the socket's low-water mark (SO_RCVLOWAT, see socket(7)), so that a busy client
+// wakes the reader once per short interval (the span) and not once per write. A wake-up costs both
+// sides more than a small message does.
 //
 // The mark follows the byte rate. It therefore stays below a client's window of unconfirmed
 // publishes, and below one message for a client that waits for each reply. Bytes under the mark
@@ -17,7 +17,8 @@ type lowWater struct {
 	extra time.Duration // added to lowWaterSpan and quietTimeout
 }
 
-// widen fits the span to the interval at which commands are submitted: two reads in it suffice.
+// widen lengthens the intended time between socket reads to half the interval at which commands are
+// submitted, since more frequent reads gain nothing.
 func (l *lowWater) widen(interval time.Duration) {
 	l.extra = max(min(interval/2, lowWaterSpanMax)-lowWaterSpan, 0)
 }
@@ -42,7 +43,8 @@ func (l *lowWater) record(bytes int, now time.Time) {
 	}
 }
 
-// expect raises the mark while much of a body is missing, but never above the missing bytes.
+// expect raises the socket's low-water mark while much of a message body has yet to arrive, but
+// never above the missing bytes.
 func (l *lowWater) expect(missing int) {
 	l.bulk = missing > lowWaterBytesMax
 	switch {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// socket applies a Pacer's plans.
+// socket is a simulated socket whose low-water mark a Pacer sets.
 type socket struct {
 	Pacer
 	markable      bool
@@ -24,7 +24,8 @@ func (s *socket) read(r Read) Plan {
 	return plan
 }
 
-// stream reads size bytes every gap, for a while.
+// stream simulates a client whose data arrives in reads of size bytes, with the time gap between
+// them.
 func (s *socket) stream(size int, gap, length time.Duration) {
 	for end := s.now.Add(length); s.now.Before(end); s.now = s.now.Add(gap) {
 		s.read(Read{Bytes: size})

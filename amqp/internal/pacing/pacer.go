@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/session"
 )
 
-// Pacer paces one connection. The zero value is ready to use.
+// Pacer decides when one connection's socket is read and its commands are submitted. The zero value
+// is ready to use.
 type Pacer struct {
 	acks     ackDelay
 	linger   linger
@@ -37,7 +38,7 @@ type Plan struct {
 }
 
 // BeforeRead returns the timeout of the next read, or 0 for none. There is a timeout while bytes
-// may lie below the socket's low-water mark, or publishes linger.
+// may lie below the socket's low-water mark, or publishes are being delayed for batching.
 func (p *Pacer) BeforeRead() time.Duration {
 	if p.lowWater.mark == 0 && !p.linger.waiting() {
 		return 0
@@ -45,7 +46,7 @@ func (p *Pacer) BeforeRead() time.Duration {
 	return quietTimeout + p.lowWater.extra
 }
 
-// AfterRead records a read and returns what follows from it.
+// AfterRead records a socket read, and returns what the caller must do before the next one.
 func (p *Pacer) AfterRead(r Read, now time.Time) (plan Plan) {
 	mark := p.lowWater.mark
 	p.linger.quiet = r.TimedOut || p.linger.quiet && r.Bytes == 0
@@ -70,10 +71,11 @@ func (p *Pacer) AfterRead(r Read, now time.Time) (plan Plan) {
 	return plan
 }
 
-// Urgent records a command that somebody waits for.
+// Urgent records a command that must be submitted without a batching delay, because a client waits
+// for its result.
 func (p *Pacer) Urgent() { p.urgent = true }
 
-// Published records a publish that may linger.
+// Published records a publish, whose submission may be delayed for batching.
 func (p *Pacer) Published() { p.linger.published++ }
 
 // Prefetch records a prefetch count that the client has set; 0 is unlimited.
@@ -87,7 +89,8 @@ func (p *Pacer) Settled(o entry.Outcome, n, delivered uint64) {
 	}
 }
 
-// EndBurst ends a read burst. It reports whether the commands so far must be submitted at once.
+// EndBurst is called after a run of socket reads. It reports whether the commands so far must be
+// submitted at once, or may be delayed for batching.
 func (p *Pacer) EndBurst(now time.Time) (urgent bool) {
 	urgent = p.linger.waiting() && p.linger.due(now) || p.urgent
 	if urgent {

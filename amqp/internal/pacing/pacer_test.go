@@ -15,8 +15,8 @@ import (
 
 var epoch = time.Unix(1, 0)
 
-// Whatever a client did before, it may stop at any moment. One timeout must then release
-// everything, and no delay may exceed the table in doc.go.
+// Whatever a client did before, it may stop sending at any moment. After one read timeout, all its
+// bytes must be read and all its commands submitted. No delay may exceed those listed in doc.go.
 func TestOneTimeoutReleasesEverythingAfterAnyTraffic(t *testing.T) {
 	var lingered, marked, paused bool
 	for seed := range uint64(200) {

@@ -40,7 +40,8 @@ func (t *throttle) pause(bytes int, now time.Time) time.Duration {
 	return max(ahead, 0)
 }
 
-// takes reports whether a pause is taken now. If it is not, the next one is that much longer.
+// takes reports whether to pause reading from a fast publisher now. A short pause after only a few
+// publishes is skipped, and the next one is that much longer.
 func (t *throttle) takes(pause time.Duration, published uint64) bool {
 	n := published - t.pausedAt
 	if pause == 0 || pause < throttlePauseMin && n < throttleBatchShort || pause < throttlePauseMax && n < throttleBatchLong {

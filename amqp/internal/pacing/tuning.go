@@ -2,7 +2,7 @@ package pacing
 
 import "time"
 
-// All delays, and the periods over which a client is measured.
+// The delays that read pacing may add, and the periods over which it measures a client's traffic.
 const (
 	lingerBusyDelay  = 2 * time.Millisecond   // longest wait of a busy client's publish
 	lingerBriskDelay = 700 * time.Microsecond // longest wait of a brisk client's publish
@@ -19,7 +19,7 @@ const (
 	throttleSpeedPeriod = 50 * time.Millisecond // the client's speed is measured over this period
 )
 
-// All thresholds.
+// The thresholds that decide when a client's reads and commands are delayed.
 const (
 	ackCreditShare = 4 // acknowledgements wait while they hold under 1/4 of the prefetch
 
@@ -39,7 +39,8 @@ const (
 	throttleFactorMax   = 4       // largest slowdown; libraries write large messages 3 times as fast as they read them
 	throttleSpeedMin    = 8 << 20 // bytes a second; slower clients are never throttled
 
-	// Publishes between two pauses, which share their syncs.
+	// The minimum number of publishes between two pauses of a throttled client, so that they can still
+	// share a disk sync.
 	throttleBatchLong  = 8                      // publishes needed before a pause shorter than throttlePauseMax
 	throttleBatchShort = 2 * throttleBacklogMin // publishes needed before a pause shorter than throttlePauseMin
 )

@@ -11,7 +11,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message/amqp10"
 )
 
-// IsAPI reports whether a request is for the admin API, and not for Begin.
+// IsAPI reports whether a request to /management is for the admin API, as opposed to one of
+// RabbitMQ's operations on queues, exchanges and bindings.
 func (r *Request) IsAPI() bool { return strings.HasPrefix(r.Path, "/api/") }
 
 // ForAPI translates a request for the admin API. Its body is JSON in a string or a binary, or a map
@@ -33,7 +34,8 @@ func (r *Request) ForAPI() (x endpoint.APIRequest, err error) {
 	return x, err
 }
 
-// jsonValue refuses the types that JSON could not carry unchanged.
+// jsonValue converts an AMQP 1.0 value for encoding as JSON. It refuses the types that JSON could
+// not carry unchanged.
 func jsonValue(v any) (any, error) {
 	switch v := v.(type) {
 	case nil, bool, int8, int16, int32, int64, uint8, uint16, uint32, uint64, float32, float64:

@@ -84,8 +84,9 @@ func bindingOf(text, separator string, unescape func(string) (string, error)) (b
 	return b, hash, b.Source != "" && b.Destination != ""
 }
 
-// bound passes the bindings with b's source, destination and key to then. It first declares the
-// source passively, so that this node's state includes every change that the client has seen.
+// bound looks up the bindings with b's source, destination and key, and passes them to the
+// callback. It first declares the source passively, so that this node's state includes every change
+// that the client has seen.
 func (r *Request) bound(b *binding, then func([]core.BindingInfo) (Response, *Step)) (Response, *Step) {
 	look := func(ref entry.Ref) entry.Addressed {
 		return &entry.ExchangeDeclare{Ref: ref, Name: b.Source, Passive: true}
@@ -136,7 +137,8 @@ func about(x *core.BindingInfo) amqp10.Map {
 // escape percent-encodes all but letters, digits and "-._~".
 func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
-// hashOf tells bindings apart that differ in their arguments alone; "" for none.
+// hashOf returns a hash of a binding's arguments, or "" if it has none. It distinguishes bindings
+// that are otherwise equal.
 func hashOf(arguments []byte) string {
 	if table, _ := message.ParseTable(arguments); len(table) == 0 {
 		return ""

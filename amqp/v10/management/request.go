@@ -29,14 +29,15 @@ type Response struct {
 	Body   any
 }
 
-// Step is one command of a request. Then turns its reply or refusal into the response, or into the
-// next step.
+// Step is one state machine command that a management request needs. The function Then turns the
+// command's reply or refusal into the response, or into the next Step.
 type Step struct {
 	Command func(entry.Ref) entry.Addressed
 	Then    func(*session.Event) (Response, *Step)
 }
 
-// Begin returns the first step of a request, or the response to one that needs none.
+// Begin returns the first command to run for a management request, or the response if the request
+// needs no command.
 func Begin(r *Request) (Response, *Step) {
 	path, query, _ := strings.Cut(r.Path, "?")
 	parts := strings.Split(strings.TrimPrefix(path, "/"), "/")

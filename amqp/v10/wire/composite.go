@@ -87,7 +87,8 @@ func Decode(b []byte, x Composite) error {
 	return DecodeList(list, x)
 }
 
-// DecodeList reads the list of a composite value that Split has found.
+// DecodeList decodes the field list of a composite value, without its descriptor, as Split returns
+// it.
 func DecodeList(list []byte, x Composite) error {
 	if t, ok := x.(*Transfer); ok && t.read(list) {
 		return nil
@@ -218,8 +219,8 @@ func (f *fields) wrong(name string) {
 	f.err = fmt.Errorf("%w: %s of %v has the wrong type", amqp10.ErrMalformed, name, f.code)
 }
 
-// integer reads an unsigned integer whose constructor is one of codes. It returns other if the
-// field is absent.
+// integer reads an unsigned integer whose format code is one of codes. If the field is absent, it
+// returns the default value in the argument other.
 func (f *fields) integer(name string, codes string, required bool, other uint64) (value uint64, there bool) {
 	b := f.next(name, required)
 	if b == nil {

@@ -64,7 +64,8 @@ func (x *Transfer) read(list []byte) bool {
 	return handle.Set && !q.odd && q.left == 0 && len(q.b) == 0
 }
 
-// quick reads fields in their usual forms.
+// quick is the fast-path decoder of a transfer frame's fields. It accepts only their most common
+// encodings.
 type quick struct {
 	b    []byte
 	left int

@@ -17,7 +17,7 @@ type Ledger struct {
 	written map[fileHeader][]byte // from the header's end on
 }
 
-// fileHeader determines a file's key.
+// fileHeader is the header of an encrypted file. Files with equal headers have the same key.
 type fileHeader [atrest.HeaderBytes]byte
 
 // NewLedger returns a ledger that calls report for each reuse of a keystream.
@@ -32,7 +32,8 @@ func (l *Ledger) Keys() int {
 	return len(l.written)
 }
 
-// Wrap returns the file system to put below an atrest.FS.
+// Wrap returns a file system that records all writes, to detect the reuse of a keystream. Put it
+// below the encrypting atrest.FS.
 func (l *Ledger) Wrap(fs vfs.FS) vfs.FS { return watchedFS{fs, l} }
 
 func (l *Ledger) note(name string, h fileHeader, b []byte, offset int) {
