@@ -139,7 +139,8 @@ func (t *annotationData) size() int {
 	return n
 }
 
-// steps is the cost of making, comparing and hashing the row.
+// steps returns the cost, in steps of the work budget, of making, comparing and hashing the
+// annotations.
 func (t *annotationData) steps() int { return t.size() / 4 }
 
 // equal reports whether two annotations are the same. It first compares the fields that differ most
@@ -179,7 +180,7 @@ func (s *sharing) shared(p *annotationData) *annotationData {
 	return p
 }
 
-// annotationTable is the side table of annotations.
+// annotationTable is the optional per-message table that stores annotations.
 type annotationTable struct{}
 
 // lay implements sideTable. A message derived from another inherits its annotations, unless x has

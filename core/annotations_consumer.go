@@ -78,7 +78,7 @@ func (t *remarksRow) say(queue uint32, b []byte) {
 	t.Said = append(t.Said, said{queue, b})
 }
 
-// remarkTable is the side table of remarks.
+// remarkTable is the optional per-message table that stores consumers' annotations.
 type remarkTable struct{}
 
 // lay implements sideTable. A message derived from another inherits the consumer annotations that
@@ -119,8 +119,8 @@ func (m *Machine) applyModify(x *entry.Modify) {
 	}
 }
 
-// settleRemarked is settleRange with the annotations b. Requeued messages are delayed until the
-// given stamp.
+// settleRemarked settles a range of deliveries, and adds the consumer's annotations b to their
+// messages. Requeued messages are delayed until the given time.
 func (m *Machine) settleRemarked(h *channel, x *settlement, until int64, b []byte, gathered uint32) {
 	for tag := h.flight.Next(x.First); len(b) > 0 && tag != 0 && tag <= x.Last; tag = h.flight.Next(tag + 1) {
 		if x.covers(h, tag, gathered) {

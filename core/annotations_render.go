@@ -72,7 +72,8 @@ func RenderWithin(r *message.Record, extra *Extra, limit int) {
 	}
 }
 
-// shortened removes dead-letter headers until it has saved over bytes, or none are left.
+// shortened removes dead-letter headers until it has saved the number of bytes in `over`, or none
+// are left.
 func shortened(t message.Table, over int) message.Table {
 	size := func(f message.Field) int { return len(message.AppendTable(nil, message.Table{f})) }
 	value, _ := t.Get("x-death")

@@ -64,8 +64,8 @@ func (a *audit) lists() {
 	}
 }
 
-// inOrder checks that a series is sorted by number, counts its deleted objects correctly, and has a
-// live object at each end.
+// inOrder checks that a list of objects is sorted by number, counts its deleted objects correctly,
+// and has a live object at each end.
 func inOrder[T object](a *audit, s *series[T], number func(T) uint64, what string) {
 	gone := 0
 	for _, o := range s.list {
@@ -215,8 +215,8 @@ func (h *holders) hold(r *ready.Ref, queue uint32) {
 	}
 }
 
-// references checks the reference counts of all side-table rows, and that every flagged reference
-// has a row.
+// references checks the reference counts of all optional per-message rows, and that every message
+// that is flagged as having such a row has one.
 func (a *audit) references(v *vhost, h *holders) {
 	has := map[uint32]map[uint64]bool{flagFragmented: {}, flagSideData: {}}
 	for _, s := range a.m.sides {
@@ -431,7 +431,7 @@ func (a *audit) stream(q *queue) {
 	same(a, q.ready.len(), 0, "ready in stream %s", q.Name)
 }
 
-// ring checks the members and the order of a queue's service ring.
+// ring checks the members and the order of a queue's round-robin list of consumers.
 func (a *audit) ring(q *queue) {
 	n, previous := 0, (*consumer)(nil)
 	for c := q.first; c != nil; c = c.next {

@@ -20,7 +20,8 @@ const tableBacklog table = 41
 // more meanwhile.
 const EffectBacklog EffectKind = 128
 
-// Lines that are not a session's. No session has these ids.
+// The ids under which commands that belong to no session wait in a vhost's backlog. No session has
+// these ids.
 const (
 	policyLine = 0                // changes of policies, and of the topology of a fragment
 	attachLine = teardownLine - 1 // attaches that arrived during a teardown
@@ -90,7 +91,7 @@ func (v *vhost) eachBacklogged(visit func(*backlogged)) {
 	}
 }
 
-// addBacklogged appends a command to its line.
+// addBacklogged appends a deferred command to those that already wait under the same session id.
 func (m *Machine) addBacklogged(x *backlogged) {
 	v := x.vhost
 	if len(v.backlog) == 0 {
@@ -166,7 +167,8 @@ func (m *Machine) tellBacklog(session uint64, waits bool) {
 	}
 }
 
-// admitNext is applyNext while some vhost is over its share: that vhost's commands wait.
+// admitNext applies the next command of b, or defers it to the backlog if its vhost has used up its
+// share of the group's time. It replaces applyNext while any vhost has.
 func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	var cmd entry.Command
 	switch entry.Kind(b[0]) {
@@ -201,8 +203,8 @@ func (m *Machine) admitNext(b []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// lineOf returns the line in which a command would wait. The vhost is nil for a command that never
-// waits.
+// lineOf returns the vhost and the id, usually a session's, under which a command would wait in the
+// backlog. The vhost is nil for a command that never waits.
 func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	var s *session
 	switch x := cmd.(type) {
@@ -229,8 +231,9 @@ func (m *Machine) lineOf(cmd entry.Command) (v *vhost, line uint64) {
 	return s.vhost, s.ID
 }
 
-// lineOfAttach is lineOf for an attach. It must not overtake the commands of the session's previous
-// connection, nor a task, which may still end sessions or free their client ids.
+// lineOfAttach returns the vhost and the id under which an attach would wait in the backlog. It
+// must not overtake the commands of the session's previous connection, nor an unfinished teardown,
+// which may still end sessions or free their client ids.
 func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line uint64) {
 	if v = m.vhost[x.Vhost]; v == nil || m.batch.Incarnation == 0 {
 		return nil, 0
@@ -244,8 +247,9 @@ func (m *Machine) lineOfAttach(x *entry.Attach, owner string) (v *vhost, line ui
 	return nil, 0
 }
 
-// workOff applies one slice of the backlog. Vhosts share the slice, and their lines take turns. The
-// starting point varies with the timestamp, so that none starves.
+// workOff applies as many deferred commands as one entry's work budget allows. Vhosts share that
+// budget, and their sessions take turns. The starting point varies with the timestamp, so that none
+// starves.
 func (m *Machine) workOff() {
 	if len(m.behind) == 0 {
 		return
@@ -267,7 +271,8 @@ func (m *Machine) workOff() {
 	m.batch = batch
 }
 
-// resumeFirst applies the first command of a line, or the next part of it, and returns the steps.
+// resumeFirst applies the oldest of a list of deferred commands, or the next part of it, and
+// returns the work done in steps.
 func (m *Machine) resumeFirst(x *backlogged) (steps int) {
 	m.batch = entry.Batch{Node: x.Node, Incarnation: x.Incarnation}
 	m.resumed = x
@@ -317,7 +322,7 @@ func (m *Machine) leaveBacklog(x *backlogged) {
 	m.touch(x)
 }
 
-// The number of deliveries in one slice of a long settlement, without and with annotations.
+// The number of deliveries that a long settlement settles at a time, without and with annotations.
 const (
 	settleTags   = 2048
 	remarkedTags = 4

@@ -138,7 +138,7 @@ func (m *Machine) burstMicros() int64 { return int64(m.budget.burst / stepsPerMi
 
 func (m *Machine) overShare(busy int64) bool { return busy > m.micros()+m.burstMicros() }
 
-// countDelivery counts a delivery that begins, or is sent again.
+// countDelivery charges a delivery or redelivery to the current command's work budget.
 func (m *Machine) countDelivery() {
 	m.steps += stepsDelivery
 	m.deliveries++
@@ -155,8 +155,8 @@ func (v *vhost) copySteps(copies int) int {
 // its properties.
 func heldSteps(exchanges, bytes int) int { return exchanges * (stepsObject + stepsRow + bytes) }
 
-// routed adds the router's last search to the step count. It reports whether routing, enqueuing the
-// copies and delaying the message together fit the work limit.
+// routed charges the last routing of a message to the work budget. It reports whether routing,
+// enqueuing the copies and delaying the message together fit the work limit.
 func (m *Machine) routed(v *vhost, copies, propertyBytes int) bool {
 	steps, ok := v.router.Steps()
 	m.steps += steps
@@ -176,7 +176,8 @@ func (m *Machine) tooMuchRouting(v *vhost, exchange string) string {
 		"use fewer bindings or routing keys, or simpler selectors and patterns", v.named("exchange", exchange), m.budget.message)
 }
 
-// holdBack notes that a dead letter or delayed message is over budget.
+// holdBack records in the statistics that a dead letter or delayed message exceeded the work limit,
+// and will be retried.
 func (m *Machine) holdBack(why string) {
 	m.noteOverrun(&m.work.Held, "a dead letter or delayed message is kept and will be tried again, because "+why)
 }
@@ -194,7 +195,7 @@ func (m *Machine) leaveBehind(q *queue) {
 	m.touch(q)
 }
 
-// catchUp resumes the deliveries that leaveBehind deferred.
+// catchUp makes the deliveries that earlier commands deferred because their work budget was spent.
 func (m *Machine) catchUp(q *queue) {
 	q.Behind = false
 	m.touch(q)

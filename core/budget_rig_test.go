@@ -38,7 +38,7 @@ type tenant struct {
 	lettersEach int    // divides the measured steps of a load whose output grows with its input
 }
 
-// newTenant has session 1 with channel 1 in vhost "/".
+// newTenant returns a test state machine in which session 1 has channel 1 open in vhost "/".
 func newTenant(t testing.TB, level uint8) *tenant { return newTenantOf(t, core.New(1), level) }
 
 func newTenantOf(t testing.TB, m *core.Machine, level uint8) *tenant {
@@ -137,7 +137,8 @@ func (x *tenant) promote() {
 	}
 }
 
-// each does the commands that make returns for 0 to n-1.
+// each applies the commands that the callback returns for 0 to n-1, and the deferred work that they
+// cause.
 func (x *tenant) each(n int, make func(i int) entry.Command) {
 	cmds := slices.Grow([]entry.Command(nil), n)
 	for i := range n {

@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// A population is a state with n objects of one kind, and the events that concern all of them at
-// once.
+// A population is a test case: a state with n objects of one kind, and the events, such as a
+// deletion, that affect all of them at once.
 type population struct {
 	name   string
 	max    int // n in long runs of TestWorkIsBounded
@@ -44,8 +44,8 @@ func after(name string, millis int64, cmds ...entry.Command) event {
 	}}
 }
 
-// Session 1 is named, and resumed is its next attachment. Session 2 is anonymous in some
-// populations.
+// Session 1 is a named session, and resumed refers to it after a reconnect. Session 2 is anonymous
+// in some test cases.
 var (
 	resumed      = entry.Ref{Session: 1, Epoch: 2, Channel: 1}
 	resumedOther = entry.Ref{Session: 1, Epoch: 2, Channel: 2}
@@ -210,7 +210,7 @@ var populations = []population{
 	}, []event{queueDeleted, vhostDeleted, vhostMoved}},
 }
 
-// vhostMoved moves the tenant's vhost to a new copy in the same machine.
+// vhostMoved moves the test's vhost to a new copy in the same state machine.
 var vhostMoved = event{"vhost moved", func(x *tenant) {
 	origin, target := entry.CopyKey{ID: "v"}, entry.CopyKey{ID: "v", Copy: 1}
 	step := func(k entry.CopyKey, phase entry.CopyPhase) {
@@ -241,7 +241,8 @@ func autoDeleteExchanges(x *tenant, n int, destination func(i int) string) {
 	})
 }
 
-// teardownLoads returns the populations as loads of TestWorkIsBounded. The seed chooses the event.
+// teardownLoads returns this file's test cases as workloads for TestWorkIsBounded. Each builds many
+// objects, and measures a randomly chosen event that affects them all.
 func teardownLoads() (list []load) {
 	for _, c := range populations {
 		list = append(list, load{c.name, c.max, func(x *tenant, n int, r *rand.Rand) func() {
@@ -252,9 +253,9 @@ func teardownLoads() (list []load) {
 	return list
 }
 
-// The short run of TestWorkIsBounded has inputs that would fit into one command. This test has each
-// population at a size that does not: with its first event, or with -work-for with all, at full
-// size.
+// The short run of TestWorkIsBounded has teardowns that fit into one command's work budget. This
+// test builds each kind of state too large for that, and applies its first teardown event. With
+// -work-for it applies all of them, at full size.
 func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 	for _, c := range populations {
 		n, events := c.quick, c.events[:min(c.quick, 1)]
@@ -272,7 +273,7 @@ func TestEventsThatConcernManyObjectsStayWithinBudget(t *testing.T) {
 	}
 }
 
-// summary describes what clients and operators can see of a tenant.
+// summary describes what clients and operators can see of the test's vhost.
 func (x *tenant) summary() string {
 	live, _ := x.m.Live(0, 1<<40)
 	text := fmt.Sprintln(live, "messages; refusals", x.refusals, "; effects", x.effects[core.EffectDelivered],

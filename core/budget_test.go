@@ -184,9 +184,9 @@ func TestPipelinedWorkOfOneVhostDoesNotHoldUpAnother(t *testing.T) {
 	}
 }
 
-// With tiny slices, nearly all work waits in the backlog or continues in Ticks. Restarts in between
-// change nothing, each session's messages arrive once and in order, and every queue and exchange
-// ends with the right policy.
+// With a tiny work budget per entry, nearly all work waits in the backlog or continues in Ticks.
+// Restarts in between change nothing, each session's messages arrive once and in order, and every
+// queue and exchange ends with the right policy.
 func TestWorkInSlicesHasTheSameResult(t *testing.T) {
 	for seed := range uint64(12) {
 		r := rand.New(rand.NewPCG(seed, 0))

@@ -17,8 +17,9 @@ var (
 	workFor  = flag.Duration("work-for", 0, "run TestWorkIsBounded with further seeds and larger inputs for so long")
 )
 
-// A load builds a state of size n, and returns the commands that are measured in it. Everything
-// else that it varies is drawn from r, and is the same for n and 10 n.
+// A load is a test workload. It builds a state of size n, and returns a function that sends the
+// commands to be measured. Its other parameters are random, from r, and are the same for the sizes
+// n and 10 n.
 type load struct {
 	name  string
 	limit int // n in long runs; short ones go up to a tenth of it
@@ -223,7 +224,8 @@ var loads = append([]load{
 	}},
 }, teardownLoads()...)
 
-// measure returns the steps of a load, and whether anything of it was refused.
+// measure returns the work that a workload takes, in steps, and whether any of its commands was
+// refused.
 func (l *load) measure(t testing.TB, n int, seed uint64) (steps uint64, refused bool) {
 	x := newTenant(t, entry.Level)
 	run := l.build(x, n, rand.New(rand.NewPCG(seed, 0)))
@@ -270,7 +272,8 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 }
 
-// BenchmarkStep calibrates the steps: no load should take much more than 10 ns for one.
+// BenchmarkStep calibrates the work budget: in no workload should one counted step take much more
+// than 10 ns.
 func BenchmarkStep(b *testing.B) {
 	for i := range loads {
 		l := &loads[i]

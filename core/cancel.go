@@ -9,9 +9,9 @@ import (
 )
 
 // removeConsumers ends the consumers of a list, in the given order. Their deliveries stay with
-// their channels. Lists are compacted, and a single active consumer is replaced, once at the end:
-// one by one that would be quadratic. Older feature levels did so, and it shows in the queue's
-// turns.
+// their channels. Lists are compacted, and a single active consumer is replaced, once at the end,
+// to avoid quadratic work. Older feature levels still replace it after each removal, because the
+// difference shows in the replicated state.
 func (m *Machine) removeConsumers(list []*consumer, order iter.Seq2[int, *consumer]) {
 	var queues []*queue
 	var channels []*channel

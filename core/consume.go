@@ -121,8 +121,8 @@ func (m *Machine) applyConsume(x *entry.Consume) {
 	}
 }
 
-// validateConsume returns a new consumer's queue and the claim that it adopts, which may be nil, or
-// a refusal.
+// validateConsume returns a new consumer's queue, or a refusal. It also returns the consumer of a
+// lost connection that the new one resumes, if any.
 func (m *Machine) validateConsume(h *channel, x *entry.Consume) (q *queue, claim *consumer, code Code, text string) {
 	if h.byTag[x.Tag] != nil {
 		return nil, nil, CodeNotAllowed, fmt.Sprintf("attempt to reuse consumer tag '%s'", x.Tag)
@@ -163,7 +163,8 @@ func (m *Machine) alone(q *queue, x *entry.Consume) bool {
 	return x.Exclusive && !(q.set.quorum && m.header.Level >= 2) && q.stream == nil
 }
 
-// newConsumer creates a consumer, or reactivates claim with the new settings if it is not nil.
+// newConsumer creates a consumer. If claim, a consumer of a lost connection, is not nil, it
+// reactivates that one with the new settings instead.
 func (m *Machine) newConsumer(h *channel, q *queue, claim *consumer, x *entry.Consume) *consumer {
 	v := h.session.vhost
 	row := consumerRow{Vhost: v.Vhost, Queue: q.ID, Session: h.Session, Channel: h.Number, Tag: x.Tag, NoAck: x.NoAck,
@@ -205,7 +206,8 @@ func (m *Machine) linkConsumer(c *consumer, q *queue, h *channel) {
 	}
 }
 
-// tag indexes a consumer by its tag. A claim is not indexed until it is adopted.
+// tag indexes a consumer by its tag. A consumer whose connection was lost is not indexed until its
+// client resumes it.
 func (h *channel) tag(c *consumer) {
 	if c.Claim {
 		return

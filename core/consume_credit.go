@@ -12,15 +12,15 @@ type grant struct {
 // exhausted reports whether the channel's credit is used up.
 func (g *grant) exhausted() bool { return g.Granted > 0 && g.Given+1 >= g.Granted }
 
-// give counts a delivery.
+// give counts a delivery against the channel's AMQP 1.0 credit.
 func (g *grant) give() {
 	if g.Granted > 0 {
 		g.Given++
 	}
 }
 
-// code writes nothing for a channel without credit, so that its row keeps the format of feature
-// level 1.
+// code encodes or decodes a channel's AMQP 1.0 credit. It writes nothing for a channel that uses
+// none, so that its row keeps the format of feature level 1.
 func (g *grant) code(c *rowCoder) {
 	if c.encoding && *g == (grant{}) || !c.encoding && len(c.buf) == 0 {
 		return

@@ -54,8 +54,8 @@ func (q *queue) outranks(c *consumer) bool {
 	return slices.ContainsFunc(q.consumers, func(x *consumer) bool { return !x.Claim && x.Priority > c.Priority })
 }
 
-// promote chooses a queue's single active consumer: the oldest of the highest priority. A claim is
-// chosen only if no consumer is connected.
+// promote chooses a queue's single active consumer: the oldest of the highest priority. One whose
+// connection was lost is chosen only if no consumer is connected.
 func (m *Machine) promote(q *queue) {
 	former := q.vhost.consumer[q.Active]
 	q.Active = 0
@@ -78,7 +78,7 @@ func (m *Machine) promote(q *queue) {
 	m.regain(next)
 }
 
-// regain gives a consumer that has credit again its place in the service ring.
+// regain puts a consumer that has credit again back into its queue's round-robin order.
 func (m *Machine) regain(c *consumer) {
 	if c.Turn != 0 || c.Claim || !c.credit() {
 		return
@@ -96,7 +96,7 @@ func (m *Machine) regain(c *consumer) {
 	m.wait(c.queue)
 }
 
-// regainAll calls regain for a channel's consumers when its global prefetch has room again. It
+// regainAll lets a channel's consumers receive messages again when its global prefetch has room. It
 // starts after the consumer that was served last, which would otherwise starve the others.
 func (m *Machine) regainAll(h *channel) {
 	n := len(h.consumers)
@@ -110,7 +110,8 @@ func (m *Machine) regainAll(h *channel) {
 	}
 }
 
-// renew frees a delivery's space in the consumer's window, once it is written or settled.
+// renew stops counting a delivery against its consumer's limit of unwritten deliveries, once it is
+// written to the socket or settled.
 func (m *Machine) renew(c *consumer, r *ledger.Record) {
 	c.Unwritten--
 	c.UnwrittenBytes -= uint64(r.Size)
@@ -118,15 +119,16 @@ func (m *Machine) renew(c *consumer, r *ledger.Record) {
 	m.regain(c)
 }
 
-// join puts a consumer at the end of the service ring, and returns the steps.
+// join puts a consumer at the end of the queue's round-robin order, and returns the work done in
+// steps.
 func (q *queue) join(c *consumer) (steps int) {
 	q.Turns++
 	c.Turn = q.Turns
 	return q.link(c)
 }
 
-// link inserts a consumer into the service ring after those of equal or higher priority, searching
-// from both ends. It returns the steps of work.
+// link inserts a consumer into the queue's round-robin order after those of equal or higher
+// priority, searching from both ends. It returns the work done in steps.
 func (q *queue) link(c *consumer) (steps int) {
 	before := q.last
 	for ahead := q.first; before != nil && before.Priority < c.Priority; before, ahead = before.previous, ahead.next {
@@ -151,7 +153,7 @@ func (q *queue) link(c *consumer) (steps int) {
 	return steps
 }
 
-// leave takes a consumer out of the service ring.
+// leave takes a consumer out of the queue's round-robin order.
 func (q *queue) leave(c *consumer) {
 	if c.Turn == 0 {
 		return

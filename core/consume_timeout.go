@@ -78,7 +78,8 @@ func (m *Machine) shortenTimeout(s *session, limit int64) {
 	}
 }
 
-// beginRun starts a run of deliveries at tag, and drops leading runs that are fully settled.
+// beginRun records a new timestamp for the deliveries from tag on, and drops the oldest timestamps
+// whose deliveries are all settled.
 func (h *channel) beginRun(tag uint64, stamp int64) {
 	oldest := h.flight.Next(1)
 	past := 0
@@ -126,7 +127,7 @@ func (h *channel) deadline() int64 {
 	return max(made+shortest, h.Checked)
 }
 
-// due fails the channel if one of its deliveries is late.
+// due fails the channel if one of its deliveries has exceeded its acknowledgement timeout.
 func (h *channel) due(m *Machine) {
 	if h.gone || h.Dead || len(h.Runs) == 0 {
 		return
@@ -137,8 +138,9 @@ func (h *channel) due(m *Machine) {
 	}
 }
 
-// findLate checks deliveries from the task's cursor on, and lowers Checked to the earliest of their
-// deadlines. It reports whether the search is finished.
+// findLate continues the search for a delivery that has exceeded its acknowledgement timeout, and
+// fails the channel if there is one. It lowers h.Checked to the earliest deadline seen, and reports
+// whether the search is finished.
 func (m *Machine) findLate(h *channel, t *task) (done bool) {
 	v := h.session.vhost
 	m.touch(h)

@@ -34,7 +34,8 @@ type Counters struct {
 // SizeBounds are the upper bounds of the buckets of Counters.Sizes, in bytes, as in RabbitMQ.
 var SizeBounds = [...]uint64{100, 1_000, 10_000, 100_000, 1_000_000, 10_000_000, 50_000_000, 100_000_000}
 
-// QueueCounters count what has passed through one queue, as Counters do.
+// QueueCounters count the messages that have passed through one queue since this replica was
+// loaded.
 type QueueCounters struct {
 	Published                             uint64 // messages that entered, dead letters included
 	Delivered, DeliveredNoAck             uint64
@@ -42,13 +43,14 @@ type QueueCounters struct {
 	Got, GotNoAck, GotEmpty, Acknowledged uint64
 }
 
-// ExchangeCounters count what has passed through one exchange, as Counters do.
+// ExchangeCounters count the messages that have passed through one exchange since this replica was
+// loaded.
 type ExchangeCounters struct {
 	In  uint64 // messages published to it
 	Out uint64 // copies that went to queues
 }
 
-// Buried counts dead letters by reason, as Counters do.
+// Buried counts the dead letters since this replica was loaded, by reason.
 type Buried struct {
 	Rejected, Expired, MaxLength, DeliveryLimit uint64
 	Arrived                                     uint64 // dead letters that reached at least one queue

@@ -120,7 +120,8 @@ func (m *Machine) postpone(x *delayed, missing missingPart) {
 	m.touch(x)
 }
 
-// markOverBudget sets a dead letter's overBudget, and keeps its queue's count.
+// markOverBudget records whether routing a dead letter last exceeded the work limit, and updates
+// its queue's count of such dead letters.
 func (x *delayed) markOverBudget(over bool) {
 	if over == x.overBudget {
 		return
@@ -133,8 +134,8 @@ func (x *delayed) markOverBudget(over bool) {
 	}
 }
 
-// countUnread adds n, which is 1 or -1, to the counts of dead letters that wait to be read, if x is
-// one.
+// countUnread adds n, which is 1 or -1, to the counts of dead letters whose record the leader has
+// yet to read from the log, if x is one.
 func (v *vhost) countUnread(x *delayed, n int) {
 	if !x.isUnread() {
 		return
@@ -193,7 +194,8 @@ func (m *Machine) applyLetterRead(x *entry.LetterRead) {
 	m.fx.Unread = v.tidyUnread() || m.fx.Unread
 }
 
-// readFromEntry calls readLetter if the record is in the current entry, and otherwise returns nil.
+// readFromEntry returns a dead letter's routing data if its record is in the entry being applied,
+// and otherwise nil.
 func (m *Machine) readFromEntry(x *delayedRow) *annotationData {
 	if x.Loc.Index() != m.index {
 		return nil

@@ -20,11 +20,11 @@ type delayedRow struct {
 	Loc    message.Loc
 	Size   uint32
 	Flags  uint32 // the message's flags, if Queue is set
-	// For a message that has yet to be routed:
+	// These fields are set for a delayed message that has yet to be routed.
 	Exchange string
 	TTL      int64
 	Body     uint64
-	// For a message at a delayed exchange:
+	// These fields are set for a message that waits at a delayed exchange.
 	Parts       []message.Part
 	Annotations annotationsRow // routing key, CC and BCC keys, headers, priority
 	letterRow
@@ -40,7 +40,8 @@ type delayed struct {
 	timer   timer
 	vhost   *vhost
 	atQueue int // in queue.delayed
-	// overBudget marks a dead letter whose last try was over budget. Only listings read it.
+	// overBudget marks a dead letter whose last routing exceeded the work limit. Only listings read
+	// it.
 	overBudget bool
 }
 
@@ -90,8 +91,8 @@ func (x *delayedRow) visit(visit func(message.Loc, uint32)) {
 func (v *vhost) addDelayed(row delayedRow) *delayed {
 	row.Annotations.annotationData = v.sharing.shared(row.Annotations.annotationData)
 	x := &delayed{delayedRow: row, vhost: v}
-	// Messages that are due together return in message order, because each is offered to consumers
-	// before the next.
+	// Delayed messages that are due together are enqueued in order of their numbers, because each is
+	// offered to consumers before the next.
 	x.timer = timer{table: tableDelayed, vhost: v.Vhost, rank: row.Number, id: row.ID, owner: x}
 	v.delayed.add(x)
 	if q := v.queue[row.Queue]; q != nil {
@@ -142,7 +143,7 @@ func (x *delayed) deadline() int64 {
 	return max(x.Until, 1)
 }
 
-// due returns the message to its queue, or routes it.
+// due ends a message's delay: it returns the message to its queue, or routes it.
 func (x *delayed) due(m *Machine) {
 	if x.gone {
 		return

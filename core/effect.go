@@ -116,8 +116,8 @@ type Content struct {
 type Effects struct {
 	// Node limits what is gathered to sessions attached at that node; 0 gathers all (tests).
 	Node uint64
-	// Voters, if not nil, adds the effects of every node that is not among them: those may have no
-	// replica. Feeds separates them.
+	// Voters, if not nil, also collects the effects for every node that is not listed, because those
+	// nodes may have no replica. The type Feeds separates their effects from this node's.
 	Voters []uint64
 	List   []Effect
 	// Linked is set if List has an EffectLink, which saves searching for that rare kind. It is also
@@ -130,8 +130,8 @@ type Effects struct {
 	Steps     []*Step
 	StepsOver uint64
 
-	// Watcher says which Events and Taps are wanted; nil means none. Rebound is set if the bindings
-	// of an event exchange or a log exchange have changed.
+	// Watcher says which events and firehose messages to collect; nil means none. Rebound is set if
+	// the bindings of an event exchange or a log exchange have changed.
 	Watcher Watcher
 	Events  []Event
 	Taps    []Tap
@@ -157,7 +157,7 @@ const (
 	CodeNotFound
 	CodeResourceLocked
 	CodePreconditionFailed
-	// From here on hard: the connection is closed.
+	// The codes from here on are connection errors: they close the connection, not only the channel.
 	CodeConnectionForced
 	CodeInvalidPath
 	CodeFrameError

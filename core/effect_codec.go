@@ -6,14 +6,15 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// The encoding of a feed is one entry's index, then a series of items. It is sent between the nodes
-// of a cluster and never stored.
+// Effects for a node without a replica are encoded as one entry's index, then a series of items.
+// This encoding is sent between the nodes of a cluster and never stored.
 
 // fedBodyBytesMax limits the bodies that are sent with one entry's effects. The node fetches the
 // rest.
 const fedBodyBytesMax = 8 << 20
 
-// The kinds of item. The first four are effects, and say where the effect's record is.
+// The kinds of item that are sent to a node without a replica. The record* kinds are effects, and
+// say where the effect's message is found.
 const (
 	recordNone   uint8 = iota
 	recordInline       // the record is included, because no replica could read it later

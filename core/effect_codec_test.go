@@ -81,7 +81,7 @@ func TestEveryFieldReachesAFedNode(t *testing.T) {
 	roundTrips(t, (*rowCoder).summary, func(path string) bool { return strings.Contains(path, ".Link.") && !inLink.MatchString(path) })
 }
 
-// fedSample is a feed with an item of each kind.
+// fedSample is sample data for a node without a replica, with an item of each kind.
 func fedSample(withBodies bool) (effects, bodies []byte) {
 	delivery := func(loc message.Loc, body string) Effect {
 		return Effect{Kind: EffectDelivered, Node: 2, Session: 1, Content: Content{Loc: loc, Size: uint32(len(body)), Record: []byte(body)}}

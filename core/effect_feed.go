@@ -21,8 +21,9 @@ func (fx *Effects) collects(node uint64) bool {
 	return true
 }
 
-// extendable reports whether a confirm for a node may be added to the effect at a place. For a fed
-// node, an effect from before the entry came from its feed, which delivers this confirm too.
+// extendable reports whether a confirm for a node may be merged into the effect at index place. For
+// a node without a replica, that effect must be of the current entry: an earlier one came from
+// another replica, which sends this confirm too.
 func (fx *Effects) extendable(node uint64, place int) bool {
 	return place < len(fx.List) && (node == fx.Node || fx.Node == 0 || place >= fx.begun)
 }
@@ -41,7 +42,8 @@ type StreamEnd struct{ Stream, Next uint64 }
 // A node gets the group's Summary with its first attachment under a registration, and with each
 // entry that may have changed it. So it has the summary before any effect that depends on it.
 type Feeds struct {
-	// Self is the replica's node. If Effects.Node differs, the replica is muted: its node is fed too.
+	// Self is the replica's node. If Effects.Node differs, the effects for Self are discarded, because
+	// it receives them from another replica.
 	Self uint64
 
 	from    struct{ list, steps, events, taps int } // where the last entry begins in the Effects
@@ -49,7 +51,7 @@ type Feeds struct {
 	bounded bool                                    // by the summary, a vhost's confirms depend on the lag
 	briefed map[uint64]uint64                       // by node: the incarnation that has had the summary
 
-	// The rest describes the last entry.
+	// The remaining fields describe the entry that was applied last.
 	index  uint64
 	others Effects
 	grown  []grownFor
@@ -71,7 +73,7 @@ func (f *Feeds) Begin(fx *Effects) {
 	fx.begun = len(fx.List)
 }
 
-// Nodes returns the other nodes that get anything of the last entry.
+// Nodes returns the other nodes to which effects or other data of the last entry must be sent.
 func (f *Feeds) Nodes() []uint64 { return f.nodes }
 
 // Separate removes everything from fx that entry index has added for other nodes.
@@ -117,7 +119,8 @@ func include(nodes *[]uint64, node uint64) {
 }
 
 func (f *Feeds) move(m *Machine, fx *Effects) {
-	// route reports whether something for a node stays in fx, and whether it goes to that node.
+	// route reports whether an item addressed to a node stays among this replica's own effects, and
+	// whether it is sent to that node.
 	route := func(node uint64) (stays, goes bool) {
 		if node == fx.Node || node == 0 {
 			return true, false
@@ -159,7 +162,8 @@ func divide[T any](list *[]T, from int, others *[]T, route func(*T) (stays, goes
 	*list = all[:n]
 }
 
-// brief gives a node the summary, unless it has had one under its registration.
+// brief sends the group's Summary to a node without a replica, unless the node has had one since it
+// registered.
 func (f *Feeds) brief(n *node, fx *Effects) {
 	if n == nil || n.Node == f.Self || !fx.feeds(n.Node) || f.briefed[n.Node] == n.Incarnation {
 		return
@@ -171,8 +175,9 @@ func (f *Feeds) brief(n *node, fx *Effects) {
 	include(&f.briefs, n.Node)
 }
 
-// inform adds what a fed node needs besides effects: a changed summary, the new ends of the streams
-// that it reads, and in mode bounded the index of every entry, by which it measures the lag.
+// inform adds the data that a node without a replica needs besides effects: a changed Summary, and
+// the new ends of the streams that it reads. If confirms allow a bounded replication lag, the node
+// also gets the index of every entry, to measure that lag.
 func (f *Feeds) inform(m *Machine, fx *Effects, outdated bool) {
 	fed := false
 	for _, n := range m.nodes {

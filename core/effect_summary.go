@@ -6,7 +6,8 @@ import "slices"
 // effects. A summary never changes. A node gets another one whenever this one may be outdated, and
 // after each change of a policy and each deletion of an exchange.
 type Summary struct {
-	// Link has Role, Fence, Guard and the three fields of confirms. The others are zero.
+	// Link is the state of replication between clusters. Only Role, Fence, Guard and the three fields
+	// on whether confirms wait for the standby are set.
 	Link     Link
 	Confirms []Confirm     // Machine.Confirms
 	Vhosts   []VhostTraits // only for vhosts with at least one trait
@@ -16,11 +17,11 @@ type Summary struct {
 type VhostTraits struct {
 	Name                           string
 	SessionPolicies, TracePolicies bool
-	// The following say which exchanges have bindings.
+	// Events, Log and Firehose say whether the event, log and firehose exchanges have bindings.
 	Events, Log, Firehose bool
 }
 
-// Traits returns the traits of a vhost.
+// Traits returns which of the rarely used features a vhost has.
 func (s *Summary) Traits(vhost string) VhostTraits {
 	if i := slices.IndexFunc(s.Vhosts, func(t VhostTraits) bool { return t.Name == vhost }); i >= 0 {
 		return s.Vhosts[i]
@@ -28,7 +29,7 @@ func (s *Summary) Traits(vhost string) VhostTraits {
 	return VhostTraits{Name: vhost}
 }
 
-// Summary returns the group's summary.
+// Summary returns the part of the group's state that nodes without a replica need.
 func (m *Machine) Summary() *Summary {
 	l := &m.link
 	s := &Summary{Confirms: m.Confirms(), Link: Link{
@@ -42,7 +43,7 @@ func (m *Machine) Summary() *Summary {
 	return s
 }
 
-// Traits returns the traits of a vhost.
+// Traits returns which of the rarely used features a vhost has.
 func (m *Machine) Traits(vhost string) VhostTraits {
 	t, v := VhostTraits{Name: vhost}, m.vhost[vhost]
 	if v == nil {

@@ -3,7 +3,7 @@ package core
 // Effect is one flat type, so three kinds reuse its fields with meanings of their own. Code outside
 // this package reads those kinds through the views below.
 
-// Attached is the view of an EffectAttached.
+// Attached has the fields of an EffectAttached under descriptive names.
 type Attached struct {
 	Node     uint64 // the node at which the session is now attached
 	Attempt  uint64 // entry.Attach.Request of the connection that has the session
@@ -15,25 +15,27 @@ type Attached struct {
 	Released int    // deliveries that the attach removed from the session
 }
 
-// Attached returns the view of an EffectAttached.
+// Attached returns the fields of an EffectAttached under descriptive names.
 func (e *Effect) Attached() Attached {
 	return Attached{Node: e.Node, Attempt: e.Request, Session: e.Session, Epoch: e.Epoch,
 		State: e.State, Address: e.Name, InFlight: int(e.Messages), Released: int(e.Count)}
 }
 
-// NodeChange is the view of an EffectNode.
+// NodeChange has the fields of an EffectNode under descriptive names: a node has registered or is
+// down.
 type NodeChange struct {
 	Node        uint64
 	Nonce       uint64 // of the process that registered, or was marked down
 	Incarnation uint64 // of the new registration; 0 if the node was marked down
 }
 
-// NodeChange returns the view of an EffectNode.
+// NodeChange returns the fields of an EffectNode under descriptive names.
 func (e *Effect) NodeChange() NodeChange {
 	return NodeChange{Node: e.Node, Nonce: e.Request, Incarnation: e.Incarnation}
 }
 
-// Reading is the view of an EffectReading: a consumer of a stream starts or ends.
+// Reading has the fields of an EffectReading under descriptive names: a consumer of a stream starts
+// or ends.
 type Reading struct {
 	Channel   uint16
 	Consumer  string // the consumer's tag
@@ -48,7 +50,7 @@ type Reading struct {
 	Queue     string // the stream's name
 }
 
-// Reading returns the view of an EffectReading.
+// Reading returns the fields of an EffectReading under descriptive names.
 func (e *Effect) Reading() Reading {
 	return Reading{Channel: e.Channel, Consumer: e.Name, Ended: e.Count == 0, Stream: e.Tag,
 		Offset: e.Number, NotBefore: int64(e.Request), Credit: int(e.Count), NoAck: e.NoAck,

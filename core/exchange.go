@@ -272,9 +272,9 @@ func (m *Machine) deleteExchange(v *vhost, x *exchange) {
 	m.deleteDoomed(v)
 }
 
-// deleteDoomed deletes the doomed exchanges, and those that this dooms in turn, as far as the
-// budget goes. Each round is sorted, because the order in which bindings go differs between
-// replicas.
+// deleteDoomed deletes the exchanges that are marked for deletion, and the auto-delete exchanges
+// that thereby lose their last binding, as far as the work budget allows. Each round is sorted,
+// because replicas remove bindings in different orders.
 func (m *Machine) deleteDoomed(v *vhost) {
 	for done := 0; done < len(m.doomed); {
 		round := m.doomed[done:]
@@ -292,7 +292,8 @@ func (m *Machine) deleteDoomed(v *vhost) {
 	m.doomed = m.doomed[:0]
 }
 
-// removeExchange removes a doomed exchange with its bindings, but leaves it in the vhost's list.
+// removeExchange removes an exchange that is marked for deletion, with its bindings, but leaves it
+// in the vhost's list.
 func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	x.gone = true
 	for len(x.from) > 0 {
@@ -312,7 +313,7 @@ func (m *Machine) removeExchange(v *vhost, x *exchange) {
 	m.reportExchange(v, x)
 }
 
-// unlistExchanges takes the doomed exchanges out of their vhost's list, in one pass if there are
+// unlistExchanges takes the deleted exchanges out of their vhost's list, in one pass if there are
 // several.
 func (m *Machine) unlistExchanges(v *vhost) {
 	switch len(v.exchanges) - len(v.exchange) {

@@ -10,7 +10,7 @@ import (
 // ReportSet is a set of the kinds of report that the broker publishes. Its bits are stored.
 type ReportSet uint8
 
-// The kinds of report.
+// The kinds of message that the broker publishes about its own activity.
 const (
 	ReportEvents ReportSet = 1 << iota
 	ReportLog
@@ -20,10 +20,12 @@ const (
 // ExchangeWriter says whose messages enter a built-in exchange.
 type ExchangeWriter uint8
 
-// The writers. There is no default, so each row of the table names one.
+// The possible publishers to a built-in exchange. There is no default, so each entry of
+// builtinExchanges names one.
 const (
 	WrittenByClients ExchangeWriter = iota + 1 // any client with write permission may publish
-	// WrittenByBroker is for exchanges that no binding, alternate exchange or dead letter enters.
+	// WrittenByBroker marks an exchange to which only the broker publishes. No message reaches it by a
+	// binding, as an alternate exchange, or by dead-lettering.
 	WrittenByBroker
 )
 
@@ -53,7 +55,8 @@ var builtinExchanges = [...]BuiltinExchange{
 	{Name: ExchangeTrace, kind: route.Topic, Writer: WrittenByBroker, Reports: ReportTraces},
 	{Name: ExchangeEvent, kind: route.Topic, Writer: WrittenByBroker, Reports: ReportEvents, Monitored: true, OnDemand: true},
 	{Name: ExchangeLog, kind: route.Topic, Writer: WrittenByBroker, Reports: ReportLog, OnDemand: true},
-	// These announce the nodes' addresses, the last two under the names that Qpid's clients know.
+	// These exchanges announce the nodes' addresses. amq.failover and amq.qpid are the names that
+	// Qpid's clients know.
 	{Name: "amq.session", kind: route.Topic, Writer: WrittenByBroker},
 	{Name: "amq.failover", kind: route.Fanout, Writer: WrittenByBroker},
 	{Name: "amq.qpid", kind: route.Topic, Writer: WrittenByBroker},
@@ -93,7 +96,8 @@ func (set ReportSet) exchange() string {
 	return ""
 }
 
-// protectsReports reports whether the rules for the flow of the broker's own messages apply.
+// protectsReports reports whether the feature level restricts who may publish and read the broker's
+// events, log and firehose.
 func (h *header) protectsReports() bool { return h.Level >= entry.LevelReports }
 
 // sealed reports whether an exchange takes only the broker's own publishes.

@@ -26,11 +26,11 @@ func Untraced(make func(group uint64) *Machine) func(group uint64) *Machine {
 	}
 }
 
-// CascadeMost is the limit on dead letters that one command makes from its own dead letters.
+// CascadeMost limits how many of its own dead letters one command may dead-letter again.
 var CascadeMost = ourBounds.cascades
 
-// NewThrifty makes a Machine whose slices are tiny, so that small tests see work that takes many
-// entries.
+// NewThrifty makes a Machine with a tiny work budget per entry, so that small tests see work that
+// takes many entries.
 func NewThrifty(group uint64) *Machine {
 	m := New(group)
 	m.budget.slice = 600
@@ -40,15 +40,15 @@ func NewThrifty(group uint64) *Machine {
 	return m
 }
 
-// NewSlicing makes a Machine that tears down even small objects in tiny slices.
+// NewSlicing makes a Machine that spreads the teardown of even small objects over many entries.
 func NewSlicing(group uint64) *Machine {
 	m := New(group)
 	m.budget.slice, m.budget.teardown = 600, 1500
 	return m
 }
 
-// NewSliced returns a maker of machines with these steps per slice and deliveries per named
-// session.
+// NewSliced returns a constructor of state machines with the given work budget per entry, and the
+// given limit on a named session's unsettled deliveries.
 func NewSliced(steps, inFlight int) func(group uint64) *Machine {
 	return func(group uint64) *Machine {
 		m := New(group)
@@ -59,10 +59,10 @@ func NewSliced(steps, inFlight int) func(group uint64) *Machine {
 	}
 }
 
-// TaskKinds is the number of kinds of task.
+// TaskKinds is the number of kinds of deferred teardown work.
 const TaskKinds = int(taskKinds) - 1
 
-// Tasks returns the kinds of the unfinished tasks.
+// Tasks returns the kinds of deferred teardown work that are unfinished.
 func Tasks(m *Machine) (kinds []int) {
 	for _, v := range m.behind {
 		v.eachBacklogged(func(x *backlogged) {
@@ -80,7 +80,8 @@ var InFlightMax, SessionConsumersMax, TransactedMax = ourBounds.inFlight, ourBou
 // StepsMax is 50 ms of apply, at the 10 ns per step that BenchmarkStep checks.
 const StepsMax = 5_000_000
 
-// Census counts the objects that have events, by the first word of their routing keys.
+// Census counts the objects whose creation and deletion cause events, by kind, such as "queue". The
+// kind is the first word of the event's routing key.
 func Census(m *Machine) map[string]int {
 	n := map[string]int{}
 	for _, v := range m.vhosts {

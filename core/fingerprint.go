@@ -26,21 +26,22 @@ func mix(a, b uint64) uint64 {
 	return high ^ low
 }
 
-// readyHash returns a ready message's term of the fingerprint. It ignores the record's log
+// readyHash returns a ready message's contribution to the fingerprint. It ignores the record's log
 // location.
 func readyHash(q *queue, r *ready.Ref) uint64 { return refHash(q.Vhost, q.ID, r) }
 
-// refHash is readyHash with ids as arguments, so that it works for a deleted queue.
+// refHash returns a ready message's contribution to the fingerprint. It takes ids instead of
+// objects, so that it works for a deleted queue.
 func refHash(vhost, queue uint32, r *ready.Ref) uint64 {
 	return mix(mix(r.Number, uint64(r.Size)<<32|uint64(r.Flags)), (uint64(vhost)<<32|uint64(queue))^mixC)
 }
 
-// noteHash returns the fingerprint term of a message's expiry and size in a queue.
+// noteHash returns the contribution to the fingerprint of a message's expiry and size in a queue.
 func noteHash(q *queue, x *ready.Note) uint64 {
 	return mix(mix(x.Number, uint64(x.Expires)), mix(x.Body, (uint64(q.Vhost)<<32|uint64(q.ID))^mixD))
 }
 
-// flightHash returns the fingerprint term of a delivery in flight.
+// flightHash returns an unsettled delivery's contribution to the fingerprint.
 func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 	what := mix(r.Number, uint64(r.Size)<<32|uint64(r.Flags))
 	where := mix(h.Session^mixC, tag)
@@ -48,7 +49,8 @@ func flightHash(h *channel, tag uint64, r *ledger.Record) uint64 {
 	return mix(mix(what, where), whom)
 }
 
-// rowHash returns an object's term of the fingerprint, which is 0 for deleted and local objects.
+// rowHash returns an object's contribution to the fingerprint, which is 0 for deleted and local
+// objects.
 func (m *Machine) rowHash(o object) uint64 {
 	t := o.state()
 	if t.gone || t.local {
@@ -66,8 +68,9 @@ func (m *Machine) rowHash(o object) uint64 {
 // touch notes that an object changed in this entry.
 func (m *Machine) touch(o object) { m.touchInline(o, o.state()) }
 
-// touchInline is touch for code that runs per message. t is the state of o. It makes no interface
-// call, so the compiler inlines it with any profile, provided that touchFirst stays a call.
+// touchInline notes that o changed in this entry, for code that runs per message. t is the state of
+// o. Unlike touch it makes no interface call, so the compiler inlines it with any profile, provided
+// that touchFirst stays a call.
 func (m *Machine) touchInline(o object, t *meta) {
 	if !t.touched {
 		m.touchFirst(o, t)
@@ -148,7 +151,7 @@ func (m *Machine) Recompute() uint64 {
 	return sum + m.refHashes()
 }
 
-// refHashes sums over ready messages and deliveries in flight.
+// refHashes returns the sum of the hashes of ready messages and deliveries in flight.
 func (m *Machine) refHashes() uint64 {
 	sum := uint64(0)
 	for _, v := range m.vhosts {

@@ -152,13 +152,14 @@ func unfragmentableQueue(x *entry.QueueDeclare) (feature, reason string) {
 type FragmentUse struct {
 	Sessions       int
 	MaxConnections int64 // of the whole vhost, -1 for no limit
-	// Connections counts those with the requested client id. Sole is set if one holds that id
-	// exclusively.
+	// Connections counts the connections with the requested client id. Sole is set if one holds that
+	// id exclusively.
 	Connections int
 	Sole        bool
 }
 
-// FragmentUse returns the use of a vhost in this group. clientID is a digest, or "".
+// FragmentUse describes the clients of a vhost's fragment in this group. clientID is the digest of
+// a client id whose connections are to be counted, or "".
 func (m *Machine) FragmentUse(vhost, clientID string) FragmentUse {
 	v := m.vhost[vhost]
 	if v == nil {

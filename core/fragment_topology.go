@@ -18,8 +18,8 @@ import (
 // 1 if it has created a queue.
 const EffectTopology EffectKind = 129
 
-// A fragment remembers its latest changes up to these sizes. A fragment that lacks older ones is
-// repaired by comparison.
+// A fragment remembers its latest changes of topology up to these sizes. A fragment that has missed
+// older ones is repaired by comparing the topologies.
 const (
 	journalChanges = 1024
 	journalBytes   = 1 << 20
@@ -51,7 +51,8 @@ func (j *journal) add(x *entry.TopologyCopy) {
 	}
 }
 
-// standIn is the channel on which a change runs, and receives its result.
+// standIn is a channel without a client, on which a fragment runs a change of topology. It receives
+// the result.
 type standIn struct {
 	channel *channel // nil unless a change is running
 	copying bool     // fragment 0 has accepted the change, so limits and events do not apply
@@ -167,8 +168,9 @@ func (m *Machine) applyTopologyReply(x *entry.TopologyReply) {
 	}
 }
 
-// nextChange returns the change that follows a fragment's topology. Versions follow the clock, so
-// that a promoted standby does not reuse one that it has lost.
+// nextChange returns the command that copies a new change of topology to the other fragments, with
+// the next version. Versions are based on the clock, so that a promoted standby does not reuse one
+// that it has lost.
 func (m *Machine) nextChange(v *vhost, cmd entry.Command) *entry.TopologyCopy {
 	version := max(uint64(m.micros()), v.Topology.Version+1)
 	return &entry.TopologyCopy{
@@ -264,7 +266,8 @@ func (m *Machine) enterStandIn(v *vhost, copying bool) *channel {
 
 func (m *Machine) leaveStandIn() { m.standIn = standIn{} }
 
-// change runs a command of ChangesTopology on the stand-in, and returns the reply or refusal.
+// change runs a command that changes the topology on a channel without a client, and returns the
+// reply or refusal.
 func (m *Machine) change(v *vhost, cmd entry.Command, x *entry.TopologyCopy) Effect {
 	*senderOf(cmd) = entry.Ref{} // no session has the zero Ref, so channelOf returns the stand-in
 	m.applyOnChannel(cmd)
@@ -292,7 +295,8 @@ func (m *Machine) applyTopologyCopy(x *entry.TopologyCopy) {
 	m.advance(v, x)
 }
 
-// copyChange applies the command of a copy, and reports whether it has succeeded.
+// copyChange applies a change of topology that was copied from another fragment, and reports
+// whether it has succeeded.
 func (m *Machine) copyChange(v *vhost, x *entry.TopologyCopy) bool {
 	cmd, rest, err := entry.Next(x.Command)
 	if err != nil {

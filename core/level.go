@@ -83,13 +83,14 @@ type Rise struct {
 	From  int64
 }
 
-// riser is the unused node id under which the Rise is stored among the nodes' addresses. Version
-// 0.1.0, which may lead during an upgrade, preserves that entry.
+// riser is the unused node id under which the scheduled rise of the feature level is stored among
+// the nodes' addresses. Version 0.1.0, which may lead during an upgrade, preserves that entry.
 const riser = 0
 
 func isRise(a NodeAddress) bool { return a.Node == riser }
 
-// Command returns the command that schedules r. The zero Rise cancels a scheduled one.
+// Command returns the command that schedules this rise of the feature level. The zero Rise cancels
+// a scheduled one.
 func (r Rise) Command(cluster string) entry.Command {
 	cmd := &entry.NodeAddress{Cluster: cluster, Node: riser, Level: r.Level}
 	if r != (Rise{}) {

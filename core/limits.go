@@ -23,7 +23,7 @@ type bounds struct {
 	dues   int
 	unread int // expiry pauses while this many dead letters of a vhost wait to be read, because they take much memory
 	trims  int // older messages that one command drops from a queue for a new length limit
-	// cascades limits the dead letters that a command makes from its own dead letters; further ones
+	// cascades limits how many of its own dead letters one command may dead-letter again; further ones
 	// are dropped. Otherwise queues that all overflow into each other would never finish.
 	cascades int
 	traced   int // traced messages per group; about 300 bytes each

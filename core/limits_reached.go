@@ -21,7 +21,8 @@ func (v *vhost) noteLimit(o *Overrun, kind, name string) {
 	*o = Overrun{o.Count + 1, v.header.Stamp, fmt.Sprintf("%s '%s' in vhost '%s'", kind, name, v.Name)}
 }
 
-// noteQueueLimit is noteLimit for a queue that may have been deleted.
+// noteQueueLimit records that a queue has reached a limit. If the queue has been deleted, the
+// record names its vhost instead.
 func (v *vhost) noteQueueLimit(o *Overrun, kind string, id uint32) {
 	if q := v.queue[id]; q != nil {
 		v.noteLimit(o, kind, q.Name)
@@ -34,8 +35,8 @@ func (v *vhost) noteVhostLimit(o *Overrun) {
 	*o = Overrun{o.Count + 1, v.header.Stamp, "vhost '" + v.Name + "'"}
 }
 
-// slideWindow drops a session's oldest ids. That is normal, unless they are so new that the client
-// cannot have received their confirms.
+// slideWindow drops a session's oldest deduplication ids. That counts as a reached limit only if
+// they are so new that the client cannot have received their confirms.
 func (m *Machine) slideWindow(s *session) {
 	if s.windows[0].Stamp == m.header.Stamp {
 		s.vhost.noteLimit(&m.work.Limits.SessionIDs, "a session of user", s.User)
@@ -43,7 +44,7 @@ func (m *Machine) slideWindow(s *session) {
 	m.dropWindow(s.windows[0])
 }
 
-// evictWindow drops the group's oldest ids.
+// evictWindow drops the oldest deduplication ids in the whole group.
 func (m *Machine) evictWindow() {
 	w := m.dedup.windows.oldest()
 	w.session.vhost.noteLimit(&m.work.Limits.GroupIDs, "a session of user", w.session.User)

@@ -19,7 +19,7 @@ const (
 // ConfirmMode determines how a vhost's confirms wait for the standby.
 type ConfirmMode uint8
 
-// The modes.
+// The ways in which confirms can wait for the standby.
 const (
 	ConfirmAsync   ConfirmMode = iota // confirms never wait for the standby
 	ConfirmBounded                    // confirms wait while the standby lags too far
@@ -132,7 +132,8 @@ func duration(value any) (millis int64, ok bool) {
 	return millis, err == nil && millis > 0 && millis <= expiryMax
 }
 
-// onLoss reads "block" (none) or "degrade(10s)".
+// onLoss parses the policy key link-on-loss, which says how long confirms wait for a lost standby:
+// "degrade(10s)", or "block" for no limit.
 func onLoss(value any) (degrade int64, ok bool) {
 	s, _ := value.(string)
 	if s == "block" {

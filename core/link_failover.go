@@ -6,14 +6,15 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// Bounds of a group's registers. A command that exceeds them does nothing.
+// The limits of the named values that a group stores for automatic failover (entry.LinkRegister). A
+// command that exceeds them does nothing.
 const (
 	registersMax     = 8
 	registerBytesMax = 256 << 10
 )
 
-// failoverRow is the optional end of the link's row. A group that has never seen automatic
-// failover stores none of it.
+// failoverRow holds the state of automatic failover, at the end of the row about replication. A
+// group that has never used automatic failover stores none of it.
 type failoverRow struct {
 	Guard       entry.Guard
 	SourceGuard entry.Guard
@@ -48,7 +49,7 @@ func (f *failoverRow) code(c *rowCoder) {
 	}
 }
 
-// Register returns the value and the revision of a register (entry.LinkRegister), or "" and 0.
+// Register returns a named value that entry.LinkRegister has stored, and its revision, or "" and 0.
 func (m *Machine) Register(name string) (value string, revision uint64) {
 	if i := m.link.registerIndex(name); i >= 0 {
 		return m.link.Registers[i].Value, m.link.Registers[i].Revision
@@ -75,8 +76,8 @@ func (m *Machine) applyLinkRegister(x *entry.LinkRegister) {
 	m.touch(l)
 }
 
-// applyLinkGuard stores a newer guard of automatic failover, and sets from it whether confirms wait
-// for the standby. A guard that turns failover off leaves that to the group's leader.
+// applyLinkGuard stores a newer setting of automatic failover, which determines whether confirms
+// wait for the standby. If it turns failover off, the group's leader decides that again.
 func (m *Machine) applyLinkGuard(x *entry.LinkGuard) {
 	l := &m.link
 	switch {
@@ -130,8 +131,8 @@ func (v *vhost) policyHas(key string) bool {
 	return inOwn || inOperator
 }
 
-// regateGuarded has the gate read the vhosts' modes again if failover is on, and reports whether it
-// is. The gate itself stays as the guard has set it.
+// regateGuarded reports whether automatic failover is on, and if so makes the nodes read the
+// vhosts' confirm modes again. It does not change the gate's state, which failover controls.
 func (m *Machine) regateGuarded(cmd entry.Kind) bool {
 	on := !m.replaying && m.link.Guard.On()
 	if on {

@@ -30,7 +30,8 @@ func (m *Machine) DeliveryQueue(session uint64, channel uint16, tag uint64) stri
 	return ""
 }
 
-// PullDestination returns the vhost and the queue that x names, each "" if it is gone.
+// PullDestination returns the vhost and the queue for which a message from another fragment is
+// meant, each "" if it is gone.
 func (m *Machine) PullDestination(x *entry.PullAccept) (vhost, queue string) {
 	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok {
@@ -84,8 +85,8 @@ func (m *Machine) HasPublish(former *SessionInfo, x *entry.Publish) (has, known 
 	return false, false
 }
 
-// windowSpansPromotion reports whether a session still has every id that it has published since the
-// promotion. Windows lose their oldest ids first.
+// windowSpansPromotion reports whether a session still remembers the deduplication id of every
+// publish since the promotion. The oldest ids are forgotten first.
 func (m *Machine) windowSpansPromotion(s *session) bool {
 	if len(s.windows) > 0 && s.windows[0].Stamp < m.link.Stamp {
 		return true

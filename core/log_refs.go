@@ -11,13 +11,14 @@ import (
 const bucketShift = 4
 
 // liveness counts the references to content in the log, per bucket of entries. Like Locs, it is not
-// replicated, and loading rebuilds it. Buckets entirely below the floor are not counted.
+// replicated, and loading rebuilds it. Buckets entirely below the floor, the index before which
+// contents were moved out of the log, are not counted.
 type liveness struct {
 	base    uint64 // the bucket number of buckets[0]
 	buckets []bucket
 	floor   uint64 // the content of entries below this index was moved out of the log
-	// begun and ended list the references to content below the floor that were added and removed. Dead
-	// letters and messages whose delay is over add such references.
+	// begun and ended list the added and removed references to content that was moved out of the log.
+	// Dead letters and messages whose delay is over add such references.
 	begun, ended []message.Loc
 }
 
@@ -58,7 +59,8 @@ func (l *liveness) add(loc uint64, size uint32) {
 	at.bytes += int64(size)
 }
 
-// trim drops leading empty buckets, so that base advances with the log.
+// trim drops the counts for the oldest log entries while they are zero, so that the counted range
+// advances with the log.
 func (l *liveness) trim() {
 	n := 0
 	for n < len(l.buckets) && l.buckets[n].references == 0 {
@@ -114,8 +116,9 @@ func (m *Machine) Live(from, to uint64) (references int, bytes int64) {
 	return references, bytes
 }
 
-// Contents visits the references that Live counts, exactly, once per reference: a record that three
-// queues hold is visited three times. It takes time proportional to the state.
+// Contents visits the message contents that the state refers to in a range of log entries, once per
+// reference: a record that three queues hold is visited three times. Unlike Live it is exact, and
+// takes time proportional to the state.
 func (m *Machine) Contents(from, to uint64, visit func(loc message.Loc, size uint32)) {
 	if from >= to {
 		return
@@ -173,9 +176,9 @@ func (m *Machine) SetFloor(index uint64) {
 	}
 }
 
-// TakeReferences reports the references to content below the floor that were added and removed
-// since the last call. Additions come first, so that a content that passes from one message to
-// another never appears unreferenced.
+// TakeReferences reports the references to evacuated content that were added and removed since the
+// last call. Additions come first, so that a content that passes from one message to another never
+// appears unreferenced.
 func (m *Machine) TakeReferences(begun, ended func(message.Loc)) {
 	for _, loc := range m.live.begun {
 		begun(loc)

@@ -40,8 +40,9 @@ type modelMessage struct {
 	death       string // of a dead letter: the queue that it left, and why
 }
 
-// modelQueue has its messages in the order of delivery. The queue of dead letters knows only how
-// many it has of each kind: the model cannot tell in which order a command makes them.
+// modelQueue has its messages in the order of delivery. The dead-letter queue only counts its
+// messages of each kind, because the model does not predict the order in which a command
+// dead-letters them.
 type modelQueue struct {
 	name  string
 	ready []modelMessage

@@ -77,8 +77,8 @@ func (q *queue) subject() subject {
 	return queueSubject(q.Name, classic)
 }
 
-// applies reports whether a policy can apply to a subject, ignoring its pattern. It cannot if it
-// has a key that the queue's type does not support.
+// applies reports whether a policy can apply to a queue, exchange or vhost, ignoring its pattern.
+// It cannot if it has a key that the queue's type does not support.
 func (p *policy) applies(s subject, level uint64) bool {
 	if level >= 2 && (p.unsupported&s.of != 0 || isReplies(s.name)) {
 		return false
@@ -86,8 +86,8 @@ func (p *policy) applies(s subject, level uint64) bool {
 	return p.ApplyTo == s.target || p.ApplyTo == "all" && s.target != "vhost" || p.ApplyTo == "queues" && s.of != 0
 }
 
-// matches reports whether a policy matches a subject, and counts the steps. It gives up beyond
-// limit.
+// matches reports whether a policy matches a queue, exchange or vhost, and counts the work in
+// steps. It gives up beyond limit.
 func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
 	if !p.applies(s, v.header.Level) {
 		return false, stepsVisit
@@ -98,7 +98,8 @@ func (v *vhost) matches(p *policy, s subject, limit int) (yes bool, steps int) {
 	return yes, steps
 }
 
-// choose finds the policies of a subject. The result is incomplete if steps exceeds limit.
+// choose finds the policies that apply to a queue, exchange or vhost. The result is incomplete if
+// the work, in steps, exceeds limit.
 func (v *vhost) choose(s subject, limit int) (c chosen, steps int) {
 	for _, list := range [...]ranking{v.ranking, v.operatorRanking} {
 		steps += c.chooseFrom(v, list, s, limit-steps)
@@ -129,7 +130,7 @@ func (v *vhost) ownPolicies() (own, operator *policy) {
 	return first(v.ranking), first(v.operatorRanking)
 }
 
-// matchOwn matches the vhost's name against policies, and returns the steps.
+// matchOwn matches the vhost's name against policies, and returns the work done in steps.
 func (v *vhost) matchOwn(policies ...*policy) (steps int) {
 	for _, p := range policies {
 		yes, n := v.matches(p, v.subject(), math.MaxInt)
@@ -139,8 +140,9 @@ func (v *vhost) matchOwn(policies ...*policy) (steps int) {
 	return steps
 }
 
-// chooseForNew finds the policies of a queue or exchange that is being declared, or the refusal.
-// changed says that the change under way, if any, has already passed its place.
+// chooseForNew finds the policies of a queue or exchange that is being declared, or a refusal.
+// changed says that a policy change in progress will not visit the new object, and must be applied
+// to it now.
 func (m *Machine) chooseForNew(v *vhost, s subject, changed bool) (c chosen, code Code, text string) {
 	limit, steps := m.messageSteps(), 0
 	if m.standIn.copying {
@@ -224,7 +226,8 @@ func (v *vhost) policyNamed(name string, operator bool) *policy {
 	return nil
 }
 
-// applyPolicyChange applies a PolicySet or PolicyDelete, or the next slice of it.
+// applyPolicyChange applies a PolicySet or PolicyDelete, or continues one that was too large for
+// one entry.
 func (m *Machine) applyPolicyChange(vhost string, cmd entry.Command) {
 	v := m.vhost[vhost]
 	if m.resumed != nil {
@@ -323,8 +326,8 @@ func (m *Machine) rollOut(v *vhost) bool {
 	return true
 }
 
-// rematch updates one subject's policies for the pending change. done is false if the work budget
-// ran out. begun is the step count at the start of the slice.
+// rematch applies the policy change in progress to one queue or exchange. done is false if the work
+// budget ran out. begun is the step count at which this portion of the change started.
 func (m *Machine) rematch(v *vhost, s subject, c *chosen, begun int) (changed, done bool) {
 	change := v.change
 	spent := func() bool { return m.steps > begun && m.sliceSpent() }
@@ -447,8 +450,8 @@ func (v *vhost) linkPolicies() error {
 	return nil
 }
 
-// chosenBefore returns the policies that a loaded queue or exchange had. changed is as for
-// chooseForNew.
+// chosenBefore returns the policies that a loaded queue or exchange had before the restart. changed
+// says that a policy change in progress has already reached the object.
 func (v *vhost) chosenBefore(s subject, row chosenRow, changed bool) (c chosen) {
 	if !v.header.guarded() {
 		c, _ = v.choose(s, math.MaxInt)

@@ -94,7 +94,8 @@ func (m *Machine) applyPublish(x *entry.Publish, loc message.Loc) {
 	}
 }
 
-// backlogUnit is the number of body bytes that backlog counts as one message.
+// backlogUnit is the number of body bytes that count as one message in the queue length that is
+// reported with a confirm.
 const backlogUnit = 4 << 10
 
 // backlog returns the number of messages ahead of the current one in its first queue, or 0 if that
@@ -315,7 +316,8 @@ func (m *Machine) applyFragment(x *entry.Fragment, loc message.Loc) {
 	m.touch(h)
 }
 
-// takeParts removes a channel's fragments. The caller takes over their references to the log.
+// takeParts removes the parts of a large message that a channel has collected. The caller takes
+// over their references to the log.
 func (m *Machine) takeParts(h *channel) []message.Part {
 	parts := h.Parts
 	h.Parts = nil

@@ -34,7 +34,8 @@ type pullsRow struct {
 	OwnTimes, PulledTimes arrivals
 }
 
-// peerRow is a fragment's state towards another one.
+// peerRow records how far a fragment has sent messages to, and received them from, one other
+// fragment.
 type peerRow struct {
 	Offers   uint64         // number of PullOffer commands applied for the peer
 	Received uint64         // sequence of the last message from the peer
@@ -89,10 +90,11 @@ func (t *transit) code(c *rowCoder) {
 	c.u32(&t.RemoteQueue)
 }
 
-// inTransit returns 1 for a message in transit, and otherwise 0.
+// inTransit returns 1 for a message on its way to another fragment, and otherwise 0.
 func (t *transit) inTransit() int32 { return int32(min(t.To, 1)) }
 
-// openPulls prepares a new or loaded vhost for pulls, if it is a fragment.
+// openPulls prepares a new or loaded fragment to exchange messages with the others. It does nothing
+// for an ordinary vhost.
 func (v *vhost) openPulls() {
 	if n := v.Fragments.Len(); v.fragmented() {
 		v.pulls = &pulls{pullsRow: pullsRow{Vhost: v.Vhost, Peers: make([]peerRow, n)}, outgoing: make([][]*delayed, n)}
@@ -110,7 +112,8 @@ func (m *Machine) beginPulls(v *vhost) {
 	}
 }
 
-// endPulls deletes the row of a vhost whose messages are gone.
+// endPulls deletes a fragment's record of transfers to and from other fragments, once its messages
+// are gone.
 func (m *Machine) endPulls(v *vhost) {
 	if p := v.pulls; p != nil {
 		p.visit(func(loc message.Loc, size uint32) { m.live.remove(uint64(loc), size) })
@@ -222,7 +225,8 @@ func (m *Machine) offer(q *queue, to uint64, w entry.Want, limit int) (bytes int
 	return bytes
 }
 
-// pastPulled is a cursor that has passed the pulled messages of every lane.
+// pastPulled is a position in a queue that skips the messages that came from other fragments, in
+// every priority.
 var pastPulled = func() (c entry.Cursor) {
 	for lane := range priorityMax + 1 {
 		c.Advance(lane, ready.High)
@@ -235,7 +239,8 @@ func (q *queue) served() bool {
 	return slices.ContainsFunc(q.consumers, func(c *consumer) bool { return !c.Claim })
 }
 
-// expected returns the vhost and the origin's row if x is the next message from there, or nil.
+// expected returns the vhost and its record of transfers from the fragment that sent x. It returns
+// nil unless x is the next message due from that fragment.
 func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 	v, peer := m.pullPeer(x.Vhost, x.From)
 	if v == nil || v.pulls.Peers[peer].Received != x.After || x.Sequence <= x.After {
@@ -250,7 +255,8 @@ func (m *Machine) expected(x *entry.Pulled) (*vhost, *peerRow) {
 	return v, from
 }
 
-// applyPullPart keeps a piece of a large message. loc is the location of the piece in the log.
+// applyPullPart keeps a part of a large message that is arriving from another fragment. loc is the
+// part's location in the log.
 func (m *Machine) applyPullPart(x *entry.PullPart, loc message.Loc) {
 	if _, from := m.expected(&x.Pulled); from != nil && int(x.Index) == len(from.Parts) {
 		from.Parts = append(from.Parts, message.Part{Loc: loc, Size: uint32(len(x.Piece))})
@@ -292,8 +298,9 @@ func (m *Machine) applyPullAccept(x *entry.PullAccept, loc message.Loc) {
 	m.await(q) // it may have expired in transit
 }
 
-// takeOldestOwn is takeFrom for a queue that overflows. It spares pulled messages, which do not
-// count towards the limits. The queue must have another one.
+// takeOldestOwn removes the message that an overflowing queue drops next. It spares messages from
+// other fragments, which do not count towards the limits. The queue must have a message that was
+// published in this fragment.
 func (m *Machine) takeOldestOwn(q *queue) ready.Ref {
 	if q.pulled == 0 {
 		return m.takeFrom(q, q.ready.bottom())

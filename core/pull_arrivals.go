@@ -13,14 +13,15 @@ const (
 	arrivalsKept  = 256
 )
 
-// arrival is a run of messages that ends with number Last, and the stamps of its first and its last
-// message.
+// arrival is a range of consecutive messages that ends with number Last, with the arrival times of
+// its first and its last message.
 type arrival struct {
 	Last        uint64
 	From, Until int64
 }
 
-// arrivals are consecutive runs. Older ones are merged, so the error grows with a message's age.
+// arrivals holds the arrival times of consecutive ranges of messages. Older ranges are merged, so
+// the estimate for a message gets less exact with its age.
 type arrivals []arrival
 
 func (a *arrivals) code(c *rowCoder) {
@@ -52,7 +53,8 @@ func (a *arrivals) note(last uint64, now int64) bool {
 	return true
 }
 
-// merge joins the two neighbours that are shortest in proportion to their age.
+// merge joins the two adjacent ranges of messages that span the least time in proportion to their
+// age.
 func (a *arrivals) merge(now int64) {
 	list, best := *a, 1
 	cost := func(i int) float64 { return float64(list[i].Until-list[i-1].From) / float64(now-list[i].Until+1) }
@@ -78,7 +80,8 @@ func (a arrivals) stampOf(number uint64) int64 {
 	return x.From + int64(float64(x.Until-x.From)*float64(number-first)/float64(max(x.Last-first, 1)))
 }
 
-// noteArrivals is called at the end of an entry that has changed a fragment.
+// noteArrivals records the arrival time of a fragment's new messages, at the end of an entry that
+// has changed the fragment.
 func (m *Machine) noteArrivals(v *vhost) {
 	if p := v.pulls; p.OwnTimes.note(v.Messages, m.header.Stamp) {
 		m.changed(p)

@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// This file has the queries from which pulls are planned and carried out.
+// This file has the queries with which nodes plan and carry out the transfer of messages between
+// fragments.
 
 // VhostKey names a vhost. The id tells it from an earlier or later one of the same name.
 type VhostKey struct{ Name, ID string }
@@ -65,13 +66,14 @@ type Stock struct {
 	Created uint64 // as in QueueInfo
 	Queue   uint32
 	Served  bool // the queue has connected consumers in this fragment
-	// Reserved counts the messages that were pulled for those consumers, and ReservedSince is when the
-	// oldest arrived. The other fields leave them out.
+	// Reserved counts the messages that were fetched from other fragments for this fragment's
+	// consumers, and ReservedSince is when the oldest arrived. The other fields leave them out.
 	Reserved      int
 	ReservedSince int64
 	Ready         int
 	Top           int // an upper bound of the number of messages with the head's priority
-	// Stranded counts those of Top that were pulled for consumers that have left since.
+	// Stranded counts the messages of the highest waiting priority that were fetched from other
+	// fragments for consumers that have left since.
 	Stranded int
 	Head
 }
@@ -97,7 +99,8 @@ func (q *queue) stock() Stock {
 	return x
 }
 
-// Supply is a fragment's side of the pulls from it.
+// Supply describes the messages that a fragment can give to other fragments, and those already in
+// transit.
 type Supply struct {
 	Vhost     uint32   // the vhost's number in the group; 0 if the group does not have it
 	Offers    []uint64 // entry.PullOffer.Offers, by destination
@@ -142,8 +145,8 @@ type Demand struct {
 	Queue   uint32
 	// Credit is how many further messages would be delivered at once.
 	Credit int
-	// Room is how many pulled messages may be put ahead of the fragment's own backlog, which starts
-	// with Head. It is the consumers' capacity, minus the pulled messages that already wait.
+	// Room is how many messages from other fragments may be put ahead of this fragment's own, of which
+	// Head is the first. It is the consumers' capacity, minus such messages that already wait.
 	Room int
 	Head
 	Backlog bool // the fragment has ready messages of its own
@@ -151,14 +154,16 @@ type Demand struct {
 	Spare int
 }
 
-// demandMax bounds the credit that is counted for a queue.
+// demandMax caps the consumers' credit when estimating how many messages a queue can use from other
+// fragments.
 const demandMax = 4 * PullMessagesMax
 
-// consumersVisited is the number of a queue's consumers from which its demand is estimated.
+// consumersVisited limits the consumers that are examined to estimate how many messages a queue can
+// use from other fragments.
 const consumersVisited = PullMessagesMax
 
-// AppendDemands adds to list those of the named queues that have consumers. It also reports whether
-// any queue of the fragment has one.
+// AppendDemands appends to list how many messages this fragment can use, for each named queue that
+// has consumers. It also reports whether any queue of the fragment has a consumer.
 func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ []Demand, consumed bool) {
 	v := m.fragmentOf(k)
 	if v == nil || m.link.Fence.Holds() {
@@ -172,7 +177,8 @@ func (m *Machine) AppendDemands(list []Demand, k VhostKey, queues []string) (_ [
 	return list, len(v.consumer) > 0
 }
 
-// GetDemand is the demand of a basic.get. It is zero if there is no such queue.
+// GetDemand returns how many messages a basic.get can use from other fragments. It is zero if there
+// is no such queue.
 func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
 	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil {
 		return v.queueByName[queue].demand(1, 1)
@@ -180,8 +186,8 @@ func (m *Machine) GetDemand(k VhostKey, queue string) Demand {
 	return Demand{}
 }
 
-// ConsumeDemand is the demand of a consumer that is about to begin. It is zero if the queue has one
-// already.
+// ConsumeDemand returns how many messages a consumer that is about to begin can use from other
+// fragments. It is zero if the queue has a consumer already.
 func (m *Machine) ConsumeDemand(k VhostKey, queue string) Demand {
 	if v := m.fragmentOf(k); v != nil && v.queueByName[queue] != nil && !v.queueByName[queue].served() {
 		return v.queueByName[queue].demand(0, 1)
@@ -189,8 +195,8 @@ func (m *Machine) ConsumeDemand(k VhostKey, queue string) Demand {
 	return Demand{}
 }
 
-// DrainDemand is the demand of an entry.Credit that drains. It is zero if the channel has no
-// consumer.
+// DrainDemand returns how many messages an AMQP 1.0 drain request can use from other fragments. It
+// is zero if the channel has no consumer.
 func (m *Machine) DrainDemand(k VhostKey, x entry.Credit) Demand {
 	h := m.channelBy(x.Session, x.Channel)
 	if h == nil || h.session.vhost != m.fragmentOf(k) || len(h.consumers) == 0 {
@@ -225,7 +231,8 @@ func (q *queue) freeCredit() (sum int) {
 	visited := 0
 	for c := q.first; c != nil && sum < demandMax; c = c.next {
 		if visited == consumersVisited {
-			// A later consumer may have credit. One delivery passes over those that have none.
+			// A consumer beyond those examined may have credit. A single delivery is enough to skip all that
+			// have none.
 			return max(sum, 1)
 		}
 		visited++
@@ -250,7 +257,8 @@ func (q *queue) capacity() (sum int) {
 	return sum
 }
 
-// ownCredit is what a consumer's prefetch or window allows.
+// ownCredit returns how many more deliveries a consumer's prefetch, or its limit of unwritten
+// deliveries, allows.
 func (c *consumer) ownCredit() int {
 	switch {
 	case !c.credit():
@@ -261,7 +269,7 @@ func (c *consumer) ownCredit() int {
 	return int(c.Limit - (c.InFlight - c.Owed))
 }
 
-// channelCredit is what the limits of a consumer's channel allow.
+// channelCredit returns how many more deliveries the limits of a consumer's channel allow.
 func (c *consumer) channelCredit() int {
 	h, n := c.channel, demandMax
 	if h.Granted > 0 {
@@ -273,7 +281,7 @@ func (c *consumer) channelCredit() int {
 	return n
 }
 
-// InTransit is a message that an origin has set aside for another fragment.
+// InTransit is a message that one fragment has set aside for transfer to another.
 type InTransit struct {
 	Sequence uint64
 	Queue    uint32 // its id at the destination; 0 if it has been deleted
@@ -282,8 +290,8 @@ type InTransit struct {
 	Parts    []message.Part
 }
 
-// InTransit returns the messages that are set aside for the fragment in group to, in order. It
-// returns none and false while an entry.PullOffer with that number of offers is still due.
+// InTransit returns the messages that are set aside for the fragment in group `to`, in order. It
+// returns none and false until the entry.PullOffer whose Offers equals offers has been applied.
 func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, offered bool) {
 	v := m.fragmentOf(k)
 	if v == nil || v.fragmentIndex(to) < 0 {
@@ -307,7 +315,7 @@ func (m *Machine) InTransit(k VhostKey, to, offers uint64) (list []InTransit, of
 	return list, true
 }
 
-// Receipt is how far a destination has received the messages of one origin.
+// Receipt records how far a fragment has received the messages that one other fragment sends it.
 type Receipt struct {
 	Vhost    uint32 // the vhost's number in the group; 0 if the group does not have it
 	Received uint64 // the last sequence
@@ -315,7 +323,7 @@ type Receipt struct {
 	Parts    int    // number of parts received of the message PartsOf
 }
 
-// Receipt returns the progress of pulls from the fragment in group from.
+// Receipt returns how far this fragment has received the messages of the fragment in group `from`.
 func (m *Machine) Receipt(k VhostKey, from uint64) Receipt {
 	v := m.fragmentOf(k)
 	if v == nil || v.fragmentIndex(from) < 0 {
@@ -325,9 +333,10 @@ func (m *Machine) Receipt(k VhostKey, from uint64) Receipt {
 	return Receipt{Vhost: v.Vhost, Received: x.Received, PartsOf: x.PartsOf, Parts: len(x.Parts)}
 }
 
-// Carry returns the next commands that take messages from the fragment in group from to a
-// destination with receipt r, and advances r as if they were applied. It stops once they have limit
-// bytes. The caller reads each command's content at the origin, and sets it.
+// Carry returns the next commands that transfer messages from the fragment in group `from`, until
+// they have limit bytes. r is how far the destination has received them, and advances as if the
+// commands were applied. The caller reads each command's content at the sending fragment, and sets
+// it.
 func Carry(messages []InTransit, from uint64, r *Receipt, limit int) (commands []entry.Carrier, contents []message.Part) {
 	for i := 0; i < len(messages) && limit > 0; {
 		t := &messages[i]

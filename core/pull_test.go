@@ -34,7 +34,8 @@ func newFragment(t coretest.TB) *coretest.Driver {
 	return d
 }
 
-// offerOf returns the offer that a puller makes from the present state of two fragments.
+// offerOf returns the command that starts a transfer of messages between two fragments, as a node
+// would build it from their present state.
 func offerOf(origin, destination *coretest.Driver, from, to uint64, count int) *entry.PullOffer {
 	supply := origin.Machine.Supply(pulledVhost, "", 0, 0)
 	return &entry.PullOffer{
@@ -46,8 +47,8 @@ func offerOf(origin, destination *coretest.Driver, from, to uint64, count int) *
 	}
 }
 
-// pullWalk has three fragments, and pullers that crash at any step. Their commands are lost,
-// delayed, reordered and repeated.
+// pullWalk is a randomized test with three fragments. The nodes that transfer messages between them
+// crash at any step, and their commands are lost, delayed, reordered and repeated.
 type pullWalk struct {
 	*testing.T
 	seed      uint64
@@ -163,7 +164,7 @@ func (w *pullWalk) settle(group uint64) {
 	}
 }
 
-// finish makes one undisturbed pull from each fragment to the first.
+// finish transfers messages once from each fragment to the first, without faults.
 func (w *pullWalk) finish() {
 	for from := uint64(1); from <= 3; from++ {
 		for to := uint64(1); to <= 3; to++ {
@@ -205,8 +206,8 @@ func (w *pullWalk) apply(group uint64, commands ...entry.Command) {
 	}
 }
 
-// After recover, or at an asynchronous standby, an origin may lack offers that the destination has
-// received. Its next messages must not count as received.
+// After a forced recovery, or at an asynchronous standby, a fragment may have forgotten transfers
+// that the destination has received. Its next messages must not count as already received.
 func TestAnOriginThatHasLostEntriesLosesNoFurtherMessage(t *testing.T) {
 	destination := newFragment(t)
 	for i, origin := range []*coretest.Driver{newFragment(t), newFragment(t)} {
@@ -262,8 +263,8 @@ func TestAFragmentKnowsTheAgeOfItsBacklogAfterARestart(t *testing.T) {
 	}
 }
 
-// The random commands of TestEverythingTogether in fragments that pull from themselves. The audit
-// holds after every entry, and replica and standby agree.
+// This test runs the random commands of TestEverythingTogether in fragments that transfer messages
+// to themselves. The invariants hold after every entry, and replica and standby agree.
 func TestPullsMeetEverythingElse(t *testing.T) {
 	carried := 0
 	pullStorms.Run(func(seed uint64, operations int) {
@@ -287,7 +288,8 @@ func TestPullsMeetEverythingElse(t *testing.T) {
 	}
 }
 
-// pull takes one step of a pull, and returns the number of commands that carry content.
+// pull takes one step of a transfer between fragments, and returns the number of commands that
+// carry message content.
 func (x *storm) pull(k core.VhostKey) int {
 	m := x.d.Machine
 	supply, receipt := m.Supply(k, "", 0, math.MaxInt), m.Receipt(k, 2)

@@ -21,11 +21,12 @@ type VhostInfo struct {
 	Ready, Unacknowledged uint64
 	// MaxQueues and MaxConnections are -1 for no limit.
 	MaxQueues, MaxConnections int64
-	// Fragments is set for a fragment, and Fragment is its place among them. The counts are its own.
+	// Fragments is set if the vhost is fragmented, and Fragment is the index of this group's fragment.
+	// The counts then cover only this fragment.
 	Fragments entry.Fragments
 	Fragment  int
-	// Backlogged is set while its commands wait because of a work limit, and TearingDown if they wait
-	// for the end of a channel, session, queue or exchange.
+	// Backlogged is set while the vhost's commands wait because of a work limit, and TearingDown if
+	// they wait for the removal of a channel, session, queue or exchange.
 	Backlogged, TearingDown bool
 }
 
@@ -71,12 +72,14 @@ type QueueInfo struct {
 	Active                         string // tag of the single active consumer, or ""
 	Counters                       QueueCounters
 	Stream                         *StreamInfo // nil unless the queue is a stream
-	// Created and Purged are the topology versions of those events in a fragmented vhost, else 0.
+	// Created and Purged are the topology versions at which the queue was created and last purged.
+	// They are 0 unless the vhost is fragmented.
 	Created, Purged uint64
-	// HeldBack counts the dead letters whose last try was over budget. It is not replicated state: a
-	// replica that was loaded counts each from its next try.
+	// HeldBack counts the dead letters whose last routing exceeded the work limit. It is not
+	// replicated state: a restarted replica counts each only from its next attempt.
 	HeldBack int
-	// Share is set in a fragmented vhost.
+	// Share is this fragment's part of the queue's length limits. It is set only in a fragmented
+	// vhost.
 	Share *QueueShare
 }
 
@@ -132,7 +135,7 @@ type SessionInfo struct {
 	Node, Incarnation            uint64
 	Channels                     int
 	InFlight                     int // deliveries, no-ack ones that are not yet written included
-	// Of a named session, one with a Key:
+	// These fields are set only for a named session, which is one with a Key.
 	Attached     bool
 	Process      string
 	Expiry       uint32 // seconds

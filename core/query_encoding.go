@@ -2,8 +2,8 @@ package core
 
 import "fmt"
 
-// Place and Lineage are opaque, but travel between nodes when a node without a replica asks
-// another.
+// The types Place, a listing's cursor, and Lineage are opaque. They need an encoding because a node
+// without a replica sends its queries to another node.
 
 const (
 	placeFormat   = "%q %d %d %d %t %t"

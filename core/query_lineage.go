@@ -8,7 +8,8 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// unknownHistory begins the history of a message that is older than the generations a group knows.
+// unknownHistory is a prefix in the unique name of a message that predates all promotions that the
+// group remembers.
 const unknownHistory = "?"
 
 // Lineage names the messages of a vhost or a stream across restores and promotions. Numbers alone
@@ -44,9 +45,9 @@ func (m *Machine) Lineage(vhost string, stream uint64) (Lineage, bool) {
 	return l, true
 }
 
-// Origin returns the name of the message with a number or an offset. No other message of any
-// history has that name. A promotion keeps it, unless the message was stored in a promoted cluster
-// and has outlived a promotion already.
+// Origin returns a name for the message with a number or an offset that is unique across all
+// restores and promotions. The name stays the same at a promotion, unless the message was stored in
+// a promoted cluster and has outlived a promotion already.
 func (l Lineage) Origin(number uint64) string {
 	history, next := "", l.next
 	if l.nextPulled != 0 && number < ready.High {
@@ -64,8 +65,8 @@ func (l Lineage) Origin(number uint64) string {
 	return l.name + " " + history + " " + strconv.FormatUint(number, 10)
 }
 
-// CompareOrigins reports whether two results of Origin are of one stream, and whether they may have
-// been stored in one generation.
+// CompareOrigins reports whether two message names from Lineage.Origin belong to the same stream,
+// and whether the messages may have been stored in the same generation.
 func CompareOrigins(a, b string) (sameStream, sameHistory bool) {
 	streamA, a, _ := strings.Cut(a, " ")
 	streamB, b, _ := strings.Cut(b, " ")

@@ -320,8 +320,8 @@ func next[T listed](at *Place, list []T, limit int) []T {
 	return part
 }
 
-// within visits the next page of a two-level listing, such as the channels of sessions. Owners
-// count towards the limit too, because many may be empty.
+// within visits the next page of a two-level listing, such as the channels of sessions. The outer
+// objects count towards the page's limit too, because many may be empty.
 func within[O, T listed](at *Place, owners []O, has func(O) []T, limit int, visit func(O, T)) {
 	from, _ := placeIn(owners, at.id)
 	for _, o := range owners[from:] {

@@ -1,7 +1,8 @@
 package core
 
-// HeldByOwner is like HeldBy, but distinguishes users with the same name by owner, as in
-// SessionInfo. An external user's sessions count whatever name they logged in with.
+// HeldByOwner counts a user's attached sessions and their open channels. Unlike HeldBy, it
+// distinguishes users of the same name by owner, which identifies an external user. An external
+// user's sessions count whatever name they logged in with.
 func (m *Machine) HeldByOwner(user, owner string, exceptNode uint64, at *Place, limit int) (sessions, channels int) {
 	for _, s := range next(at, m.sessions.list, limit) {
 		same := s.Owner == owner && (owner != "" || s.User == user)

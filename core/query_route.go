@@ -86,7 +86,8 @@ func (m *Machine) Explain(vhost string, record []byte) (x WayInfo, err error) {
 	return x, nil
 }
 
-// stepsExplained is the cost of testing one binding for an explanation, without its arguments.
+// stepsExplained is the cost of testing one binding, without its arguments, when showing an
+// operator how a message would be routed.
 const stepsExplained = 10
 
 // explainable reports whether testing all bindings of the exchanges costs at most steps.

@@ -16,9 +16,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// A group applies nothing while a node reads its machine: for a login, a listing, a bridge, a pull
-// or a proxy. The search below calls every exported method of the machine in every state that the
-// work search builds. A new method joins it without being listed.
+// A group applies nothing while a node queries its state machine, so queries must be short. This
+// test calls every exported method of Machine in every state that TestWorkIsBounded builds. It
+// finds new methods by itself.
 
 // unboundedReads are the methods whose work may grow with the state, each with the reason.
 var unboundedReads = map[string]string{
@@ -46,8 +46,8 @@ const (
 	superseded   = "it is a released name, and nodes read the same in portions"
 )
 
-// readArguments are the values that the search tries for a parameter of each type. The first string
-// is the vhost's name or id. An int is a limit or a position.
+// readArguments are the values that the test passes to the state machine's methods, by parameter
+// type. The first string is the vhost's name or id. An int is a limit or a position.
 var readArguments = []any{
 	"", "k", "q", "x", nth(0), "amq.fanout", "amq.topic",
 	uint64(0), uint64(1), uint64(2), uint64(math.MaxUint64), uint16(1), 16, true, false,
@@ -108,7 +108,8 @@ func allReads(t *testing.T) (reads []machineRead) {
 	return reads
 }
 
-// cost returns the shortest of several calls. A busy host only lengthens some of them.
+// cost returns the shortest duration of several calls of a query. A busy host only lengthens some
+// of them.
 func (r machineRead) cost(m *core.Machine, calls int) time.Duration {
 	arguments := append([]reflect.Value{reflect.ValueOf(m)}, r.arguments...)
 	return shortest(calls, func() {
@@ -131,7 +132,8 @@ func shortest(calls int, f func()) time.Duration {
 	return best
 }
 
-// readStates are further states for the search: those that make no command expensive.
+// readStates build further large states in which queries are timed. They make no command expensive,
+// so TestWorkIsBounded does not have them.
 var readStates = map[string]func(t *testing.T, n int) *core.Machine{
 	"readers of a stream": func(t *testing.T, n int) *core.Machine {
 		x := newTenant(t, entry.Level)
@@ -158,7 +160,8 @@ var readStates = map[string]func(t *testing.T, n int) *core.Machine{
 	},
 }
 
-// newFragmentTenant is newTenant for the first of two fragments, with the given number of queues.
+// newFragmentTenant returns a test state machine that holds the first of a vhost's two fragments,
+// with the given number of queues.
 func newFragmentTenant(t *testing.T, queues int) *tenant {
 	x := &tenant{t: t, m: core.New(1), stamp: 1000, effects: map[core.EffectKind]int{}}
 	x.control(&entry.LevelRaise{Level: entry.Level}, &entry.NodeUp{Node: 1, Nonce: 7},
@@ -174,7 +177,7 @@ func newFragmentTenant(t *testing.T, queues int) *tenant {
 	return x
 }
 
-// built returns the machine, unless a part of its state was refused.
+// built returns the test's state machine, unless a command that was to build its state was refused.
 func (x *tenant) built() *core.Machine {
 	if len(x.refusals) > 0 {
 		x.t.Fatalf("the state was refused: %s", x.refusals[0])
@@ -182,9 +185,9 @@ func (x *tenant) built() *core.Machine {
 	return x.m
 }
 
-// With 16 times the state, no read takes 6 times as long. Reads that are shorter than the listing
-// of 128 queues are not compared: a small state may not fill one portion of 16. Both are ratios of
-// times on the same host, and a read counts only if it grows in three comparisons.
+// With 16 times the state, no query may take 6 times as long. Queries that are faster than listing
+// 128 queues are not compared, because a small state may not fill one page of 16. Both limits are
+// ratios of times on the same host, and a query fails only if it grows in three comparisons.
 func TestNoReadGrowsWithTheState(t *testing.T) {
 	reads := allReads(t)
 	reference := newTenant(t, entry.Level)

@@ -362,7 +362,7 @@ func (m *Machine) deleteQueue(q *queue) {
 	m.unlistQueues(q.vhost, []*queue{q})
 }
 
-// unlistQueues takes dissolved queues out of their vhost's list, in one pass if there are several.
+// unlistQueues takes deleted queues out of their vhost's list, in one pass if there are several.
 func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 	if len(gone) == 0 {
 		return
@@ -377,7 +377,8 @@ func (m *Machine) unlistQueues(v *vhost, gone []*queue) {
 	v.queues = v.queues[:at+len(slices.DeleteFunc(v.queues[at:], func(q *queue) bool { return q.gone }))]
 }
 
-// dissolveQueue is deleteQueue without the call of unlistQueues.
+// dissolveQueue deletes a queue, but leaves it in its vhost's list for the caller to remove with
+// unlistQueues.
 func (m *Machine) dissolveQueue(q *queue) {
 	v := q.vhost
 	if v.fragment == 0 {

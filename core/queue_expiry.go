@@ -122,7 +122,8 @@ func (q *queue) expiresAt(r *ready.Ref) int64 {
 	return note.Expires
 }
 
-// freshen records the vhost's last message number before the current command, for isFresh.
+// freshen records the vhost's last message number before the current command, so that the messages
+// that this command enqueues can be recognized.
 func (m *Machine) freshen(v *vhost) {
 	if v.freshIn != m.commands {
 		v.freshIn = m.commands
@@ -161,7 +162,7 @@ func (m *Machine) expireLane(q *queue, lane *ready.List, spare bool) bool {
 	return true
 }
 
-// expire is expireLane for every lane.
+// expire removes the expired messages from the head of each priority of a queue.
 func (m *Machine) expire(q *queue) {
 	if q.notes.Len() == 0 {
 		return
@@ -300,7 +301,7 @@ func (q *queue) due(m *Machine) {
 // reason is why a message left its queue without being accepted.
 type reason uint8
 
-// The reasons, under the names that x-death has for them.
+// The reasons for dead-lettering a message, named as in the x-death header.
 const (
 	reasonRejected reason = iota
 	reasonExpired

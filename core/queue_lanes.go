@@ -76,7 +76,7 @@ func (l *lanes) highest() int {
 	return 0
 }
 
-// byRank has a bit for each rank that has messages.
+// byRank returns a bit for each priority of a quorum queue that has ready messages.
 func (l *lanes) byRank() uint32 { return bits.RotateLeft32(uint32(l.used[0]), unranked) }
 
 // bottom is the lane that an overflowing queue drops from: the lowest that has messages.

@@ -115,8 +115,8 @@ func asPublished(head []byte, x *messageMeta, old *annotationData) *annotationDa
 	return p
 }
 
-// HeadOf returns the part of a record that a Move needs: exchange, routing keys, priority and
-// expiration. It returns nil for a malformed record.
+// HeadOf returns the part of a message's record that is needed to move it to another queue:
+// exchange, routing keys, priority and expiration. It returns nil for a malformed record.
 func HeadOf(record []byte) []byte {
 	var r message.Record
 	if message.ParseRecord(record, &r) != nil {

@@ -68,7 +68,7 @@ func (m *Machine) clearQueue(q *queue) {
 	m.touch(q)
 }
 
-// setAside turns a queue's ready messages into pending purges.
+// setAside removes a queue's ready messages at once, and leaves freeing them to later Ticks.
 func (m *Machine) setAside(q *queue) {
 	v := q.vhost
 	q.ready.detach(func(lane int, list ready.List, last uint32) {

@@ -40,14 +40,14 @@ func (w *walk) queue() string {
 	return w.queues()[w.pick("queue", len(w.queues()))]
 }
 
-// queues are those that the walk publishes to and consumes from.
+// queues are the queues that the randomized test publishes to and consumes from.
 func (w *walk) queues() []string { return []string{"a", "b"} }
 
 func (h *modelChannel) ref() entry.Ref {
 	return entry.Ref{Session: h.id.session, Epoch: 1, Channel: h.id.number}
 }
 
-// nodeOf is where a session lives: the two nodes take turns.
+// nodeOf returns the node of a session. Sessions alternate between the two nodes.
 func nodeOf(session uint64) uint64 { return 1 + session%2 }
 
 // do applies commands as one batch of the channel's node, and checks the effects against the model.

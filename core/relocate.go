@@ -35,13 +35,14 @@ func (r *copyRow) code(c *rowCoder) {
 	c.boolean(&r.Lenient)
 }
 
-// suspended reports whether neither clients nor timers may change the copy.
+// suspended reports whether neither clients nor timers may change this copy of a moving vhost.
 func (r *copyRow) suspended() bool { return r.Phase >= entry.CopyClosing }
 
-// hidden reports whether the copy is left out of its group's listings and reports.
+// hidden reports whether this copy of a moving vhost is left out of its group's listings and
+// reports.
 func (r *copyRow) hidden() bool { return r.Phase >= entry.CopyRetired }
 
-// listed reports whether the vhost counts as one of its group's.
+// listed reports whether the vhost appears in its group's listings.
 func (v *vhost) listed() bool { return !v.Deleted && !v.hidden() }
 
 // claimsName reports whether the vhost's name should resolve to v rather than to holder, which may
@@ -119,7 +120,8 @@ func (m *Machine) createCopy(x *entry.CopyStep) {
 	m.createVhost(row, x.Fragments)
 }
 
-// startCopy lets a copy serve, unless another vhost of the group serves under its name.
+// startCopy lets a copy of a moving vhost serve clients, unless another vhost of the group serves
+// under its name.
 func (m *Machine) startCopy(v *vhost) {
 	if holder := m.vhost[v.Name]; holder != v && !holder.hidden() {
 		return
@@ -163,22 +165,27 @@ func (m *Machine) setPhase(v *vhost, phase entry.CopyPhase) {
 	})
 }
 
-// An arriving copy stages contents as a pending purge of queue 0, which begins when the copy
-// serves. Checkpoints, snapshots and the log's retention therefore need not know about moves.
+// The new copy of a moving vhost receives the message contents before its queues. It keeps them
+// referenced as purged messages of queue 0, which are not freed until the copy serves. Checkpoints,
+// snapshots and the log's retention therefore need not know about moves.
 
-// staging reports whether the vhost's first pending purge is its staged contents.
+// staging reports whether the vhost's first list of purged messages really holds the contents
+// received for a move.
 func (v *vhost) staging() bool { return v.Phase == entry.CopyArriving || v.Phase == entry.CopyArrived }
 
-// stagedNumber orders a content by its location at the origin. No message has such a number.
+// stagedNumber returns the number under which a moving vhost's new copy keeps a received content.
+// It sorts by the location in the old group's log. No message has such a number.
 func stagedNumber(origin message.Loc) uint64 { return 1<<63 | uint64(origin) }
 
-// staged returns the local location of a content of the origin.
+// staged translates a message content's location in the log of the vhost's old group to its
+// location in this group's log.
 func (v *vhost) staged(origin message.Loc) (message.Loc, bool) {
 	r, ok := v.pendingPurges[0].list.Find(stagedNumber(origin))
 	return message.Loc(r.Loc), ok
 }
 
-// applyCopyContent stages a content. loc is its location in this group's log.
+// applyCopyContent keeps a message content that the new copy of a moving vhost has received. loc is
+// its location in this group's log.
 func (m *Machine) applyCopyContent(x *entry.CopyContent, loc message.Loc) {
 	at, ok := searchVhost(m.vhosts, x.Vhost)
 	if !ok || m.vhosts[at].Phase != entry.CopyArriving || m.vhosts[at].Copy != x.Copy {
@@ -203,13 +210,15 @@ type CopyInfo struct {
 	Vhost uint32 // its number in the group
 	Move  uint64 // the move that set Phase
 	Phase entry.CopyPhase
-	// Still is set once a paused copy has finished its work, and no longer changes.
+	// Still is set once the paused old copy of a moving vhost has finished its deferred work, and no
+	// longer changes.
 	Still          bool
 	Sync           bool   // its confirms wait for a standby
 	Messages       uint64 // ready, unacknowledged and delayed
 	Unacknowledged uint64
 
-	// The progress of an arriving copy. A copy that is Broken could not import a part of the state.
+	// These fields are the import progress of a moving vhost's new copy. Broken means that it could
+	// not import a part of the state.
 	Imported       entry.CopyCursor
 	Bindings       int
 	StagedContents int
@@ -241,7 +250,8 @@ func (v *vhost) still() bool {
 	return v.Phase == entry.CopyPaused && len(v.backlog)+len(v.pendingPurges)+v.toRead == 0
 }
 
-// Unstaged returns those of the origin's contents that an arriving copy has not received.
+// Unstaged returns those of the given message contents that the new copy of a moving vhost has not
+// received.
 func (m *Machine) Unstaged(k entry.CopyKey, contents []message.Part) (missing []message.Part) {
 	v := m.copyBy(k)
 	if v == nil || !v.staging() {

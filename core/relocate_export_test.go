@@ -13,13 +13,15 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// partial reports whether a copy may have only some of its messages and consumers.
+// partial reports whether a copy of a moving vhost may have only some of its messages and
+// consumers.
 func (v *vhost) partial() bool {
 	return v.Phase == entry.CopyArriving || v.Phase == entry.CopyDiscarded
 }
 
-// DescribeCopy lists every row and message of a copy, without the numbers that belong to its group.
-// It finds the rows as the fingerprint does, so it also has a table that a move forgets.
+// DescribeCopy lists every row and message of a vhost's copy, without the ids that differ between
+// groups. It finds the rows as the fingerprint does, so it exposes any table that a move fails to
+// copy.
 func DescribeCopy(m *Machine, k entry.CopyKey, read func(message.Loc, uint32) []byte) []string {
 	d := description{m: m, v: m.copyBy(k), read: read}
 	var current *vhost
@@ -117,7 +119,8 @@ func (d *description) object(o object) {
 	}
 }
 
-// An excerpt is stored in logs, so its form is pinned like that of rows.
+// The exported state of a moving vhost is stored in logs, so its format is pinned like that of
+// rows.
 func TestExcerptsLookAsTheirFormatSays(t *testing.T) {
 	m := populated(t)
 	var now strings.Builder

@@ -6,9 +6,11 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// This file has the sections of a moving vhost's messages. Messages and queues keep their numbers.
+// This file exports and imports the messages of a moving vhost. Messages and queues keep their
+// numbers.
 
-// stepsImport is the cost of a note or a reference.
+// stepsImport is the cost, in steps of the work budget, of importing one message reference, or one
+// message's expiry and size.
 const stepsImport = 30
 
 func (e *exporter) notes() bool {
@@ -161,8 +163,8 @@ func (in *importer) delayed() {
 	in.m.touch(in.v.addDelayed(row))
 }
 
-// movedRef is a message reference with its side-table rows. They are exported with every reference,
-// because the side tables themselves have no order.
+// movedRef is a reference to a moving vhost's message, with its optional rows, such as annotations.
+// They are exported with every reference, because their own tables have no order.
 type movedRef struct {
 	ready.Ref
 	parts  []message.Part
@@ -213,8 +215,8 @@ func (e *exporter) reference(r *ready.Ref) {
 	x.code(&e.rowCoder)
 }
 
-// reference adds a reference to a staged content, which the caller must keep. It changes nothing if
-// a content is missing.
+// reference adds a reference to a message whose content the moving vhost's new copy has received.
+// The caller must store the reference. It changes nothing if a content is missing.
 func (in *importer) reference() (ready.Ref, bool) {
 	var x movedRef
 	x.code(&in.rowCoder)
@@ -238,7 +240,8 @@ func (in *importer) reference() (ready.Ref, bool) {
 	return x.Ref, true
 }
 
-// locate replaces the origin's locations by local ones, and reports whether the import continues.
+// locate replaces locations in the old group's log by those in this group's, and reports whether
+// the import continues.
 func (in *importer) locate(parts []message.Part) bool {
 	for i := range parts {
 		loc, ok := in.v.staged(parts[i].Loc)
@@ -248,8 +251,8 @@ func (in *importer) locate(parts []message.Part) bool {
 	return in.err == nil
 }
 
-// countSideRow counts a reference in its message's row of a side table. The first reference creates
-// the row, if the origin has one.
+// countSideRow counts an imported reference in one of its message's optional rows, such as its
+// annotations. The first reference creates the row, if the vhost's old copy has one.
 func (in *importer) countSideRow(side sideTable, x *movedRef) {
 	for _, text := range x.sides {
 		if side.find(in.v, x.Number) != nil || !in.need(text != "") {
@@ -271,8 +274,8 @@ func (in *importer) countSideRow(side sideTable, x *movedRef) {
 	}
 }
 
-// countTraced continues the trace of a message with one reference. A group may drop a trace at any
-// time, so the count of further references could not be kept right.
+// countTraced continues tracing an imported message, if only one queue or delivery refers to it. A
+// group may drop a trace at any time, so the count of further references could not be kept right.
 func (in *importer) countTraced(x *movedRef) {
 	if x.traced == nil || x.traced.Refs != 1 {
 		return

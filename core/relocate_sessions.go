@@ -6,8 +6,9 @@ import (
 	"slices"
 )
 
-// This file has the sections of a moving vhost's sessions. A paused vhost has only detached named
-// sessions. They get new ids, because an id belongs to its group, so items name them by their keys.
+// This file exports and imports the sessions of a moving vhost. A paused vhost has only detached
+// named sessions. They get new ids, because an id belongs to its group, so the export names them by
+// their keys.
 
 func (e *exporter) sessionKey(s *session) {
 	var k sessionKey
@@ -27,7 +28,7 @@ func (in *importer) sessionByKey() *session {
 	return in.v.byKey[k]
 }
 
-// owned appends an item that is a row of a session.
+// owned exports a row that belongs to a session.
 func (e *exporter) owned(s *session, r codable) {
 	e.object(r)
 	e.sessionKey(s)

@@ -20,7 +20,8 @@ type section struct {
 	add    func(*importer)
 }
 
-// sections has each object before those that refer to it.
+// sections lists the kinds of object in the order of export: each comes before those that refer to
+// it.
 var sections = [...]section{
 	{(*exporter).vhost, (*importer).vhost},
 	{(*exporter).policies, (*importer).policy},
@@ -49,7 +50,7 @@ const (
 // ExcerptScope selects the objects of an export.
 type ExcerptScope uint8
 
-// The scopes.
+// The sets of objects that an export of a vhost can cover.
 const (
 	ExcerptAll      ExcerptScope = iota
 	ExcerptTopology              // for the fragments after the first, and to find obstacles
@@ -61,8 +62,8 @@ type ExcerptRequest struct {
 	entry.CopyKey
 	From  entry.CopyCursor
 	Scope ExcerptScope
-	// Move is the move that has paused the vhost. If it is 0, the vhost may be changing, and the
-	// excerpt has no State.
+	// Move is the number of the move that has paused the vhost. If it is 0, the vhost may be changing,
+	// and the result's State is empty.
 	Move       uint64
 	Bindings   int  // CopyInfo.Bindings of the new copy
 	Fragmented bool // the new copy is a fragment
@@ -77,7 +78,7 @@ type Excerpt struct {
 	Next     entry.CopyCursor
 }
 
-// Last reports whether no excerpt follows.
+// Last reports whether this is the last part of the vhost's exported state.
 func (x *Excerpt) Last() bool { return x.Next.Section == sectionEnd }
 
 type exporter struct {
@@ -119,13 +120,13 @@ func (m *Machine) Excerpt(r ExcerptRequest) Excerpt {
 
 func (e *exporter) full() bool { return e.steps >= e.m.budget.slice/2 || e.Obstacle != "" }
 
-// item begins an item of the current section.
+// item starts an exported object by writing the number of its kind.
 func (e *exporter) item(steps int) {
 	e.buf = append(e.buf, e.at.Section)
 	e.steps += steps
 }
 
-// codable is a row.
+// codable is a row that can encode and decode itself.
 type codable interface{ code(*rowCoder) }
 
 // row appends a row with its length, since a row may end with optional fields.
@@ -136,7 +137,7 @@ func (e *exporter) row(r codable) {
 	e.steps += stepsRow + len(c.buf)*stepsByte
 }
 
-// object appends an item that is one row.
+// object exports an object that consists of one row.
 func (e *exporter) object(r codable) {
 	e.item(stepsObject)
 	e.row(r)
@@ -179,7 +180,7 @@ func (e *exporter) eachSession(export func(*session) (done bool)) bool {
 	return byID(e, e.v.sessions.list, func(s *session) uint64 { return s.ID }, export)
 }
 
-// importer adds the items of an excerpt to an arriving copy. It adds nothing after an error.
+// importer adds exported objects to the new copy of a moving vhost. It adds nothing after an error.
 type importer struct {
 	rowCoder
 	m *Machine

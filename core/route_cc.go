@@ -16,7 +16,7 @@ func mayHaveCopies(properties []byte) bool {
 		(bytes.Contains(properties, []byte("\x02CC")) || bytes.Contains(properties, []byte("\x03BCC")))
 }
 
-// routeCopies finds the routes of the current publish by all its keys.
+// routeCopies routes the current publish by its routing key and the keys in its CC and BCC headers.
 func (m *Machine) routeCopies(v *vhost) (Code, string) {
 	m.steps += len(m.record.Properties) / 8 // the cost of parsing the properties
 	keys, code, text := m.allKeys()

@@ -31,9 +31,9 @@ func (v *vhost) hashed(arguments message.Table) string {
 	return text(arguments, argumentHashHeader)
 }
 
-// fieldsFor returns the router's accessor for the current publish. It includes the properties only
-// if the vhost routes by them. Below feature level 2, a name with the property prefix is an
-// ordinary header.
+// fieldsFor returns the function with which the router reads the headers of the current publish.
+// They include its properties only if the vhost routes by them. Below feature level 2, a name with
+// route.PropertyPrefix is an ordinary header.
 func (m *Machine) fieldsFor(v *vhost) func() message.Table {
 	if m.header.Level >= 2 && v.router.ReadsProperties() {
 		return m.fields

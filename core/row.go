@@ -92,8 +92,8 @@ func (c *rowCoder) fail(what string) {
 	c.buf = nil
 }
 
-// tail reports whether optional fields at the end of a row are coded: when encoding, if they are
-// set.
+// tail reports whether to encode or decode the optional fields at the end of a row. They are
+// encoded only if they are set.
 func (c *rowCoder) tail(set bool) bool { return c.encoding && set || !c.encoding && len(c.buf) > 0 }
 
 func (c *rowCoder) u64(v *uint64) {
@@ -169,7 +169,8 @@ func (c *rowCoder) str(v *string) {
 	*v = string(c.view())
 }
 
-// bytes copies when it decodes: rows are views into the store.
+// bytes encodes or decodes a byte slice. Decoding copies it, because the input is the store's
+// memory.
 func (c *rowCoder) bytes(v *[]byte) {
 	if c.encoding {
 		c.buf = binary.AppendUvarint(c.buf, uint64(len(*v)))

@@ -175,7 +175,8 @@ func (c *checkpoint) readyChunks(q *queue) {
 	}
 }
 
-// lane reports the changed chunks of one list. owner has the vhost and the queue.
+// lane adds the changed chunks of one list of ready messages to the checkpoint. owner identifies
+// the vhost and the queue.
 func (c *checkpoint) lane(owner chunkOwner, lane uint64, list *ready.List) {
 	list.Changes(func(id uint32, refs []ready.Ref) {
 		owner[2] = lane<<32 | uint64(id)

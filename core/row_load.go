@@ -220,7 +220,7 @@ func (m *Machine) loadBinding(c *rowCoder) {
 	}
 }
 
-// linkBinding adds a binding of which only the row is set.
+// linkBinding adds a binding to its vhost, and derives its other fields from the stored ones.
 func (v *vhost) linkBinding(b *binding) error {
 	args, err := message.ParseTable(b.Arguments)
 	b.source = v.exchange[b.Source]
@@ -377,7 +377,8 @@ func (m *Machine) Loaded() error {
 	return nil
 }
 
-// countHoldings counts a channel's deliveries and transaction for its session and the queues.
+// countHoldings adds a loaded channel's unsettled deliveries and open transaction to the totals of
+// its session and of the queues.
 func (h *channel) countHoldings() {
 	s, v := h.session, h.session.vhost
 	s.flying += h.flight.Len()
@@ -396,8 +397,8 @@ func (h *channel) countHoldings() {
 	}
 }
 
-// linkQueue rebuilds a loaded queue's derived state: its service ring, its sizes and its owner's
-// reference to it.
+// linkQueue rebuilds a loaded queue's derived state: the round-robin order of its consumers, its
+// sizes and its owner's reference to it.
 func (m *Machine) linkQueue(q *queue) error {
 	if !q.ready.loaded(q.First, q.Firsts) {
 		return fmt.Errorf("%w: %s should start with message %d, but its stored messages do not",

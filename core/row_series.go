@@ -10,7 +10,7 @@ type series[T object] struct {
 	gone int // number of deleted objects still in list
 }
 
-// goneMax is the number of deleted objects up to which a series is never compacted.
+// goneMax is the number of deleted objects up to which their list is never compacted.
 const goneMax = 64
 
 func (s *series[T]) add(o T) { s.list = append(s.list, o) }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// numbered is a minimal element for a series.
+// numbered is a minimal element for testing the list type series.
 type numbered struct {
 	session
 	number int

@@ -12,9 +12,9 @@ import (
 // it adopts the claim: it becomes that consumer, with its deliveries and its position among the
 // queue's consumers.
 
-// claimFor returns the claim that a new consumer adopts, or nil. Among the session's claims on the
-// queue it prefers the one with the same tag and channel, then the oldest on the same channel, then
-// the oldest.
+// claimFor returns the consumer of a lost connection that a new consumer resumes, or nil. If the
+// session has several on the queue, it prefers the one with the same tag and channel, then the
+// oldest on the same channel, then the oldest.
 func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 	if !h.session.named() || h.session.Adopt == 0 && q.stream == nil {
 		return nil
@@ -41,7 +41,7 @@ func (h *channel) claimFor(q *queue, x *entry.Consume) *consumer {
 	return best
 }
 
-// revive turns a claim into a consumer on the channel, with the settings in row.
+// revive reactivates the consumer of a lost connection on the channel, with the settings in row.
 func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	row.Number = c.Number
 	row.InFlight = c.InFlight
@@ -67,7 +67,8 @@ func (m *Machine) revive(c *consumer, h *channel, row consumerRow) {
 	m.touch(c)
 }
 
-// move transfers a consumer to another channel. Its deliveries get new tags there, and are owed.
+// move transfers a consumer to another channel. Its deliveries get new tags there, and must be sent
+// again.
 func (m *Machine) move(c *consumer, from, to *channel) {
 	m.steps += from.flight.Len()*stepsVisit + len(from.Runs)
 	from.consumers = without(from.consumers, c)
@@ -204,14 +205,14 @@ func (m *Machine) resendOne(c *consumer, tag uint64) {
 	}
 }
 
-// giveBackOwed requeues the deliveries that a cancelled consumer was owed.
+// giveBackOwed requeues the deliveries that were yet to be resent to a cancelled consumer.
 func (m *Machine) giveBackOwed(c *consumer) {
 	if c.Owed > 0 {
 		m.requeueWhere(c.channel, closed, func(r *ledger.Record) bool { return owedTo(c, r) })
 	}
 }
 
-// sendAgain notes that an owed delivery is sent on this attachment.
+// sendAgain records that a delivery is resent on the session's current connection.
 func (m *Machine) sendAgain(h *channel, tag uint64) {
 	m.mark(h, tag, flagRedelivered, flagOwed)
 	r := h.flight.Get(tag)
@@ -280,7 +281,7 @@ func (h *channel) restartRuns(stamp int64) {
 	h.Runs = append(runs, run{Tag: h.LastTag + 1, Stamp: stamp, Epoch: h.session.Epoch})
 }
 
-// runOf is the run that a tag is in.
+// runOf finds the range of deliveries with a shared timestamp that contains a tag.
 func (h *channel) runOf(tag uint64) int {
 	return max(sort.Search(len(h.Runs), func(i int) bool { return h.Runs[i].Tag > tag })-1, 0)
 }
@@ -294,7 +295,8 @@ func (h *channel) sentUnder(tag uint64) uint64 {
 	return h.Runs[h.runOf(tag)].Epoch
 }
 
-// setRun gives one delivery the time and epoch of x, and splits its run if necessary.
+// setRun gives one delivery the time and epoch of x. If necessary, it splits the range of
+// deliveries that shared a timestamp with it.
 func (h *channel) setRun(tag uint64, x run) {
 	x.Tag = tag
 	at := h.runOf(tag)

@@ -11,7 +11,8 @@ import (
 // the connection that owns it, any other queue those of every connection with that id.
 const ArgumentNoLocal = "x-no-local"
 
-// client is what entry.AttachClient says about an attached session; zero for all others.
+// client identifies the client of a session that was attached with entry.AttachClient. It is zero
+// for all other sessions.
 type client struct {
 	ClientID string
 	Sole     bool
@@ -41,7 +42,9 @@ func (s *sessionRow) codeClient(c *rowCoder) {
 	}
 }
 
-// isConnection reports whether the session counts as a connection with its client id.
+// isConnection reports whether the session is counted among the connections that use a client id,
+// when checking that an exclusive id has only one. A session without a client id, or with a parent
+// session, is not.
 func (c *client) isConnection() bool { return c.ClientID != "" && c.Parent == 0 }
 
 // clientUse describes the connections to a vhost that have one client id.
@@ -70,15 +73,17 @@ func (s *session) countClient(n int) {
 	v.clients[s.ClientID] = use
 }
 
-// setClient replaces a session's client. The caller touches the session.
+// setClient replaces a session's client id and related fields. The caller must mark the session as
+// changed.
 func (s *session) setClient(c client) {
 	s.countClient(-1)
 	s.client = c
 	s.countClient(1)
 }
 
-// clientIDTaken reports whether a connection cannot have its id. own is the named session that it
-// resumes or takes over, or nil: that session's former connection ends and is no obstacle.
+// clientIDTaken reports whether a new connection's client id conflicts with another connection,
+// because one of them needs it exclusively. own is the named session that it resumes or takes over,
+// or nil: that session's former connection ends and is no obstacle.
 func (v *vhost) clientIDTaken(c client, own *session) bool {
 	if !c.isConnection() {
 		return false
@@ -100,7 +105,8 @@ func (m *Machine) SoleClient(vhost, clientID string) (session, node uint64) {
 	return s.ID, s.Node
 }
 
-// skipLocal removes from the routes of the current publish the queues that skip messages of s.
+// skipLocal removes from the destinations of the current publish the no-local queues, which take no
+// messages from the client of s.
 func (m *Machine) skipLocal(s *session) {
 	if m.header.Level < entry.LevelGuards {
 		return

@@ -102,7 +102,7 @@ func (t *token) code(c *rowCoder) {
 
 func (t *token) none() bool { return len(t.Digest) == 0 && t.Sequence == 0 && len(t.Publisher) == 0 }
 
-// tokenOf makes a publish's token, which is valid until the next command.
+// tokenOf returns the key by which a publish is deduplicated. It is valid until the next command.
 func (m *Machine) tokenOf(s *session, x *entry.Publish) token {
 	if len(x.DedupID) == 0 {
 		return token{Publisher: x.Publisher, Sequence: x.Sequence}
@@ -114,8 +114,9 @@ func (m *Machine) tokenOf(s *session, x *entry.Publish) token {
 	return token{Digest: s.mask(m.hashing)}
 }
 
-// mask applies or removes the mask of a moved session's digests, in place. Those are made with the
-// session's first id, which another session of this group may have.
+// mask XORs a session's current id into its hashed deduplication ids, in place, if its vhost has
+// moved; a second call undoes that. The hashes are made with the session's original id, which
+// another session of this group may have.
 func (s *session) mask(digests []byte) []byte {
 	for at := 0; s.FirstID != 0 && at < len(digests); at += digestBytes {
 		binary.BigEndian.PutUint64(digests[at:], binary.BigEndian.Uint64(digests[at:])^s.ID)
@@ -183,7 +184,7 @@ func (m *Machine) rememberDigest(s *session, x digest) {
 	}
 }
 
-// dropWindow forgets the ids of a chunk.
+// dropWindow forgets one chunk of a session's deduplication ids.
 func (m *Machine) dropWindow(w *window) {
 	w.each(func(x digest) { delete(m.dedup.seen, x) })
 	s := w.session

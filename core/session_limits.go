@@ -31,8 +31,9 @@ type pressure uint8
 
 const (
 	belowLimit pressure = iota
-	// A further tenth is for consumers and channels without any delivery, so that one greedy
-	// consumer cannot keep replies or control messages from the others.
+	// At its limit of unsettled deliveries, a session may take a tenth more, but only for consumers
+	// and channels that have none. So one greedy consumer cannot keep replies or control messages from
+	// the others.
 	atLimit
 	reserveUsed
 )
@@ -47,8 +48,8 @@ func (s *session) pressure() pressure {
 	return reserveUsed
 }
 
-// pauses reports whether the session's limit denies a new delivery to a consumer or channel that
-// already has held deliveries.
+// pauses reports whether the session's limit on unsettled deliveries denies another one to a
+// consumer or channel. held is the number that it already has.
 func (s *session) pauses(held int) bool {
 	p := s.pressure()
 	return p == reserveUsed || p == atLimit && held > 0
@@ -61,7 +62,7 @@ func (c *consumer) paused() bool {
 	return s.flying >= s.flyingMax && c.Owed == 0 && s.pauses(int(c.InFlight+c.Unwritten))
 }
 
-// countFlight counts a new delivery.
+// countFlight counts a new delivery towards its session's limit on unsettled deliveries.
 func (m *Machine) countFlight(s *session, noAck bool) {
 	if noAck {
 		s.noAck++
@@ -74,7 +75,8 @@ func (m *Machine) countFlight(s *session, noAck bool) {
 	}
 }
 
-// uncountFlight counts the end of a delivery, and resumes the consumers that the limit had paused.
+// uncountFlight subtracts a delivery from its session's unsettled ones, and resumes the consumers
+// that the session's limit had paused.
 func (m *Machine) uncountFlight(s *session, flags uint32) {
 	if flags&flagNoAck != 0 {
 		s.noAck--
@@ -93,7 +95,8 @@ func (m *Machine) uncountFlight(s *session, flags uint32) {
 	}
 }
 
-// checkGet refuses a basic.get at the limit, since an empty reply would be untrue.
+// checkGet refuses a basic.get if the session has too many unsettled deliveries, since replying
+// that the queue is empty would be untrue.
 func (m *Machine) checkGet(h *channel) (Code, string) {
 	if !h.session.pauses(h.flight.Len()) {
 		return CodeOK, ""
@@ -102,7 +105,8 @@ func (m *Machine) checkGet(h *channel) (Code, string) {
 		"acknowledge some before the next basic.get", m.bounds.inFlight)
 }
 
-// checkSessionConsumers refuses a further consumer of a named session.
+// checkSessionConsumers refuses a new consumer if a named session has reached its limit of
+// consumers.
 func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
 	if !s.named() || !m.header.guarded() {
 		return CodeOK, ""
@@ -118,7 +122,8 @@ func (m *Machine) checkSessionConsumers(s *session) (Code, string) {
 		"spread them over more connections", m.bounds.sessionConsumers)
 }
 
-// weight is 1, plus 1 for each KiB of memory that a publish's routes and keys take.
+// weight returns how much an uncommitted publish counts towards its session's limit on
+// transactions: 1, plus 1 for each KiB of memory that its routes and keys take.
 func (p *pending) weight() int { return 1 + (8*len(p.Routes)+p.Annotations.annotationData.size())>>10 }
 
 // transactionsFull reports whether a session's open transactions exceed their common limit.

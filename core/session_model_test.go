@@ -435,7 +435,7 @@ func (w *world) pass(now int64) {
 	}
 }
 
-// giveUp requeues the deliveries that no consumer has adopted.
+// giveUp requeues the deliveries of a lost connection that no new consumer has taken over.
 func (w *world) giveUp(s *wSession) {
 	s.adopt = 0
 	for _, n := range s.numbers() {

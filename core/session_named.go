@@ -9,7 +9,7 @@ import (
 // deliveries, consumers and prefetch stay, and nothing new is assigned to them. The sessions of a
 // machine are found by (vhost, user, owner, key).
 
-// Times of a named session, in milliseconds.
+// The time limits of named sessions, in milliseconds.
 const (
 	adoptWait      = 30_000 // after a resume, deliveries that no consumer adopts within this time are requeued
 	takeoverWindow = 30_000
@@ -78,7 +78,8 @@ func (t *terms) code(c *rowCoder) {
 	}
 }
 
-// ending returns how a detached session ends if it expires.
+// ending returns whether the expiry of a detached session is treated as a crash of its client or as
+// a lost connection.
 func (t *terms) ending() ending {
 	if t.Crashed {
 		return crashed
@@ -112,8 +113,8 @@ func (m *Machine) agree(s *session, x *entry.Attach) {
 
 func (s *session) timing() *timer { return &s.timer }
 
-// deadline returns when a detached session expires, or when an attached one's unadopted deliveries
-// are requeued.
+// deadline returns when a detached session expires. For a resumed one it returns when to requeue
+// the deliveries whose consumers have not come back.
 func (s *session) deadline() int64 {
 	if s.vhost.suspended() {
 		return 0

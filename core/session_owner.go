@@ -23,7 +23,8 @@ func principal(user, owner string) string {
 
 func (s *sessionRow) principal() string { return principal(s.User, s.Owner) }
 
-// OwnedSession is NamedSession for a user with an owner.
+// OwnedSession describes a named session like NamedSession, but identifies an external user by
+// owner.
 func (m *Machine) OwnedSession(vhost, user, owner, key string) (SessionInfo, bool) {
 	return m.NamedSession(vhost, principal(user, owner), key)
 }
@@ -69,7 +70,8 @@ func (m *Machine) HeldQueues(vhost, user, owner, key string, at *Place, limit in
 	return queues
 }
 
-// returnUnreadable requeues the deliveries of a parked session that x.Unreadable names.
+// returnUnreadable requeues a disconnected session's deliveries from the queues that its user may
+// no longer read (x.Unreadable).
 func (m *Machine) returnUnreadable(s *session, x *entry.AttachOwned) {
 	if x.Unreadable == "" {
 		return

@@ -22,8 +22,9 @@ type SessionPolicy struct {
 	Undecided string
 }
 
-// SessionOverBudget is the Session of a SessionPolicy that is not known, because matching the
-// connection's name reached the work limit at that Policy. The connection is to be refused.
+// SessionOverBudget, as SessionPolicy.Session, means that matching the connection's name against
+// the policies reached the work limit. The field Policy names the policy at which it stopped. The
+// connection is to be refused.
 const SessionOverBudget = "over-budget"
 
 // The keys of a session policy. keyUser restricts it to users whose name matches a pattern.

@@ -68,7 +68,8 @@ func (p *publisherRow) recognise(sequence uint64) dedupResult {
 	return isNew
 }
 
-// record notes a sequence that is new.
+// record remembers a publisher's new sequence number, so that a repeat is recognized as a
+// duplicate.
 func (p *publisherRow) record(sequence uint64) {
 	if sequence > p.Highest {
 		if sequence-p.Highest >= sequenceBits {

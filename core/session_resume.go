@@ -155,8 +155,9 @@ func (m *Machine) reclaim(h *channel, keep, failed bool) {
 	m.touch(h)
 }
 
-// reclaimOne is reclaim for one delivery. It reports whether the delivery has exceeded its queue's
-// delivery limit and is reserved for a task, which will dead-letter it.
+// reclaimOne prepares one unsettled delivery for the session's new connection. It reports whether
+// the delivery has exceeded its queue's delivery limit, and is reserved to be dead-lettered in a
+// later entry.
 func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) (reserved bool) {
 	r := *h.flight.Get(tag)
 	r.Flags &^= flagOwed
@@ -182,7 +183,7 @@ func (m *Machine) reclaimOne(h *channel, tag uint64, keep, failed bool) (reserve
 	return false
 }
 
-// owe counts a delivery that is to be sent again.
+// owe adds a delivery to the counts of those that must be sent again.
 func (m *Machine) owe(h *channel, r *ledger.Record) {
 	m.touch(h)
 	if r.Consumer == 0 {
@@ -229,7 +230,7 @@ func (m *Machine) settleAgain(h *channel, r *ledger.Record, tag uint64) {
 	r.Flags &^= flagOwed | flagAgain
 }
 
-// timesResent returns how often a tag is in Resent.
+// timesResent returns how many redeliveries of a tag the channel still tracks in h.Resent.
 func (h *channel) timesResent(tag uint64) int {
 	if h.resentTimes == nil && len(h.Resent) > 0 {
 		h.resentTimes = make(map[uint64]int, len(h.Resent))
@@ -240,7 +241,8 @@ func (h *channel) timesResent(tag uint64) int {
 	return h.resentTimes[tag]
 }
 
-// unwritten frees a resent delivery's space in its consumer's window.
+// unwritten stops counting a resent delivery against its consumer's limit of deliveries not yet
+// written to the socket.
 func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 	if c := m.holder(h, r); c != nil && c.Unwritten > 0 {
 		c.Unwritten--
@@ -249,8 +251,9 @@ func (m *Machine) unwritten(h *channel, r *ledger.Record) {
 	}
 }
 
-// writtenAgain frees the window space of the redeliveries that reached the socket up to delivery
-// tag. It returns the highest tag of a first delivery that was written by then.
+// writtenAgain stops counting the redeliveries that reached the socket, up to delivery tag, against
+// their consumers' limits of unwritten deliveries. It returns the highest tag of a first delivery
+// that was written by then.
 func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	m.steps += len(h.Resent) * 2 * stepsVisit
 	h.resentTimes = nil
@@ -278,8 +281,8 @@ func (m *Machine) writtenAgain(h *channel, tag uint64) uint64 {
 	return last
 }
 
-// giveUp stops waiting for a client to adopt its former consumers: their claims end, and deliveries
-// that nothing has adopted are requeued.
+// giveUp stops waiting for a reconnected client to resume its former consumers. They are removed,
+// and the deliveries that no consumer has taken over are requeued.
 func (m *Machine) giveUp(s *session) {
 	s.Adopt = 0
 	m.touch(s)
@@ -288,7 +291,8 @@ func (m *Machine) giveUp(s *session) {
 	}
 }
 
-// giveUpSlice continues giveUp at the task's channel, and reports whether it is finished.
+// giveUpSlice continues removing the consumers that a reconnected client has not resumed, from the
+// channel at which it last stopped. It reports whether it is finished.
 func (m *Machine) giveUpSlice(s *session, t *task) (done bool) {
 	at, _ := s.searchChannel(t.Channel)
 	for _, h := range s.channels[at:] {

@@ -432,7 +432,8 @@ func (w *world) late(h *wChannel) {
 // timeout is how long a delivery may await its settlement, in milliseconds.
 const timeout = 30 * 60 * 1000
 
-// waits reports whether the client holds an unsettled delivery that was sent at or before then.
+// waits reports whether the client holds an unsettled delivery that was sent at or before the given
+// time.
 func (h *wChannel) waits(then int64) bool {
 	for _, f := range h.flight {
 		if h.open && !f.noAck && !f.owed && f.sentAt <= then {

@@ -5,7 +5,7 @@ import "github.com/understudy-mq/understudy/core/entry"
 // SessionState is whether an attach created, resumed or took over its session.
 type SessionState uint8
 
-// The states.
+// The ways in which an attach can have obtained its session.
 const (
 	StateNew       SessionState = iota // made by this attachment
 	StateResumed                       // the session had no connection

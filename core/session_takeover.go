@@ -20,7 +20,8 @@ func (m *Machine) tellTaken(s *session) {
 	}
 }
 
-// follow refuses a process from now on, because a newer one has attached.
+// follow records that a newer client process has attached to the session, so that the earlier
+// process is refused from now on.
 func (s *session) follow(process string) {
 	digest := processDigest(process)
 	if process == "" || slices.Contains(s.Former, digest) {
@@ -42,8 +43,9 @@ func (s *session) noteTakeover(stamp int64) {
 	s.Takeovers = append(s.Takeovers, takeover{Epoch: s.Epoch, Stamp: stamp})
 }
 
-// applyAnswered counts a takeover of a live connection. Too many make the session contended,
-// because two connections would otherwise compete for it forever.
+// applyAnswered records that a session was taken from a connection that was still alive. If that
+// happens too often, the session refuses all attaches for a while, because two connections would
+// otherwise compete for it forever.
 func (m *Machine) applyAnswered(x *entry.Answered) {
 	s := m.session[x.Session]
 	if s == nil {

@@ -50,8 +50,8 @@ func TestWhatIsSentAgainHasTheWindowOfAConsumerWithoutPrefetch(t *testing.T) {
 	if n := delivered(d.Batch(1, &entry.Written{Ref: ref, Tag: windowMessages + 5})); n != windowMessages {
 		t.Errorf("%d deliveries after all that were sent were written, want %d", n, windowMessages)
 	}
-	// Five of those deliveries were new. The remaining new ones follow once the last redelivery is
-	// written.
+	// Five messages have now been delivered for the first time. The remaining five follow once the
+	// last redelivery is written to the socket.
 	fx = only(d.Batch(1, &entry.Written{Ref: ref, Tag: 2 * windowMessages}), core.EffectDelivered)
 	if len(fx) != 5 || fx[0].Tag != 2*windowMessages+6 {
 		t.Errorf("%d deliveries once all that was sent again is written, want the 5 that are left", len(fx))
@@ -69,7 +69,8 @@ func TestNewDeliveriesFollowOnceAllIsSentAgain(t *testing.T) {
 	if len(fx) != 4 || fx[0].Tag != windowMessages+1 || fx[0].Redelivered {
 		t.Fatalf("after 4 of what was sent again are written come %+v", fx)
 	}
-	// The new delivery was sent after all redeliveries, so its Written covers them.
+	// The new delivery was sent after all redeliveries, so reporting it as written to the socket
+	// covers them too.
 	if n := delivered(d.Batch(1, &entry.Written{Ref: ref, Tag: windowMessages + 1})); n != 6 {
 		t.Errorf("%d deliveries once the first new one is written, want the 6 that are left", n)
 	}
@@ -144,7 +145,8 @@ func encode(cmds []entry.Command) []byte {
 	return b
 }
 
-// identified publishes ids from first to last as one entry, and returns how many were new.
+// identified publishes messages with the deduplication ids first to last as one entry, and returns
+// how many were not duplicates.
 func identified(d *coretest.Driver, ref entry.Ref, first, last int) int {
 	before := coretest.Queues(d.Machine, "/")[0].Ready
 	var cmds []entry.Command
@@ -350,7 +352,7 @@ func TestAskingAgainGivesBackTheWindowOfWhatWasNotWritten(t *testing.T) {
 	}
 }
 
-// Redeliveries wait during a drain, and are sent once the switchover is cancelled.
+// Redeliveries wait while a switchover suspends deliveries, and are sent once it is cancelled.
 func TestNothingIsSentAgainWhileAClusterDrains(t *testing.T) {
 	d := named(t)
 	d.Batch(1, publish("x"), publish("y"), &entry.Consume{Ref: ref, Queue: "q", Tag: "ct"})
@@ -382,7 +384,7 @@ func TestARefusalReachesASessionWhoseChannelIsParked(t *testing.T) {
 	}
 }
 
-// marked is a publish to q with an id.
+// marked returns a publish to the queue q with a deduplication id.
 func marked(ref entry.Ref, id string) *entry.Publish {
 	return &entry.Publish{Ref: ref, DedupID: []byte(id), Record: coretest.Record("", "q", nil, "x")}
 }

@@ -479,7 +479,7 @@ func (x *ramble) stale() {
 
 func (x *ramble) queue() string { return pick(x, slices.Sorted(maps.Keys(x.w.queues))...) }
 
-// feedingQueue is one that clients read from.
+// feedingQueue returns a random queue other than the dead-letter queue.
 func (x *ramble) feedingQueue() string {
 	for {
 		if name := x.queue(); name != deadQueue {

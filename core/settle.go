@@ -41,8 +41,8 @@ func (m *Machine) meant(x *entry.Settle) (*channel, settlement) {
 	return h, what
 }
 
-// reach sets the range of a settlement. If a tag is unknown, it returns false with that tag in
-// Last.
+// reach computes the range of delivery tags that a settlement covers. If a tag is unknown, it
+// returns false with that tag in x.Last.
 func (h *channel) reach(x *settlement, multiple bool) bool {
 	if multiple {
 		x.First = 0
@@ -59,8 +59,9 @@ func (h *channel) reach(x *settlement, multiple bool) bool {
 	return h.unsettled(x.Last)
 }
 
-// reachNamed is reach for a named session. A tag that is already settled is no error, and a
-// multiple settlement covers only the deliveries that were sent on one connection.
+// reachNamed computes the range of delivery tags that a named session's settlement covers. A tag
+// that is already settled is no error, and a multiple settlement covers only the deliveries that
+// were sent on one connection.
 func (h *channel) reachNamed(x *settlement, multiple bool) bool {
 	if !multiple {
 		x.Last = max(x.First, x.Last)
@@ -81,8 +82,8 @@ func (h *channel) reachNamed(x *settlement, multiple bool) bool {
 	return x.Last <= h.LastTag
 }
 
-// settleRange settles a range of tags. gathered is flagGathered to settle only reserved deliveries,
-// and 0 to settle only the others.
+// settleRange settles a range of tags. gathered is flagGathered to settle only the deliveries that
+// a transaction or deferred settlement has reserved, and 0 to settle only the others.
 func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 	outcome := entry.Outcome(x.Outcome)
 	m.multiple = x.First == 0
@@ -92,7 +93,7 @@ func (m *Machine) settleRange(h *channel, x *settlement, gathered uint32) {
 				m.settleTag(h, tag, outcome, gathered)
 			}
 		}
-		// Newest first, so that each is inserted at the head of its queue.
+		// Requeue the newest message first, so that each is inserted at the head of its queue.
 		for tag := h.flight.Before(x.Last); tag >= max(x.First, 1); tag = h.flight.Before(tag - 1) {
 			if x.covers(h, tag, gathered) {
 				m.settleTag(h, tag, outcome, gathered)
@@ -249,8 +250,8 @@ func (m *Machine) applyRecover(x *entry.Recover) {
 	m.settleInSlices(h, &settlement{settled: settled{Outcome: uint8(entry.Released), Last: h.LastTag}}, 0, nil)
 }
 
-// applyWritten handles deliveries that have reached the socket: it frees their share of the
-// consumer's window, and settles those without acknowledgement.
+// applyWritten records that deliveries have reached the socket. They no longer count against their
+// consumer's limit of unwritten deliveries, and no-ack deliveries are settled.
 func (m *Machine) applyWritten(x *entry.Written) {
 	h := m.channelOf(&x.Ref)
 	if h == nil {

@@ -8,8 +8,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ready"
 )
 
-// A reference counts its failed deliveries in its flags, and has no bits left for the requeues that
-// were no failure. Those are counted in the message's remarks row, so only requeued messages pay.
+// A queue's reference to a message counts failed deliveries in its flags, and has no bits left for
+// other requeues. Those are counted in the row with the message's consumer annotations, so only
+// requeued messages need extra memory.
 
 // releases counts how often a queue has taken a message back without a failure.
 type releases struct{ Queue, Count uint32 }

@@ -13,7 +13,8 @@ import (
 // Only this file creates and deletes side rows. A new table needs a type that implements sideTable,
 // a line in sideTables, and a field in sideData.
 
-// sideData is the input for a new message's side-table rows. The zero value creates none.
+// sideData is the input for a new message's optional rows, such as its annotations. The zero value
+// creates none.
 type sideData struct {
 	of          uint64         // the original message, whose side rows this one inherits; 0 for none
 	parts       []message.Part // the parts of a large body
@@ -41,7 +42,8 @@ type sideTable interface {
 	load(m *Machine, t table, c *rowCoder) bool
 }
 
-// flagged pairs a side table with the flag that marks references to messages with a row in it.
+// flagged pairs a table of optional per-message rows with the flag that marks the messages that
+// have a row in it.
 type flagged struct {
 	flag uint32
 	sideTable
@@ -49,7 +51,8 @@ type flagged struct {
 
 var sideTables = []flagged{{flagFragmented, contentTable{}}, {flagSideData, annotationTable{}}, {flagSideData, remarkTable{}}}
 
-// putSideData creates the side rows of a new message r that is about to enter refs queues.
+// putSideData creates the optional rows, such as annotations, of a new message r that is about to
+// enter refs queues.
 func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	if x.nothing() {
 		return
@@ -64,8 +67,8 @@ func (m *Machine) putSideData(v *vhost, r *ready.Ref, refs int, x sideData) {
 	}
 }
 
-// layMore adds side rows to an already enqueued message, and flags its reference r. Each of its
-// rows counts the flagged references.
+// layMore adds optional rows, such as annotations, to an already enqueued message, and flags its
+// reference r. Each such row counts the flagged references.
 func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	refs := uint32(1)
 	for i := range m.sides {
@@ -86,7 +89,8 @@ func (m *Machine) layMore(v *vhost, r *ready.Ref, x sideData) {
 	r.Flags |= flagSideData
 }
 
-// dropSideData releases one reference to each of a message's side rows.
+// dropSideData releases one reference to each of a message's optional rows, such as its
+// annotations.
 func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	for i := range m.sides {
 		if s := &m.sides[i]; r.Flags&s.flag != 0 {
@@ -95,7 +99,7 @@ func (m *Machine) dropSideData(v *vhost, r *ready.Ref) {
 	}
 }
 
-// sideRow has the fields that every row of a side table starts with.
+// sideRow has the fields that every optional per-message row starts with.
 type sideRow struct {
 	Vhost  uint32
 	Number uint64 // the message's number
@@ -108,14 +112,14 @@ func (t *sideRow) codeSide(c *rowCoder) {
 	c.u32(&t.Refs)
 }
 
-// sideObject is a row of a side table. side returns its common fields and its index in
+// sideObject is an optional per-message row. side returns its common fields and its index in
 // sideRows.list.
 type sideObject interface {
 	object
 	side() (row *sideRow, at *int)
 }
 
-// sideRows are a vhost's rows of one side table.
+// sideRows holds a vhost's optional per-message rows of one kind.
 type sideRows[T sideObject] struct {
 	list []T          // in no order
 	of   map[uint64]T // by message

@@ -28,7 +28,7 @@ func (t *contentRow) code(c *rowCoder) {
 	c.parts(&t.Parts)
 }
 
-// contentTable is the side table of big messages.
+// contentTable is the optional per-message table that locates the parts of large bodies.
 type contentTable struct{}
 
 // lay implements sideTable. A message derived from another shares the original's parts, and adds
@@ -77,7 +77,7 @@ func (m *Machine) contentOf(v *vhost, r *ready.Ref) (c Content) {
 	return c
 }
 
-// locate is contentOf without a copy, for the hot path.
+// locate fills in the location of a message's content in place, which saves a copy on the hot path.
 func (m *Machine) locate(c *Content, v *vhost, r *ready.Ref) {
 	c.Number, c.Loc, c.Size = r.Number, message.Loc(r.Loc), r.Size
 	if c.Loc.Index() == m.index {

@@ -22,7 +22,7 @@ func Witnessed(make func(group uint64) *Machine) func(group uint64) *Machine {
 	}
 }
 
-// tableWitness is a number that no table has.
+// tableWitness is the number of the table that only this test adds. No real table has it.
 const tableWitness table = 255
 
 type witnessRow struct {
@@ -43,7 +43,8 @@ func (t *witnessRow) code(c *rowCoder) {
 	c.u64(&t.Origin)
 }
 
-// witnesses is the test side table, by vhost.
+// witnesses is a test-only table that records, by vhost, the published message from which each
+// message derives.
 type witnesses map[*vhost]*sideRows[*witness]
 
 func (w witnesses) rows(v *vhost) *sideRows[*witness] {
@@ -80,8 +81,8 @@ func (w witnesses) load(m *Machine, t table, c *rowCoder) bool {
 	return true
 }
 
-// AuditWitnesses checks that two messages' witness rows name the same origin exactly if the
-// messages share a record.
+// AuditWitnesses checks that the test's per-message rows name the same original publish for two
+// messages exactly if the messages share a record.
 func AuditWitnesses(m *Machine) (messages int, err error) {
 	w := m.sides[len(m.sides)-1].sideTable.(witnesses)
 	var wrong []error

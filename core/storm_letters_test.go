@@ -199,7 +199,7 @@ func (q *inquest) leads(vhost uint32, x *core.Annotations, keys []string, header
 	})
 }
 
-// explain finds the original message of a dead letter.
+// explain finds the message from which a new dead letter was made.
 func (q *inquest) explain(at core.MessageOf) {
 	letter := q.letters[at]
 	loc := q.has[core.CopyOf{Vhost: at.Vhost, Queue: q.placed[at][0], Number: at.Number}].Loc
@@ -250,7 +250,7 @@ type corpse struct {
 	died        int64
 }
 
-// corpsesMax limits the candidates that inPassing examines.
+// corpsesMax limits the messages that are examined in the search for a dead letter's original.
 const corpsesMax = 400
 
 // inPassing searches for a dead letter's original among the messages that were both created and
@@ -288,7 +288,8 @@ func (q *inquest) inPassing(at core.MessageOf, letter *core.Annotations, loc mes
 	return nil, false, len(list) <= corpsesMax
 }
 
-// corpse returns a candidate for a message that enters a queue and dies there at once.
+// corpse returns a possible original of a dead letter: a message that enters a queue and is
+// dead-lettered there at once.
 func (q *inquest) corpse(vhost, id uint32, x *core.Annotations) corpse {
 	c := corpse{annotations: x, queue: id}
 	look := q.looks[[2]uint32{vhost, id}]
@@ -304,7 +305,8 @@ func (q *inquest) corpse(vhost, id uint32, x *core.Annotations) corpse {
 	return c
 }
 
-// published returns a candidate for each queue that the entry's publish has entered.
+// published returns the entry's publish as a possible original of dead letters, once for each queue
+// that it has entered.
 func (q *inquest) published(vhost uint32) (list []corpse) {
 	r, properties := read(q.cmds[0].(*entry.Publish))
 	x := annotationsOf(&r, &properties)

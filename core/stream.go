@@ -217,7 +217,7 @@ func (s *streamState) runs() (list [][2]uint64) {
 // KeptKind is the kind of a change to a stream.
 type KeptKind uint8
 
-// The kinds.
+// The kinds of change to a stream.
 const (
 	KeptMessage KeptKind = iota // a message was appended
 	KeptFrom                    // the messages before Offset were deleted
@@ -266,8 +266,8 @@ func (m *Machine) keep(q *queue, r *ready.Ref) {
 	m.retain(s)
 }
 
-// jumpStream advances a stream's next offset by gapWide at a promotion. Existing messages keep
-// their offsets.
+// jumpStream advances a stream's next offset at a promotion, past any that the former primary may
+// have assigned. Existing messages keep their offsets.
 func (m *Machine) jumpStream(s *streamState) {
 	if s.Next > s.First {
 		m.closeSegment(s)

@@ -15,10 +15,11 @@ const (
 	argumentInitial = "x-stream-initial-offset" // the first message's offset, so that a migrated stream keeps its offsets
 )
 
-// initialOffsetMax bounds argumentInitial. Clients read offsets as signed 64-bit numbers.
+// initialOffsetMax limits x-stream-initial-offset, because clients read offsets as signed 64-bit
+// numbers.
 const initialOffsetMax = 1 << 62
 
-// streamArguments is queueArguments for streams.
+// streamArguments are the arguments that a repeated declare of a stream must match.
 var streamArguments = []string{argumentQueueType, "x-max-length-bytes", argumentMaxAge, argumentSegment}
 
 // target returns the apply-to value of a policy for this queue type.

@@ -130,7 +130,7 @@ type progress struct {
 	place // where the consumer resumes
 }
 
-// code writes nothing unless the consumer reads a stream.
+// code encodes or decodes a consumer's position in a stream. It writes nothing for other consumers.
 func (p *progress) code(c *rowCoder) {
 	if c.encoding && *p == (progress{}) || !c.encoding && len(c.buf) == 0 {
 		return
@@ -188,8 +188,8 @@ func (m *Machine) endReading(c *consumer) {
 	}
 }
 
-// StreamPlace returns a stream's number (Kept.Stream), and the offset of its message at the
-// zero-based position before. It returns zeros if the queue is not a stream.
+// StreamPlace returns a stream's number (Kept.Stream), and the offset of the message that has
+// `before` messages ahead of it. It returns zeros if the queue is not a stream.
 func (m *Machine) StreamPlace(vhost, queue string, before int) (stream, offset uint64) {
 	v := m.vhost[vhost]
 	if v == nil || v.queueByName[queue] == nil || v.queueByName[queue].stream == nil {

@@ -9,7 +9,8 @@ type nodeReaders struct {
 	count int
 }
 
-// countReader adds n to the readers that the consumer's node has of its queue, if that is a stream.
+// countReader adds n to a stream's count of consumers at this consumer's node. It does nothing for
+// other queues.
 func (c *consumer) countReader(n int) {
 	s := c.queue.stream
 	if s == nil || c.gone {
@@ -27,7 +28,8 @@ func (c *consumer) countReader(n int) {
 	}
 }
 
-// setNode changes the node of a named session, whose consumers are limited in number.
+// setNode changes the node of a named session, and updates the streams' counts of consumers per
+// node. The work is bounded, because such a session's consumers are limited.
 func (s *session) setNode(node uint64) {
 	s.countReaders(-1)
 	s.Node = node

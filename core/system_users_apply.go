@@ -41,7 +41,7 @@ func (m *Machine) answerAccess(kind entry.Kind, request uint64, code Code, text 
 	m.fx.List = append(m.fx.List, e)
 }
 
-// changedAccess counts a change and returns the new version.
+// changedAccess increments the version of the users and permissions, and returns it.
 func (m *Machine) changedAccess() uint64 {
 	m.access.version.Version++
 	m.touch(&m.access.version)
@@ -177,8 +177,8 @@ func (m *Machine) applyTopicPermissionClear(x *entry.TopicPermissionClear) {
 	m.answerAccess(entry.KindTopicPermissionClear, x.Request, CodeOK, "")
 }
 
-// applyRefuse fails a channel, or with a hard code its session, for a command that the node
-// rejected before logging it. The channel need not be open, because that command may have been its
+// applyRefuse fails a channel, or for a connection error its session, because the node rejected a
+// command before logging it. The channel need not be open, because that command may have been its
 // open.
 func (m *Machine) applyRefuse(x *entry.Refuse) {
 	code := Code(x.Code)

@@ -76,14 +76,14 @@ func groupsOf(first uint64, fragments entry.Fragments) []uint64 {
 	return fragments.Groups()
 }
 
-// count adds a vhost to its groups (n = 1), or removes it (n = -1).
+// count adds a vhost to its groups' counts of vhosts (n = 1), or subtracts it (n = -1).
 func (s *vhostRegistry) count(r *registeredRow, n int) {
 	for _, group := range groupsOf(r.Group, r.Fragments) {
 		s.inGroup[group] += n
 	}
 }
 
-// add takes a row into the list and the indexes.
+// add inserts a vhost or its tombstone into the registry's list and indexes.
 func (s *vhostRegistry) add(row registeredRow) *registered {
 	if s.byID == nil {
 		s.byID = map[string]*registered{}

@@ -34,7 +34,7 @@ func (m *Machine) applyVhosts(cmd entry.Command) bool {
 	return true
 }
 
-// changedVhosts counts a change and returns the new version.
+// changedVhosts increments the version of the vhost registry, and returns it.
 func (m *Machine) changedVhosts() uint64 {
 	m.vhostRegistry.Version++
 	m.touch(&m.vhostRegistry)

@@ -8,17 +8,19 @@ import "math"
 // commands wait and its queues deliver nothing. A task belongs to no connection: it always
 // finishes.
 
-// teardownLine is the last line of a backlog. No session has the id.
+// teardownLine is the id under which unfinished teardowns wait in a vhost's backlog. It sorts last,
+// and no session has it.
 const teardownLine = math.MaxUint64
 
-// stepsItem estimates the removal of a binding, consumer or queue, and of a delivery, which may
+// stepsItem estimates the work of removing a binding, consumer or queue, or a delivery, which may
 // become a delayed message.
 const stepsItem = stepsObject + stepsRow
 
-// taskKind is stored in rows: never renumber it.
+// taskKind is a kind of work that is spread over several entries. It is stored in rows: never
+// renumber it.
 type taskKind uint8
 
-// The comments say what task.Subject is.
+// The kinds of deferred work. The comment on each says what its task.Subject identifies.
 const (
 	taskNone           taskKind = iota
 	taskCloseChannel            // a session id
@@ -32,7 +34,7 @@ const (
 	taskPurgeQueue              // a queue id
 	taskDeleteExchange          // unused; the row's Command is the name
 
-	// Passes over a vhost's sessions.
+	// These kinds of deferred work visit all sessions of a vhost.
 	passNodeRestarted  // a node id
 	passNodeDown       // a node id
 	passFenceCancelled // unused
@@ -42,7 +44,7 @@ const (
 	passPromote        // the new generation
 	passRestartExpiry  // unused
 
-	// Passes over a vhost's queues, without a subject.
+	// These kinds of deferred work visit all queues of a vhost, and do not use task.Subject.
 	passSpare
 	passDoubt
 	passWake
@@ -77,11 +79,11 @@ func (v *vhost) tearingDown() bool {
 	return len(v.backlog) > 0 && v.backlog[len(v.backlog)-1][0].Session == teardownLine
 }
 
-// inTask reports whether a slice of a task is running.
+// inTask reports whether the state machine is running deferred teardown work.
 func (m *Machine) inTask() bool { return m.resumed != nil && m.resumed.Session == teardownLine }
 
-// teardownRoom returns the steps that the current command may still spend on a teardown. It is
-// negative if the vhost has tasks, because new work must not overtake them.
+// teardownRoom returns the work, in steps, that the current command may still spend on a teardown.
+// It is negative if the vhost has unfinished teardowns, because new work must not overtake them.
 func (m *Machine) teardownRoom(v *vhost) int {
 	switch {
 	case !m.header.guarded():
@@ -92,13 +94,15 @@ func (m *Machine) teardownRoom(v *vhost) int {
 	return m.budget.teardown - m.steps
 }
 
-// addTask appends a task to the teardown line. data is the row's Command.
+// addTask queues teardown work for later Ticks. data is its input, which is stored as the backlog
+// row's Command.
 func (m *Machine) addTask(v *vhost, t task, data []byte) {
 	m.enterBacklog(v, backlogRow{Session: teardownLine, task: t, Command: data})
 }
 
-// resumeTask runs one slice of a task, and reports whether the task is finished. Its subject may
-// be gone already, but nothing can have replaced it, because declares and attaches wait.
+// resumeTask runs the next part of a deferred teardown, and reports whether it is finished. The
+// object concerned may be gone already, but nothing can have replaced it, because declares and
+// attaches wait.
 func (m *Machine) resumeTask(x *backlogged) (done bool) {
 	m.begin()
 	v, t := x.vhost, &x.task
@@ -125,7 +129,7 @@ func (m *Machine) resumeTask(x *backlogged) (done bool) {
 	return done
 }
 
-// endTeardown lets a vhost's queues deliver again once its last task is finished.
+// endTeardown lets a vhost's queues deliver again once its last deferred teardown is finished.
 func (m *Machine) endTeardown(v *vhost) {
 	if v.unbinding = nil; v.tearingDown() {
 		return

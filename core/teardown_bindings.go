@@ -7,8 +7,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// roomAfter subtracts the steps for removing bindings from room. It stops once the result is
-// negative, so only the sign of a negative result is the same on every replica.
+// roomAfter subtracts the cost of removing bindings from room, the remaining work budget. It stops
+// once the result is negative, so only the sign of a negative result is the same on every replica.
 func roomAfter(room int, lists ...[]*binding) int {
 	for _, list := range lists {
 		for i := 0; i < len(list) && room >= 0; i++ {
@@ -31,8 +31,9 @@ type hashedBinding struct {
 	*binding
 }
 
-// newUnbinding puts the bindings that lead to an object first: an auto-delete exchange goes with
-// the last binding from it, and would take all the others with it at once.
+// newUnbinding orders the bindings of a queue or exchange for removal, incoming ones first. An
+// auto-delete exchange is deleted with its last outgoing binding, which would remove all incoming
+// ones at once.
 func newUnbinding(of object, to, from []*binding) *unbinding {
 	u := &unbinding{of: of, list: make([]hashedBinding, 0, len(to)+len(from))}
 	for i, list := range [][]*binding{to, from} {
@@ -59,8 +60,8 @@ func (u *unbinding) Pop() any {
 	return last.binding
 }
 
-// unbindSlice reports whether the bindings to and from an object are few enough to be deleted with
-// it. If they are not, it removes a slice of them.
+// unbindSlice reports whether the bindings to and from a queue or exchange are few enough to be
+// deleted with it. If not, it removes as many as the work budget allows.
 func (m *Machine) unbindSlice(v *vhost, of object, to, from []*binding) (few bool) {
 	if roomAfter(m.budget.slice/2, to, from) >= 0 {
 		return true

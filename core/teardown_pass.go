@@ -6,15 +6,17 @@ import (
 )
 
 // A pass visits all sessions or queues of a vhost in the order of their ids, for example when a
-// node is down. It starts within its command, and becomes a task when the slice is spent.
+// node is down. It starts within its command, and continues in later Ticks when the work budget is
+// spent.
 
-// holdsTimers reports whether the group's timers wait for a task. These passes postpone deadlines,
-// or mark queues for later Ticks, so a timer that fired first would act on outdated state.
+// holdsTimers reports whether the group's timers must wait for this deferred work. They must if it
+// postpones deadlines, or marks queues for later Ticks, because a timer that fired first would act
+// on outdated state.
 func (k taskKind) holdsTimers() bool { return k >= passPromote && k <= passWake && k != passDoubt }
 
 func (k taskKind) visitsQueues() bool { return k >= passSpare && k <= passWake }
 
-// passOverGroup runs a pass in every vhost.
+// passOverGroup applies an operation to all sessions or queues of every vhost.
 func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
 	if !kind.visitsQueues() && !m.header.guarded() { // older levels go by session id across vhosts
 		var all []*session
@@ -29,7 +31,8 @@ func (m *Machine) passOverGroup(kind taskKind, subject uint64) {
 	}
 }
 
-// passOver runs a pass in one vhost.
+// passOver applies an operation to all sessions or queues of one vhost, and defers the part that
+// exceeds the work budget.
 func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
 	t := task{Kind: kind, Subject: subject}
 	visit := m.visitSessions
@@ -42,7 +45,8 @@ func (m *Machine) passOver(v *vhost, kind taskKind, subject uint64) {
 	}
 }
 
-// visitSessions continues a pass over sessions, and reports whether it is finished.
+// visitSessions continues an operation on all sessions of a vhost, and reports whether it is
+// finished.
 func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 	search := func(id uint64) int {
 		at, _ := slices.BinarySearchFunc(v.sessions.list, id, func(s *session, id uint64) int { return cmp.Compare(s.ID, id) })
@@ -65,8 +69,8 @@ func (m *Machine) visitSessions(v *vhost, t *task) (done bool) {
 	return true
 }
 
-// needsOwnSlice reports whether a session is too large for the rest of the slice: a named session
-// is detached in one piece.
+// needsOwnSlice reports whether a session is too large for the remaining work budget. Detaching a
+// named session cannot be split over entries.
 func (m *Machine) needsOwnSlice(s *session) bool {
 	return s.named() && s.flying > m.batchItems() && m.steps >= m.budget.slice/4 && m.header.guarded()
 }
@@ -111,7 +115,7 @@ func (m *Machine) tellDetached(s *session, reason string) {
 	}
 }
 
-// visitQueues continues a pass over queues, and reports whether it is finished.
+// visitQueues continues an operation on all queues of a vhost, and reports whether it is finished.
 func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
 	at, _ := searchQueue(v.queues, uint32(t.Cursor))
 	for _, q := range v.queues[at:] {
@@ -132,7 +136,8 @@ func (m *Machine) visitQueues(v *vhost, t *task) (done bool) {
 	return true
 }
 
-// wake restarts a queue's deliveries. A task cannot deliver, so it leaves them to a Tick.
+// wake restarts a queue's deliveries. During a deferred teardown, which cannot deliver, it leaves
+// them to a Tick.
 func (m *Machine) wake(q *queue) {
 	m.steps += len(q.consumers)
 	owed := slices.ContainsFunc(q.consumers, func(c *consumer) bool { return c.Owed > 0 })

@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// roomAfter subtracts the steps for deleting the queue from room, like the function of that name.
+// roomAfter subtracts the cost of deleting the queue from room, the remaining work budget. Only the
+// sign of a negative result is the same on every replica.
 func (q *queue) roomAfter(room int) int {
 	room -= (1+len(q.consumers)+q.droppable())*stepsItem + q.notes.Len()*stepsVisit
 	return roomAfter(room, q.bindings)
@@ -19,8 +20,8 @@ func (q *queue) droppable() int {
 	return len(q.delayed) - q.unread - int(q.inTransit)
 }
 
-// deleteQueueLater leaves a queue's deletion to a task if it is over budget, and reports whether
-// it did.
+// deleteQueueLater defers a queue's deletion to later Ticks if it exceeds the work budget, and
+// reports whether it did.
 func (m *Machine) deleteQueueLater(q *queue) bool {
 	if q.roomAfter(m.teardownRoom(q.vhost)) >= 0 {
 		return false
@@ -29,7 +30,8 @@ func (m *Machine) deleteQueueLater(q *queue) bool {
 	return true
 }
 
-// purgeDelayed is dropDelayed, at once or in a task.
+// purgeDelayed drops a purged queue's delayed messages, at once or, if they are many, in later
+// Ticks.
 func (m *Machine) purgeDelayed(q *queue) (n int) {
 	if n = q.droppable(); n*stepsItem <= m.teardownRoom(q.vhost) {
 		return m.dropDelayed(q)
@@ -55,14 +57,15 @@ func (m *Machine) resumeQueueTask(q *queue, t *task) (done bool) {
 	return done
 }
 
-// shrinkQueue removes a slice of the objects that belong to a queue, and reports whether the rest
-// can be deleted with it.
+// shrinkQueue removes as many of a queue's dependent objects as the work budget allows, and reports
+// whether the rest can be deleted with the queue.
 func (m *Machine) shrinkQueue(q *queue, t *task) (small bool) {
 	return m.unbindSlice(q.vhost, q, q.bindings, nil) && m.cancelSlice(q) &&
 		m.dropDelayedSlice(q, t) && m.dropNotesSlice(q) && !m.sliceSpent()
 }
 
-// cancelSlice cancels a queue's newest consumers, and reports whether few are left.
+// cancelSlice cancels the newest consumers of a queue that is being deleted, and reports whether
+// the rest can be cancelled at once.
 func (m *Machine) cancelSlice(q *queue) (few bool) {
 	for len(q.consumers) > m.batchItems() {
 		if m.sliceSpent() {
@@ -82,8 +85,9 @@ func (m *Machine) cancelSlice(q *queue) (few bool) {
 	return true
 }
 
-// dropDelayedSlice drops a slice of a queue's delayed messages, and reports whether few were left
-// before. It walks the vhost's list, because the order of the queue's differs between replicas.
+// dropDelayedSlice reports whether a queue's delayed messages are few enough to drop at once, and
+// otherwise drops some. It walks the vhost's list, because the order of the queue's differs between
+// replicas.
 func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 	if q.droppable() <= m.batchItems() {
 		return true
@@ -110,8 +114,8 @@ func (m *Machine) dropDelayedSlice(q *queue, t *task) (few bool) {
 	return false
 }
 
-// dropNotesSlice drops a slice of the notes of a queue that is being deleted, and reports whether
-// few were left before.
+// dropNotesSlice reports whether a queue's records of message expiry and size are few enough to be
+// deleted with it, and otherwise drops some.
 func (m *Machine) dropNotesSlice(q *queue) (few bool) {
 	if q.notes.Len()*stepsVisit <= m.budget.slice/4 {
 		return true
@@ -125,7 +129,8 @@ func (m *Machine) dropNotesSlice(q *queue) (few bool) {
 	return false
 }
 
-// deleteExchangeLater is deleteQueueLater for an exchange.
+// deleteExchangeLater defers an exchange's deletion to later Ticks if it exceeds the work budget,
+// and reports whether it did.
 func (m *Machine) deleteExchangeLater(v *vhost, x *exchange) bool {
 	if roomAfter(m.teardownRoom(v), x.from, x.to) >= 0 {
 		return false

@@ -2,7 +2,7 @@ package core
 
 import "slices"
 
-// teardownSteps estimates the release of a channel.
+// teardownSteps estimates the work of closing a channel, in steps.
 func (h *channel) teardownSteps() int {
 	return (h.flight.Len()+len(h.consumers))*stepsItem + len(h.Pending)*stepsCommand
 }
@@ -18,7 +18,8 @@ func (h *channel) task(kind taskKind, how ending) task {
 	return task{Kind: kind, Ending: how, Subject: h.Session, Channel: h.Number}
 }
 
-// closeChannel is forget, at once or in a task.
+// closeChannel closes a channel and frees its number. If that exceeds the work budget, it is done
+// in later Ticks.
 func (m *Machine) closeChannel(h *channel) {
 	if v := h.session.vhost; h.teardownSteps() > m.teardownRoom(v) {
 		m.addTask(v, h.task(taskCloseChannel, h.closing()), nil)
@@ -28,7 +29,8 @@ func (m *Machine) closeChannel(h *channel) {
 	m.forget(h)
 }
 
-// failChannel is release, at once or in a task. Later commands for the channel are ignored.
+// failChannel rolls back a channel's transaction, removes its consumers and requeues its
+// deliveries, at once or in later Ticks. Later commands for the channel are ignored.
 func (m *Machine) failChannel(h *channel, how ending) {
 	if v := h.session.vhost; h.teardownSteps() > m.teardownRoom(v) {
 		m.addTask(v, h.task(taskFailChannel, how), nil)
@@ -39,7 +41,7 @@ func (m *Machine) failChannel(h *channel, how ending) {
 	h.Dead = true
 }
 
-// stopChannel silences a channel that a task will release: its consumers cause no more effects.
+// stopChannel keeps the consumers of a channel from causing effects while its closing is deferred.
 func (m *Machine) stopChannel(h *channel) {
 	if h.Dead {
 		return
@@ -55,7 +57,7 @@ func (m *Machine) stopChannel(h *channel) {
 	m.touch(h)
 }
 
-// failAnonymous closes the channels of an anonymous session, at once or in a task.
+// failAnonymous closes the channels of an anonymous session, at once or in later Ticks.
 func (m *Machine) failAnonymous(s *session) {
 	if s.channelSteps() > m.teardownRoom(s.vhost) {
 		m.addTask(s.vhost, task{Kind: taskFailSession, Subject: s.ID}, nil)
@@ -64,7 +66,8 @@ func (m *Machine) failAnonymous(s *session) {
 	m.closeChannels(s, closed)
 }
 
-// endSession is end, at once or in a task.
+// endSession removes a session with its channels and exclusive queues. If that exceeds the work
+// budget, it is done in later Ticks.
 func (m *Machine) endSession(s *session, how ending) {
 	room := m.teardownRoom(s.vhost) - s.channelSteps() - len(s.generated)*stepsRow
 	for i := 0; i < len(s.exclusive) && room >= 0; i++ {
@@ -124,7 +127,8 @@ func (m *Machine) emptyChannels(s *session, how ending) (done bool) {
 }
 
 // emptyChannel rolls back a channel's transaction, requeues its deliveries, oldest first, and
-// removes its consumers. It stops when the slice is spent, and reports whether nothing is left.
+// removes its consumers. It stops when the work budget is spent, and reports whether nothing is
+// left.
 func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
 	if !h.Dead || len(h.Pending)+len(h.Settled) > 0 {
 		m.stopChannel(h)
@@ -143,11 +147,11 @@ func (m *Machine) emptyChannel(h *channel, how ending) (done bool) {
 	return h.teardownSteps() == 0
 }
 
-// batchItems is the number of objects that a slice may remove without looking at its steps.
+// batchItems is the number of objects that a teardown may remove without checking its work budget.
 func (m *Machine) batchItems() int { return max(m.budget.slice/4/stepsItem, 1) }
 
-// releaseQueues deletes a session's exclusive queues and disowns its server-named ones. It stops
-// when the slice is spent, and reports whether none is left.
+// releaseQueues deletes a session's exclusive queues and unlinks it from its server-named ones. It
+// stops when the work budget is spent, and reports whether none is left.
 func (m *Machine) releaseQueues(s *session, t *task) (done bool) {
 	var gone []*queue
 	for len(s.exclusive) > 0 && !m.sliceSpent() {

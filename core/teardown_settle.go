@@ -5,8 +5,9 @@ import (
 	"github.com/understudy-mq/understudy/core/internal/ledger"
 )
 
-// settlementList collects the settlements of a taskSettle. Their deliveries are reserved with
-// flagGathered, as for a transaction, so that they are neither sent again nor settled by a client.
+// settlementList collects settlements that are deferred to later Ticks. Their deliveries are
+// reserved with flagGathered, as for a transaction, so that they are neither sent again nor settled
+// by a client.
 type settlementList struct {
 	encoded []byte       // entry.Modify commands
 	run     entry.Modify // adjacent deliveries that are not encoded yet; Last is 0 for none
@@ -22,7 +23,8 @@ func (l *settlementList) add(m *Machine, x *entry.Modify) {
 	l.encoded = entry.Append(l.encoded, x)
 }
 
-// requeue lists a reserved delivery. It joins the previous one unless skip was called in between.
+// requeue adds a reserved delivery to those to be requeued later. It extends the previous range of
+// tags unless skip was called in between.
 func (l *settlementList) requeue(h *channel, tag uint64) {
 	if l.run.Last == 0 {
 		l.run.Settle = settlementOf(h, settled{uint8(entry.Released), tag, tag})
@@ -38,18 +40,19 @@ func (l *settlementList) skip(m *Machine) {
 	}
 }
 
-// submit adds the task, unless the list is empty.
+// submit schedules the collected settlements, if any, for later Ticks.
 func (l *settlementList) submit(m *Machine, v *vhost, how ending) {
 	if l.skip(m); len(l.encoded) > 0 {
 		m.addTask(v, task{Kind: taskSettle, Ending: how}, l.encoded)
 	}
 }
 
-// maySettle reports whether the current command may settle one more delivery itself.
+// maySettle reports whether the current command's work budget allows it to settle one more
+// delivery.
 func (m *Machine) maySettle(v *vhost) bool { return !m.sliceSpent() && m.teardownRoom(v) >= 0 }
 
-// requeueWhere requeues the matching deliveries of a channel, at once or in a task. It leaves out
-// those that are reserved already.
+// requeueWhere requeues the matching deliveries of a channel, at once or in later Ticks. It leaves
+// out those that are already reserved for another settlement.
 func (m *Machine) requeueWhere(h *channel, how ending, match func(*ledger.Record) bool) {
 	var later settlementList
 	v := h.session.vhost
@@ -70,7 +73,8 @@ func (m *Machine) requeueWhere(h *channel, how ending, match func(*ledger.Record
 	later.submit(m, v, how)
 }
 
-// commitSettlements applies the settlements of a transaction, at once or in a task.
+// commitSettlements applies the settlements of a transaction, at once or, if they are many, in
+// later Ticks.
 func (m *Machine) commitSettlements(h *channel, list []settled) {
 	var later settlementList
 	atOnce := h.session.reserved*stepsItem <= m.teardownRoom(h.session.vhost)
@@ -84,7 +88,8 @@ func (m *Machine) commitSettlements(h *channel, list []settled) {
 	later.submit(m, h.session.vhost, closed)
 }
 
-// dischargeSettlements is commitSettlements for AMQP 1.0, whose deliveries are not reserved yet.
+// dischargeSettlements applies the settlements of an AMQP 1.0 transaction. If they exceed the work
+// budget, it reserves their deliveries and leaves them to later Ticks.
 func (m *Machine) dischargeSettlements(v *vhost, list []settledOn) {
 	room := m.teardownRoom(v)
 	for i := range list {
@@ -105,7 +110,8 @@ func (m *Machine) dischargeSettlements(v *vhost, list []settledOn) {
 	later.submit(m, v, closed)
 }
 
-// steps estimates a settlement. Its annotations are merged with those that a message has already.
+// steps estimates the work of a settlement, including that of merging its annotations with those
+// that each message already has.
 func (x *settledOn) steps() int {
 	each := stepsItem
 	if len(x.Remarks) > 0 {
@@ -114,7 +120,8 @@ func (x *settledOn) steps() int {
 	return x.count() * each
 }
 
-// settleSlice applies a slice of a task's settlements, and reports whether none is left.
+// settleSlice applies as many deferred settlements as the work budget allows, and reports whether
+// none is left.
 func (m *Machine) settleSlice(t *backlogged) (done bool) {
 	m.cause = causes[t.Ending]
 	for len(t.Command) > 0 && !m.sliceSpent() {

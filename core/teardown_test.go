@@ -50,8 +50,8 @@ func crowded(t *testing.T, machine func(uint64) *core.Machine, attach entry.Atta
 	return d
 }
 
-// outcomeOf finishes all work, with a restart before every other Tick, and describes the deliveries
-// to the bystander and the state that is left.
+// outcomeOf finishes all deferred work, with a restart before every other Tick. It describes the
+// deliveries to the session that is not torn down, and the state that is left.
 func outcomeOf(d *coretest.Driver, effects []core.Effect) (lines []string, ticks int) {
 	for due := d.Machine.NextDeadline(); due != 0 && due <= d.Stamp; due = d.Machine.NextDeadline() {
 		if ticks++; ticks%2 == 0 {

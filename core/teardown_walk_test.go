@@ -10,9 +10,10 @@ import (
 
 var slicedStorms = coretest.NewWalks("sliced", "./core -run TestTasksMeetEverythingElse", 6000, 400)
 
-// The random commands of TestEverythingTogether, with a budget so small that nearly every teardown
-// becomes a task. Timers, restarts, fences and node failures interrupt the tasks. The audit holds
-// after every entry, replica and standby agree, and all tasks finish.
+// This test runs the random commands of TestEverythingTogether with a work budget so small that
+// nearly every teardown spans several entries. Timers, restarts, fences and node failures interrupt
+// the teardowns. The invariants hold after every entry, replica and standby agree, and all
+// teardowns finish.
 func TestTasksMeetEverythingElse(t *testing.T) {
 	kinds := map[int]bool{}
 	slicedStorms.Run(func(seed uint64, operations int) {

@@ -139,7 +139,7 @@ func (m *Machine) NextDeadline() int64 {
 }
 
 // nextDue returns the next due object of a heap. It returns nil if there is none, if the entry's
-// budget is spent, or if a task holds the timers.
+// work budget is spent, or if timers must wait for deferred work.
 func (m *Machine) nextDue(h *timers) timed {
 	if m.timerHolds > 0 || m.dueLeft <= 0 || m.sliceSpent() || m.commandSpent() || len(h.heap) == 0 || h.heap[0].at > m.header.Stamp {
 		return nil

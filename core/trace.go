@@ -29,7 +29,8 @@ type Step struct {
 	Queues  uint32 // for StepPublished and StepDeadLettered: the number of destination queues
 	Letter  uint64 // of StepDeadLettered: Origin of the new message
 	Trouble Trouble
-	// Multiple says that a command settled all up to a tag.
+	// Multiple says that the delivery was settled by a command that covered all deliveries up to a
+	// tag.
 	Multiple bool
 	// Generation is the cluster's: how often it was promoted.
 	Generation uint64
@@ -40,7 +41,7 @@ type Step struct {
 // StepKind is the kind of event in a traced message's life.
 type StepKind uint8
 
-// The kinds of step.
+// The kinds of event in a traced message's life.
 const (
 	StepPublished StepKind = iota
 	StepDelivered
@@ -53,7 +54,8 @@ const (
 	StepReplicated // a standby has applied the publish; Node is 0, meaning the standby's leader
 )
 
-// Trouble is the cause of a failed step, as OpenTelemetry's error.type. It is "" on success.
+// Trouble is the cause of a failure in a traced message's life, as OpenTelemetry's error.type. It
+// is "" on success.
 type Trouble string
 
 // The causes of failure.
@@ -84,11 +86,11 @@ func (x *tracing) code(c *rowCoder) {
 	c.u64(&x.Origin)
 }
 
-// heldBack is a bit in the Origin of messages at a delayed exchange, which have no message number
-// yet.
+// heldBack is a bit in Origin, the number that identifies a traced message. It marks messages at a
+// delayed exchange, which have no message number yet.
 const heldBack = 1 << 63
 
-// nextDelay returns the trace Origin for the next delayed message.
+// nextDelay returns the number that will identify the next delayed message in traces.
 func (v *vhost) nextDelay() uint64 { return heldBack | v.Delayed + 1 }
 
 // tracingOf returns a publish's trace context, or nil if it is too long or the feature level is
@@ -369,7 +371,8 @@ func (m *Machine) ends(kind StepKind, v *vhost, r *ready.Ref, queue uint32, caus
 	}
 }
 
-// dies reports that a traced message was dead-lettered. letter is the new message's Origin.
+// dies reports that a traced message was dead-lettered. letter identifies the resulting dead letter
+// in the trace.
 func (m *Machine) dies(t *traced, queue uint32, queues int, letter uint64) {
 	x := t.step(StepDeadLettered, queue)
 	x.Queues = uint32(queues)

@@ -57,7 +57,8 @@ func (p *pending) visit(visit func(message.Loc, uint32)) {
 	visitParts(p.Parts, visit)
 }
 
-// settled is a settlement that waits for its commit. Its deliveries are marked.
+// settled is a settlement that waits for its transaction's commit. Its deliveries are flagged, so
+// that they cannot be settled twice.
 type settled struct {
 	Outcome     uint8
 	First, Last uint64

@@ -16,7 +16,8 @@ type gathered struct {
 	steps                  int  // the commit's work in addition to the copies
 }
 
-// digestOf replaces the first count items of a list when their row is hashed.
+// digestOf summarizes the first count publishes or settlements of an open transaction, and stands
+// in for them when the channel's row is hashed.
 type digestOf struct {
 	count   uint64
 	bytes   int
@@ -45,7 +46,7 @@ func (g *gathered) code(c *rowCoder) {
 	}
 }
 
-// digest brings the summary of a channel's transaction up to date.
+// digest adds the new items of a channel's open transaction to its running hash.
 func (m *Machine) digest(h *channel) *gathered {
 	g := &h.gathered
 	g.summed = m.header.guarded()
@@ -61,8 +62,8 @@ func (m *Machine) digest(h *channel) *gathered {
 	return g
 }
 
-// commitSteps is the cost of committing a publish, besides its copies. The rows of ordinary
-// annotations are left out: a transaction of txMax messages may have them.
+// commitSteps returns the work of committing a publish, apart from enqueuing it. Ordinary
+// annotations cost nothing, so that a transaction of the maximum size, txMax, may have them.
 func (p *pending) commitSteps() int {
 	const ordinary = 16
 	steps := p.Annotations.annotationData.steps()

@@ -7,7 +7,8 @@ import (
 )
 
 // The state machine reports events and the firehose's messages to its node, which publishes them on
-// a session of its own. The reports are not replicated state, and take no steps.
+// a session of its own. The reports are not replicated state, and do not count towards the work
+// budget.
 
 // The exchanges to which the broker publishes its reports.
 const (
@@ -72,8 +73,8 @@ func (m *Machine) noteRebound(source string) {
 	m.fx.outdated = m.fx.outdated || rebound || source == ExchangeTrace
 }
 
-// newTap appends a tap for a channel's message, and returns it. It returns nil if the firehose is
-// off, or if the effects of the session's node are not collected.
+// newTap appends a firehose record for a channel's message, and returns it. It returns nil if the
+// firehose is off, or if the effects of the session's node are not collected.
 func (m *Machine) newTap(h *channel) *Tap {
 	s, fx := h.session, m.fx
 	if fx.Watcher == nil || s.reports() || !fx.collects(s.Node) || !fx.Watcher.Traces(s.vhost.Name) {
@@ -90,8 +91,8 @@ func (m *Machine) newTap(h *channel) *Tap {
 	return &fx.Taps[len(fx.Taps)-1]
 }
 
-// tapPublish reports the current publish, after routing. As in RabbitMQ, that includes one which a
-// queue rejects or a transaction rolls back.
+// tapPublish reports the current publish to the firehose, after routing. As in RabbitMQ, that
+// includes one which a queue rejects or a transaction rolls back.
 func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
 	t := m.newTap(h)
 	if t == nil {
@@ -106,7 +107,7 @@ func (m *Machine) tapPublish(h *channel, x *entry.Publish, c Content) {
 	}
 }
 
-// tapDelivery reports the delivery that e describes.
+// tapDelivery reports the delivery e to the firehose.
 func (m *Machine) tapDelivery(e *Effect, q *queue) {
 	if t := m.newTap(m.session[e.Session].channel(e.Channel)); t != nil {
 		t.Queue = q.Name

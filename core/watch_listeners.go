@@ -12,20 +12,21 @@ import (
 // not read (entry.Bar). Reports and barred sessions never share a queue: a listener refuses barred
 // sessions, and a queue that such a session has used takes no reports. DESIGN.md has the reasons.
 
-// listening is a queue's relation to reports. No kind of report is in both sets.
+// listening records which kinds of broker report (events, log, firehose) a queue may contain, and
+// which it must not take. No kind is in both sets.
 type listening struct {
 	Holds ReportSet // the kinds of report that the queue may contain
 	Shuns ReportSet // the kinds of report that one of the queue's users may not read
 }
 
-// Listener is a channel that consumes from a queue with reports.
+// Listener is a channel that consumes from a queue with the broker's events, log or firehose.
 type Listener struct {
 	Session uint64
 	Channel uint16
 	Holds   ReportSet
 }
 
-// Listeners returns the consumers of reports among the sessions of a node.
+// Listeners returns a node's channels that consume the broker's events, log or firehose.
 func (m *Machine) Listeners(node uint64) (list []Listener) {
 	for _, v := range m.vhosts {
 		for _, q := range v.listeners {
@@ -67,7 +68,8 @@ func (q *queue) reportsRefusal(barred ReportSet) string {
 	return fmt.Sprintf("%s receives the reports of '%s', so its users need %s", q.vhost.named("queue", q.Name), exchange, needs)
 }
 
-// stoppedListening reports whether a listener may become an ordinary queue again.
+// stoppedListening reports whether a queue that held broker reports is empty, unused and no longer
+// bound to their exchanges, so that it may become an ordinary queue again.
 func (q *queue) stoppedListening() bool {
 	return q.listens == 0 && len(q.consumers) == 0 && q.stream == nil && q.ready.len() == 0 && q.Unacked == 0 && len(q.delayed) == 0
 }
@@ -94,8 +96,8 @@ func (m *Machine) setListening(q *queue, to listening) {
 	m.touch(q)
 }
 
-// excludes reports whether a queue holds any of the barred reports. If the queue has stopped
-// listening, it becomes an ordinary one instead.
+// excludes reports whether a queue holds any kind of broker report in barred. A queue that no
+// longer has or receives reports becomes an ordinary one instead.
 func (m *Machine) excludes(q *queue, barred ReportSet) bool {
 	if q.Holds&barred != 0 && q.stoppedListening() {
 		m.setListening(q, listening{Shuns: q.Shuns})
@@ -103,8 +105,8 @@ func (m *Machine) excludes(q *queue, barred ReportSet) bool {
 	return q.Holds&barred != 0
 }
 
-// admitUser refuses a session that may not read a listener or connect anything to it. Otherwise it
-// keeps the reports from which the session is barred out of the queue.
+// admitUser refuses a session the use of a queue that holds broker reports that its user may not
+// read. If it admits the session, the queue takes no such reports from then on.
 func (m *Machine) admitUser(s *session, q *queue) (Code, string) {
 	if m.excludes(q, s.Barred) {
 		return CodeAccessRefused, q.reportsRefusal(s.Barred)
@@ -113,7 +115,8 @@ func (m *Machine) admitUser(s *session, q *queue) (Code, string) {
 	return CodeOK, ""
 }
 
-// findToUse is channel.find for a command that takes messages from the queue or adds some.
+// findToUse returns the queue for a command that takes or adds messages. Unlike channel.find, it
+// also refuses a queue with broker reports that the user may not read.
 func (m *Machine) findToUse(h *channel, name string) (*queue, Code, string) {
 	q, code, text := h.find(name)
 	if code == CodeOK {
@@ -131,7 +134,8 @@ func (m *Machine) barredConsumers(q *queue) (barred ReportSet) {
 	return barred
 }
 
-// admitReports reports whether a queue may take reports, and if so makes it their listener.
+// admitReports reports whether a queue may take these kinds of broker report, and if so records
+// that it holds them.
 func (m *Machine) admitReports(q *queue, reports ReportSet) bool {
 	added := reports &^ q.Holds
 	if added == 0 {
@@ -178,8 +182,8 @@ func (m *Machine) barredBy(rest []byte) ReportSet {
 	return 0
 }
 
-// beginListening makes a queue that is bound to an exchange of reports their listener, whoever has
-// used the queue before.
+// beginListening marks a queue as holding broker reports when it is bound to the event, log or
+// firehose exchange, whoever has used the queue before.
 func (m *Machine) beginListening(b *binding) {
 	if q, reports := b.queue, Builtin(b.Source).Reports; q != nil && reports != 0 && m.header.protectsReports() {
 		m.setListening(q, listening{q.Holds, q.Shuns &^ reports})
@@ -187,8 +191,9 @@ func (m *Machine) beginListening(b *binding) {
 	}
 }
 
-// confineBinding keeps the reports that a session may not read off its binding between exchanges.
-// A user who repeats an existing binding opens it for the reports that this user may read.
+// confineBinding keeps a session's binding between exchanges from forwarding broker reports that
+// its user may not read. A user who repeats an existing binding opens it for the reports that this
+// user may read.
 func (m *Machine) confineBinding(s *session, b *binding, args message.Table) {
 	if b.queue != nil {
 		return
@@ -213,7 +218,8 @@ func (b *binding) countListens(n int32) {
 	}
 }
 
-// protectReports applies the rules of entry.LevelReports to the objects of an earlier level.
+// protectReports restricts access to a vhost's existing event, log and firehose exchanges and their
+// queues, when the feature level reaches entry.LevelReports.
 func (m *Machine) protectReports(v *vhost) {
 	for i := range builtinExchanges {
 		x := v.exchange[builtinExchanges[i].Name]

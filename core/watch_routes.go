@@ -6,17 +6,20 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// This file applies the rules for listeners to the queues that routing has found for a message.
+// This file filters a message's destination queues, so that the broker's reports (events, log,
+// firehose) never share a queue with users who may not read them.
 
-// guardsBindings reports whether bindings, too, keep barred sessions' messages from listeners. An
-// upgraded cluster may have applications that rely on such a route.
+// guardsBindings reports whether a publish is refused if a binding routes it to a queue with broker
+// reports that its user may not read. An upgraded cluster is exempt, because its applications may
+// rely on such a route.
 func (v *vhost) guardsBindings() bool { return v.header.protectsReports() && !v.lenient() }
 
-// lenient reports whether the vhost was created in an upgraded group.
+// lenient reports whether the vhost was created in a group that predates entry.LevelReports, and so
+// has laxer rules for queues with broker reports.
 func (v *vhost) lenient() bool { return v.Lenient || v.Copy == 0 && v.header.Predates }
 
-// carried returns the publisher's restrictions on reports that a delayed message keeps until it is
-// routed.
+// carried returns the kinds of broker report whose queues a delayed message must skip when it is
+// routed: those that its publisher may not read, or none if the vhost does not enforce that.
 func (v *vhost) carried(barred ReportSet) ReportSet {
 	if !v.guardsBindings() {
 		return 0
@@ -24,7 +27,8 @@ func (v *vhost) carried(barred ReportSet) ReportSet {
 	return barred
 }
 
-// confinePublish applies the rules to the routes of the current publish.
+// confinePublish removes destinations of the current publish, or refuses it, so that broker reports
+// never share a queue with users who may not read them.
 func (m *Machine) confinePublish(s *session) (Code, string) {
 	v := s.vhost
 	if s.reports() && m.header.protectsReports() {
@@ -46,8 +50,9 @@ func (m *Machine) confinePublish(s *session) (Code, string) {
 	return CodeOK, ""
 }
 
-// refusesBarred reports whether a queue refuses the current publish of a barred session. An
-// exclusive listener behind a binding is skipped instead, so that a tap stops no application.
+// refusesBarred reports whether a queue refuses the current publish because it holds broker reports
+// that the publisher may not read. An exclusive queue reached by a binding is skipped instead, so
+// that a monitoring client stops no application.
 func (m *Machine) refusesBarred(q *queue, barred ReportSet) bool {
 	if len(m.record.Exchange) == 0 {
 		return m.excludes(q, barred)
@@ -55,8 +60,9 @@ func (m *Machine) refusesBarred(q *queue, barred ReportSet) bool {
 	return q.Holds&barred != 0 && q.Owner == 0 && q.vhost.guardsBindings()
 }
 
-// skipListeners removes the listeners from the routes of a barred session's message. The other
-// queues shun the barred reports from now on, so that no report ends their traffic.
+// skipListeners removes from a message's destinations the queues with broker reports that its
+// publisher may not read. The other destinations take no such reports from now on, so that they
+// stay open to this publisher.
 func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []uint32 {
 	if barred == 0 {
 		return routes
@@ -71,8 +77,9 @@ func (m *Machine) skipListeners(v *vhost, routes []uint32, barred ReportSet) []u
 	return kept
 }
 
-// admitRouted is admitReports for a queue that routing has found. Fragments exchange messages, so
-// they must agree on their listeners, and only a direct binding makes one in all of them.
+// admitRouted reports whether a queue may take a broker report that was routed to it. Fragments
+// exchange messages, so they must agree on which queues hold reports, and only a direct binding
+// marks a queue in all of them.
 func (m *Machine) admitRouted(q *queue, reports ReportSet) bool {
 	if q.vhost.fragmented() && q.vhost.guardsBindings() && q.listens == 0 {
 		return reports&^q.Holds == 0
@@ -89,9 +96,11 @@ func (v *vhost) reportsOfLetter(x *delayedRow) (reports ReportSet, declared bool
 	return x.Reports, false
 }
 
-// confineLetter applies the rules to the routes of a dead letter. A policy has no user, so it takes
-// a listener's letters only to other listeners. The default exchange takes a letter to a queue that
-// is bound to an exchange of reports only by the arguments of another listener.
+// confineLetter filters a dead letter's destinations, so that broker reports are neither leaked nor
+// forged. A policy has no user, so it can dead-letter reports only to queues that already hold
+// them. Through the default exchange, a queue that is bound to an exchange of reports takes dead
+// letters only from a queue that holds those reports too, and that sets the route in its own
+// arguments.
 func (m *Machine) confineLetter(v *vhost, x *delayedRow, routes []uint32) []uint32 {
 	routes = m.skipListeners(v, routes, x.Skips)
 	reports, declared := v.reportsOfLetter(x)

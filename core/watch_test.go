@@ -16,8 +16,8 @@ func (everything) WantsEvents() bool  { return true }
 func (everything) Traces(string) bool { return true }
 
 // watchEvents checks that the events of each entry account for every object that it creates or
-// deletes. The driver's replica is watched for every other entry only, which shows that events
-// change no state and no steps.
+// deletes. The second replica collects events for only every other entry, which shows that events
+// change neither the state nor the counted work.
 func watchEvents(t coretest.TB, d *coretest.Driver) {
 	d.Watch = func(fx *core.Effects) func() {
 		fx.Watcher = everything{}

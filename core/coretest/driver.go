@@ -48,7 +48,8 @@ type Driver struct {
 	// Interrupt, if it is set, is called before every entry of a script.
 	Interrupt func()
 
-	// RequestsTopology makes Batch change the topology of a fragment as a node would.
+	// RequestsTopology makes Batch wrap each change of a fragmented vhost's queues, exchanges or
+	// bindings in an entry.TopologyRequest, as a node would.
 	RequestsTopology bool
 
 	carried []entry.Command // the commands of the script's last pull-accept
@@ -201,7 +202,7 @@ func gatheredBy(node uint64, all []core.Effect) []core.Effect {
 	})
 }
 
-// toldBy returns the trace steps that a node reports.
+// toldBy returns the events of traced messages that a node reports.
 func toldBy(node uint64, all []*core.Step) []*core.Step {
 	return slices.DeleteFunc(slices.Clone(all), func(x *core.Step) bool { return node != 0 && x.Node != node })
 }

@@ -53,7 +53,7 @@ func (d *Driver) applyFeeding(data []byte, all *core.Effects) *core.Effects {
 	return own
 }
 
-// feed returns what a node gets of the last entry.
+// feed returns the last entry's effects as a node without a replica receives them.
 func (d *Driver) feed(feeds *core.Feeds, node uint64) (fx *core.Effects, summary *core.Summary) {
 	d.t.Helper()
 	if fx = new(core.Effects); !slices.Contains(feeds.Nodes(), node) {
@@ -106,7 +106,8 @@ func eventTexts(node uint64, events []core.Event) (texts []string) {
 	return texts
 }
 
-// sameReports checks that got has exactly the events and taps of a node, if they were watched.
+// sameReports checks that got has exactly a node's events and firehose messages, if those were
+// collected.
 func (d *Driver) sameReports(node uint64, all, got *core.Effects, watched bool) {
 	d.t.Helper()
 	events := eventTexts(node, all.Events)

@@ -9,13 +9,14 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// Content reads a record or a piece from the log.
+// Content reads a message's record, or a part of a large body, from the log.
 func (d *Driver) Content(loc message.Loc, size uint32) []byte {
 	return d.entries[loc.Index()][loc.Offset():][:size]
 }
 
-// Carry returns the commands that take up to limit bytes of the messages in transit to fragment
-// to. The destination has the given receipt, and knows this fragment as from.
+// Carry returns the commands that transfer up to limit bytes of messages from this fragment, in
+// group `from`, to the one in group `to`. receipt says how much the destination has already
+// received.
 func (d *Driver) Carry(k core.VhostKey, from, to uint64, receipt core.Receipt, limit int) (commands []entry.Command) {
 	messages, _ := d.Machine.InTransit(k, to, math.MaxUint64)
 	carriers, contents := core.Carry(messages, from, &receipt, limit)
@@ -53,8 +54,8 @@ func (d *Driver) pullCommands(l line) ([]entry.Command, bool) {
 	return nil, false
 }
 
-// requested returns the commands with each change of a fragment's topology as the request that a
-// node makes of it.
+// requested returns the commands with each change of a fragmented vhost's topology wrapped in an
+// entry.TopologyRequest, as a node would send it.
 func (d *Driver) requested(commands []entry.Command) []entry.Command {
 	if !d.RequestsTopology {
 		return commands

@@ -21,7 +21,8 @@ type Standby struct {
 	*ownLog
 }
 
-// ownLog is behind a pointer so that a Standby is comparable, as it was in 0.1.0.
+// ownLog holds the standby's log entries. It is behind a pointer so that a Standby is comparable,
+// as it was in 0.1.0.
 type ownLog struct{ entries map[uint64][]byte }
 
 // NewStandby returns the standby of an empty primary.
@@ -34,7 +35,8 @@ func newStandby(t TB, make func(group uint64) *core.Machine) *Standby {
 	return s
 }
 
-// Own applies control commands as an entry of its own.
+// Own applies control commands as an entry that the standby itself wrote, not one replayed from the
+// primary.
 func (s *Standby) Own(cmds ...entry.Command) []core.Effect {
 	return s.Apply(Entry(s.Stamp, entry.Batch{Commands: encode(cmds)}))
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// Walks are the random walks of one test. Each begins with a new machine and has a seed of its own;
-// how many there are, and the first seed, are flags.
+// Walks configures the runs of one randomized test. Each run begins with a new state machine and
+// has its own seed. Flags set the number of operations and the first seed.
 type Walks struct {
 	name, test string
 	each       int
@@ -24,7 +24,7 @@ func NewWalks(name, test string, operations, each int) *Walks {
 		seed:       flag.Uint64(name+"-seed", 1, "seed of "+test+", 0 for a new one")}
 }
 
-// Operations returns the total number of operations in all walks.
+// Operations returns the total number of operations in all runs of the randomized test.
 func (w *Walks) Operations() int { return *w.operations }
 
 // Run calls walk with consecutive seeds until all operations are done.
@@ -39,7 +39,7 @@ func (w *Walks) Run(walk func(seed uint64, operations int)) {
 	}
 }
 
-// Again returns the command line that repeats the walk with this seed.
+// Again returns the command line that repeats the random run with this seed.
 func (w *Walks) Again(seed uint64) string {
 	return fmt.Sprintf("again: go test %s -%s-seed=%d -%s-operations=%d", w.test, w.name, seed, w.name, w.each)
 }

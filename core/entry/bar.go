@@ -8,7 +8,8 @@ const KindBar = KindAttachOwned + 1
 type Bar struct {
 	Ref
 	Reports uint8 // a core.ReportSet
-	// Evict fails the channel if it consumes from a queue that holds such reports.
+	// Evict fails the channel if it consumes from a queue with broker reports that its user may not
+	// read.
 	Evict bool
 }
 

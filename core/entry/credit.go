@@ -11,7 +11,8 @@ type Credit struct {
 	Count uint64
 	// Drain discards the remaining credit once no message is ready.
 	Drain bool
-	// Echo requests a reply, as Drain does. The reply follows the deliveries that the credit allowed.
+	// Echo requests a reply, which follows the deliveries that the credit allowed. Setting Drain
+	// requests one too.
 	Echo bool
 }
 

@@ -147,7 +147,8 @@ func FuzzNext(f *testing.F) {
 		f.Add(Append(nil, full(f, cmd)))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		// The limit allows for the command structs, their strings, and allocations by other goroutines.
+		// The limit on allocated memory allows for the command structs, their strings, and allocations by
+		// other goroutines.
 		if used := allocated(func() { walkCommands(data) }); used > 32*uint64(len(data))+64<<10 {
 			t.Fatalf("%d bytes allocated for %d", used, len(data))
 		}

@@ -3,30 +3,33 @@ package entry
 // Guard determines whether a group's confirms wait for the standby under automatic failover. The
 // zero Guard is that of a group in which failover was never enabled.
 type Guard struct {
-	// Number only rises. While it is odd, confirms wait.
+	// Number is the version of this setting, and only rises. While it is odd, confirms wait for the
+	// standby.
 	Number uint64
 	// Standby is the UUID of the cluster that confirms wait for. It is set if Number is odd.
 	Standby string
-	// Off ends automatic failover: the vhosts' policies alone decide again. Number is even.
+	// Off ends automatic failover, so that only the vhosts' policies decide whether confirms wait for
+	// the standby. Number is then even.
 	Off bool
 }
 
 // Holds reports whether confirms wait for the standby.
 func (g Guard) Holds() bool { return g.Number%2 == 1 }
 
-// On reports whether the guard, and not the group's leader, decides when confirms stop waiting.
+// On reports whether automatic failover, and not the group's leader, decides when confirms stop
+// waiting for the standby.
 func (g Guard) On() bool { return g.Number > 0 && !g.Off }
 
-// Over reports whether g replaces o. A group ignores any other guard, so late proposals are
-// harmless.
+// Over reports whether the failover setting g supersedes o. A group ignores a setting that does not
+// supersede its own, so late proposals are harmless.
 func (g Guard) Over(o Guard) bool {
 	return g.Number > o.Number || g.Number == o.Number && g.Off && !o.Off
 }
 
 type (
-	// LinkGuard sets a group's guard if it supersedes the current one (Guard.Over). Reader is the name
-	// under which the guard's standby reads the log. A standby that replays the command records the
-	// guard as its primary's.
+	// LinkGuard sets whether a group's confirms wait for the standby under automatic failover, if its
+	// Guard supersedes the current one (Guard.Over). Reader is the name under which that standby reads
+	// the log. A standby that replays the command records the Guard as its primary's.
 	LinkGuard struct {
 		Cluster string
 		Guard   Guard

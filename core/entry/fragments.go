@@ -65,17 +65,19 @@ func (t *Topology) code(c *coder) {
 }
 
 type (
-	// FragmentedPut is VhostPut for a new vhost with fragments. Group is the first of them.
+	// FragmentedPut registers a new fragmented vhost, as VhostPut does an ordinary one. Group has its
+	// first fragment.
 	FragmentedPut struct {
 		VhostPut
 		Fragments Fragments
 	}
-	// FragmentedFound is VhostFound for a vhost with fragments. Group is the first of them.
+	// FragmentedFound registers a fragmented vhost that data groups hold but the registry does not
+	// list. Group has its first fragment.
 	FragmentedFound struct {
 		VhostFound
 		Fragments Fragments
 	}
-	// FragmentCreate is VhostCreate for one fragment of a vhost.
+	// FragmentCreate creates one fragment of a vhost in the group that applies it.
 	FragmentCreate struct {
 		VhostCreate
 		Fragments Fragments
@@ -100,8 +102,8 @@ type (
 	TopologyCopy struct {
 		VhostID  string
 		From, To Topology
-		// Created and Purged are the versions of those events in the life of the queue that Command
-		// declares or purges.
+		// Created and Purged are the topology versions at which a queue was created and last purged. They
+		// are used if Command declares or purges a queue.
 		Created, Purged uint64
 		Command         []byte
 	}

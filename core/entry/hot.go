@@ -22,7 +22,7 @@ const (
 // TraceBytesMax bounds a Publish's Trace.
 const TraceBytesMax = 64
 
-// head codes all of a Publish but its record.
+// head encodes or decodes all fields of a Publish except its record.
 func (x *Publish) head(c *coder) {
 	x.Ref.code(c)
 	flags := uint8(0)
@@ -55,8 +55,9 @@ func (x *Publish) head(c *coder) {
 	}
 }
 
-// PublisherOrdered, as the Publisher of a publish with a DedupID, marks it as ordered. Versions
-// before LevelGuards ignore the Publisher of such a publish.
+// PublisherOrdered, as the Publisher of a publish with a DedupID, makes the channel fail instead of
+// nacking or returning the message, so that no later one overtakes it. Versions before LevelGuards
+// ignore the Publisher of such a publish.
 const PublisherOrdered = "\x00"
 
 // Ordered reports whether the channel is to be refused instead of nacking or returning the publish.
@@ -176,7 +177,8 @@ func AppendPublishHead(dst []byte, x *Publish, recordBytes int) []byte {
 	return c.buf
 }
 
-// AppendFragmentHead encodes a Fragment up to its piece, of which pieceBytes bytes are to follow.
+// AppendFragmentHead encodes a Fragment, a part of a large body, without its data. The caller
+// appends those pieceBytes bytes.
 func AppendFragmentHead(dst []byte, ref Ref, pieceBytes int) []byte {
 	c := coder{buf: append(dst, byte(KindFragment)), encoding: true}
 	ref.code(&c)

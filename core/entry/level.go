@@ -12,9 +12,9 @@ const LevelStreams = 2
 // LevelGuards is the level from which commands have a work budget.
 const LevelGuards = 3
 
-// LevelReports is the level from which only the broker puts messages into the exchanges of its
-// reports. Every command, row field and change of behaviour in apply that is newer than LevelGuards
-// depends on this level.
+// LevelReports is the feature level from which only the broker can put messages into the event, log
+// and firehose exchanges. Every command, row field and change of behaviour in apply that is newer
+// than LevelGuards depends on this level.
 const LevelReports = 4
 
 // LevelRaise raises a group's feature level, which later entries may then require. This control

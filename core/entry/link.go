@@ -46,9 +46,9 @@ func (p Position) Next(term uint64, data []byte) Position {
 	return Position{p.Index + 1, term, p.Hash + Hash(p.Index+1, term, data)}
 }
 
-// Hash returns an entry's term of the log's rolling hash. That hash is the wrapping sum over all
-// entries up to a position, so it can be computed forwards and backwards. data is nil for Raft's
-// own entries.
+// Hash returns an entry's contribution to the log's rolling hash. That hash is the wrapping sum
+// over all entries up to a position, so it can be computed forwards and backwards. data is nil for
+// Raft's own entries.
 func Hash(index, term uint64, data []byte) uint64 {
 	// Every node hashes every entry, even without a standby, so this uses the cheapest checksum that
 	// covers all bytes.

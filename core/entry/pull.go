@@ -13,9 +13,10 @@ const (
 )
 
 type (
-	// PullOffer is applied by the origin. It releases the messages in transit to fragment To whose
-	// sequence is at most Received. If Offers is the number of offers that the origin has applied for
-	// To, and nothing is left in transit, it then sets the wanted messages aside for To.
+	// PullOffer is applied by the fragment that sends messages to fragment To. It deletes those that
+	// To has received, up to the sequence number Received. If none is left in transit, it then sets
+	// the wanted messages aside for To, provided that Offers is the number of offers that it has
+	// applied for To so far.
 	PullOffer struct {
 		Vhost    uint32
 		To       uint64
@@ -23,8 +24,8 @@ type (
 		Offers   uint64
 		Wants    []byte // built with AppendWant
 	}
-	// Pulled identifies a message in transit. The destination ignores it unless After is the last
-	// sequence that it has received from fragment From.
+	// Pulled identifies a message in transit between fragments. The destination ignores it unless
+	// After is the last sequence number that it has received from fragment From.
 	Pulled struct {
 		Vhost           uint32
 		From            uint64
@@ -37,7 +38,7 @@ type (
 		Index uint32
 		Piece []byte
 	}
-	// PullAccept is applied by the destination. It enqueues a message, or drops it if the queue has
+	// PullAccept enqueues a message that comes from another fragment, or drops it if the queue has
 	// been deleted.
 	PullAccept struct {
 		Pulled
@@ -48,10 +49,12 @@ type (
 	}
 )
 
-// Carrier is a PullPart or a PullAccept.
+// Carrier is a command that carries message content to another fragment: a PullPart or a
+// PullAccept.
 type Carrier interface {
 	Command
-	// SetContent sets the piece or the record.
+	// SetContent sets the bytes that the command carries: a message's record, or a part of a large
+	// body.
 	SetContent([]byte)
 }
 
@@ -97,7 +100,8 @@ func (x *PullAccept) code(c *coder) {
 type Want struct {
 	Origin, Destination uint32 // the queue's ids in the two fragments
 	Count               uint32
-	// Again includes messages that the origin has pulled for its own consumers.
+	// Again also requests messages that the sending fragment has itself fetched from others for its
+	// own consumers.
 	Again bool
 }
 

@@ -13,7 +13,8 @@ const (
 // CopyPhase is the state of one copy of a vhost. It is stored in rows: never renumber it.
 type CopyPhase uint8
 
-// A vhost's origin passes through the first five phases, and its new copy through the next two.
+// The phases of a vhost's move. The old copy passes from CopyServing to CopyRetired, and the new
+// copy through CopyArriving and CopyArrived.
 const (
 	CopyServing   CopyPhase = iota
 	CopyDraining            // it delivers nothing, so that clients can settle their deliveries
@@ -63,16 +64,17 @@ type (
 		Name      string
 		Fragments Fragments
 	}
-	// CopyContent gives an arriving copy a record or a piece of a body. Vhost is the copy's number
-	// in its group, and Origin the content's location in the origin's log.
+	// CopyContent gives the new copy of a moving vhost a message's record or a part of a large body.
+	// Vhost is the copy's number in its group, and Origin the content's location in the old group's
+	// log.
 	CopyContent struct {
 		Vhost   uint32
 		Copy    uint64
 		Origin  uint64
 		Content []byte
 	}
-	// CopyState gives an arriving copy the part of its origin's state between two positions, if the
-	// copy is at From.
+	// CopyState gives the new copy of a moving vhost the next part of the old copy's state. It applies
+	// only if the import has reached exactly the position From.
 	CopyState struct {
 		CopyKey
 		From, To CopyCursor

@@ -11,7 +11,7 @@ const (
 // Expect selects how an Attach treats an existing or missing session with its key.
 type Expect uint8
 
-// The expectations.
+// The ways in which an Attach can treat an existing or missing session.
 const (
 	ExpectAny    Expect = iota // resume the session, or make it
 	ExpectResume               // refuse if the session does not exist

@@ -30,8 +30,9 @@ const (
 	// FormData is an AMQP 1.0 message whose body is a single data section, without a footer. Body is
 	// the data, and Sections all bytes before it. Concatenated, they are the original message.
 	FormData Form = 2
-	// FormSections is any other AMQP 1.0 message. Sections and Body concatenated are the original
-	// message; only parsing Sections shows which part each has.
+	// FormSections is an AMQP 1.0 message with a footer, or whose body is not a single data section.
+	// Sections and Body concatenated are the original message; only parsing Sections shows which part
+	// each has.
 	FormSections Form = 3
 )
 
@@ -127,7 +128,7 @@ func short(b []byte) (s, rest []byte, ok bool) {
 	return b[1:n], b[n:], true
 }
 
-// Part is a piece of a fragmented body.
+// Part locates one part of a large message body that is stored in several parts.
 type Part struct {
 	Loc  Loc
 	Size uint32 // bytes

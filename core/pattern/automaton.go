@@ -115,7 +115,7 @@ func (r *run) follow(context syntax.EmptyOp) bool {
 	return false
 }
 
-// consume advances the waiting instructions that accept the next character.
+// consume advances each alternative of the match that accepts the name's next character.
 func (r *run) consume(next rune) {
 	for _, pc := range r.waiting {
 		if i := &r.Inst[pc]; i.MatchRune(next) {

@@ -11,8 +11,8 @@ import (
 // a name, which has at most 255 bytes.
 const stepsMax = 50_000
 
-// program is a pattern that regexp cannot match: its instructions, and what the groups in them
-// stand for.
+// program is a compiled pattern that Go's regexp cannot match. It records which capturing groups
+// stand for lookarounds, atomic groups or back references.
 type program struct {
 	*syntax.Prog
 	marks  []mark
@@ -61,8 +61,8 @@ type end struct {
 
 var failed = end{at: -1}
 
-// stepWeight converts the steps of a matcher, which remembers states in a map, to those of
-// Evaluate.
+// stepWeight is the cost of one backtracking instruction in the 10 ns steps that Evaluate reports.
+// Backtracking is slow because it remembers states in a map.
 const stepWeight = 8
 
 func (p *program) match(name string) (matches bool, steps int) {
@@ -140,7 +140,7 @@ func (m *matcher) run(pc uint32, at, until int, groups []int) end {
 	}
 }
 
-// either tries an alternative and then the other.
+// either tries one branch of an alternation, and the other if that fails.
 func (m *matcher) either(i *syntax.Inst, s state, groups []int) end {
 	if m.seen[s] {
 		return failed

@@ -16,7 +16,7 @@ import (
 // The empty alternative is never taken: it leads from the assertion to what follows it, whatever X
 // is.
 
-// kind is what a mark stands for.
+// kind identifies the PCRE construct that a group of the rewritten pattern stands for.
 type kind uint8
 
 const (
@@ -30,7 +30,7 @@ const (
 	reference // a back reference
 )
 
-// openings are the groups that regexp/syntax does not know.
+// openings are the prefixes of the PCRE groups that regexp/syntax cannot parse.
 var openings = []struct {
 	text string
 	kind kind
@@ -61,7 +61,7 @@ func (t *translation) take(n int) {
 	t.rest = t.rest[n:]
 }
 
-// put writes a group in place of n bytes.
+// put replaces the next n bytes of the pattern by a group in the rewritten pattern.
 func (t *translation) put(n int, group string, m mark) {
 	t.rest = t.rest[n:]
 	t.out.WriteString(group)
@@ -91,7 +91,7 @@ func translate(text string) (*translation, error) {
 	return t, t.resolve()
 }
 
-// resolve finds the groups that references name.
+// resolve finds the capturing group that each back reference refers to.
 func (t *translation) resolve() error {
 	for i := range t.marks {
 		m := &t.marks[i]
@@ -109,7 +109,7 @@ func (t *translation) resolve() error {
 	return nil
 }
 
-// escape copies an escape sequence, or writes a reference.
+// escape copies an escape sequence of the pattern, or rewrites it if it is a back reference.
 func (t *translation) escape() error {
 	if len(t.rest) == 1 {
 		return errors.New("trailing backslash")
@@ -148,7 +148,8 @@ func (t *translation) escape() error {
 	return nil
 }
 
-// refer writes a reference to a group in place of n bytes. A negative number counts back from here.
+// refer rewrites the next n bytes of the pattern, which are a back reference. A negative group
+// number is relative to the current position.
 func (t *translation) refer(n int, to string) error {
 	m := mark{kind: reference}
 	number, err := strconv.Atoi(to)

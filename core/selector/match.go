@@ -19,7 +19,8 @@ func (s *Selector) Evaluate(of Fields) (matches bool, steps int) {
 	return matches, steps
 }
 
-// Decide is Evaluate, and also reports whether a LIKE reached its limit and counted as false.
+// Decide evaluates the selector for a message like Evaluate, and also reports whether a LIKE
+// reached its work limit and was taken as false.
 func (s *Selector) Decide(of Fields) (matches bool, steps int, gaveUp bool) {
 	x := &subject{field: of, steps: likeStepsMax}
 	matches = s.root.value(x) == true

@@ -46,7 +46,8 @@ var keywords = map[string]bool{
 	"FALSE":   true,
 }
 
-// symbols are tried in this order.
+// symbols are the operators and punctuation of selectors, in the order in which the scanner tries
+// them.
 var symbols = [...]string{"<>", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "(", ")", ","}
 
 // isWord reports whether an identifier may start with r. All non-ASCII characters are allowed,

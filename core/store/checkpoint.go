@@ -50,14 +50,15 @@ func (g *Group) mayCheckpoint() bool {
 }
 
 const (
-	// sliceObjects changed objects are collected at a time, in about a millisecond.
+	// sliceObjects is the number of changed objects that are collected for a checkpoint at a time,
+	// which takes about a millisecond.
 	sliceObjects = 2 << 10
-	// preparedSlices limits the slices of one checkpoint, in case objects change faster than they are
-	// collected.
+	// preparedSlices limits the rounds in which one checkpoint collects changed objects, in case they
+	// change faster than they are collected.
 	preparedSlices = 2 * changedMax / sliceObjects
 )
 
-// prepared is the beginning of the next checkpoint's batch.
+// prepared holds the rows that were already collected for the next checkpoint.
 type prepared struct {
 	batch  *pebble.Batch // nil if there is none
 	slices int

@@ -54,11 +54,12 @@ func (g *Group) interrupted() (text string) {
 	return fmt.Sprintf(" (%s, vhost %q, user %q, command id %v)", strings.TrimPrefix(name, "*entry."), vhost, user, id)
 }
 
-// stuckAfter is how long TryView waits for one entry.
+// stuckAfter is how long monitoring waits for one entry to be applied before it considers the group
+// stuck.
 const stuckAfter = 500 * time.Millisecond
 
-// TryView is View for monitoring. It returns false, without calling f, while the group is stuck in
-// one entry. Safe from any goroutine.
+// TryView calls f with the state machine, for monitoring. Unlike View, it returns false without
+// calling f while the group is stuck in one entry. Safe from any goroutine.
 func (g *Group) TryView(f func(*core.Machine)) bool {
 	if !g.machineMu.TryLock() && !g.awaitMachine() {
 		return false

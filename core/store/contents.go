@@ -181,8 +181,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	if err != nil {
 		return err
 	}
-	// The floor is written with the last copies, so a floor on disk implies that all copies are on
-	// disk.
+	// The index up to which contents were evacuated is written with the last copies, so finding it on
+	// disk implies that all copies are there.
 	if err := w.set(metaKey(g.id, metaFloor), encodeIndex(e.to)); err != nil {
 		return err
 	}
@@ -198,8 +198,8 @@ func (g *Group) copyContents(e *evacuation, generation uint64) error {
 	return nil
 }
 
-// settle raises the state machine's floor after a finished evacuation. From then on the state
-// machine reports changes of references to the evacuated contents.
+// settle passes the log index that a finished evacuation has reached to the state machine. From
+// then on the state machine reports changes of references to the evacuated contents.
 func (g *Group) settle() {
 	e := g.evac
 	if e == nil {

@@ -14,7 +14,8 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// broker is a group of the real machine with one session on one node, and its log.
+// broker is a test fixture: a stored group with the production state machine, one session on one
+// node, and its log.
 type broker struct {
 	t     testing.TB
 	fs    vfs.FS

@@ -84,7 +84,7 @@ func (c *crasher) watch(r *rig, staged *atomic.Bool) {
 	}
 }
 
-// taken stops simulating power losses and returns the saved ones.
+// taken stops simulating power losses, and returns the disk states that they would have left.
 func (c *crasher) taken() []crash {
 	c.mu.Lock()
 	defer c.mu.Unlock()

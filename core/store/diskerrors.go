@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// damaged is the remedy that is appended to read errors.
+// damaged is the advice to the operator that is appended to read errors.
 const damaged = "the store is damaged: replace this node, or restore its data directory"
 
 // damagePause delays a goroutine that has read a damaged block, because Pebble would retry a failed
@@ -36,7 +36,7 @@ func (d *DB) damageFound(at pebble.DataCorruptionInfo) {
 // may have an intact copy.
 func IsDamage(err error) bool { return pebble.IsCorruptionError(err) }
 
-// explained adds the remedy, and the damaged file's name if known, to a read error.
+// explained adds advice for the operator, and the damaged file's name if known, to a read error.
 func explained(err error) error {
 	if errors.Is(err, pebble.ErrNotFound) {
 		return err

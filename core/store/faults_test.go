@@ -162,7 +162,8 @@ func suffers(t *testing.T, snapshot []byte, kind errorfs.OpKind, nth int64, way 
 	return seen.Load() >= nth
 }
 
-// step returns the distance to the next call to fail. It grows, because later calls are much alike.
+// step returns how many file system calls to skip before the next one that is made to fail. The
+// number grows, because later calls are much alike.
 func step(nth int64) int64 {
 	if *allFaults {
 		return 1

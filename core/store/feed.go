@@ -10,8 +10,8 @@ import (
 // The methods of this file implement replication.Feeder, and belong to the apply goroutine unless
 // they say otherwise.
 
-// nobody is an id that no node has. A muted group selects it, and so collects no effects of its
-// own.
+// nobody is an id that no node has. A group collects effects for it in order to discard those for
+// its own node.
 const nobody = math.MaxUint64
 
 // Fed describes the effects that a node takes from other nodes' replicas.
@@ -21,11 +21,13 @@ type Fed struct {
 	Active bool
 	// Index is the last entry whose effects came from another replica, or 0 if none has.
 	Index uint64
-	// Summary is the group's summary as of Index, or nil if it is unknown.
+	// Summary is the part of the group's state that a node without a replica needs, as of Index, or
+	// nil if it is unknown.
 	Summary *core.Summary
 }
 
-// Fed returns the state of the feed. Safe from any goroutine, also within View.
+// Fed returns whether, and up to which entry, this node gets its effects from other replicas. Safe
+// from any goroutine, also within View.
 func (g *Group) Fed() Fed {
 	if f := g.fed.Load(); f != nil {
 		return *f
@@ -41,8 +43,8 @@ func (g *Group) changeFed(change func(*Fed)) {
 	g.fed.Store(&f)
 }
 
-// ForgetSummary discards the group's summary. It is called when the node has registered again, and
-// may have missed changes. Safe from any goroutine.
+// ForgetSummary discards the core.Summary that another replica has sent. It is called when the node
+// has registered again, and may have missed changes. Safe from any goroutine.
 func (g *Group) ForgetSummary() { g.changeFed(func(f *Fed) { f.Summary = nil }) }
 
 // Emitted returns the last entry of this replica whose effects were passed to OnEffects, and whose
@@ -65,9 +67,9 @@ func (g *Group) Mute(on bool) {
 
 func (g *Group) muted() bool { return g.fx.Node != g.o.Node }
 
-// takeOver switches from the feed to this replica's own effects, unless the group is muted. It
-// emits the feed's last effects first, because the state machine would merge its confirms into
-// them.
+// takeOver switches from the effects that other replicas send to this replica's own, unless Mute
+// discards those. It emits the last received effects first, because the state machine would merge
+// its confirms into them.
 func (g *Group) takeOver() {
 	if f := g.fed.Load(); f != nil && f.Active && !g.muted() {
 		g.emit()
@@ -80,7 +82,8 @@ func (g *Group) takeOver() {
 	}
 }
 
-// resetFeeds is called when the machine has been replaced.
+// resetFeeds restarts the collection of effects for other nodes after the state machine has been
+// replaced.
 func (g *Group) resetFeeds() {
 	g.feeds = core.Feeds{Self: g.o.Node}
 	g.emitted.Store(0) // until the next Round
@@ -94,7 +97,8 @@ func (g *Group) Effects(node uint64, withBodies bool) (effects, bodies []byte) {
 	return g.feeds.Encode(node, withBodies)
 }
 
-// Deliver adds another replica's Effects to those of the next Round.
+// Deliver decodes effects that another replica has sent, and queues them for the next call of Round
+// to emit.
 func (g *Group) Deliver(effects, bodies []byte) error {
 	index, summary, err := core.DecodeEffects(&g.fx, effects, bodies)
 	if err != nil {
@@ -112,8 +116,8 @@ func (g *Group) Deliver(effects, bodies []byte) error {
 	return nil
 }
 
-// handOver makes the feed the source of the effects, with the summary of the state that is about
-// to be discarded.
+// handOver switches to effects from other replicas before this replica's state is discarded. It
+// keeps a core.Summary of that state.
 func (g *Group) handOver() {
 	if g.Fed().Active {
 		return

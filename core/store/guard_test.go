@@ -10,8 +10,8 @@ import (
 	"github.com/understudy-mq/understudy/core/entry"
 )
 
-// If the gate learned of a guard late, stream consumers would get later entries' messages without
-// waiting for the standby.
+// The node must learn at once that automatic failover makes it wait for the standby. Otherwise
+// stream consumers would get later entries' messages before the standby has them.
 func TestAGuardIsReportedBeforeTheNextEntryIsApplied(t *testing.T) {
 	b := newBroker(t, vfs.NewMem())
 	data := coretest.Entry(1, entry.Batch{

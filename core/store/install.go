@@ -25,8 +25,9 @@ func (g *Group) Stage(ctx context.Context, r io.Reader) (index, term uint64, con
 	return state.index, state.term, state.conf, err
 }
 
-// stage implements Stage and Seed. Seed passes a conf, which replaces the snapshot's membership;
-// the other cluster's local rows are then skipped. The caller holds g.staging.
+// stage reads a snapshot and stores it on disk, ready to install. For another cluster's snapshot,
+// conf replaces its membership, and that cluster's local rows are skipped. The caller holds
+// g.staging.
 func (g *Group) stage(ctx context.Context, r io.Reader, conf []byte) (stateMeta, error) {
 	s := &stager{g: g, generation: g.where.Load().generation + 1, seeds: conf != nil, out: bulk{db: g.db, b: g.db.p.NewBatch()}}
 	defer func() { s.out.close() }()
@@ -193,8 +194,8 @@ func (s *stager) row(b []byte) error {
 	return s.out.set(append(rowPrefix(s.g.id, s.generation), key...), value)
 }
 
-// rowBytesMax bounds a row that comes in pieces: an open transaction of an older version may be
-// large.
+// rowBytesMax limits a row that spans several snapshot frames: an open transaction of an older
+// version may be large.
 const rowBytesMax = 2<<30 - 2*frameBytesMax
 
 func (s *stager) rowPiece(b []byte) error {
@@ -309,8 +310,8 @@ func (g *Group) Install(index, term uint64) error {
 	return nil
 }
 
-// adopt makes the staged generation the current one, on disk, in one step. Its contents are all in
-// Pebble.
+// adopt makes the received snapshot the current state on disk, in one atomic step. Its message
+// contents are all in Pebble.
 func (g *Group) adopt(state stateMeta) error {
 	b := g.db.p.NewBatch()
 	defer b.Close()

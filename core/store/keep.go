@@ -32,8 +32,8 @@ type older struct {
 	at uint64
 }
 
-// unsaved returns the earlier contents that a replay from the checkpoint at index durable would
-// read, and forgets the others.
+// unsaved returns the message contents of earlier entries that a restart from the checkpoint at
+// index durable would copy into streams again, and forgets the others.
 func (k *keeper) unsaved(durable uint64) []older {
 	n := 0
 	for n < len(k.older) && k.older[n].at <= durable {
@@ -76,7 +76,8 @@ func (g *Group) openStreams() error {
 	return nil
 }
 
-// expectStreams compares the files with a state that has just been loaded.
+// expectStreams compares the stream files with a state that has just been loaded, to find missing
+// messages.
 func (g *Group) expectStreams() (err error) {
 	has := map[uint64]bool{}
 	g.m.Streams(func(stream uint64, runs [][2]uint64) {

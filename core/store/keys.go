@@ -31,13 +31,15 @@ func metaKey(group uint64, name string) []byte {
 	return append(append(k, familyMeta), name...)
 }
 
-// dataKey returns the key prefix of a generation's data.
+// dataKey returns the key prefix of one version of a group's data. Each received snapshot starts a
+// new version, called a generation.
 func dataKey(group, generation uint64) []byte {
 	k := binary.BigEndian.AppendUint64(make([]byte, 0, rowPrefixBytes+8), group)
 	return binary.BigEndian.AppendUint64(append(k, familyData), generation)
 }
 
-// dataEnd returns the exclusive upper bound of a group's data keys, in all generations.
+// dataEnd returns the exclusive upper bound of a group's data keys, including those of received
+// snapshots.
 func dataEnd(group uint64) []byte {
 	k := binary.BigEndian.AppendUint64(make([]byte, 0, 9), group)
 	return append(k, familyData+1)
@@ -51,7 +53,8 @@ func contentKey(group, generation uint64, loc message.Loc) []byte {
 	return binary.BigEndian.AppendUint64(append(dataKey(group, generation), kindContent), uint64(loc))
 }
 
-// contentEnd returns the exclusive upper bound of a generation's content keys.
+// contentEnd returns the exclusive upper bound of the keys of evacuated contents, in one version of
+// a group's data.
 func contentEnd(group, generation uint64) []byte {
 	return append(dataKey(group, generation), kindContent+1)
 }

@@ -60,7 +60,7 @@ func (b *broker) control(cmd entry.Command) {
 	b.fx = nil
 }
 
-// newSourceBroker is a broker of which part of the contents were moved out of the log.
+// newSourceBroker returns a test primary with some message contents moved out of the log.
 func newSourceBroker(t *testing.T) (*broker, func(int)) {
 	source, rng := newBroker(t, vfs.NewMem()), newRNG(5)
 	source.setUp()

@@ -21,8 +21,9 @@ type rowRun struct {
 	ends  [][2]int // the end offsets in bytes of each row's key and value
 }
 
-// loadRows loads a generation's rows into a new state machine. Reading and decompressing take
-// almost as long as decoding, and the node serves no client meanwhile, so the two run concurrently.
+// loadRows loads a checkpoint's or snapshot's rows into a new state machine. Reading and
+// decompressing take almost as long as decoding, and the node serves no client meanwhile, so the
+// two run concurrently.
 func loadRows(p *pebble.DB, m machine, group, generation uint64) error {
 	it, err := p.NewIter(&pebble.IterOptions{LowerBound: rowPrefix(group, generation), UpperBound: rowEnd(group, generation)})
 	if err != nil {

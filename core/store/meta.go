@@ -16,12 +16,12 @@ const (
 	metaStaged = "staged" // stateMeta of a snapshot that is complete, waiting to be installed
 )
 
-// formatVersion is the version of a stateMeta and of the layout that it stands for.
+// formatVersion is the version of a group's metadata row, and of the layout of its stored data.
 const formatVersion = 1
 
 const stateMetaBytes = 1 + 4*8
 
-// stateMeta records the log position and the membership that a generation's rows represent.
+// stateMeta records the log position and the membership of a stored checkpoint or snapshot.
 type stateMeta struct {
 	generation, index, term uint64
 	hash                    uint64 // the log's rolling hash up to index

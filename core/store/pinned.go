@@ -6,8 +6,9 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// extraRefs returns the contents in entries from <= index < to that are needed whether or not the
-// machine refers to them: those that a replay writes into streams, and the pinned ones.
+// extraRefs returns the contents in entries from <= index < to that are needed even if the state no
+// longer refers to them: those that a restart would write into streams again, and those that the
+// Pinned callback lists.
 func (g *Group) extraRefs(from, to uint64) (refs []ref) {
 	add := func(loc message.Loc, size uint32) {
 		if i := loc.Index(); from <= i && i < to {
@@ -23,7 +24,8 @@ func (g *Group) extraRefs(from, to uint64) (refs []ref) {
 	return refs
 }
 
-// takePinned removes the pinned contents from those that are due for deletion, and returns them.
+// takePinned exempts from deletion the message contents that the Pinned callback wants to keep
+// readable, and returns them.
 func (g *Group) takePinned() (pinned []message.Loc) {
 	r := &g.refs
 	if g.o.Pinned == nil || len(r.dropped) == 0 {

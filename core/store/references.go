@@ -27,7 +27,8 @@ type references struct {
 	unswept bool                   // the next checkpoint records floor as swept
 }
 
-// countReferences counts all references below floor.
+// countReferences counts all references to evacuated contents, which are those of the entries
+// before index floor.
 func countReferences(m machine, floor uint64) references {
 	r := references{more: map[message.Loc]uint32{}}
 	r.raise(m, floor, nil)
@@ -35,8 +36,9 @@ func countReferences(m machine, floor uint64) references {
 	return r
 }
 
-// raise moves the floor up to `to`, and counts the references in between. copied lists the contents
-// in that range that are in Pebble, in log order; the unreferenced ones are scheduled for deletion.
+// raise extends the evacuated range of the log up to index `to`, and counts the references into the
+// added entries. copied lists their contents that are in Pebble, in log order; the unreferenced
+// ones are scheduled for deletion.
 func (r *references) raise(m machine, to uint64, copied []ref) {
 	live := collectRefs(m, r.floor, to)
 	for i, l := range live {

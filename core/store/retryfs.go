@@ -15,7 +15,7 @@ import (
 // retried until it succeeds. Pebble by itself would retry a flush in a loop, and treat a failed
 // manifest write as fatal.
 
-// shortagePause is the time between two tries.
+// shortagePause is the wait before retrying a call that found no disk space or file descriptor.
 const shortagePause = 100 * time.Millisecond
 
 // retryFS is a file system that retries calls while disk space or file descriptors are exhausted.

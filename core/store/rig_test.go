@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// rig is one toy group in a store, with its log.
+// rig is one group in a store, with a minimal test state machine and its log.
 type rig struct {
 	t   testing.TB
 	fs  vfs.FS

@@ -78,7 +78,7 @@ func (s *snapshot) Close() error  { return s.p.Close() }
 // WriteTo streams the snapshot. It takes 16 bytes of memory for each reference to a content.
 func (s *snapshot) WriteTo(w io.Writer) (int64, error) { return s.write(w, nil) }
 
-// WriteWhole is WriteTo with the messages of streams.
+// WriteWhole writes the snapshot including the messages of stream queues, which WriteTo leaves out.
 func (s *snapshot) WriteWhole(w io.Writer) (int64, error) { return s.write(w, s.streams) }
 
 func (s *snapshot) write(w io.Writer, streams []streamRun) (int64, error) {

@@ -292,7 +292,8 @@ func TestInstallIsNotUndoneByACheckpointBegunBefore(t *testing.T) {
 	r.g.awaitJob()
 	r.random(10, 50)
 	r.g.Checkpoint(nil)
-	// The delay only gives a faulty install time to overtake; a correct one waits for the writer.
+	// The delay gives a faulty snapshot install time to overtake the pending checkpoint; a correct one
+	// waits for it.
 	time.AfterFunc(20*time.Millisecond, func() { close(hold) })
 	index, term := source.g.Applied()
 	r.must(r.g.Install(index, term))

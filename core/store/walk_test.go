@@ -92,7 +92,8 @@ func (w *walk) send(ref entry.Ref, cmds ...entry.Command) {
 	w.feed(1, seq+1, cmds)
 }
 
-// feed applies an entry to both machines, and ticks while something is due.
+// feed applies an entry to the stored state machine and to the reference one, and then applies
+// Ticks while a timer is due.
 func (w *walk) feed(node, seq uint64, cmds []entry.Command) {
 	w.t.Helper()
 	effects := w.apply(node, seq, encode(cmds...))

@@ -97,7 +97,7 @@ func (l *Ledger) Put(p *Pool, tag uint64, r Record) {
 	l.Add(p, r)
 }
 
-// tail returns the chunk that the tag l.last goes to.
+// tail returns the chunk that stores the newest delivery tag, l.last.
 func (l *Ledger) tail(p *Pool) *chunk {
 	if len(l.chunks) > 0 {
 		c := l.chunks[len(l.chunks)-1]

@@ -274,7 +274,8 @@ func (l *List) Part(from, limit int) (refs []Ref) {
 // Detach moves all messages into a new list in O(1). It also returns the highest chunk id so far;
 // later chunks of l have higher ids.
 func (l *List) Detach() (all List, last uint32) {
-	// The pending deletions move too: a chunk may reuse the id of a row that must be deleted first.
+	// The ids of rows that are yet to be deleted move to the new list too: a chunk may reuse the id of
+	// a row that must be deleted first.
 	all = List{chunks: l.chunks, head: l.head, n: l.n, dropped: l.dropped}
 	l.chunks = nil
 	l.head = 0
@@ -284,7 +285,7 @@ func (l *List) Detach() (all List, last uint32) {
 }
 
 // Behind makes new chunks take ids above last, so that a loaded list does not reuse the ids of
-// detached chunks.
+// chunks that Detach moved to another list.
 func (l *List) Behind(last uint32) { l.lastID = max(l.lastID, last) }
 
 // Clear drops everything.

@@ -49,10 +49,12 @@ func (l *Notes) open() {
 // Len is how many notes there are.
 func (l *Notes) Len() int { return l.n }
 
-// High divides message numbers into two ranges, each of which grows at its own end.
+// High divides message numbers into two ranges that ascend independently. A fragment numbers its
+// own messages from High on, and those from other fragments below it.
 const High = 1 << 52
 
-// Add adds a note; its number must be higher than those of all notes in its range.
+// Add adds a message's note. Its number must be higher than those of all notes on the same side of
+// High.
 func (l *Notes) Add(p *Pool, x Note) {
 	l.open()
 	c := l.tail(p, x.Number)
@@ -84,7 +86,8 @@ func (l *Notes) tail(p *Pool, number uint64) *noteChunk {
 	return c
 }
 
-// end returns the position after the last chunk of a number's range.
+// end returns the position after the last chunk whose message numbers are on the same side of High
+// as the given one.
 func (l *Notes) end(number uint64) int {
 	n := len(l.chunks)
 	if number >= High || n == 0 || l.chunks[n-1].base < High {
@@ -227,8 +230,8 @@ func (l *Notes) Changes(put func(id uint32, notes []Note), del func(id uint32)) 
 	}
 }
 
-// Load adds a chunk that Changes reported. Chunks come by ascending id, which within a range is
-// by ascending number too.
+// Load adds a chunk that Changes reported. Chunks must come by ascending id, which on each side of
+// High is also the order of message numbers.
 func (l *Notes) Load(id uint32, notes []Note) {
 	l.open()
 	c := &noteChunk{id: id, stored: true, notes: append([]Note(nil), notes...)}

@@ -7,7 +7,8 @@ const (
 	cacheIDsMax  = 1 << 20 / 4 // 1 MiB of queue ids
 )
 
-// span is a result: ids[from:to] of the cache, and the steps that finding it took.
+// span is a cached routing result: the queue ids in ids[from:to], and the work that finding them
+// took.
 type span struct{ from, to, steps int }
 
 // cache remembers results by exchange and routing key; any change of a binding drops all of it.

@@ -13,7 +13,7 @@ type Way struct {
 	taken  map[*binding]bool
 }
 
-// The walk records its route with these methods, which do nothing on a nil Way.
+// Routing records the path of a message with these methods, which do nothing on a nil Way.
 
 func (y *Way) enter(x *exchange) {
 	if y != nil {
@@ -46,7 +46,7 @@ func (r *Router) Explain(exchange []byte, keys [][]byte, headers func() message.
 	if first == nil {
 		return r.RouteAll(exchange, keys, headers, nil), way
 	}
-	// Include the route after any delayed exchange.
+	// Also show where the message would go after waiting at a delayed exchange.
 	r.walk.way = way
 	r.walk.waited = true
 	r.walk.keys = append(r.walk.keys[:0], keys...)

@@ -36,8 +36,8 @@ func parseMatch(args message.Table) (*match, error) {
 	return m, nil
 }
 
-// holds reports whether the walk's message matches. With no fields to look at, all is true and any
-// is false.
+// holds reports whether the message being routed matches a headers binding. A binding without
+// fields always matches with x-match all, and never with any.
 func (m *match) holds(w *walk) bool {
 	for i := range m.fields {
 		w.steps += weigh(m.fields[i].Value)

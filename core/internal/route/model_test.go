@@ -286,8 +286,8 @@ func FuzzTopic(f *testing.F) {
 	})
 }
 
-// tableTopic is slowTopic with dynamic programming, for patterns on which that would take
-// exponential time.
+// tableTopic is a reference implementation of topic matching that uses dynamic programming, for
+// patterns on which slowTopic would take exponential time.
 func tableTopic(pattern, words []string) bool {
 	next := make([]bool, len(words)+1)
 	next[len(words)] = true

@@ -137,11 +137,13 @@ func (r *Router) Seal(name string) {
 	}
 }
 
-// Restrict marks the messages to come with a set of kinds, or with 0 as ordinary ones. A restricted
-// message takes no alternate, and no binding between exchanges that excludes one of its kinds.
+// Restrict marks the messages routed from now on as broker reports of the given kinds, or with 0 as
+// ordinary messages. A report goes to no alternate exchange, and skips the bindings between
+// exchanges that exclude one of its kinds.
 func (r *Router) Restrict(kinds uint8) { r.walk.kinds = kinds }
 
-// Exclude sets the kinds of restricted message that do not take a binding between exchanges.
+// Exclude sets the kinds of broker report (see Restrict) that a binding between exchanges does not
+// forward.
 func (r *Router) Exclude(source string, d Dest, key string, args message.Table, kinds uint8) {
 	if x := r.exchanges[source]; x != nil {
 		if b := x.index[ident{d, key, Identity(args)}]; b != nil {
@@ -175,7 +177,8 @@ func (r *Router) Name(queue string, id uint32) {
 	r.last = nil
 }
 
-// Unname undoes Name. The caller must remove the queue's bindings.
+// Unname removes a queue's routing key from the default exchange. The caller must remove the
+// queue's bindings.
 func (r *Router) Unname(queue string) {
 	delete(r.names, queue)
 	r.last = nil
@@ -265,7 +268,8 @@ func (r *Router) Route(exchange, key []byte, headers func() message.Table, out [
 		return out
 	}
 	if x.kind == Direct && x.alternate == "" && !x.delays {
-		// These results are cheap and not cached: per-message keys would evict more useful ones.
+		// Simple routes through a direct exchange are cheap and not cached: keys that differ for each
+		// message would evict more useful results.
 		if at := x.keys[string(key)]; at == nil {
 			return out
 		} else if len(at.list) == 1 && at.list[0].to == nil && at.list[0].selector == nil {
@@ -307,7 +311,7 @@ func (r *Router) RouteAll(exchange []byte, keys [][]byte, headers func() message
 	return compact(out, start)
 }
 
-// search routes from x by the walk's keys, without the cache.
+// search routes the current message from exchange x by its routing keys, without the cache.
 func (r *Router) search(x *exchange, headers func() message.Table, out []uint32) []uint32 {
 	start := len(out)
 	r.walk.exchanges = r.exchanges

@@ -42,8 +42,8 @@ func (w *walk) selects(b *binding) bool {
 	return matches
 }
 
-// Undecided reports whether a selector gave up on the message of the last Route or RouteAll, and
-// returns the queue that its binding leads to, if any.
+// Undecided reports whether a binding's selector reached its work limit on the message of the last
+// Route or RouteAll, and returns the queue that the binding leads to, if any.
 func (r *Router) Undecided() (queue uint32, gaveUp bool) { return r.walk.gaveUpAt, r.walk.gaveUp }
 
 // jmsNames maps the JMS names in selectors to message properties.

@@ -24,7 +24,7 @@ func (r *Router) Steps() (steps int, ok bool) {
 
 func (w *walk) over() bool { return w.steps > w.limit }
 
-// openHeaders reads the message's headers, once per walk.
+// openHeaders reads the message's headers, at most once while the message is routed.
 func (w *walk) openHeaders() {
 	w.byHeaders = true
 	if w.headers.read != nil {

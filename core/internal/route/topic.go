@@ -131,7 +131,8 @@ func (t *topicWalk) advance(n *node, word []byte) {
 	t.enter(n.words[string(word)])
 }
 
-// enter activates n, and the '#' nodes reachable from it without consuming a word.
+// enter adds the trie node n to those that match the key so far, with the '#' nodes reachable from
+// it without consuming a word.
 func (t *topicWalk) enter(n *node) {
 	for ; n != nil && n.step != t.step; n = n.hash {
 		n.step = t.step

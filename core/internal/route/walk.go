@@ -111,7 +111,8 @@ func (w *walk) leave(x *exchange, out []uint32) []uint32 {
 	return out
 }
 
-// follow takes the bindings of a bucket, once per run however many keys lead to it.
+// follow routes the message along a set of bindings that match together, only once however many of
+// its keys match them.
 func (w *walk) follow(at *bucket, out []uint32) []uint32 {
 	if at.round == w.round {
 		return out

@@ -85,7 +85,7 @@ func AppendSection(dst []byte, s Section, value any) []byte {
 	return Append(dst, Described{Descriptor: uint64(s), Value: value})
 }
 
-// BeginSection starts a section whose value is a list or a map. Pass at to Finish.
+// BeginSection starts a section whose value is a list or a map. Pass the returned offset to Finish.
 func BeginSection(dst []byte, s Section) (_ []byte, at int) {
 	c := byte(codeMap32)
 	if s == SectionHeader || s == SectionProperties {
@@ -151,7 +151,8 @@ func fixed(value any) (c byte, b []byte) {
 	panic(fmt.Sprintf("amqp10: %T has no encoding", value))
 }
 
-// Begin starts a list, map or array with four-byte size and count fields. Pass at to Finish.
+// Begin starts a list, map or array with four-byte size and count fields. Pass the returned offset
+// to Finish.
 func Begin(dst []byte, c byte) (_ []byte, at int) {
 	return append(dst, c, 0, 0, 0, 0, 0, 0, 0, 0), len(dst) + 1
 }

@@ -53,7 +53,8 @@ func appendConstructor(dst []byte, value any) []byte {
 	return append(dst, c)
 }
 
-// appendElement appends the part of value that follows the constructor of appendConstructor.
+// appendElement appends an array element without its constructor, in the encoding that
+// appendConstructor chose for the array.
 func appendElement(dst []byte, value any) []byte {
 	at := len(dst)
 	switch x := value.(type) {

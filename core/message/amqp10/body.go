@@ -78,8 +78,8 @@ func (x *Body) begin(b []byte) (int, error) {
 	return start + head, nil
 }
 
-// valueAnnounced is like announced, but first skips any descriptors, which the value of an
-// amqp-value section may have.
+// valueAnnounced returns the lengths of a value's data and of its header. The header includes any
+// descriptors, which the value of an amqp-value section may have.
 func valueAnnounced(b []byte) (size uint64, head int, err error) {
 	at := 0
 	for at < len(b) && b[at] == codeDescribed {

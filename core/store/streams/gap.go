@@ -164,8 +164,8 @@ func (s *Set) Lost(l Lack) {
 	x.wake()
 }
 
-// AskAgain makes lost gaps eligible for fetching again, because an unreachable node may have
-// returned.
+// AskAgain allows another fetch of the messages that no node had, because an unreachable node may
+// have returned.
 func (s *Set) AskAgain() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -239,7 +239,8 @@ func (x *Stream) put(f *file, blocks []byte, b *brought) error {
 	return nil
 }
 
-// putAfter is put into a new file after f, which encryption does not allow to be continued.
+// putAfter writes fetched blocks into a new file after f, because f's encryption does not allow
+// appending to it.
 func (x *Stream) putAfter(f *file, blocks []byte, b *brought) error {
 	next := b.file()
 	x.mu.Lock()
@@ -322,7 +323,7 @@ func span(blocks []byte) (b brought, err error) {
 	return b, nil
 }
 
-// markSideChanged includes in the next Collect a stream that was changed outside the writer
+// markSideChanged includes in the next checkpoint a stream that was changed outside the writer
 // goroutine.
 func (s *Set) markSideChanged(x *Stream) {
 	s.sideMu.Lock()

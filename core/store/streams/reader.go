@@ -244,7 +244,8 @@ func (r *Reader) search() (f *file, end int64, err error) {
 	return nil, end, err
 }
 
-// want moves the reader to a gap and requests a fetch of it. The caller holds the stream's lock.
+// want moves the reader to messages that are missing on this node, and requests them from other
+// nodes. The caller holds the stream's lock.
 func (r *Reader) want(l *gap) error {
 	if r.silent {
 		return nil

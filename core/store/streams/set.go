@@ -162,7 +162,7 @@ func (s *Set) Stream(id uint64) *Stream {
 	return x
 }
 
-// End deletes a stream. Its files are removed after the next Collect.
+// End deletes a stream. Its files are removed after the next checkpoint.
 func (s *Set) End(id uint64) {
 	x := s.Stream(id)
 	s.mu.Lock()
@@ -191,7 +191,7 @@ func (s *Set) Flush() error {
 	return nil
 }
 
-// Unsaved lists the files to sync before a Collect's rows are written, and those to remove
+// Unsaved lists the stream files to sync before a checkpoint is written, and those to remove
 // afterwards.
 type Unsaved struct {
 	set         *Set
@@ -258,7 +258,7 @@ func syncDirectories(fs vfs.FS, directories []string) error {
 }
 
 // Remove deletes the files whose rows were deleted. Call it once that change is on disk. Files that
-// it fails to delete are left to Loaded.
+// it fails to delete are deleted at the next start, by Loaded.
 func (u *Unsaved) Remove() {
 	if u != nil {
 		for _, name := range u.gone {
@@ -267,7 +267,7 @@ func (u *Unsaved) Remove() {
 	}
 }
 
-// RemoveLater postpones the removal of files until after the next Collect. Only the writer
+// RemoveLater postpones the removal of files until after the next checkpoint. Only the writer
 // goroutine may call it.
 func (u *Unsaved) RemoveLater() {
 	if u != nil {

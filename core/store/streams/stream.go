@@ -94,7 +94,8 @@ func (x *Stream) Room(offset uint64, stamp int64, begins bool) ([]byte, error) {
 	return append(x.buf, 0, 0, 0, 0), nil
 }
 
-// Added takes back the buffer from Room, with one message appended.
+// Added completes the write of a message. It takes the buffer that Room returned, with that message
+// appended.
 func (x *Stream) Added(buf []byte) {
 	binary.LittleEndian.PutUint32(buf[len(x.buf):], uint32(len(buf)-len(x.buf)-4))
 	x.buf = buf
@@ -139,10 +140,10 @@ func (x *Stream) roll(offset uint64, stamp int64) {
 	x.fresh = true
 }
 
-// fullMax limits the finished files, of all streams, that stay open until the next Collect.
+// fullMax limits the finished files, of all streams, that stay open until the next checkpoint.
 const fullMax = 64
 
-// leaveTail stops writing to the open file. The file is synced and closed after the next Collect,
+// leaveTail stops writing to the open file. The file is synced and closed with the next checkpoint,
 // or now if fullMax files are waiting.
 func (x *Stream) leaveTail() error {
 	f := x.tail
@@ -188,8 +189,8 @@ func (x *Stream) flush() error {
 	return nil
 }
 
-// leaveEncrypted makes the block with head h start a file, because f cannot be continued at that
-// offset: an earlier process wrote it, or its encryption key is outdated.
+// leaveEncrypted starts a new file for the block with header h, because the encrypted file f cannot
+// be appended to: an earlier process wrote it, or its key is outdated.
 func (x *Stream) leaveEncrypted(f *file, at int64, h head) error {
 	if err := x.leaveTail(); err != nil {
 		return err
@@ -285,7 +286,7 @@ func (x *Stream) own(f *file) error {
 }
 
 // KeepFrom drops the files whose messages are all before offset. They are deleted after the next
-// Collect.
+// checkpoint.
 func (x *Stream) KeepFrom(offset uint64) error {
 	if err := x.flush(); err != nil {
 		return err
@@ -314,7 +315,7 @@ func (x *Stream) KeepFrom(offset uint64) error {
 
 func (x *Stream) drop(f *file) { x.dropped = append(x.dropped, f.first) }
 
-// collect is Set.Collect for one stream.
+// collect reports one stream's changed files as rows for a checkpoint.
 func (x *Stream) collect(u *Unsaved, put func(key, value []byte), del func(key []byte)) {
 	x.mu.Lock()
 	defer x.mu.Unlock()

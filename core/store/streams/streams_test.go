@@ -14,7 +14,7 @@ import (
 	"github.com/understudy-mq/understudy/core/message"
 )
 
-// rig is a Set with the rows that its Collect calls have reported.
+// rig is a set of stream files under test, with the checkpoint rows that it has reported.
 type rig struct {
 	t    *testing.T
 	fs   *vfs.MemFS

@@ -12,7 +12,7 @@ import (
 // ErrLacking means that this node must first fetch missing messages from other nodes.
 var ErrLacking = errors.New("this node is still fetching messages of a stream from other nodes")
 
-// partBytes is about how many bytes Whole passes to each call of visit.
+// partBytes is about how many bytes of a stream are exported for a snapshot at a time.
 const partBytes = 4 << 20
 
 // Whole calls visit with the blocks of a stream's messages from <= offset < to; begins marks the
@@ -106,7 +106,7 @@ func (x *Stream) triggerRepair(offset uint64) error {
 	return errors.Join(err, r.Close())
 }
 
-// Take appends blocks that another node's Whole exported, and syncs them. The next Collect reports
+// Take appends stream blocks from another node's snapshot, and syncs them. The next Collect reports
 // their rows.
 func (s *Set) Take(id uint64, blocks []byte, begins bool) error {
 	b, err := span(blocks)
